@@ -35,7 +35,7 @@ const ASK_PATIENCE: Duration = Duration::from_secs(1);
 /// How long the cluster may take to agree on a topology.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What the metadata says of members and topologies.
+/// What the metadata says of members and topologies: nothing at first, where a peer joined and heard no more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Agreed {
     members: Vec<Member>,
@@ -62,31 +62,24 @@ async fn agreed<E: Env>(meta: &Meta<E>, told: &BTreeMap<RaftId, PeerId>) -> Resu
     let seats: BTreeMap<RaftId, PeerId> =
         told.iter().map(|(id, peer)| (*id, *peer)).chain(seats).collect();
     let read = move |state: &dyn metadata::Source| {
-        let Some(settings) = query::settings(state)? else { return Ok(None) };
         let mut seated = BTreeSet::new();
         for (RaftId(id), peer) in &seats {
             if !query::is_removed(state, *id)? {
                 seated.insert(*peer);
             }
         }
+        let settings = query::settings(state)?;
         // Latest first.
         let mut topologies = query::topologies(state)?.into_iter();
-        Ok(Some(Agreed {
+        Ok(Agreed {
             members: all_members(state)?,
-            replicas: settings.replicas,
+            replicas: settings.map_or(ReplicaCount::MIN, |settings| settings.replicas),
             topology: topologies.next(),
             earlier: topologies.collect(),
             seated,
-        }))
+        })
     };
-    let nothing = Agreed {
-        members: Vec::new(),
-        replicas: ReplicaCount::MIN,
-        topology: None,
-        earlier: Vec::new(),
-        seated: BTreeSet::new(),
-    };
-    Ok(meta.read(Freshness::Local, read).await?.unwrap_or(nothing))
+    meta.read(Freshness::Local, read).await
 }
 
 /// Returns every member.
@@ -120,20 +113,19 @@ pub(crate) async fn follow<E: Env>(
     let own = context.meta.raft_id().0;
     let mut effects = context.meta.effects(concerns);
     let mut known: Option<Agreed> = None;
-    let mut members: BTreeSet<PeerId> = BTreeSet::new();
+    let mut admitted = first.clone();
     let mut told: BTreeMap<RaftId, PeerId> = BTreeMap::new();
     let mut round: usize = 0;
     loop {
         match agreed(&context.meta, &told).await {
             Ok(now) if known.as_ref() != Some(&now) => {
+                let members = now.admitted(own, &first);
+                if members != admitted {
+                    debug!(members = members.len(), "members changed");
+                    admitted = members.clone();
+                    context.env.net().set_membership(Some(Membership { cluster, members }));
+                }
                 if !now.members.is_empty() {
-                    let peers = now.admitted(own, &first);
-                    if peers != members {
-                        debug!(members = peers.len(), "members changed");
-                        let membership = Membership { cluster, members: peers.clone() };
-                        context.env.net().set_membership(Some(membership));
-                        members = peers;
-                    }
                     tell_peers(&context, &now).await;
                 }
                 known = Some(now);
@@ -155,9 +147,9 @@ pub(crate) async fn follow<E: Env>(
             if is_seated {
                 told.clear();
             }
-        } else if let Some(known) = &known {
+        } else {
             round += 1;
-            ask_members(&context, known, round, &mut told).await;
+            ask_members(&context, &admitted, round, &mut told).await;
         }
         let until = context.env.now().after(LOOK);
         tokio::select! {
@@ -169,19 +161,19 @@ pub(crate) async fn follow<E: Env>(
 }
 
 /// Asks some members who else there is. A peer that was away while others came does not know who leads now, and would
-/// not let him in.
+/// not let him in. `members`: those let in now, since a peer may have read of nobody yet.
 async fn ask_members<E: Env>(
     context: &Context<E>,
-    known: &Agreed,
+    members: &BTreeSet<PeerId>,
     round: usize,
     told: &mut BTreeMap<RaftId, PeerId>,
 ) {
-    let own = context.meta.raft_id().0;
-    let others: Vec<_> = known.members.iter().filter(|member| member.raft_id != own).collect();
+    let own = context.env.net().local_peer();
+    let others: Vec<PeerId> = members.iter().copied().filter(|peer| *peer != own).collect();
     let asked = others.iter().cycle().skip(round.wrapping_mul(ASKED_MAX) % others.len().max(1));
     let asked = asked
         .take(ASKED_MAX.min(others.len()))
-        .map(|member| context.meta.ask_seats(RaftId(member.raft_id), member.peer, ASK_PATIENCE));
+        .map(|peer| context.meta.ask_seats(*peer, ASK_PATIENCE));
     for seats in join_all(asked).await.into_iter().flatten() {
         let room = CLUSTER_PEERS_MAX.saturating_sub(told.len());
         told.extend(seats.into_iter().take(room));

@@ -1,7 +1,7 @@
-//! What the leader does without being asked: who votes, which leases are over, what is due.
+//! What the leader does without being asked: who votes, which leases are over, what is due, whether it makes way.
 //!
-//! Three tasks on every peer wait until it leads, work while it does, and begin anew when it leads again. Whatever
-//! they do is a command or a guarded change of the members, so that two that think they lead do no harm.
+//! Four tasks on every peer wait until it leads, work while it does, and begin anew when it leads again. Whatever
+//! they agree on is a command or a guarded change of the members, so that two that think they lead do no harm.
 //! Never: decides who should vote; `protocol::metadata::voters` does.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +17,7 @@ use tracing::{debug, info};
 use super::due;
 use super::handle::Meta;
 use super::leases;
+use super::quiet;
 use super::read::Freshness;
 use super::status::{MetaStatus, RaftId};
 use crate::env::Env;
@@ -29,6 +30,7 @@ pub(super) fn start<E: Env>(meta: &Meta<E>) {
     meta.env().spawn("meta.voters", while_leading(meta.clone(), keep_members));
     meta.env().spawn("meta.leases", while_leading(meta.clone(), leases::expire));
     meta.env().spawn("meta.due", while_leading(meta.clone(), due::purge));
+    meta.env().spawn("meta.quiet", while_leading(meta.clone(), quiet::watch));
 }
 
 /// Runs `work` whenever this peer leads, and drops it when it does not any more.

@@ -24,6 +24,7 @@ use super::log::{IDENTITY, Log};
 use super::machine::{Machine, MachineView};
 use super::metrics::MetaMetrics;
 use super::network::{Lines, Post};
+use super::quiet::Quiet;
 use super::read::ReadIndexes;
 use super::runtime::MetaHost;
 use super::serve::failed;
@@ -68,6 +69,7 @@ struct Inner<E: Env> {
     /// Whether that was ever so; until then it is when this peer started.
     is_heard: AtomicBool,
     question: Question,
+    quiet: Quiet,
 }
 
 impl<E: Env> Clone for Meta<E> {
@@ -106,7 +108,8 @@ impl<E: Env> Meta<E> {
         let is_off = planted.copies_unnoticed;
         let check_in = CheckIn::start(env.clone(), post.clone(), failure.clone(), is_off);
         let check_in = check_in.await.map_err(unreadable)?;
-        let lines = Lines::new(post.clone(), check_in.clone());
+        let quiet = Quiet::default();
+        let lines = Lines::new(post.clone(), check_in.clone(), quiet.clone());
         let host = MetaHost::new(env.clone());
         let raft = Raft::new(identity.raft_id, config, lines, log.clone(), machine);
         let raft = host.scope(raft).await.map_err(unreadable)?;
@@ -128,6 +131,7 @@ impl<E: Env> Meta<E> {
             heard_nanos: AtomicU64::new(env.now().as_nanos()),
             is_heard: AtomicBool::new(false),
             question: Question::default(),
+            quiet,
             env,
         };
         let meta = Self { inner: Arc::new(inner) };
@@ -359,6 +363,10 @@ impl<E: Env> Meta<E> {
 
     pub(super) fn read_indexes(&self) -> &ReadIndexes {
         &self.inner.read_indexes
+    }
+
+    pub(super) fn quiet(&self) -> &Quiet {
+        &self.inner.quiet
     }
 
     pub(super) fn question(&self) -> &Question {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition};
-use protocol::raft::{Answer, Ask};
+use protocol::raft::{ANYBODY, Answer, Ask};
 use protocol::{Fault, Kind, PeerId};
 
 use super::convert;
@@ -24,14 +24,13 @@ impl<E: Env> Meta<E> {
     /// Asks a member who has a seat in the group. Its answer may be behind or ahead of what this peer knows.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when it does not answer in time, or is another one by now.
+    /// [`Kind::Unavailable`] when it does not answer in time, or is of another cluster by now.
     pub async fn ask_seats(
         &self,
-        raft_id: RaftId,
         peer: PeerId,
         patience: Duration,
     ) -> Result<Vec<(RaftId, PeerId)>, Fault> {
-        let Answer::Seats(seats) = self.post().ask(raft_id.0, peer, Ask::Seats, patience).await?
+        let Answer::Seats(seats) = self.post().ask(ANYBODY, peer, Ask::Seats, patience).await?
         else {
             return Err(Fault::new(
                 Kind::Unavailable,

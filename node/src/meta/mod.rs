@@ -20,6 +20,7 @@ mod members;
 mod metrics;
 mod network;
 mod propose;
+mod quiet;
 mod read;
 mod rows;
 mod runtime;

@@ -22,6 +22,7 @@ use protocol::{Fault, Kind, PeerId};
 
 use super::check_in::CheckIn;
 use super::convert;
+use super::quiet::Quiet;
 use super::snapshot::{Contents, Pages};
 use super::types::{LeaderId, Seat, Types, Vote};
 use crate::env::Env;
@@ -82,11 +83,12 @@ impl<E: Env> Post<E> {
 pub(super) struct Lines<E: Env> {
     post: Post<E>,
     check_in: CheckIn<E>,
+    quiet: Quiet,
 }
 
 impl<E: Env> Lines<E> {
-    pub(super) fn new(post: Post<E>, check_in: CheckIn<E>) -> Self {
-        Self { post, check_in }
+    pub(super) fn new(post: Post<E>, check_in: CheckIn<E>, quiet: Quiet) -> Self {
+        Self { post, check_in, quiet }
     }
 }
 
@@ -95,7 +97,7 @@ impl<E: Env> RaftNetworkFactory<Types> for Lines<E> {
 
     async fn new_client(&mut self, target: u64, seat: &Seat) -> Line<E> {
         let (post, check_in) = (self.post.clone(), self.check_in.clone());
-        Line { post, check_in, target, peer: seat.peer }
+        Line { post, check_in, quiet: self.quiet.clone(), target, peer: seat.peer }
     }
 }
 
@@ -104,6 +106,7 @@ impl<E: Env> RaftNetworkFactory<Types> for Lines<E> {
 pub(super) struct Line<E: Env> {
     post: Post<E>,
     check_in: CheckIn<E>,
+    quiet: Quiet,
     target: u64,
     peer: PeerId,
 }
@@ -200,9 +203,13 @@ impl<E: Env> RaftNetworkV2<Types> for Line<E> {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let ballot = convert::ballot(request.vote);
+        if self.quiet.is_kept_in(ballot.term) {
+            return Err(RPCError::Unreachable(Unreachable::from_string("this leader keeps quiet")));
+        }
         let patience = if request.entries.is_empty() { option.hard_ttl() } else { APPEND_PATIENCE };
         let ask = Ask::Append {
-            ballot: convert::ballot(request.vote),
+            ballot,
             previous: request.prev_log_id.map(convert::place),
             entries: request.entries.iter().map(convert::record).collect(),
             committed: request.leader_commit.map(convert::place),

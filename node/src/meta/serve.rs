@@ -5,7 +5,9 @@
 
 use protocol::format::Blob;
 use protocol::format::FormatError;
-use protocol::raft::{Answer, Appended, Ask, Candidacy, Identity, Letter, Voted, open, seal};
+use protocol::raft::{
+    ANYBODY, Answer, Appended, Ask, Candidacy, Identity, Letter, Voted, open, seal,
+};
 use protocol::{Fault, Kind, PeerId};
 
 use super::convert;
@@ -39,8 +41,9 @@ impl<E: Env> Meta<E> {
         let Identity { raft_id, cluster } = self.identity();
         // Who is not known yet may be a leader that this peer has not heard of.
         let seat = self.seat_of(letter.from);
+        let is_for_anybody = letter.to == ANYBODY && letter.ask == Ask::Seats;
         letter.cluster == cluster
-            && letter.to == raft_id
+            && (letter.to == raft_id || is_for_anybody)
             && letter.from != raft_id
             && seat.is_none_or(|peer| peer == from)
     }

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use protocol::raft::Place;
+use protocol::raft::{Place, quorum_silence};
 use protocol::{Instant, PeerId};
 
 use super::convert;
@@ -81,6 +81,12 @@ impl MetaStatus {
     #[must_use]
     pub fn learners(&self) -> BTreeSet<RaftId> {
         self.members.iter().filter(|seat| !seat.is_voter).map(|seat| seat.raft_id).collect()
+    }
+
+    /// Returns how long ago a majority of the voters answered this peer, if it leads and one has.
+    pub(super) fn quorum_silence(&self) -> Option<Duration> {
+        let voters = self.members.iter().filter(|seat| seat.is_voter);
+        quorum_silence(voters.map(|seat| seat.silent_for)).filter(|_| self.is_leader)
     }
 
     pub(super) fn of(metrics: &Metrics, now: Instant) -> Self {

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use protocol::Instant;
-use protocol::raft::{OutOfTouch, Touch, quorum_silence};
+use protocol::raft::{OutOfTouch, Touch};
 
 use super::handle::Meta;
 use crate::env::Env;
@@ -44,9 +44,7 @@ impl<E: Env> Meta<E> {
     /// [`OutOfTouch`]: nobody was heard from, or nothing was answered, for longer than an election takes.
     pub fn in_touch(&self) -> Result<(), OutOfTouch> {
         let now = self.env().now();
-        let status = self.status();
-        let voters = status.members.iter().filter(|seat| seat.is_voter);
-        let quorum = status.is_leader.then(|| quorum_silence(voters.map(|seat| seat.silent_for)));
+        let quorum = self.status().quorum_silence();
         let unanswered = {
             let mut asked = self.question().lock();
             let is_new =
@@ -58,7 +56,7 @@ impl<E: Env> Meta<E> {
             }
             asked.since.map(|since| now.since(since))
         };
-        let touch = Touch { leader: self.leader_silence(), quorum: quorum.flatten(), unanswered };
+        let touch = Touch { leader: self.leader_silence(), quorum, unanswered };
         touch.check(self.settings().election.1 * PATIENCE_ELECTIONS)
     }
 

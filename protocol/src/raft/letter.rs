@@ -41,6 +41,9 @@ pub fn open<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, 
     decode(what, bytes)
 }
 
+/// No directory's Raft id: whoever the peer is by now. Only [`Ask::Seats`] is answered under it.
+pub const ANYBODY: u64 = 0;
+
 /// A question with its sender and receiver.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Letter {
@@ -48,7 +51,7 @@ pub struct Letter {
     pub cluster: [u8; 16],
     /// The sender's Raft id.
     pub from: u64,
-    /// For whom it is.
+    /// For whom it is, or [`ANYBODY`].
     pub to: u64,
     /// What it asks.
     pub ask: Ask,

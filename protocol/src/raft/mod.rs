@@ -9,9 +9,9 @@ mod mark;
 mod touch;
 mod value;
 
-pub use letter::{Answer, Appended, Ask, Candidacy, Letter, Voted, open, seal};
+pub use letter::{ANYBODY, Answer, Appended, Ask, Candidacy, Letter, Voted, open, seal};
 pub use mark::{EARLIER_MARKS_MAX, Mark, Marks, Standing, is_enough, judge};
-pub use touch::{OutOfTouch, Touch, quorum_silence};
+pub use touch::{OutOfTouch, Touch, keeps_quiet, quorum_silence};
 pub use value::{
     Ballot, Configuration, Configured, Content, Identity, Place, Progress, Record, decode, encode,
 };

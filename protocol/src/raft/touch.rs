@@ -66,11 +66,21 @@ pub fn quorum_silence(voters: impl IntoIterator<Item = Option<Duration>>) -> Opt
     voters.get(voters.len() / 2).copied().flatten()
 }
 
+/// Says whether a leader that no quorum has answered for `silence` is to send nothing now. `election`: the most that a peer waits before it
+/// stands, which is also the leader's lease.
+///
+/// It tries for two of those and keeps quiet for three, in turn: within two the others stand, and where they cannot elect anybody it must be
+/// heard again. Source: D. Ongaro, Consensus: Bridging Theory and Practice, 2014, section 6.2.
+#[must_use]
+pub fn keeps_quiet(silence: Duration, election: Duration) -> bool {
+    silence.as_nanos() / election.as_nanos().max(1) % 5 >= 2
+}
+
 #[cfg(test)]
 mod tests {
     use core::time::Duration;
 
-    use super::{OutOfTouch, Touch, quorum_silence};
+    use super::{OutOfTouch, Touch, keeps_quiet, quorum_silence};
 
     const PATIENCE: Duration = Duration::from_secs(4);
 
@@ -85,6 +95,12 @@ mod tests {
     ) -> Result<(), OutOfTouch> {
         let [leader, quorum, unanswered] = [leader, quorum, unanswered].map(|at| at.map(s));
         Touch { leader, quorum, unanswered }.check(PATIENCE)
+    }
+
+    #[test]
+    fn a_leader_without_answers_keeps_quiet_for_longer_than_an_election_and_then_tries_again() {
+        let quiet: Vec<u64> = (0..11).filter(|silence| keeps_quiet(s(*silence), s(1))).collect();
+        assert_eq!(quiet, [2, 3, 4, 7, 8, 9]);
     }
 
     #[test]
