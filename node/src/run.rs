@@ -169,6 +169,8 @@ pub(super) async fn run(settings: Settings) -> anyhow::Result<()> {
     };
     if tokio::time::timeout(STOP_TIMEOUT, clean).await.is_err() {
         warn!("the clean end took too long");
+        // A disk that hangs may keep the process: to others it must be gone.
+        tokio::time::timeout(STOP_TIMEOUT, net.stop()).await.ok();
     }
     drop(data_dir);
     info!("daemon stopped");

@@ -478,6 +478,10 @@ pub const STORE_QUEUE_COMMANDS_MAX: usize = 256;
 pub const STORE_GROUP_BYTES_MAX: u32 = 16 << 20;
 const _: () = assert!(STORE_GROUP_BYTES_MAX >= 4 * BLOCK_BYTES_MAX);
 
+/// How long one step of a store's writer may take before its disk counts as failed. Guess: a disk that wakes up, or is reset by its driver,
+/// takes half a minute or two of those.
+pub const STORE_STALL_MAX: Duration = Duration::from_secs(120);
+
 /// Bytes copied forward in one step of regaining space: how long a put may wait behind it.
 pub const STORE_RECLAIM_STEP_BYTES: u32 = 4 << 20;
 

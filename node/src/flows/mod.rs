@@ -25,6 +25,7 @@ mod root;
 mod scrub;
 mod search;
 mod upload;
+mod watchdog;
 mod work;
 
 pub use catalog::Catalogs;
@@ -55,4 +56,5 @@ pub(crate) use propose::{new_request, propose};
 pub(crate) use removal::removal;
 pub(crate) use scrub::{ScrubInbox, rewrite, scrub};
 pub(crate) use search::follow as follow_objects;
+pub(crate) use watchdog::watchdog;
 pub(crate) use work::{carry_out, follow_peers, queue};

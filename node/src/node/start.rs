@@ -109,6 +109,7 @@ impl<E: Env> Node<E> {
         env.spawn("locks", context.locks.clone().follow(meta.clone()));
         env.spawn("collect", flows::collect(context.clone()));
         env.spawn("drain", flows::drain(context.clone()));
+        env.spawn("watchdog", flows::watchdog(context.clone()));
         env.spawn("search", flows::follow_objects(context.clone(), self.search.clone()));
         Ok(())
     }

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::command::{Claim, Command, Put};
 use super::error::StoreError;
 use super::metrics::StoreMetrics;
+use super::pulse::Pulse;
 use super::settings::{StoreSettings, Usage};
 use super::task::Writer;
 use crate::env::{Disk, DiskError, Env, Map};
@@ -34,6 +35,7 @@ pub(super) struct Shared<E: Env> {
     /// Segments open for reading, by number.
     pub(super) files: Mutex<LruCache<u32, <E::Disk as Disk>::File>>,
     pub(super) metrics: StoreMetrics,
+    pub(super) pulse: Pulse,
     /// Where blocks that were found corrupt are told.
     found: mpsc::Sender<Cid>,
     /// The other end, until somebody takes it.
@@ -130,6 +132,7 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
         lost_files: AtomicU64::new(0),
         files: Mutex::new(LruCache::new(FILES_OPEN_MAX)),
         metrics,
+        pulse: Pulse::default(),
         found,
         corrupt: Mutex::new(Some(corrupt)),
         failure: OnceLock::new(),
@@ -234,6 +237,12 @@ impl<E: Env> Store<E> {
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn take_new(&self, is_open: bool) -> Result<(), StoreError> {
         self.ask(|reply| Command::TakeNew { is_open, reply }).await
+    }
+
+    /// Returns the number of the step that the writer is at, unless it waits for work: it stays the same where the disk hangs.
+    #[must_use]
+    pub fn step_under_way(&self) -> Option<u64> {
+        self.shared.pulse.step()
     }
 
     /// Stops the store for good, since this peer cannot do what others rely on.

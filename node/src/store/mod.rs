@@ -20,6 +20,7 @@ mod inventory_test;
 mod metrics;
 #[cfg(test)]
 mod model_test;
+mod pulse;
 mod read;
 #[cfg(test)]
 mod real_test;

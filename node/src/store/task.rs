@@ -69,6 +69,7 @@ impl<E: Env> Writer<E> {
     pub(super) async fn run(mut self, mut queue: mpsc::Receiver<Command>) {
         let mut next = None;
         while let Some(command) = self.next_command(&mut next, &mut queue).await {
+            self.shared.pulse.begin();
             (self.blocked, self.quiet) = (false, false);
             match command {
                 Command::Put(put) => {
@@ -115,10 +116,13 @@ impl<E: Env> Writer<E> {
             return Some(command);
         }
         loop {
+            // Settling an index takes as long as it is large.
+            self.shared.pulse.rest();
             match queue.try_recv() {
                 Ok(command) => return Some(command),
                 Err(mpsc::error::TryRecvError::Disconnected) => return None,
                 Err(mpsc::error::TryRecvError::Empty) if self.has_garbage() => {
+                    self.shared.pulse.begin();
                     self.regain().await;
                     continue;
                 }
@@ -183,6 +187,7 @@ impl<E: Env> Writer<E> {
         self.shared.check()?;
         let batch = std::mem::take(&mut changes.batch);
         self.write(batch, durability).await?;
+        self.shared.pulse.advance();
         self.table.apply(changes);
         self.publish_usage();
         Ok(())

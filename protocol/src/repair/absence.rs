@@ -1,7 +1,7 @@
 //! Who has been away for how long, by this peer's own clock.
 //!
 //! A short absence is a restart: nothing moves for it. From [`REPAIR_AWAY`] on others stand in for whoever is
-//! away, and when it comes back it gets its place back. Never: says who is a member; compares times of
+//! away, and when it comes back it gets its place back. One that does nothing but start again for as long is replaced too. Never: says who is a member; compares times of
 //! two peers.
 
 use core::time::Duration;
@@ -16,6 +16,8 @@ use crate::{Instant, PeerId};
 #[derive(Clone, Debug)]
 pub struct Absences {
     since: BTreeMap<PeerId, Instant>,
+    /// The first and the last of a peer's restarts that came in a row: each within half of `away` of the one before.
+    restarts: BTreeMap<PeerId, (Instant, Instant)>,
     away: Duration,
 }
 
@@ -29,7 +31,7 @@ impl Absences {
     /// Returns that everybody is there; who is away longer than `away` is replaced.
     #[must_use]
     pub const fn new(away: Duration) -> Self {
-        Self { since: BTreeMap::new(), away }
+        Self { since: BTreeMap::new(), restarts: BTreeMap::new(), away }
     }
 
     /// Notes that a peer is not there, unless that is known already. A peer that nobody has heard of since
@@ -45,12 +47,30 @@ impl Absences {
         self.since.remove(&peer);
     }
 
+    /// Notes that a peer has started again. Cost: O(peers that did so lately).
+    pub fn restarted(&mut self, now: Instant, peer: PeerId) {
+        self.restarts.retain(|_, (_, last)| now.since(*last) < self.away / 2);
+        if self.restarts.len() < CLUSTER_PEERS_MAX {
+            self.restarts.entry(peer).or_insert((now, now)).1 = now;
+        }
+    }
+
+    /// Returns who has been starting again and again for as long as one may be away, and has not come to rest.
+    fn crash_looping(&self, now: Instant) -> impl Iterator<Item = PeerId> {
+        self.restarts.iter().filter_map(move |(peer, (first, last))| {
+            (last.since(*first) >= self.away && now.since(*last) < self.away / 2).then_some(*peer)
+        })
+    }
+
     /// Returns what to compare by at an epoch: who is absent, those who are replaced first, at most
     /// [`REPAIR_ABSENT_MAX`]; of more than that nobody knows, and they are found unreachable.
     #[must_use]
     pub fn scope(&self, now: Instant, epoch: Epoch) -> Scope {
-        let mut absent: Vec<(Absence, PeerId)> =
-            self.since.iter().map(|(peer, since)| (self.absence(now, *since), *peer)).collect();
+        let mut absent: BTreeMap<PeerId, Absence> =
+            self.since.iter().map(|(peer, since)| (*peer, self.absence(now, *since))).collect();
+        absent.extend(self.crash_looping(now).map(|peer| (peer, Absence::Replaced)));
+        let mut absent: Vec<_> =
+            absent.into_iter().map(|(peer, absence)| (absence, peer)).collect();
         absent.sort_unstable();
         let absent = absent.into_iter().take(REPAIR_ABSENT_MAX);
         Scope { epoch, absent: absent.map(|(absence, peer)| (peer, absence)).collect() }

@@ -17,6 +17,8 @@ use crate::peers::View;
 pub(super) struct Watch {
     absences: Absences,
     seen: Seen,
+    /// As [`Seen::present`], also of those who have gone away since.
+    starts: BTreeMap<PeerId, u64>,
     scope: Scope,
 }
 
@@ -34,21 +36,13 @@ impl Seen {
     fn back<'a>(&'a self, now: &'a Self) -> impl Iterator<Item = &'a PeerId> {
         self.absent.difference(&now.absent)
     }
-
-    /// Says whether somebody was away between these two moments, be it too short for anybody to see.
-    fn has_returned(&self, now: &Self) -> bool {
-        let is_another = |(peer, start): (&PeerId, &u64)| {
-            now.present.get(peer).is_some_and(|later| later != start)
-        };
-        self.back(now).next().is_some() || self.present.iter().any(is_another)
-    }
 }
 
 impl Watch {
     /// Returns that nothing was seen yet; who is away for longer than `away` is replaced.
     pub(super) fn new(away: Duration) -> Self {
         let absences = Absences::new(away);
-        Self { absences, seen: Seen::default(), scope: Scope::default() }
+        Self { absences, seen: Seen::default(), starts: BTreeMap::new(), scope: Scope::default() }
     }
 
     /// Returns what to compare by now.
@@ -81,7 +75,15 @@ impl Watch {
         for peer in &seen.absent {
             self.absences.lost(now, *peer);
         }
-        let has_returned = self.seen.has_returned(&seen);
+        let mut has_returned = self.seen.back(&seen).next().is_some();
+        self.starts.retain(|peer, _| seen.present.contains_key(peer) || seen.absent.contains(peer));
+        for (peer, start) in &seen.present {
+            // It may have been away too short for anybody to see.
+            if self.starts.insert(*peer, *start).is_some_and(|before| before != *start) {
+                self.absences.restarted(now, *peer);
+                has_returned = true;
+            }
+        }
         let scope = self.absences.scope(now, seen.epoch);
         let before = std::mem::replace(&mut self.scope, scope);
         self.seen = seen;
@@ -103,7 +105,7 @@ mod tests {
     use protocol::topology::Epoch;
     use protocol::{Instant, PeerId};
 
-    use super::{Seen, Watch};
+    use super::{Seen, Watch, replaced};
 
     /// Sees peers that are there, each with its start, and peers that are not.
     fn look(
@@ -118,6 +120,21 @@ mod tests {
         let absent = absent.iter().copied().map(peer).collect();
         let seen = Seen { epoch: Epoch(epoch), present, absent };
         watch.take(Instant::from_millis(1000 * seconds), seen)
+    }
+
+    #[test]
+    fn who_starts_again_and_again_is_replaced_until_it_stays() {
+        let watch = &mut Watch::new(Duration::from_secs(600));
+        // One ends a minute after each start; the other is started again every six minutes.
+        for seconds in (0..=1_200).step_by(60) {
+            let rarely = (8, seconds / 360);
+            look(watch, seconds, &[(7, seconds), rarely], &[], 1);
+            assert_eq!(replaced(watch.scope()).len(), usize::from(seconds > 600), "at {seconds} s");
+            look(watch, seconds + 55, &[rarely], &[7], 1);
+        }
+        look(watch, 1_260, &[(7, 1_260)], &[], 1);
+        assert!(look(watch, 1_560, &[(7, 1_260)], &[], 1), "it gets what it lacks");
+        assert_eq!(watch.scope().absent, [].into());
     }
 
     #[test]
