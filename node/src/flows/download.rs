@@ -251,6 +251,7 @@ impl<E: Env> Flow<E> {
             for output in outputs {
                 match output {
                     DownloadOutput::Locate { cid } => inputs.push_back(self.locate(cid)),
+                    DownloadOutput::LocateStray { cid, asked } => self.locate_stray(cid, &asked),
                     DownloadOutput::Get { cid, peer, is_hedge } => {
                         self.context.metrics.hedges.inc_by(is_hedge.into());
                         self.get(cid, peer);
@@ -298,6 +299,16 @@ impl<E: Env> Flow<E> {
             Some(bytes) => DownloadInput::Got { cid, peer: view.own(), bytes },
             None => DownloadInput::Holders { cid, candidates: view.holders(&cid) },
         }
+    }
+
+    /// Asks the rest of the cluster: after more changes of the topology than are kept, a block that has not moved yet may be anywhere.
+    fn locate_stray(&mut self, cid: Cid, asked: &[PeerId]) {
+        let (context, stored) = (self.context.clone(), self.stored_as(cid));
+        let others = context.peers.view().besides(asked);
+        self.gets.push(Box::pin(async move {
+            let found = holder::find(&context, stored, others, BLOCK_REQUEST_TIMEOUT).await;
+            Some(DownloadInput::Holders { cid, candidates: found.into_iter().collect() })
+        }));
     }
 
     fn get(&mut self, cid: Cid, peer: PeerId) {

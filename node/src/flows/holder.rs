@@ -3,15 +3,22 @@
 //! What was checked goes into the cache. Never: chooses the holder; passes on bytes that do not hash to the
 //! block's name.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use protocol::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol::transfer::DownloadInput;
+use protocol::transfer::{Candidate, DownloadInput};
 use protocol::wire::{Class, Reply, Request};
 use protocol::{Cid, Fault, Kind, PeerId};
 
 use super::Context;
 use crate::cache::VerifiedBlock;
 use crate::env::Env;
+
+/// Peers that are asked at a time whether they have one block: a cluster of a hundred in a few round trips.
+const ASKED_MAX: usize = 16;
 
 /// Asks one holder for one block, and returns what to tell the machine, which knows it as `cid`, and its holders as
 /// `stored`.
@@ -72,6 +79,26 @@ pub(super) async fn has<E: Env>(
         held
     };
     Ok(held == [true])
+}
+
+/// Returns who of `candidates` says first that it has a block. They are asked in order, and each has `patience`.
+/// Cost: a short question to each, where nobody has it.
+pub(super) async fn find<E: Env>(
+    context: &Context<E>,
+    cid: Cid,
+    candidates: Vec<Candidate>,
+    patience: Duration,
+) -> Option<Candidate> {
+    let (mut left, mut answers) = (candidates.into_iter(), FuturesUnordered::new());
+    loop {
+        for candidate in left.by_ref().take(ASKED_MAX - answers.len()) {
+            let asked = has(context, cid, candidate.peer, Class::Control);
+            answers.push(async move { (candidate, context.env.in_time(patience, asked).await) });
+        }
+        if let (candidate, Ok(true)) = answers.next().await? {
+            return Some(candidate);
+        }
+    }
 }
 
 /// Returns what a holder has under this name, unchecked.

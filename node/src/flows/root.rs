@@ -5,10 +5,8 @@
 
 use std::time::Duration;
 
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
+use protocol::Cid;
 use protocol::wire::Class;
-use protocol::{Cid, PeerId};
 
 use super::{Context, holder};
 use crate::env::Env;
@@ -55,26 +53,13 @@ impl Root {
 async fn is_held<E: Env>(context: &Context<E>, cid: Cid) -> bool {
     let (own, others) = {
         let view = context.peers.view();
-        let others = view.holders(&cid).into_iter().map(|holder| holder.peer);
-        let others = others.filter(|peer| *peer != view.own() && view.is_there(*peer));
-        (view.own(), others.take(ASKED_MAX).collect::<Vec<PeerId>>())
+        let others = view.holders(&cid).into_iter();
+        let others = others.filter(|holder| holder.peer != view.own() && holder.usable);
+        (view.own(), others.take(ASKED_MAX).collect())
     };
     // A disk that fails says so to whoever reads the block.
     if holder::has(context, cid, own, Class::Control).await == Ok(true) {
         return true;
     }
-    let end = context.env.now().after(PATIENCE);
-    let mut answers: FuturesUnordered<_> =
-        others.into_iter().map(|peer| holder::has(context, cid, peer, Class::Control)).collect();
-    loop {
-        tokio::select! {
-            biased; // an answer beats the clock
-            answer = answers.next() => match answer {
-                Some(Ok(true)) => return true,
-                Some(Ok(false) | Err(_)) => {}
-                None => return false,
-            },
-            () = context.env.sleep_until(end) => return false,
-        }
-    }
+    holder::find(context, cid, others, PATIENCE).await.is_some()
 }

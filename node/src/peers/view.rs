@@ -1,5 +1,6 @@
 //! What a peer knows of its cluster at one moment, as one value.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -77,18 +78,22 @@ impl View {
     }
 
     /// Returns who may hold a block, likeliest first: this peer, since asking oneself costs nothing, the replica
-    /// set of now, those of before, and then who would come next. At most one more than `CANDIDATES_MAX`.
+    /// set of now, those of before, who would come next, and who gets nothing any more and holds something. At most one more than `CANDIDATES_MAX`.
     #[must_use]
     pub fn holders(&self, cid: &Cid) -> Vec<Candidate> {
         let partition = Partition::of(cid);
         let set = |placement: &Arc<Placement>| {
             placement.ranked(partition, placement.topology().replicas().get())
         };
-        let sets = std::iter::once(&self.placement).chain(&self.earlier).flat_map(set);
-        let sets: Vec<PeerId> = sets.collect();
+        let now = set(&self.placement);
+        let before = self.earlier.iter().flat_map(set);
         let rest = self.placement.ranked(partition, CANDIDATES_MAX);
+        let is_emptied =
+            |info: &&PeerInfo| info.draining || (info.capacity_bytes == 0 && info.used_bytes > 0);
+        let emptied = self.peers.values().filter(is_emptied).map(|info| info.id);
+        let rest = rest.into_iter().chain(emptied.filter(|peer| self.is_there(*peer)));
         let mut ranked = vec![self.own];
-        for peer in sets.iter().copied().chain(rest) {
+        for peer in now.iter().copied().chain(before).chain(rest) {
             if ranked.len() > CANDIDATES_MAX {
                 break;
             }
@@ -97,7 +102,33 @@ impl View {
                 ranked.push(peer);
             }
         }
-        ranked.into_iter().map(|peer| self.candidate(peer, sets.contains(&peer))).collect()
+        ranked.into_iter().map(|peer| self.candidate(peer, now.contains(&peer))).collect()
+    }
+
+    /// Returns how many others should hold a block and are there.
+    #[must_use]
+    pub fn other_copies(&self, cid: &Cid) -> usize {
+        let set = self.placement.replica_set(Partition::of(cid));
+        set.filter(|peer| *peer != self.own && self.is_there(*peer)).count()
+    }
+
+    /// Says whether this peer shared a block with others, by some topology that is kept, of whom nobody is there.
+    #[must_use]
+    pub fn is_left_alone_with(&self, cid: &Cid) -> bool {
+        std::iter::once(&self.placement).chain(&self.earlier).any(|placement| {
+            let set = || placement.replica_set(Partition::of(cid));
+            set().count() > 1 && set().filter(|peer| self.is_there(*peer)).eq([self.own])
+        })
+    }
+
+    /// Returns everybody who is there but `asked`, those first that hold most: a copy that has not moved yet is likeliest there.
+    /// Cost: O(peers · log peers).
+    #[must_use]
+    pub fn besides(&self, asked: &[PeerId]) -> Vec<Candidate> {
+        let is_left = |info: &&PeerInfo| !asked.contains(&info.id) && self.is_there(info.id);
+        let mut left: Vec<&PeerInfo> = self.peers.values().filter(is_left).collect();
+        left.sort_by_key(|info| Reverse(info.used_bytes));
+        left.into_iter().map(|info| self.candidate(info.id, false)).collect()
     }
 
     /// Returns how a peer is doing. A lost connection makes it suspect: it comes before the failure detector's

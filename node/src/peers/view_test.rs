@@ -72,6 +72,8 @@ fn reads_ask_the_replica_sets_of_now_and_then_those_of_before() {
         for peer in sets.iter().filter(|peer| **peer != id(1)) {
             assert!(rank(*peer) <= sets.len(), "{holders:?}");
         }
+        // Who had it once has mostly let go of it since.
+        assert!(view.holders(&cid).iter().all(|one| one.belongs == now.contains(&one.peer)));
         differ += usize::from(sets.len() > 3);
     }
     assert!(differ > 50, "the topologies hardly differ");
@@ -106,4 +108,20 @@ fn who_was_removed_is_not_asked() {
             assert!(view.peers().contains_key(&candidate.peer));
         }
     }
+}
+
+#[test]
+fn who_is_being_emptied_is_asked_for_what_it_holds_in_the_place_of_others() {
+    let peers: BTreeMap<_, _> = (1..=5).map(|n| (id(n), info(n, n == 5))).collect();
+    let view = View::new(id(1), placement(1..=4), Vec::new(), peers, BTreeSet::new());
+    for cid in cids() {
+        assert_eq!(view.holders(&cid).last().map(|holder| holder.peer), Some(id(5)));
+    }
+}
+
+#[test]
+fn copies_are_counted_where_they_belong_and_can_be_had() {
+    let peers: BTreeMap<_, _> = (1..=9).map(|n| (id(n), info(n, false))).collect();
+    let view = View::new(id(1), placement(1..=3), vec![placement(1..=9)], peers, [id(2)].into());
+    assert!(cids().all(|cid| view.other_copies(&cid) == 1));
 }

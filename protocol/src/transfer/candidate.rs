@@ -21,7 +21,7 @@ pub struct Candidate {
     pub zone: ZoneIndex,
     /// Whether the failure detector believes that it answers. Others are a last resort.
     pub usable: bool,
-    /// Whether the block belongs there, now or by a topology that is not done with yet. Others have it by chance.
+    /// Whether the block belongs there now. Others have it until it has moved, or by chance.
     pub belongs: bool,
 }
 

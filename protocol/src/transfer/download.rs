@@ -44,7 +44,7 @@ impl DownloadConfig {
 pub enum DownloadInput {
     /// The first input.
     Start,
-    /// Answers [`DownloadOutput::Locate`].
+    /// Answers [`DownloadOutput::Locate`] and [`DownloadOutput::LocateStray`].
     Holders {
         /// The block.
         cid: Cid,
@@ -105,6 +105,14 @@ pub enum DownloadOutput {
     Locate {
         /// The block.
         cid: Cid,
+    },
+    /// Nobody of a full list of candidates gave the block: say who else has it, or that nobody does, by [`DownloadInput::Holders`].
+    /// Once in a round.
+    LocateStray {
+        /// The block.
+        cid: Cid,
+        /// Who need not be asked again.
+        asked: Vec<PeerId>,
     },
     /// Ask the peer for the block.
     Get {
@@ -365,6 +373,7 @@ impl Download {
                 fetch.forget();
                 call.out.push(DownloadOutput::Locate { cid });
             }
+            Step::LocateStray(asked) => call.out.push(DownloadOutput::LocateStray { cid, asked }),
             Step::GiveUp(fault) => self.fail(fault, call),
         }
     }

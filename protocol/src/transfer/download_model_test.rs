@@ -220,7 +220,7 @@ impl Seen {
             return Err(format!("{output:?} after the end"));
         }
         match output {
-            DownloadOutput::Locate { cid } => {
+            DownloadOutput::Locate { cid } | DownloadOutput::LocateStray { cid, .. } => {
                 let candidates = world.candidates();
                 let delay = Duration::from_millis(world.prng.below(3));
                 let input = DownloadInput::Holders { cid, candidates };

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 
 use super::testing::{
-    A, B, C, D, Object, Reading, apart, candidate, dead, ms, object, random_bytes,
+    A, B, C, D, Object, Reading, apart, candidate, dead, ms, object, peer, random_bytes,
 };
 use super::{Candidate, DownloadConfig, DownloadInput as In, DownloadOutput as Out};
 use crate::dag::ByteRange;
+use crate::limits::CANDIDATES_MAX;
 use crate::{Cid, Codec, Fault, Instant, Kind, PeerId, Prng};
 
 /// A download of one small block, and that block.
@@ -90,6 +91,7 @@ fn a_block_that_is_at_hand_is_asked_of_nobody() {
             Out::Opened { size } => assert_eq!(size, 5_000),
             Out::Done => {}
             asked @ (Out::Get { .. }
+            | Out::LocateStray { .. }
             | Out::Cancel { .. }
             | Out::Repair { .. }
             | Out::FailedDownload { .. }) => panic!("{asked:?}"),
@@ -111,6 +113,27 @@ fn a_block_at_hand_also_ends_a_later_round_and_repairs_the_corrupt_copy() {
     let out = step(&mut download, ms(3_000), got(cid, A, &bytes));
     assert_eq!(out.first(), Some(&Out::Repair { cid, peer: B, bytes: bytes.clone() }));
     assert_eq!(out.get(1..), Some(end(&bytes).as_slice()));
+}
+
+#[test]
+fn a_stray_copy_is_looked_for_once_where_a_full_list_of_candidates_has_none() {
+    let asked: Vec<PeerId> = (100..).take(CANDIDATES_MAX).map(peer).collect();
+    for has_stray in [true, false] {
+        let (mut download, cid, bytes) = one_block();
+        let mut out = open(&mut download, cid, apart(&asked));
+        while let [Out::Get { peer, .. }] = out[..] {
+            out = step(&mut download, ms(1), In::Missing { cid, peer });
+        }
+        assert_eq!(out, [Out::LocateStray { cid, asked: asked.clone() }]);
+        let candidates = apart(&[if has_stray { B } else { asked[0] }]);
+        let out = step(&mut download, ms(2), In::Holders { cid, candidates });
+        if has_stray {
+            assert_eq!(out, [get(cid, B)]);
+            assert_eq!(step(&mut download, ms(3), got(cid, B, &bytes)), end(&bytes));
+        } else {
+            assert_eq!(fault(&out).kind, Kind::NotFound);
+        }
+    }
 }
 
 #[test]

@@ -5,7 +5,9 @@
 
 use super::candidate::{Candidate, distinct};
 use super::pace::Pace;
-use crate::limits::{BUSY_PAUSE, BUSY_RETRIES_MAX, HOLDER_ROUND_PAUSE, HOLDER_ROUNDS_MAX};
+use crate::limits::{
+    BUSY_PAUSE, BUSY_RETRIES_MAX, CANDIDATES_MAX, HOLDER_ROUND_PAUSE, HOLDER_ROUNDS_MAX,
+};
 use crate::{Cid, Fault, Instant, Kind, PeerId, Prng};
 
 /// Candidates at the head of the list that are equally good but for their latency, where a block belongs to none of them.
@@ -45,6 +47,10 @@ enum Stage {
     /// Waiting for the shell to say who may hold the block.
     Locating,
     Asking,
+    /// No candidate gave it; waiting for the shell to say who else has it.
+    LocatingStray,
+    /// As [`Stage::Asking`], with those too.
+    AskingStray,
     /// Nobody had it; the next round begins at `until`.
     Pausing {
         until: Instant,
@@ -59,6 +65,8 @@ pub(super) enum Step {
     Ask(PeerId),
     /// Begin another round: ask the shell again who may hold it.
     Locate,
+    /// Ask the shell who has it besides these.
+    LocateStray(Vec<PeerId>),
     GiveUp(Fault),
 }
 
@@ -106,21 +114,26 @@ impl Fetch {
         self.places += 1;
     }
 
-    /// Begins a round with these candidates. Ignored unless the shell was asked for them.
+    /// Begins a round with these candidates, or goes on with who has a stray copy. Ignored unless the shell was asked for them.
     pub(super) fn locate(&mut self, candidates: Vec<Candidate>) {
-        if self.stage != Stage::Locating {
-            return;
+        match self.stage {
+            Stage::Locating => {
+                self.stage = Stage::Asking;
+                self.rounds += 1;
+            }
+            Stage::LocatingStray => self.stage = Stage::AskingStray,
+            Stage::Asking | Stage::AskingStray | Stage::Pausing { .. } => return,
         }
-        self.stage = Stage::Asking;
-        self.rounds += 1;
         self.busy_answers = 0;
-        let corrupt = &self.corrupt;
-        let slot = |candidate: Candidate| {
+        for candidate in distinct(candidates) {
+            if self.slots.iter().any(|slot| slot.candidate.peer == candidate.peer) {
+                continue;
+            }
             // A second read of a corrupt copy would give the same bytes.
-            let is_corrupt = corrupt.contains(&candidate.peer);
-            Slot { candidate, state: if is_corrupt { State::Corrupt } else { State::Untried } }
-        };
-        self.slots = distinct(candidates).into_iter().map(slot).collect();
+            let is_corrupt = self.corrupt.contains(&candidate.peer);
+            let state = if is_corrupt { State::Corrupt } else { State::Untried };
+            self.slots.push(Slot { candidate, state });
+        }
     }
 
     /// Forgets who was asked: their answers were cancelled.
@@ -238,13 +251,13 @@ impl Fetch {
         prng: &mut Prng,
     ) -> Step {
         match self.stage {
-            Stage::Locating => return Step::Wait,
+            Stage::Locating | Stage::LocatingStray => return Step::Wait,
             Stage::Pausing { until } if until > now => return Step::Wait,
             Stage::Pausing { .. } => {
                 self.stage = Stage::Locating;
                 return Step::Locate;
             }
-            Stage::Asking => {}
+            Stage::Asking | Stage::AskingStray => {}
         }
         if self.asked().next().is_some() {
             return Step::Wait;
@@ -258,6 +271,11 @@ impl Fetch {
                 self.answer(peer, State::Asked { since: now });
                 return Step::Ask(peer);
             }
+        }
+        // A list that is full may have left somebody out.
+        if self.stage == Stage::Asking && self.slots.len() == CANDIDATES_MAX {
+            self.stage = Stage::LocatingStray;
+            return Step::LocateStray(self.slots.iter().map(|slot| slot.candidate.peer).collect());
         }
         // Everybody denies the root: there is no such object, and waiting would not make one.
         // Any other block must exist, so that its holders may be moving it.
@@ -276,9 +294,9 @@ impl Fetch {
         pace: &Pace,
     ) -> Option<Instant> {
         match self.stage {
-            Stage::Locating => None,
+            Stage::Locating | Stage::LocatingStray => None,
             Stage::Pausing { until } => Some(until),
-            Stage::Asking => match self.asked().min() {
+            Stage::Asking | Stage::AskingStray => match self.asked().min() {
                 Some(since) => {
                     Some(since.after(timeout)).into_iter().chain(self.hedge_at(pace)).min()
                 }

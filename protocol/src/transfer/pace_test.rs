@@ -71,7 +71,7 @@ impl Reader {
                         !matches!(input, In::Got { peer: other, .. } if *other == peer)
                     }),
                     Out::FailedDownload { fault } => panic!("{fault}"),
-                    Out::Locate { .. }
+                    Out::Locate { .. } | Out::LocateStray { .. }
                     | Out::Opened { .. }
                     | Out::Deliver { .. }
                     | Out::Repair { .. }

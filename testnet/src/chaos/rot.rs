@@ -44,6 +44,7 @@ const MERGES: u32 = 6;
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     several_holders(ctx).await.context("three holders")?;
     drained_without_its_index(ctx).await.context("one drained whose index was lost")?;
+    not_drained_with_a_last_copy(ctx).await.context("the same while another one is away")?;
     drained_with_a_lost_block(ctx).await.context("one drained with a block that is lost")?;
     without_segments(ctx).await.context("one whose segments were lost")?;
     in_the_index(ctx).await.context("small blocks in tables")?;
@@ -96,10 +97,7 @@ async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
     let [deleted, kept] = [11, 12].map(|seed| Content { seed, size: 8 << 20 });
     let gone = ctx.http.upload(&url, deleted).await?.cid;
     let there = ctx.http.upload(&url, kept).await?.cid;
-    stage.net().stop(victim)?;
-    let index = stage.node(victim)?.data_dir.join("index");
-    std::fs::remove_dir_all(index).context("no folder of the index")?;
-    stage.net().restart(victim).await?;
+    lose_index(&mut stage, victim).await?;
     ctx.http.delete(&url, &gone).await?;
 
     drain(ctx, &mut stage, victim).await?;
@@ -115,6 +113,44 @@ async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
     })
     .await?;
     Ok(())
+}
+
+/// Such a peer knows of a block only that its first owner is gone. While the other holder is away, nobody can tell that there is no second one.
+async fn not_drained_with_a_last_copy(ctx: &Ctx) -> anyhow::Result<()> {
+    let flags = ["--grace", "1s"].map(ToOwned::to_owned).to_vec();
+    let options = UpOptions { nodes: vec![4], replicas: 2, flags, ..UpOptions::default() };
+    let mut stage = ctx.stage(&options).await?;
+    let (url, away, victim) = (stage.url("a0")?, "a2", "a3");
+    // So many blocks that these two share one.
+    let cid = ctx.http.upload(&url, Content { seed: 15, size: 64 << 20 }).await?.cid;
+    lose_index(&mut stage, victim).await?;
+    ctx.http.delete(&url, &cid).await?;
+    until(HEAL_PATIENCE, async || {
+        ensure!(ctx.http.metric(&url, "shoal_store_blocks").await? == 0, "it is not freed");
+        Ok(())
+    })
+    .await?;
+    stage.net().stop(away)?;
+
+    let (folder, node) = (stage.files()?, stage.node(victim)?.clone());
+    until(HEAL_PATIENCE, async || {
+        let words = ["cluster", "drain", &node.peer_id, "--wait", "1"];
+        shoal(&folder, &[&url], &words).await?.expect(6)?;
+        let log = std::fs::read_to_string(&node.log)?;
+        ensure!(log.contains("it has the last copy of block"), "it does not say what it waits for");
+        Ok(())
+    })
+    .await?;
+    stage.net().restart(away).await?;
+    drain(ctx, &mut stage, victim).await.map(drop)
+}
+
+/// Starts a peer anew without its index.
+async fn lose_index(stage: &mut Stage, name: &str) -> anyhow::Result<()> {
+    stage.net().stop(name)?;
+    let index = stage.node(name)?.data_dir.join("index");
+    std::fs::remove_dir_all(index).context("no folder of the index")?;
+    stage.net().restart(name).await
 }
 
 /// A block that rots where it has its only copy is lost. Its peer can be drained all the same, and gives all others away.

@@ -17,7 +17,7 @@ use protocol::work::{JobKind, JobSpec};
 use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
 use tracing::warn;
 
-use super::super::holder::other_answer;
+use super::super::holder::{self, other_answer};
 use super::super::work::restore;
 use super::super::{Context, collect};
 use crate::env::Env;
@@ -79,7 +79,33 @@ pub(super) async fn pass<E: Env>(
         full.clear();
     }
     full.extend(refused);
+    if outcome == Ok(0) {
+        ensure_no_last_copy(context).await?;
+    }
     outcome
+}
+
+/// Fails where a block whose owners were lost with the index is held by nobody else, and those are gone who knew whether it is wanted.
+async fn ensure_no_last_copy<E: Env>(context: &Context<E>) -> Result<(), Fault> {
+    let mut after = None;
+    loop {
+        let cids = context.store.owned_after(OwnerId::REPAIR, after, HAS_CIDS_MAX).await?;
+        let Some(last) = cids.last().copied() else { return Ok(()) };
+        let view = context.peers.view();
+        for cid in cids {
+            if !view.is_left_alone_with(&cid) {
+                continue;
+            }
+            let others = view.besides(&[view.own()]);
+            if holder::find(context, cid, others, BLOCK_REQUEST_TIMEOUT).await.is_none() {
+                let detail = format!(
+                    "this peer's index was made anew, and it has the last copy of block {cid}: those who knew whether it is wanted are away. Bring them back, or download what is needed and upload it anew, then remove the peer by force"
+                );
+                return Err(Fault::new(Kind::Conflict, detail));
+            }
+        }
+        after = Some(last);
+    }
 }
 
 /// What came of something that was for a peer.

@@ -65,14 +65,18 @@ pub(crate) async fn rewrite<E: Env>(
 
 /// Has one written anew, and says whether it is.
 async fn rewrite_one<E: Env>(context: &Context<E>, cid: Cid) -> Result<bool, Fault> {
-    let (own, sources) = {
+    let (own, copies, sources) = {
         let view = context.peers.view();
         let own = view.own();
         // Whoever is away may be back when the job is done.
         let holders = view.holders(&cid).into_iter().map(|holder| holder.peer);
-        (own, holders.filter(|holder| *holder != own).collect::<Vec<PeerId>>())
+        (
+            own,
+            view.other_copies(&cid),
+            holders.filter(|holder| *holder != own).collect::<Vec<PeerId>>(),
+        )
     };
-    let copies = u8::try_from(sources.len()).unwrap_or(u8::MAX);
+    let copies = u8::try_from(copies).unwrap_or(u8::MAX);
     let restore = Restore { owner: OwnerId::REPAIR, target: own, sources };
     // How long it was is not known; what it costs is charged afterwards.
     context.work.do_now(restore.job(JobKind::Scrub, cid, 0, copies)).await?;
