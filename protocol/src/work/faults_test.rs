@@ -13,7 +13,7 @@ use super::{
 use crate::limits::WORK_LEASE;
 use crate::{Instant, PeerId, Prng};
 
-const SEEDS: u64 = 1_500;
+const SEEDS: u64 = 2_000;
 /// Until when there are faults and new jobs.
 const STORM: Duration = Duration::from_secs(60);
 /// By when all must be done: leases and pauses end, whoever lives works.

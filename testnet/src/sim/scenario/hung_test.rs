@@ -1,11 +1,11 @@
-//! A peer whose disk hangs while it says that it lives: clients of others are served as before.
+//! A peer whose disk hangs while it says that it lives: clients of others are served as before, and it makes way in the end.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 use protocol::topology::ReplicaCount;
 
-use super::formed::on_cluster;
+use super::formed::{leads, on_cluster, until};
 use super::plan::Plan;
 use super::requests::store;
 use crate::sim::DiskHabits;
@@ -25,10 +25,7 @@ fn late_copies_of_small_uploads_take_no_place_of_others() {
     on_cluster(8, 5, all_hold_all, async |cluster| {
         cluster.world.clock().sleep(Duration::from_secs(2)).await;
         let hosts = cluster.hosts();
-        let leads = |number: &usize| {
-            hosts[*number].node().is_some_and(|node| node.meta().status().is_leader)
-        };
-        let hung = (1..5).find(|number| !leads(number)).expect("one leads");
+        let hung = (1..5).find(|number| !leads(&hosts[*number])).expect("one leads");
         let habits = DiskHabits { write: (HANGS, HANGS), ..DiskHabits::default() };
         hosts[hung].machine.device().set_habits(habits);
         let gateway = hosts[0].node().expect("it runs");
@@ -36,5 +33,23 @@ fn late_copies_of_small_uploads_take_no_place_of_others() {
             // Each is stored, or this fails.
             join_all((0..UPLOADS).map(|_| store(&gateway, 4_000))).await;
         }
+    });
+}
+
+#[test]
+fn a_peer_whose_disk_hangs_ends_and_those_that_are_idle_do_not() {
+    let three = |plan: &mut Plan| plan.replicas = ReplicaCount::new(3).expect("three are few");
+    on_cluster(8, 3, three, async |cluster| {
+        let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
+        clock.sleep(Duration::from_secs(10)).await;
+        let hung = hosts[1..].iter().find(|host| !leads(host)).expect("one leads");
+        let habits = DiskHabits { write: (HANGS, HANGS), ..DiskHabits::default() };
+        hung.machine.device().set_habits(habits);
+        store(&hosts[0].node().expect("it runs"), 100_000).await;
+        clock.sleep(HANGS / 3).await;
+        assert!(hung.node().is_some(), "a disk may take its time");
+        until(cluster, "it ends", || hung.node().is_none()).await;
+        clock.sleep(HANGS).await;
+        assert_eq!(hosts.iter().filter_map(|host| host.node()).count(), 2);
     });
 }

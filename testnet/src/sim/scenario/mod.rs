@@ -12,9 +12,15 @@ mod faults_test;
 mod formed;
 #[cfg(test)]
 mod full_test;
+#[cfg(test)]
+mod growth_test;
 mod host;
 #[cfg(test)]
 mod hung_test;
+#[cfg(test)]
+mod late_leader_test;
+#[cfg(test)]
+mod newcomer_test;
 mod operator;
 mod plan;
 mod redundancy;

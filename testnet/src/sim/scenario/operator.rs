@@ -119,7 +119,7 @@ pub(super) async fn drain(through: &Host, host: &Host) -> bool {
 }
 
 /// Has a ticket made by one peer and gives it to another machine.
-async fn invite(cluster: &Cluster, through: &Host, host: &Host) {
+pub(super) async fn invite(cluster: &Cluster, through: &Host, host: &Host) {
     let ticket = through.ask(PATIENCE, async move |node| -> Result<Ticket, Fault> {
         let expires = node.env().wall().after_millis(TICKET_MILLIS);
         let (secret, ticket) = node.new_ticket(expires)?;

@@ -1,0 +1,65 @@
+//! A small cluster that many join within moments: what it holds is read before it has moved.
+
+use std::time::Duration;
+
+use node::{Node, Root};
+use protocol::dag::ByteRange;
+use protocol::topology::{ReplicaCount, Zone};
+use protocol::{Cid, Codec, Fault, Kind};
+
+use super::formed::{join, on_cluster, until};
+use super::plan::Plan;
+use super::requests::store;
+use crate::sim::SimEnv;
+
+/// Peers that join, each in an epoch of its own.
+const NEWCOMERS: usize = 24;
+/// Nothing moves before the test is over, as where there is much to move.
+const SETTLE: Duration = Duration::from_secs(600);
+/// Objects of one block.
+const OBJECTS: usize = 100;
+/// See [`OBJECTS`].
+const OBJECT_BYTES: usize = 4_000;
+
+async fn read(node: &Node<SimEnv>, root: Cid) -> Result<usize, Fault> {
+    let mut download = node.download(Root::Bare(root), ByteRange::default()).await?;
+    let mut read = 0;
+    while let Some(piece) = download.next().await {
+        read += piece?.len();
+    }
+    Ok(read)
+}
+
+#[test]
+fn what_one_peer_held_is_read_while_two_dozen_join() {
+    let unmoved = |plan: &mut Plan| {
+        plan.replicas = ReplicaCount::MIN;
+        plan.heal.settle = SETTLE;
+    };
+    on_cluster(3, 1, unmoved, async |cluster| {
+        let first = cluster.hosts()[0].node().expect("it runs");
+        let mut roots = Vec::new();
+        for _ in 0..OBJECTS {
+            roots.push(store(&first, OBJECT_BYTES).await);
+        }
+        for _ in 0..NEWCOMERS {
+            let host = cluster.add(Zone::default());
+            join(cluster, &host).await;
+            let (node, peer) = (host.node().expect("it runs"), host.machine.peer());
+            let is_placed = || node.peers().view().placement().topology().peer(peer).is_some();
+            until(cluster, "it is in a topology", is_placed).await;
+        }
+        let last = cluster.hosts().last().and_then(|host| host.node()).expect("it runs");
+        let (view, holder) = (last.peers().view(), first.peers().view().own());
+        let is_unexpected = |root: &Cid| view.holders(root).iter().all(|one| one.peer != holder);
+        assert!(
+            roots.iter().any(is_unexpected),
+            "some are where no topology that is kept has them"
+        );
+        for root in roots {
+            assert_eq!(read(&last, root).await, Ok(OBJECT_BYTES));
+        }
+        let unknown = read(&last, Cid::of(Codec::Raw, b"never stored")).await;
+        assert_eq!(unknown.map_err(|fault| fault.kind), Err(Kind::NotFound));
+    });
+}

@@ -1,0 +1,47 @@
+//! A peer that is cut off in the moment in which it joins: it finds its way back, whoever leads by then.
+
+use std::time::Duration;
+
+use protocol::topology::Zone;
+
+use super::cluster::Host;
+use super::formed::{join, leads, on_cluster, until, votes};
+use crate::sim::Loss;
+
+/// How long a leader stays away: others elect another one meanwhile, if they are enough.
+const AWAY: Duration = Duration::from_secs(5);
+
+#[test]
+fn a_peer_that_heard_nothing_since_it_joined_lets_in_who_leads_and_joined_later() {
+    on_cluster(
+        1,
+        2,
+        |_| {},
+        async |cluster| {
+            let (world, network) = (&cluster.world, cluster.world.network());
+            let early = cluster.hosts();
+            let late = cluster.add(Zone::default());
+            join(cluster, &late).await;
+            let later = cluster.add(Zone::default());
+            for host in early.iter().chain([&later]) {
+                network.cut(world, host.machine.peer(), late.machine.peer());
+            }
+            join(cluster, &later).await;
+            until(cluster, "the second newcomer votes", || votes(&later)).await;
+            while !leads(&later) {
+                for host in early.iter().filter(|host| leads(host)) {
+                    host.end(Loss::Power);
+                }
+                world.clock().sleep(AWAY).await;
+                early.iter().for_each(Host::boot);
+                until(cluster, "somebody leads", || cluster.hosts().iter().any(|host| leads(host)))
+                    .await;
+            }
+            let heard = || late.node().expect("it runs").meta().status().leader.is_some();
+            assert!(!heard(), "it was cut off");
+            network.calm(world);
+            until(cluster, "the first newcomer hears of a leader", heard).await;
+            assert!(leads(&later), "the one that it did not know still leads");
+        },
+    );
+}
