@@ -198,6 +198,8 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
     Ok(results.survival.is_none_or(|survival| survival.holds())
         && results.spread.is_none_or(|spread| spread.holds())
         && results.repair.is_none_or(|repair| repair.holds())
+        && results.slow.is_none_or(|slow| slow.holds())
+        && results.cache.is_none_or(|cache| cache.holds())
         && results.moves.is_none_or(|moves| moves.holds()))
 }
 

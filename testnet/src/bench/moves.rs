@@ -192,7 +192,10 @@ async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<
     let took_s = begun.elapsed().as_secs_f64();
     let moved = made(http, net).await? - before;
     let own = (clients.written() - written) * u64::from(REPLICAS) * BLOCK_BYTES;
+    // That all can be read afterwards says little, with three copies. One of the last write may be on its way.
+    let wanted = clients.objects() * u64::from(REPLICAS) - 1;
     let held = stock::each(http, &others, "shoal_store_blocks").await?;
+    ensure!(held.iter().sum::<u64>() >= wanted, "drained, and others hold {held:?} of {wanted}");
     Ok(Move::of(moved.saturating_sub(own), least, &held, took_s))
 }
 

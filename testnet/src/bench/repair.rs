@@ -2,7 +2,7 @@
 //!
 //! Four networks of five peers lose disks: one while nobody reads; one; a second one while the first is being made up for; two at once. Bytes are compared
 //! with what loopback carries in the same run, reads with those before. Copies are counted by those who hold them, and in the end
-//! everything is read back. Never: judges time; only what is lost fails.
+//! everything is read back. Never: judges time.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::{Duration, Instant};
@@ -312,9 +312,15 @@ fn or_dash(seconds: Option<f64>) -> String {
 }
 
 impl Repair {
-    /// Says whether nothing was lost.
+    /// Says whether nothing was lost, no read failed, and the last copies came first.
     pub(super) fn holds(&self) -> bool {
-        self.losses.iter().all(|loss| loss.unreadable == 0)
+        self.losses.iter().all(|loss| {
+            // A quarter of all copies are theirs: in no order it would take four times as many.
+            let is_ordered = loss.copies_until_none_single < 2 * loss.single_blocks;
+            loss.unreadable == 0
+                && loss.reads_failed == 0
+                && (is_ordered || loss.lost != Lost::TwoAtOnce)
+        })
     }
 
     /// Returns the results as tables.

@@ -1,13 +1,13 @@
 //! Slow: what readers notice of one holder that is slow, and how many requests more that costs.
 //!
 //! Five peers, each with a cable of the same width; they read from a peer that has no copy of its own, what the slow one holds.
-//! Beside it being quick, that one answers ten times slower (a cable of a tenth of the width), or a second later. No peer keeps
+//! Beside it being quick, that one answers ten times slower (a cable of a tenth of the width), or a second later: as a follower, and as the leader. No peer keeps
 //! anything in memory that was read, so that each read asks a holder. Never: judges time; each spell has a healthy one before it.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use serde::Serialize;
 
 use super::readers::{Latencies, Readers, tell};
@@ -43,7 +43,9 @@ const DELAY: Duration = Duration::from_secs(1);
 const READERS: (u64, Duration) = (2, Duration::from_millis(20));
 /// How long one condition is measured.
 const SPELL: Duration = Duration::from_secs(15);
-/// How long storing may take.
+/// Longer than it takes to elect somebody, or to hear of it.
+const ELECTION: Duration = Duration::from_secs(3);
+/// How long storing may take, and getting a certain leader.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 /// Wanted: most blocks that holders read beyond those that were asked for, as a part of these.
@@ -71,6 +73,8 @@ pub(super) struct Slow {
 #[derive(Clone, Debug, Serialize)]
 struct Spell {
     fault: Fault,
+    /// Whether the slow one led when it became slow.
+    leads: bool,
     object_bytes: u64,
     healthy: Latencies,
     slow: Latencies,
@@ -121,9 +125,6 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
 
     let asked = net.state().node(ASKED)?.clone();
     let slow = net.state().node(SLOW)?.clone();
-    // Who leads has a part in what is agreed on; that is not what is measured here.
-    let leader = net.cluster_at(&asked).await?.leader;
-    ensure!(leader.as_ref() != Some(&slow.peer_id), "{SLOW} leads: run it again");
     let short = held_by_one(&http, &short, (&slow.http, &asked.http)).await?;
     ensure!(!short.is_empty(), "no short object is held by {SLOW} and not by {ASKED}");
 
@@ -132,13 +133,16 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
     }
     let mut spells = Vec::new();
     for fault in [Fault::TenTimesSlower, Fault::OneSecondLate] {
-        for (kept, bytes, blocks) in [(&short, SHORT_BYTES, 1), (&long, LONG_BYTES, LONG_BLOCKS)] {
+        let (short, long) = ((&short, SHORT_BYTES, 1), (&long, LONG_BYTES, LONG_BLOCKS));
+        for ((kept, bytes, blocks), leads) in [(short, false), (long, false), (short, true)] {
+            elect(net, leads).await?;
             let healthy = spell(&http, (&asked.http, &urls), kept, blocks).await?;
             fault.begin(net)?;
             let slow = spell(&http, (&asked.http, &urls), kept, blocks).await?;
             fault.end(net)?;
             spells.push(Spell {
                 fault,
+                leads,
                 object_bytes: bytes,
                 healthy: healthy.latencies,
                 slow: slow.latencies,
@@ -158,6 +162,26 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
         bytes_per_s_each: WIDTH,
         spells,
     })
+}
+
+/// Holds leaders up until the slow one `leads`, or until it does not.
+async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
+    let nodes = &net.state().clusters.first().context("there is a cluster")?.nodes;
+    until(PATIENCE, async || {
+        let id = net.cluster_at(net.state().node(ASKED)?).await?.leader;
+        let leader = nodes.iter().find(|node| Some(&node.peer_id) == id.as_ref());
+        let leader = &leader.context("nobody leads")?.name;
+        if (leader == SLOW) == leads {
+            return Ok(());
+        }
+        net.pause(leader)?;
+        pause(ELECTION).await;
+        net.resume(leader)?;
+        pause(ELECTION).await;
+        bail!("{leader} led")
+    })
+    .await
+    .map(drop)
 }
 
 /// Returns the objects of one block each that the one peer holds and the other does not. Nobody else may read meanwhile: a
@@ -249,6 +273,11 @@ impl Fault {
 }
 
 impl Slow {
+    /// Says whether no read failed, and no more was read than is wanted. Times are not judged.
+    pub(super) fn holds(&self) -> bool {
+        self.spells.iter().all(|spell| spell.failed == 0 && spell.extra_slow <= EXTRA_WANTED)
+    }
+
     /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
@@ -263,6 +292,7 @@ impl Slow {
             "slow: p50 ms",
             "p95 ms",
             "p99 ms",
+            "longest ms",
             "reads",
             "p99 ratio",
             "wanted",
@@ -276,14 +306,16 @@ impl Slow {
         let mut table = Table::new(title, &headings);
         for spell in &self.spells {
             let (healthy, slow) = (spell.healthy, spell.slow);
+            let role = if spell.leads { "leader " } else { "" };
             table.row([
-                format!("{}, {} KiB", spell.fault.words(), spell.object_bytes >> 10),
+                format!("{role}{}, {} KiB", spell.fault.words(), spell.object_bytes >> 10),
                 format!("{:.1}", healthy.p50_ms),
                 format!("{:.1}", healthy.p99_ms),
                 healthy.reads.to_string(),
                 format!("{:.1}", slow.p50_ms),
                 format!("{:.1}", slow.p95_ms),
                 format!("{:.1}", slow.p99_ms),
+                format!("{:.0}", slow.max_ms),
                 slow.reads.to_string(),
                 format!("{:.2}", spell.p99_ratio),
                 format!("{:.2}", spell.p99_wanted),

@@ -13,8 +13,10 @@ const SEED: u64 = 1;
 /// Parts of the objects that a cache holds, in percent.
 const PARTS_PERCENT: [usize; 3] = [10, 20, 40];
 
-/// Least rate that is wanted, as a part of the better of LRU and LFU. No bound: steady traces miss it.
+/// Least rate that is wanted, as a part of the better of LRU and LFU.
 const OF_THE_BETTER_MIN: f64 = 0.95;
+/// The cache, in percent of all objects, that is wanted to be better than both.
+const AHEAD_AT_PERCENT: usize = 20;
 
 /// What was found.
 #[derive(Clone, Debug, Serialize)]
@@ -74,9 +76,19 @@ impl Row {
     fn of_the_better(&self) -> f64 {
         self.peers / self.lru.max(self.lfu)
     }
+
+    fn holds(&self) -> bool {
+        let rate = self.of_the_better();
+        if self.part_percent == AHEAD_AT_PERCENT { rate > 1.0 } else { rate >= OF_THE_BETTER_MIN }
+    }
 }
 
 impl Rates {
+    /// Says whether every rate is as wanted.
+    pub(in crate::bench) fn holds(&self) -> bool {
+        self.rows.iter().all(Row::holds)
+    }
+
     /// Returns the results as tables.
     pub(in crate::bench) fn tables(&self) -> Vec<Table> {
         let title = format!(
@@ -98,7 +110,7 @@ impl Rates {
         for row in &self.rows {
             let percent = |rate: f64| format!("{:.1}", 100.0 * rate);
             let of_the_better = row.of_the_better();
-            let verdict = if of_the_better >= OF_THE_BETTER_MIN { "pass" } else { "FAIL" };
+            let verdict = if row.holds() { "pass" } else { "FAIL" };
             table.row([
                 row.trace.to_owned(),
                 format!("{} %", row.part_percent),
@@ -115,7 +127,7 @@ impl Rates {
         table.remark("changing: each popular rank goes to another object once, and 2 % of the requests are scans");
         table.remark("LFU counts while it holds, \"LFU, all\" counts everything for ever; the optimum knows the future");
         table.remark(format!(
-            "of the better: Shoal over the better of LRU and LFU; at least {OF_THE_BETTER_MIN} is wanted"
+            "of the better: Shoal over the better of LRU and LFU; at least {OF_THE_BETTER_MIN} is wanted, and more than 1 at {AHEAD_AT_PERCENT} %"
         ));
         vec![table]
     }

@@ -131,13 +131,8 @@ impl Client {
         Ok(())
     }
 
-    /// Returns a key: four of five times one of a fifth of them.
     fn key(&mut self) -> u32 {
-        let count = u64::from(self.world.objects.count());
-        let bound = if self.prng.chance(4, 5) { count / 5 } else { count };
-        // The popular ones are in all folders.
-        let drawn = self.prng.below(bound.max(1)) * 5 % count;
-        u32::try_from(drawn).unwrap_or(0)
+        draw_key(&mut self.prng, self.world.objects.count())
     }
 
     async fn read(&mut self) -> Result<(), String> {
@@ -252,5 +247,30 @@ impl Client {
             pause(wait).await;
             wait = (2 * wait).min(PAUSE_MAX);
         }
+    }
+}
+
+/// Returns one of `count` keys: four of five times one of a fifth of them, which are in all folders.
+fn draw_key(prng: &mut Prng, count: u32) -> u32 {
+    let popular = 5 * prng.below(u64::from(count / 5).max(1));
+    let drawn = if prng.chance(4, 5) { popular } else { popular + 1 + prng.below(4) };
+    u32::try_from(drawn).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::Prng;
+
+    use super::draw_key;
+
+    #[test]
+    fn every_key_is_drawn_and_a_fifth_of_them_four_of_five_times() {
+        let (mut prng, mut times) = (Prng::new(1), [0_u32; 500]);
+        for _ in 0..100_000 {
+            times[draw_key(&mut prng, 500) as usize] += 1;
+        }
+        times.sort_unstable();
+        assert!(times[0] > 0);
+        assert!((79_000..81_000).contains(&times[400..].iter().sum::<u32>()));
     }
 }
