@@ -163,7 +163,7 @@ impl Testnet {
         serde_json::from_str(&text).with_context(|| format!("node {} gave no cluster", node.name))
     }
 
-    /// Returns when every running node knows every running node of its cluster as alive.
+    /// Returns when every running node knows every running node of its cluster as alive, or as being drained.
     ///
     /// # Errors
     /// That takes too long, or a node dies meanwhile.
@@ -175,9 +175,10 @@ impl Testnet {
                 daemon::wait_until(node, "find all others", || async {
                     self.cluster_at(node).await.is_ok_and(|seen| {
                         running.iter().all(|other| {
-                            seen.peers
-                                .iter()
-                                .any(|peer| peer.peer_id == other.peer_id && peer.state == "alive")
+                            seen.peers.iter().any(|peer| {
+                                peer.peer_id == other.peer_id
+                                    && ["alive", "draining"].contains(&peer.state.as_str())
+                            })
                         })
                     })
                 })
