@@ -8,8 +8,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::PeerId;
+use crate::limits::PARTITIONS;
 use crate::placement::{Partition, Placement};
 use crate::topology::{Epoch, Zone};
+
+/// An index that no peer of a topology has.
+const NOBODY: u16 = u16::MAX;
 
 /// How a peer is away. Those who are replaced come first in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,35 +33,45 @@ pub struct Scope {
     pub absent: BTreeMap<PeerId, Absence>,
 }
 
+impl Scope {
+    fn is_replaced(&self, peer: PeerId) -> bool {
+        self.absent.get(&peer) == Some(&Absence::Replaced)
+    }
+}
+
 /// Who should hold each partition, in one peer's view. Keep it while the scope stays the same.
 ///
-/// Memory: little, beside the placement, while nobody is replaced; some 150 bytes for each partition of those
-/// who are.
+/// Memory: 256 KiB for each peer that is replaced, and never more than the placement takes.
 #[derive(Clone, Debug)]
 pub struct Desired {
     placement: Arc<Placement>,
     scope: Scope,
-    /// The sets of partitions with somebody who is replaced.
-    changed: BTreeMap<Partition, Vec<PeerId>>,
+    /// Peers by their index in the topology, as many for each partition: who stands in, best first, then [`NOBODY`].
+    stand_ins: Vec<u16>,
 }
 
 impl Desired {
     /// Returns who should hold what by a placement and who is absent.
     ///
-    /// Cost: O(partitions), about a millisecond; with replaced peers also O(peers · log peers) for each of
-    /// their partitions.
+    /// Cost: O(peers); with replaced peers O(partitions), and O(peers · log peers) for each of theirs.
     #[must_use]
     pub fn new(placement: Arc<Placement>, scope: Scope) -> Self {
-        let mut changed = BTreeMap::new();
-        let is_replaced = |peer: &PeerId| scope.absent.get(peer) == Some(&Absence::Replaced);
-        if scope.absent.values().any(|absence| *absence == Absence::Replaced) {
+        let (topology, mut stand_ins) = (placement.topology(), Vec::new());
+        let (members, copies) = (topology.peers(), topology.copies().get());
+        let replaced = members.iter().filter(|member| scope.is_replaced(member.id)).count();
+        let width = replaced.min(copies).min(members.len().saturating_sub(copies));
+        if width > 0 {
+            let index = |peer: PeerId| {
+                u16::try_from(members.binary_search_by_key(&peer, |member| member.id).ok()?).ok()
+            };
+            stand_ins.reserve_exact(width * PARTITIONS as usize);
             for partition in Partition::all() {
-                if placement.replica_set(partition).any(|peer| is_replaced(&peer)) {
-                    changed.insert(partition, with_stand_ins(&placement, partition, is_replaced));
-                }
+                let found =
+                    stand_ins_of(&placement, partition, &scope).into_iter().filter_map(index);
+                stand_ins.extend(found.chain(core::iter::repeat(NOBODY)).take(width));
             }
         }
-        Self { placement, scope, changed }
+        Self { placement, scope, stand_ins }
     }
 
     /// Returns the placement behind it.
@@ -80,9 +94,12 @@ impl Desired {
 
     /// Returns who should hold a partition, best first: the replica set, those who stand in behind it.
     pub fn peers(&self, partition: Partition) -> impl Iterator<Item = PeerId> + '_ {
-        let changed = self.changed.get(&partition);
-        let placed = changed.is_none().then(|| self.placement.replica_set(partition));
-        changed.into_iter().flatten().copied().chain(placed.into_iter().flatten())
+        let width = self.stand_ins.len() / PARTITIONS as usize;
+        let row = self.stand_ins.iter().skip(partition.index() * width).take(width);
+        let members = self.placement.topology().peers();
+        let stand_ins = row.filter_map(|index| Some(members.get(usize::from(*index))?.id));
+        let placed = self.placement.replica_set(partition);
+        placed.filter(|peer| !self.scope.is_replaced(*peer)).chain(stand_ins)
     }
 
     /// Says whether a peer is thought to be there.
@@ -129,18 +146,18 @@ impl Desired {
     }
 }
 
-/// Returns the replica set of a partition without those who are replaced, then as many others in their
-/// order: from zones that have no copy yet, while there are such.
-fn with_stand_ins(
-    placement: &Placement,
-    partition: Partition,
-    is_replaced: impl Fn(&PeerId) -> bool,
-) -> Vec<PeerId> {
+/// Returns who takes the places of those of a replica set who are replaced: as many others in their order, from zones that have no copy
+/// yet, while there are such.
+fn stand_ins_of(placement: &Placement, partition: Partition, scope: &Scope) -> Vec<PeerId> {
+    let is_replaced = |peer: &PeerId| scope.is_replaced(*peer);
+    if !placement.replica_set(partition).any(|peer| is_replaced(&peer)) {
+        return Vec::new();
+    }
     let topology = placement.topology();
     let zone = |peer: PeerId| topology.peer(peer).map(|found| &found.zone);
     let mut peers: Vec<PeerId> =
         placement.replica_set(partition).filter(|peer| !is_replaced(peer)).collect();
-    let count = placement.replica_set(partition).len();
+    let (stayed, count) = (peers.len(), placement.replica_set(partition).len());
     let ranked = placement.ranked(partition, topology.peers().len());
     let mut spares: Vec<PeerId> =
         ranked.into_iter().skip(count).filter(|peer| !is_replaced(peer)).collect();
@@ -149,5 +166,26 @@ fn with_stand_ins(
         let fresh = spares.iter().position(|peer| !zones.contains(&zone(*peer)));
         peers.push(spares.remove(fresh.unwrap_or(0)));
     }
-    peers
+    peers.split_off(stayed)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::placement::Partition;
+    use crate::repair::Absence;
+    use crate::repair::testing::{desired, placement};
+
+    #[test]
+    fn in_one_zone_the_best_ranked_who_are_left_should_hold_however_many_are_replaced() {
+        let placement = placement(5, 3);
+        for replaced in 0..=5 {
+            let absent: Vec<_> = (1..=replaced).map(|number| (number, Absence::Replaced)).collect();
+            let desired = desired(&placement, &absent);
+            for partition in Partition::all() {
+                let ranked = placement.ranked(partition, 5).into_iter();
+                let left = ranked.filter(|peer| desired.is_live(*peer)).take(3);
+                assert!(desired.peers(partition).eq(left), "{replaced} replaced, {partition:?}");
+            }
+        }
+    }
 }

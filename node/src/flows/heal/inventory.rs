@@ -29,7 +29,7 @@ const AGE_SCANS: u32 = 10;
 /// Rows added to a summary at a time.
 const SCAN_ROWS: usize = 4096;
 
-/// Answers to who should hold what that are remembered, each with some 12 MiB where many are replaced. Askers
+/// Answers to who should hold what that are remembered, each as large as a placement at most. Askers
 /// see mostly the same ones away.
 const DESIRED_MAX: usize = 3;
 
