@@ -37,7 +37,7 @@ fn verified(bytes: impl Into<Bytes>) -> VerifiedBlock {
     VerifiedBlock::check(Cid::of(Codec::Raw, &bytes), bytes).unwrap()
 }
 
-/// Returns the block of a number: 1,000 bytes.
+/// Returns the block of a number: 1,000 bytes, which take 1,024.
 fn block(number: u64) -> VerifiedBlock {
     let words = number.to_le_bytes();
     verified(words.repeat(125))
@@ -69,7 +69,7 @@ fn what_was_put_is_found_and_counted() {
     assert_eq!(cache.get(&block(2).cid()), None);
     let metrics = cache.metrics();
     assert_eq!((metrics.hits.get(), metrics.misses.get()), (1, 2));
-    assert_eq!(metrics.held_bytes.get(), 1_000 + i64::from(ENTRY_OVERHEAD_BYTES));
+    assert_eq!(metrics.held_bytes.get(), 1_024 + i64::from(ENTRY_OVERHEAD_BYTES));
     assert_eq!(metrics.capacity_bytes.get(), 1 << 20);
 }
 
@@ -167,7 +167,7 @@ fn a_small_block_does_not_keep_the_memory_it_came_in() {
 #[test]
 fn a_scan_leaves_what_is_wanted_again_and_again() {
     // Given a cache for a hundred blocks that is in use, and twenty that are read over and over.
-    let cache = BlockCache::new(100 * (1_000 + u64::from(ENTRY_OVERHEAD_BYTES)));
+    let cache = BlockCache::new(100 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
     read_all(&cache, 3_000..3_100);
     for _ in 0..10 {
         read_all(&cache, 0..20);
@@ -181,7 +181,7 @@ fn a_scan_leaves_what_is_wanted_again_and_again() {
 
 #[test]
 fn what_is_wanted_anew_displaces_what_is_wanted_no_more() {
-    let cache = BlockCache::new(100 * (1_000 + u64::from(ENTRY_OVERHEAD_BYTES)));
+    let cache = BlockCache::new(100 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
     for _ in 0..20 {
         read_all(&cache, 0..100);
     }
@@ -209,7 +209,7 @@ fn equal_reads_keep_equal_blocks() {
 
 #[test]
 fn what_fills_the_cache_and_comes_once_pushes_out_nothing_that_came_twice() {
-    let cache = BlockCache::new(8 * (1_000 + u64::from(ENTRY_OVERHEAD_BYTES)));
+    let cache = BlockCache::new(8 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
     assert_eq!((read_all(&cache, 0..6), read_all(&cache, 0..6)), (0, 6));
     assert_eq!(read_all(&cache, 100..165), 0);
     assert_eq!(read_all(&cache, 0..6), 6);
@@ -220,7 +220,7 @@ fn what_is_popular_stays_once_the_cache_is_full() {
     // One in five is popular, four of five reads are for these, and there is room for just as many. Counts for a quarter of
     // them, as moka has them by itself, find 140,525 of 200,000.
     let blocks: Vec<VerifiedBlock> = (0..2_000).map(block).collect();
-    let cache = BlockCache::new(400 * (1_000 + u64::from(ENTRY_OVERHEAD_BYTES)));
+    let cache = BlockCache::new(400 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
     let (mut prng, mut found) = (Prng::new(1), 0);
     for _ in 0..200_000 {
         let among = if prng.chance(4, 5) { 0..400 } else { 400..2_000 };

@@ -9,6 +9,12 @@ use bytes::Bytes;
 
 use super::ENTRY_OVERHEAD_BYTES;
 
+/// Returns the memory that so many bytes take: the allocator has four sizes for each doubling (jemalloc(3), "size classes"). Of a long block
+/// only the pages count that were written.
+fn allocated(length: usize) -> usize {
+    length.next_multiple_of((length.next_power_of_two() / 8).clamp(16, 4 << 10))
+}
+
 /// See the module.
 #[derive(Debug)]
 pub(super) struct Slot {
@@ -18,7 +24,7 @@ pub(super) struct Slot {
 
 impl Slot {
     pub(super) fn new(bytes: Bytes) -> Self {
-        let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+        let length = u32::try_from(allocated(bytes.len())).unwrap_or(u32::MAX);
         Self { weight: length.saturating_add(ENTRY_OVERHEAD_BYTES), bytes: Mutex::new(Some(bytes)) }
     }
 

@@ -10,7 +10,7 @@ use node::cache::{BlockCache, ENTRY_OVERHEAD_BYTES, VerifiedBlock};
 use protocol::{Cid, Codec};
 
 /// Bytes of each object.
-const OBJECT_BYTES: usize = 1_000;
+const OBJECT_BYTES: usize = 1_024;
 
 /// Something that holds a part of the objects.
 pub(super) trait Policy {
