@@ -25,6 +25,9 @@ const REST: Duration = Duration::from_secs(3);
 /// How often it rests for that at most.
 const REST_EVERY: Duration = Duration::from_secs(60);
 
+/// After so long without a repair, the rate that was reached says nothing of the clients of now (RFC 7661, 4.4.3).
+const IDLE: Duration = Duration::from_secs(300);
+
 /// Bounds of the rate of repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BudgetSettings {
@@ -35,7 +38,7 @@ pub struct BudgetSettings {
     /// The same for what is urgent: blocks that may be lost with one more peer.
     pub bytes_per_second_urgent: u64,
     /// Requests per second while nobody is served: small blocks cost what bytes do not show. Falls and rises
-    /// with the bytes, to no less than one per second.
+    /// with the bytes, to no less than one per second, and is reached at [`REPAIR_RATE`] at the latest.
     pub requests_per_second_max: u64,
     /// How much may be saved up, in time at the present rate: so much begins at once after a pause.
     pub burst: Duration,
@@ -107,6 +110,8 @@ pub struct Budget {
     requests: Bucket,
     at: Instant,
     watcher: Watcher,
+    /// When a repair was to start last.
+    asked_at: Instant,
     /// Whether what was to start last is urgent.
     is_urgent: bool,
     /// Whether a repair had to wait since the rate was last changed.
@@ -136,6 +141,7 @@ impl Budget {
             requests: empty,
             at: now,
             watcher: Watcher::default(),
+            asked_at: now,
             is_urgent: false,
             was_short: false,
             was_disturbed: false,
@@ -157,9 +163,11 @@ impl Budget {
         // A request of hundreds that takes long by chance makes one look bad, and not the next one.
         let is_disturbed = verdict == Verdict::Disturbed;
         let is_again = core::mem::replace(&mut self.was_disturbed, is_disturbed) && is_disturbed;
+        // What is urgent may be faster than the rate, which is not to blame then.
+        let urgent = self.settings.bytes_per_second_urgent.clamp(min, self.rate);
+        let floor = if self.is_urgent { urgent } else { min };
         self.rate = match verdict {
-            // What is urgent may be faster than the rate, which is not to blame then.
-            Verdict::Disturbed if is_again && !self.is_urgent => (self.rate / 2).max(min),
+            Verdict::Disturbed if is_again => (self.rate / 2).max(floor),
             Verdict::Disturbed => self.rate,
             Verdict::Calm => grown((self.rate / GROWTH).max(1)),
             Verdict::Nobody => grown(self.rate),
@@ -178,6 +186,11 @@ impl Budget {
     /// When to try again.
     pub fn start(&mut self, now: Instant, bytes: u64, is_urgent: bool) -> Result<(), Instant> {
         self.pass(now);
+        if now.since(core::mem::replace(&mut self.asked_at, now)) >= IDLE {
+            self.rate = self.settings.bytes_per_second_min;
+            self.bytes.saved = self.bytes.saved.min(0);
+            self.requests.saved = self.requests.saved.min(0);
+        }
         self.is_urgent = is_urgent;
         let at = self.next_deadline();
         if at > now {
@@ -221,8 +234,9 @@ impl Budget {
 
     fn request_rate(&self) -> u64 {
         let max = u128::from(self.settings.requests_per_second_max);
-        let rate = max * u128::from(self.bytes_per_second())
-            / u128::from(self.settings.bytes_per_second_max);
+        // Or a higher bound of bytes would mean fewer requests at every rate below it.
+        let full = self.settings.bytes_per_second_max.min(REPAIR_RATE);
+        let rate = max * u128::from(self.bytes_per_second().min(full)) / u128::from(full);
         u64::try_from(rate).unwrap_or(u64::MAX).max(1)
     }
 

@@ -246,6 +246,36 @@ fn a_rate_that_nobody_uses_does_not_grow() {
     assert_eq!(peer.budget.bytes_per_second(), 10_000);
 }
 
+#[test]
+fn what_is_urgent_yields_down_to_its_own_rate() {
+    let micros = |rate: u64| if rate > 0 { 50_000 } else { 1_000 };
+    let mut peer = Peer::new();
+    peer.is_urgent = true;
+    peer.go_on(20, 40, micros, 0);
+    peer.go_on(20, 0, micros, 20_000);
+    assert_eq!(peer.budget.bytes_per_second(), SETTINGS.bytes_per_second_max);
+    peer.go_on(60, 40, micros, 20_000);
+    assert_eq!(peer.budget.bytes_per_second(), SETTINGS.bytes_per_second_urgent);
+}
+
+#[test]
+fn a_repair_long_after_another_begins_as_slowly() {
+    let mut peer = Peer::new();
+    peer.go_on(20, 0, |_| 0, 50_000);
+    peer.go_on(600, 40, |_| 1_000, 0);
+    assert_eq!(peer.go_on(1, 40, |_| 1_000, 50_000), 1);
+}
+
+#[test]
+fn a_higher_bound_slows_no_small_blocks() {
+    let [usual, higher] =
+        [BudgetSettings::default(), BudgetSettings::at_most(1 << 40)].map(|settings| {
+            let mut peer = Peer { budget: Budget::new(Instant::ZERO, settings), ..Peer::new() };
+            peer.go_on(3, 0, |_| 0, 4_096)
+        });
+    assert!(higher >= usual, "{higher} instead of {usual}");
+}
+
 proptest! {
     #[test]
     fn no_history_starts_more_than_the_highest_rate_or_stops_for_good(seed: u64) {
