@@ -70,7 +70,7 @@ impl Watch {
     fn take(&mut self, now: Instant, seen: Seen) -> bool {
         // Who is no member any more is not waited for either.
         for peer in self.seen.back(&seen) {
-            self.absences.seen(*peer);
+            self.absences.seen(now, *peer);
         }
         for peer in &seen.absent {
             self.absences.lost(now, *peer);

@@ -32,7 +32,7 @@ impl World {
         }
         for (other, is_up) in up {
             if is_up {
-                node.absences.seen(other);
+                node.absences.seen(self.now, other);
             } else {
                 node.absences.lost(self.now, other);
             }
