@@ -198,7 +198,12 @@ impl<E: Env> Healer<E> {
         let lacking = self.plan.update(now, is_own, repairs);
         let was_asked = |partition| is_complete && asked_about.contains(&partition);
         let to_give = self.plan.update(now, was_asked, hand_overs);
-        for Updated { stopped, bytes_brought } in [lacking, to_give] {
+        // What it planned as a steward, or as one who had no place, is up to the steward of now.
+        let is_anothers = |partition| {
+            desired.should_hold(partition, own) && desired.steward(partition) != Some(own)
+        };
+        let left = Updated { bytes_brought: 0, ..self.plan.update(now, is_anothers, Vec::new()) };
+        for Updated { stopped, bytes_brought } in [lacking, to_give, left] {
             // Of a round that remembered only a part nobody knows what was brought.
             self.meter.copied(now, if is_cut { 0 } else { bytes_brought });
             for abort in stopped.iter().filter_map(|id| self.aborts.remove(id)) {

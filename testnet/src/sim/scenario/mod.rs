@@ -26,6 +26,8 @@ mod plan;
 mod redundancy;
 mod requests;
 #[cfg(test)]
+mod return_test;
+#[cfg(test)]
 mod slow_test;
 #[cfg(test)]
 mod spread_test;

@@ -1,0 +1,39 @@
+//! A peer that comes back with all that it had, after others have planned to replace it.
+
+use std::time::Duration;
+
+use protocol::topology::ReplicaCount;
+
+use super::formed::on_cluster;
+use super::plan::Plan;
+use super::requests::store;
+use crate::sim::Loss;
+
+/// Some rounds of comparing.
+const ROUNDS: Duration = Duration::from_secs(90);
+
+#[test]
+fn who_was_steward_in_its_place_forgets_what_it_planned() {
+    let unmoved = |plan: &mut Plan| {
+        plan.replicas = ReplicaCount::new(3).expect("three are few");
+        plan.heal.away = Duration::from_secs(5);
+        plan.heal.settle = 10 * ROUNDS;
+    };
+    on_cluster(8, 5, unmoved, async |cluster| {
+        let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
+        let gateway = hosts[0].node().expect("it runs");
+        let lacking = async || {
+            clock.sleep(ROUNDS).await;
+            gateway.repair_status_of_all().await.expect("it answers").blocks_missing_copies
+        };
+        clock.sleep(Duration::from_secs(10)).await;
+        for _ in 0..40 {
+            store(&gateway, 4_000).await;
+        }
+        assert_eq!(lacking().await, 0);
+        hosts[4].end(Loss::Process);
+        assert!(lacking().await > 0);
+        hosts[4].boot();
+        assert_eq!(lacking().await, 0);
+    });
+}
