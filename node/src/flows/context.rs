@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use protocol::limits::{TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX};
+use protocol::metadata::voters::may_leave;
 use protocol::metadata::{query, session_of};
 use protocol::repair::Foreground;
 use protocol::transfer::{Pace, SpreadRule};
@@ -218,13 +219,19 @@ impl<E: Env> Context<E> {
         }
     }
 
-    /// Says whether somebody who is there holds what this peer holds, or will once it has gone.
+    /// Says whether somebody who is there holds what this peer holds, or will once it has gone, and the others can agree without it.
     pub(super) fn can_be_spared(&self) -> bool {
         let view = self.peers.view();
         let topology = view.placement().topology();
         let others = topology.peers().iter().filter(|peer| peer.id != view.own());
         let mut holders = others.filter(|peer| peer.capacity_bytes > 0 && view.is_there(peer.id));
-        topology.copies().get() > 1 && holders.next().is_some()
+        let status = self.meta.status();
+        let there = status.members.iter().filter(|seat| view.is_there(seat.peer));
+        let live = there.map(|seat| seat.raft_id.0).collect();
+        let voters = status.voters().iter().map(|voter| voter.0).collect();
+        topology.copies().get() > 1
+            && holders.next().is_some()
+            && may_leave(status.raft_id.0, &live, &voters)
     }
 
     /// Returns how many transfers are under way for clients.

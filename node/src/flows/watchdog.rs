@@ -1,7 +1,7 @@
 //! Ending a peer whose disk hangs.
 //!
 //! It would go on saying that it lives, so that nobody would take its place as a holder or as a steward. Owns nothing. Never: touches the
-//! disk; ends a peer whose blocks nobody else holds.
+//! disk; ends a peer whose blocks nobody else holds, or whose vote is needed.
 
 use std::time::Duration;
 

@@ -92,11 +92,14 @@ async fn ensure_no_last_copy<E: Env>(context: &Context<E>) -> Result<(), Fault> 
         let cids = context.store.owned_after(OwnerId::REPAIR, after, HAS_CIDS_MAX).await?;
         let Some(last) = cids.last().copied() else { return Ok(()) };
         let view = context.peers.view();
+        // Two that leave must not each rely on the other.
+        let draining = view.peers().values().filter(|info| info.draining).map(|info| info.id);
+        let leaving: Vec<PeerId> = draining.chain([view.own()]).collect();
         for cid in cids {
             if !view.is_left_alone_with(&cid) {
                 continue;
             }
-            let others = view.besides(&[view.own()]);
+            let others = view.besides(&leaving);
             if holder::find(context, cid, others, BLOCK_REQUEST_TIMEOUT).await.is_none() {
                 let detail = format!(
                     "this peer's index was made anew, and it has the last copy of block {cid}: those who knew whether it is wanted are away. Bring them back, or download what is needed and upload it anew, then remove the peer by force"

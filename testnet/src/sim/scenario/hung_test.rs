@@ -8,7 +8,7 @@ use protocol::topology::ReplicaCount;
 use super::formed::{leads, on_cluster, until};
 use super::plan::Plan;
 use super::requests::store;
-use crate::sim::DiskHabits;
+use crate::sim::{DiskHabits, Loss};
 
 /// Small uploads at a time, and how often: more than may be under way.
 const UPLOADS: usize = 100;
@@ -37,7 +37,7 @@ fn late_copies_of_small_uploads_take_no_place_of_others() {
 }
 
 #[test]
-fn a_peer_whose_disk_hangs_ends_and_those_that_are_idle_do_not() {
+fn a_peer_whose_disk_hangs_ends_once_its_vote_is_spared_and_those_that_are_idle_do_not() {
     let three = |plan: &mut Plan| plan.replicas = ReplicaCount::new(3).expect("three are few");
     on_cluster(8, 3, three, async |cluster| {
         let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
@@ -48,6 +48,12 @@ fn a_peer_whose_disk_hangs_ends_and_those_that_are_idle_do_not() {
         store(&hosts[0].node().expect("it runs"), 100_000).await;
         clock.sleep(HANGS / 3).await;
         assert!(hung.node().is_some(), "a disk may take its time");
+        let other =
+            hosts[1..].iter().find(|host| host.number != hung.number).expect("there are three");
+        other.end(Loss::Process);
+        clock.sleep(HANGS / 3).await;
+        assert!(hung.node().is_some(), "the last one would have no majority");
+        other.boot();
         until(cluster, "it ends", || hung.node().is_none()).await;
         clock.sleep(HANGS).await;
         assert_eq!(hosts.iter().filter_map(|host| host.node()).count(), 2);
