@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use crate::http::Http;
 
 /// How long a request may take: longer than a peer tries on behalf of its client.
-const REQUEST_PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const REQUEST_PATIENCE: Duration = Duration::from_secs(30);
 
 /// What became of a request.
 #[derive(Debug)]

@@ -42,7 +42,8 @@ type Place = (String, Cid);
 /// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     one_pass(ctx).await.context("many copies on one peer")?;
-    all_but_one(ctx).await.context("all copies but one")
+    all_but_one(ctx).await.context("all copies but one")?;
+    read_first(ctx).await.context("read before a scrub")
 }
 
 /// Half of the blocks of one peer are damaged; one pass that a client starts finds them all.
@@ -96,7 +97,41 @@ async fn all_but_one(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--scrub-within", WITHIN].map(ToOwned::to_owned).to_vec();
     let mut stage = ctx.stage(&UpOptions { flags, ..UpOptions::default() }).await?;
     let kept = store(ctx, &stage).await?;
-    let copies = copies(&stage, &kept).await?;
+    let damaged = damage_all_but_one(&mut stage, &kept).await?;
+    let took = whole(ctx, &stage, &damaged).await?;
+    let mut found = 0;
+    for url in stage.urls() {
+        found += ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
+    }
+    ensure!(found == damaged.len() as u64, "{found} found of {}", damaged.len());
+    read(ctx, &stage, &kept).await?;
+    ctx.note(format!(
+        "{found} copies, all but one of every block, written anew within {:.1} s, read within {WITHIN}",
+        took.as_secs_f64()
+    ));
+    Ok(())
+}
+
+/// The same damage, and readers come before any scrub: they get no wrong byte.
+async fn read_first(ctx: &Ctx) -> anyhow::Result<()> {
+    let mut stage = ctx.stage(&UpOptions::default()).await?;
+    let kept = store(ctx, &stage).await?;
+    let damaged = damage_all_but_one(&mut stage, &kept).await?.len();
+    read(ctx, &stage, &kept).await?;
+    let mut met = 0;
+    for url in stage.urls() {
+        met += ctx.http.metric(&url, "shoal_download_corrupt_blocks_total").await?;
+    }
+    ensure!(met > 0, "no reader came upon any of {damaged} damaged copies");
+    ctx.note(format!(
+        "readers came upon {damaged} damaged copies {met} times, and got no wrong byte"
+    ));
+    Ok(())
+}
+
+/// Damages all copies but one of every block, and returns which.
+async fn damage_all_but_one(stage: &mut Stage, kept: &[Kept]) -> anyhow::Result<Vec<Place>> {
+    let copies = copies(stage, kept).await?;
     // All of it under daemons that stand: none is written anew before the next is damaged.
     let names = stage.names();
     for name in &names {
@@ -115,18 +150,7 @@ async fn all_but_one(ctx: &Ctx) -> anyhow::Result<()> {
     damage(&damaged)?;
     let damaged: Vec<Place> = damaged.into_iter().map(|(place, _)| place.clone()).collect();
     stage.net().restart_all(&names.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-    let took = whole(ctx, &stage, &damaged).await?;
-    let mut found = 0;
-    for url in stage.urls() {
-        found += ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
-    }
-    ensure!(found == damaged.len() as u64, "{found} found of {}", damaged.len());
-    read(ctx, &stage, &kept).await?;
-    ctx.note(format!(
-        "{found} copies, all but one of every block, written anew within {:.1} s, read within {WITHIN}",
-        took.as_secs_f64()
-    ));
-    Ok(())
+    Ok(damaged)
 }
 
 /// Stores the objects through all peers in turn.

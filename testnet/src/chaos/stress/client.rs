@@ -1,6 +1,6 @@
 //! A client with three endpoints: it asks the next one where one does not answer, and judges what it is shown.
 //!
-//! Never: calls a request failed while one of its endpoints may still answer.
+//! Never: asks again where `shoal` would have given up.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use protocol::Prng;
 use protocol::api::Listing;
 use reqwest::{Method, RequestBuilder};
 
-use super::super::ask::{Answer, Reply, ask};
+use super::super::ask::{Answer, REQUEST_PATIENCE, send};
 use super::super::wait::{Watch, pause};
 use super::figures::Figures;
 use super::objects::{BUCKET, FOLDER, Left, Objects, folder, left, name};
@@ -20,7 +20,7 @@ use crate::http::Http;
 /// Endpoints of a client.
 pub(super) const ENDPOINTS: usize = 3;
 
-/// How long a client asks its endpoints before it calls a request failed: as long as `shoal` does where they do not say when to come back.
+/// How long a client asks its endpoints before it calls a request failed: no longer than `shoal` does where they do not say when to come back.
 const PATIENCE: Duration = Duration::from_secs(7);
 
 /// Pause after all endpoints were asked in vain, the first time; it doubles up to the other one.
@@ -213,7 +213,7 @@ impl Client {
         }
     }
 
-    /// Asks one endpoint after the other until one answers.
+    /// Asks one endpoint after the other until one answers; all of them again only where those that said anything said to come later.
     async fn ask(
         &mut self,
         what: What,
@@ -226,22 +226,27 @@ impl Client {
         // As one that starts anew: or the peer that never dies would have all clients in the end.
         self.at = 0;
         loop {
-            let mut faults = Vec::new();
+            let (mut faults, mut statuses) = (Vec::new(), Vec::new());
             for _ in 0..ENDPOINTS {
                 let url = &self.world.urls[self.endpoints[self.at % ENDPOINTS]];
                 let url = format!("{url}/api/v1/{path}");
-                match ask(with(self.world.http.request(method.clone(), &url))).await {
-                    Reply::Answered(answer) => {
+                let request = with(self.world.http.request(method.clone(), &url));
+                match send(request.timeout(REQUEST_PATIENCE)).await {
+                    Ok(answer) if matches!(answer.status, 429 | 500..) => {
+                        statuses.push(answer.status);
+                        faults.push(answer.problem());
+                    }
+                    Ok(answer) => {
                         self.world.figures.took(what, watch.elapsed());
                         return Ok(answer);
                     }
-                    Reply::NotSent => faults.push("nobody listens".to_owned()),
-                    Reply::Unknown(why) => faults.push(why),
+                    Err(fault) => faults.push(format!("{:#}", anyhow::Error::from(fault))),
                 }
                 self.world.asked_again.fetch_add(1, Ordering::Relaxed);
                 self.at += 1;
             }
-            if watch.elapsed() > PATIENCE {
+            let is_for_good = statuses.iter().any(|status| !matches!(status, 429 | 503));
+            if statuses.is_empty() || is_for_good || watch.elapsed() > PATIENCE {
                 return Err(format!("{method} {path} had no answer: {}", faults.join("; ")));
             }
             pause(wait).await;
