@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Output, Stdio};
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -100,9 +101,19 @@ fn a_lost_lease_ends_the_command_and_what_it_started() {
     assert_exit(&ended, 4, "the lease is over");
     assert_eq!(fs::read_to_string(home.path().join("log")).unwrap(), "started\ntold\n");
     let pid = fs::read_to_string(home.path().join("pid")).unwrap();
-    assert!(!is_running(pid.trim()), "what it started has ended, too");
+    assert!(ends(pid.trim()), "what it started has ended, too");
     let renewed = &operations(&peer)[1];
     assert_eq!((renewed.0.as_str(), &renewed.1["fence"]), ("renew", &json!(7)));
+}
+
+/// Says whether a process ends: one that was killed is there until it is next given a processor.
+#[expect(clippy::disallowed_methods, reason = "a real process ends in real time")]
+fn ends(pid: &str) -> bool {
+    let begun = Instant::now();
+    while is_running(pid) && begun.elapsed() < Duration::from_secs(60) {
+        std::thread::yield_now();
+    }
+    !is_running(pid)
 }
 
 fn is_running(pid: &str) -> bool {
