@@ -21,6 +21,9 @@ use crate::rpc::Rpc;
 /// Gossip messages on their way out. More means that the network is stuck, and gossip repeats itself.
 const SENDS_MAX: usize = 64;
 
+/// Changes of the known peers on their way to the disk. More means that it hangs.
+const SAVES_MAX: usize = 1_024;
+
 /// What the rest of the program tells the task.
 #[derive(Debug)]
 pub(super) enum Command {
@@ -38,6 +41,7 @@ pub(super) struct Task<E: Env> {
     rpc: Rpc<E>,
     view: Arc<RwLock<Arc<View>>>,
     sends: Arc<Semaphore>,
+    saves: mpsc::Sender<Batch>,
     used_bytes: u64,
     addresses: Vec<String>,
     disconnected: BTreeSet<PeerId>,
@@ -54,6 +58,8 @@ impl<E: Env> Task<E> {
         view: Arc<RwLock<Arc<View>>>,
     ) -> Self {
         let sends = Arc::new(Semaphore::new(SENDS_MAX));
+        let (saves, batches) = mpsc::channel(SAVES_MAX);
+        env.spawn("peers.save", save(env.clone(), batches));
         Self {
             env,
             settings,
@@ -61,6 +67,7 @@ impl<E: Env> Task<E> {
             rpc,
             view,
             sends,
+            saves,
             used_bytes: 0,
             addresses: Vec::new(),
             disconnected: BTreeSet::new(),
@@ -142,7 +149,7 @@ impl<E: Env> Task<E> {
         let before: BTreeSet<PeerId> = self.membership.peers().map(|info| info.id).collect();
         self.step(Input::Members { members }).await;
         self.disconnected.retain(|peer| self.membership.get(*peer).is_some());
-        self.forget(before).await;
+        self.forget(before);
         self.place().await;
     }
 
@@ -196,7 +203,7 @@ impl<E: Env> Task<E> {
             self.refresh();
         }
         if !changed.is_empty() {
-            self.remember(&changed).await;
+            self.remember(&changed);
         }
     }
 
@@ -235,7 +242,7 @@ impl<E: Env> Task<E> {
     }
 
     /// Keeps what is known of these peers, so that a restart finds them without a bootstrap peer.
-    async fn remember(&self, changed: &[PeerId]) {
+    fn remember(&self, changed: &[PeerId]) {
         let own = self.env.net().local_peer();
         let mut batch = Batch::default();
         for info in changed
@@ -250,24 +257,30 @@ impl<E: Env> Task<E> {
                 batch.put(Map::Peers, key, value);
             }
         }
-        self.write(batch).await;
+        self.write(batch);
     }
 
     /// Forgets on disk whoever of `before` is not known any more.
-    async fn forget(&self, before: BTreeSet<PeerId>) {
+    fn forget(&self, before: BTreeSet<PeerId>) {
         let mut batch = Batch::default();
         for peer in before.into_iter().filter(|peer| self.membership.get(*peer).is_none()) {
             batch.delete(Map::Peers, key(peer));
         }
-        self.write(batch).await;
+        self.write(batch);
     }
 
-    async fn write(&self, batch: Batch) {
-        if batch.changes.is_empty() {
-            return;
+    fn write(&self, batch: Batch) {
+        if !batch.changes.is_empty() && self.saves.try_send(batch).is_err() {
+            warn!("known peers not saved: the disk does not keep up");
         }
-        // Lost in a crash, it is learned again; a full disk must not stop gossip.
-        if let Err(error) = self.env.disk().write(batch, Durability::Buffered).await {
+    }
+}
+
+/// Writes changes of the known peers, in order. Nobody waits for it: a disk that is full or hangs must not stop gossip.
+async fn save<E: Env>(env: E, mut batches: mpsc::Receiver<Batch>) {
+    while let Some(batch) = batches.recv().await {
+        // Lost in a crash, it is learned again.
+        if let Err(error) = env.disk().write(batch, Durability::Buffered).await {
             warn!(err = %error, "known peers not saved");
         }
     }
