@@ -112,12 +112,14 @@ impl View {
         set.filter(|peer| *peer != self.own && self.is_there(*peer)).count()
     }
 
-    /// Says whether this peer shared a block with others, by some topology that is kept, of whom nobody is there.
+    /// Says whether this peer shared a block with others, by some topology that is kept, of whom nobody is there to stay.
     #[must_use]
     pub fn is_left_alone_with(&self, cid: &Cid) -> bool {
+        let stays = |peer: &PeerId| self.peers.get(peer).is_some_and(|info| !info.draining);
+        let counts = |peer: &PeerId| *peer == self.own || (self.is_there(*peer) && stays(peer));
         std::iter::once(&self.placement).chain(&self.earlier).any(|placement| {
             let set = || placement.replica_set(Partition::of(cid));
-            set().count() > 1 && set().filter(|peer| self.is_there(*peer)).eq([self.own])
+            set().count() > 1 && set().filter(counts).eq([self.own])
         })
     }
 

@@ -125,3 +125,12 @@ fn copies_are_counted_where_they_belong_and_can_be_had() {
     let view = View::new(id(1), placement(1..=3), vec![placement(1..=9)], peers, [id(2)].into());
     assert!(cids().all(|cid| view.other_copies(&cid) == 1));
 }
+
+#[test]
+fn who_leaves_as_well_is_not_relied_on() {
+    for leaves in [false, true] {
+        let peers = (1..=3).map(|n| (id(n), info(n, n == 1 || leaves))).collect();
+        let view = View::new(id(1), placement(1..=3), Vec::new(), peers, [id(3)].into());
+        assert!(cids().all(|cid| view.is_left_alone_with(&cid) == leaves));
+    }
+}
