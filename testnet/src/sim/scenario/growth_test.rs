@@ -15,7 +15,7 @@ use crate::sim::SimEnv;
 /// Peers that join, each in an epoch of its own.
 const NEWCOMERS: usize = 24;
 /// Nothing moves before the test is over, as where there is much to move.
-const SETTLE: Duration = Duration::from_secs(600);
+const SETTLE: Duration = Duration::from_secs(3_600);
 /// Objects of one block.
 const OBJECTS: usize = 100;
 /// See [`OBJECTS`].
@@ -35,6 +35,8 @@ fn what_one_peer_held_is_read_while_two_dozen_join() {
     let unmoved = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::MIN;
         plan.heal.settle = SETTLE;
+        // Alone in a zone, the first would be among the likeliest for every block.
+        plan.zones = vec![Zone::default()];
     };
     on_cluster(3, 1, unmoved, async |cluster| {
         let first = cluster.hosts()[0].node().expect("it runs");
@@ -45,9 +47,10 @@ fn what_one_peer_held_is_read_while_two_dozen_join() {
         for _ in 0..NEWCOMERS {
             let host = cluster.add(Zone::default());
             join(cluster, &host).await;
-            let (node, peer) = (host.node().expect("it runs"), host.machine.peer());
-            let is_placed = || node.peers().view().placement().topology().peer(peer).is_some();
-            until(cluster, "it is in a topology", is_placed).await;
+            let (node, peers) = (host.node().expect("it runs"), cluster.hosts().len());
+            // A newcomer begins with a topology of itself alone.
+            let is_placed = || node.peers().view().placement().topology().peers().len() == peers;
+            until(cluster, "it is in the topology of all", is_placed).await;
         }
         let last = cluster.hosts().last().and_then(|host| host.node()).expect("it runs");
         let (view, holder) = (last.peers().view(), first.peers().view().own());
