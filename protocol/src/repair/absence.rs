@@ -2,7 +2,7 @@
 //!
 //! A short absence is a restart: nothing moves for it. From [`REPAIR_AWAY`] on others stand in for whoever is
 //! away, and when it comes back it gets its place back. One that does nothing but start again for as long is replaced too, and so is one that
-//! is away more than it is there. Never: says who is a member; compares times of
+//! has been away that much more than it was there. Never: says who is a member; compares times of
 //! two peers.
 
 use core::time::Duration;

@@ -138,6 +138,15 @@ impl Desired {
         self.live(partition).next()
     }
 
+    /// Says whether what `own` planned for a partition in another role is up to the steward of now. Not while a holder is replaced: a steward
+    /// that has just started would wait for that one anew.
+    #[must_use]
+    pub fn is_up_to_another(&self, partition: Partition, own: PeerId) -> bool {
+        self.should_hold(partition, own)
+            && self.steward(partition) != Some(own)
+            && self.peers(partition).eq(self.placement.replica_set(partition))
+    }
+
     /// Says whether a comparison of two peers includes a partition: `asker` is its steward, and both should
     /// hold it.
     #[must_use]

@@ -198,13 +198,7 @@ impl<E: Env> Healer<E> {
         let lacking = self.plan.update(now, is_own, repairs);
         let was_asked = |partition| is_complete && asked_about.contains(&partition);
         let to_give = self.plan.update(now, was_asked, hand_overs);
-        // What it planned in another role is up to the steward of now. Not while a holder is replaced: a steward that has just started
-        // would wait for that one anew.
-        let is_anothers = |partition| {
-            desired.should_hold(partition, own)
-                && desired.steward(partition) != Some(own)
-                && desired.peers(partition).eq(desired.placement().replica_set(partition))
-        };
+        let is_anothers = |partition| desired.is_up_to_another(partition, own);
         let left = Updated { bytes_brought: 0, ..self.plan.update(now, is_anothers, Vec::new()) };
         for Updated { stopped, bytes_brought } in [lacking, to_give, left] {
             // Of a round that remembered only a part nobody knows what was brought.
