@@ -5,6 +5,7 @@
 
 mod admin;
 mod object;
+pub(crate) mod target;
 mod value;
 
 use clap::{Args, Parser, Subcommand};

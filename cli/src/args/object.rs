@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use protocol::limits::REPLICAS_MAX;
 
 use super::value::{Match, Range, Tag};
-use crate::target::{Destination, Name, Place, Target};
+use crate::args::target::{Destination, Name, Place, Target};
 
 #[derive(Debug, Args)]
 pub(crate) struct Upload {

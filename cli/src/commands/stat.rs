@@ -12,13 +12,13 @@ use protocol::dag::{Content, DagError, LeafStep, Leaves};
 use protocol::{Cid, Codec, Fault};
 
 use crate::args::Stat;
-use crate::endpoint::Endpoints;
+use crate::args::target::{Name, Target};
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::list::Pages;
+use crate::commands::object;
 use crate::failure::Failure;
-use crate::list::Pages;
-use crate::object;
 use crate::output::{self, ObjectRow};
-use crate::question::Question;
-use crate::target::{Name, Target};
 
 /// Blocks of one file that are told apart: a TiB of fixed chunks, some 60 MiB of memory. Larger files are
 /// shown without a count.

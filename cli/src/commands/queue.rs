@@ -5,11 +5,11 @@ use protocol::api::{DeadLetter, Moved, Queue};
 use reqwest::Method;
 
 use crate::args::{Letters, QueueCommand};
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::repair::seconds;
 use crate::failure::Failure;
 use crate::output;
-use crate::question::Question;
-use crate::repair::seconds;
 
 /// Shows the queue of the first peer that answers, or settles what it gave up.
 ///

@@ -22,10 +22,10 @@ use reqwest::{Method, RequestBuilder, Url};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use crate::answer::{answer, body, verified};
-use crate::question::Question;
-use crate::refusal::{BUSY_WAIT_MAX, Refusal};
-use crate::token::Token;
+use crate::client::refusal::{BUSY_WAIT_MAX, Refusal};
+use crate::client::request::Question;
+use crate::client::response::{answer, body, verified};
+use crate::client::token::Token;
 
 /// How long a connection is silent before it is looked whether the other side is there.
 const KEEPALIVE: Duration = Duration::from_secs(30);
@@ -348,8 +348,8 @@ mod tests {
     use protocol::{Fault, Kind};
 
     use super::{Endpoint, Endpoints, First};
-    use crate::refusal::Refusal;
-    use crate::token::Token;
+    use crate::client::refusal::Refusal;
+    use crate::client::token::Token;
 
     fn endpoints(urls: &[&str]) -> Endpoints {
         let urls: Vec<_> = urls.iter().map(|url| (*url).to_owned()).collect();

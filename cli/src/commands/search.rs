@@ -8,10 +8,10 @@ use protocol::limits::SEARCH_HITS_MAX;
 use protocol::{Fault, Kind};
 
 use crate::args::Search;
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output::{self, Marker};
-use crate::question::Question;
 
 /// How many times older than between two heads of a cluster an answer is that people are told of.
 const OLD_HEADS: u32 = 2;

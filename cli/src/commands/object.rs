@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use protocol::api::{Object, ObjectOp};
 use protocol::{Cid, Fault, Kind};
 
+use crate::args::target::{Destination, Name};
 use crate::args::{Copy, Match, Move, Restore, Tag, Tags};
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output;
-use crate::question::Question;
-use crate::target::{Destination, Name};
 
 /// How often what is said of an object is read and set because somebody else wrote the object in between.
 pub(crate) const CHANGE_ATTEMPTS_MAX: u32 = 8;

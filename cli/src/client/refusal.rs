@@ -1,6 +1,6 @@
 //! Why a peer did not do what it was asked, and what that says: whether others may, whose word is reported, and when to ask again.
 //!
-//! Never: asks anybody; that is done in [`crate::endpoint`].
+//! Never: asks anybody; that is done in [`crate::client::endpoint`].
 
 use std::time::Duration;
 

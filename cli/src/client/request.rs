@@ -2,7 +2,7 @@
 //!
 //! A question that changes something has an id of its own, the same whichever peer is asked and however
 //! often: a peer that answered it already, in an answer that was lost, gives that answer again.
-//! Never: decides which peer is asked; that is done in [`crate::endpoint`].
+//! Never: decides which peer is asked; that is done in [`crate::client::endpoint`].
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -14,11 +14,11 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::answer::{answer, json_body};
+use crate::args::target::Name;
 use crate::args::{Match, Preconditions};
-use crate::endpoint::{ANSWER_TIMEOUT, Endpoint, Endpoints, First, UNAVAILABLE_PATIENCE};
-use crate::refusal::Refusal;
-use crate::target::Name;
+use crate::client::endpoint::{ANSWER_TIMEOUT, Endpoint, Endpoints, First, UNAVAILABLE_PATIENCE};
+use crate::client::refusal::Refusal;
+use crate::client::response::{answer, json_body};
 
 /// Header with the id of a question that changes something.
 const REQUEST_HEADER: &str = "x-shoal-request";
@@ -233,8 +233,8 @@ mod tests {
     use reqwest::Method;
 
     use super::Question;
-    use crate::endpoint::Endpoints;
-    use crate::token::Token;
+    use crate::client::endpoint::Endpoints;
+    use crate::client::token::Token;
 
     fn built(question: &Question) -> reqwest::Request {
         let endpoints = Endpoints::new(&["http://h/below".to_owned()], &Token::default()).unwrap();

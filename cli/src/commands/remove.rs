@@ -9,13 +9,13 @@ use reqwest::Method;
 use serde::Serialize;
 
 use crate::args::Remove;
-use crate::endpoint::Endpoints;
+use crate::args::target::{Name, Place, Target};
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::list::{Pages, in_bucket};
+use crate::commands::object;
 use crate::failure::Failure;
-use crate::list::{Pages, in_bucket};
-use crate::object;
 use crate::output::{self, JsonRows};
-use crate::question::Question;
-use crate::target::{Name, Place, Target};
 
 /// Objects that are removed at a time. Each waits for an agreement of the peers, so several do.
 const REMOVALS_AT_A_TIME: usize = 16;

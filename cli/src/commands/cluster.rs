@@ -14,12 +14,12 @@ use reqwest::{Method, StatusCode};
 use serde_json::json;
 use tokio::time::Instant;
 
+use crate::args::target::segment;
 use crate::args::{ClusterCommand, Invite, PeerChange};
-use crate::endpoint::{ANSWER_TIMEOUT, Endpoints};
+use crate::client::endpoint::{ANSWER_TIMEOUT, Endpoints};
+use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output::{self, Progress};
-use crate::question::Question;
-use crate::target::segment;
 
 /// How long a peer is asked to wait with its answer about a drain: well below the time after which it
 /// counts as gone.

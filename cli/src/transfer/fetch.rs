@@ -20,9 +20,9 @@ use protocol::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES};
 use protocol::{Cid, Codec, Fault, Kind};
 use tokio::sync::mpsc;
 
-use crate::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use crate::commands::stat::dag_fault;
 use crate::output::Progress;
-use crate::stat::dag_fault;
 
 /// Pieces that wait to be written: they bridge a slow disk and are 4 MiB at most.
 const PIECES_TO_WRITE: usize = 4;

@@ -1,7 +1,7 @@
 //! `shoal upload` and `shoal update`: files to objects, or to content without a name.
 //!
 //! What is to be sent is planned before the first byte is: a tree that cannot be stored, or two files that
-//! would get one name, cost nothing. Never: sends bytes itself; that is done in [`crate::send`].
+//! would get one name, cost nothing. Never: sends bytes itself; that is done in [`crate::transfer::send`].
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,16 +13,16 @@ use protocol::{Fault, Kind};
 use reqwest::Method;
 use serde::Deserialize;
 
+use crate::args::target::{Destination, Name, Place};
 use crate::args::{Labels, Match, Storage, Tag, Update, Upload};
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::object::{self, CHANGE_ATTEMPTS_MAX};
 use crate::failure::Failure;
-use crate::object::{self, CHANGE_ATTEMPTS_MAX};
 use crate::output::{self, ObjectRow, Progress};
-use crate::question::Question;
-use crate::send::{PIECES_AHEAD, Sending, Sent};
-use crate::source::Source;
-use crate::target::{Destination, Name, Place};
-use crate::tree::{self, FILES_AT_A_TIME, PIECES_AHEAD_EACH};
+use crate::transfer::send::{PIECES_AHEAD, Sending, Sent};
+use crate::transfer::source::Source;
+use crate::transfer::tree::{self, FILES_AT_A_TIME, PIECES_AHEAD_EACH};
 
 /// Uploads every path, in order, and prints the CID of each.
 ///

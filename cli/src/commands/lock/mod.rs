@@ -21,11 +21,11 @@ use protocol::{Fault, Kind};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::args::Lock;
-use crate::endpoint::Endpoints;
+use crate::args::target::segment;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output;
-use crate::question::Question;
-use crate::target::segment;
 use lease::{Grant, Lease};
 use running::Running;
 use signals::Signals;

@@ -14,17 +14,17 @@ use protocol::{Cid, Fault, Kind};
 
 use protocol::api::Object;
 
+use crate::args::target::Target;
 use crate::args::{Cat, Download, Range};
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::commands::import;
+use crate::commands::object;
+use crate::commands::stat::dag_fault;
 use crate::failure::{Failure, io_fault, stdout_failure};
-use crate::fetch::{Fetch, FetchError, Written};
-use crate::import;
-use crate::object;
 use crate::output::{self, ObjectRow, Progress};
-use crate::part::{Part, check_target};
-use crate::stat::dag_fault;
-use crate::target::Target;
-use crate::tree_download;
+use crate::transfer::fetch::{Fetch, FetchError, Written};
+use crate::transfer::part::{Part, check_target};
+use crate::transfer::tree_download;
 
 /// Downloads to a file, a directory or standard output.
 ///

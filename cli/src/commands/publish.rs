@@ -9,12 +9,12 @@ use protocol::{Fault, Kind};
 use reqwest::Method;
 
 use crate::args::Publish;
-use crate::endpoint::Endpoints;
+use crate::args::target::{Name, Place, Target};
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::list::{Pages, in_bucket};
 use crate::failure::Failure;
-use crate::list::{Pages, in_bucket};
 use crate::output;
-use crate::question::Question;
-use crate::target::{Name, Place, Target};
 
 /// Objects that are changed at a time. Each waits for an agreement of the peers, so several do.
 const CHANGES_AT_A_TIME: usize = 16;

@@ -21,13 +21,13 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use crate::answer::{accepted, innermost, json_body};
 use crate::args::{ChunkerName, Storage};
-use crate::endpoint::{Endpoint, Endpoints, First, IDLE_TIMEOUT};
+use crate::client::endpoint::{Endpoint, Endpoints, First, IDLE_TIMEOUT};
+use crate::client::refusal::Refusal;
+use crate::client::request::Question;
+use crate::client::response::{accepted, innermost, json_body};
 use crate::output::Progress;
-use crate::question::Question;
-use crate::refusal::Refusal;
-use crate::source::{Reading, Source};
+use crate::transfer::source::{Reading, Source};
 
 /// Pieces of one file that are read ahead: enough to bridge a slow disk, 4 MiB of memory.
 pub(crate) const PIECES_AHEAD: usize = 4;

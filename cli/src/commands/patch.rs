@@ -10,14 +10,14 @@ use serde::Deserialize;
 
 use protocol::{Fault, Kind};
 
+use crate::args::target::Name;
 use crate::args::{Append, Match, Write};
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output::{self, Progress};
-use crate::question::Question;
-use crate::send::{PIECES_AHEAD, Sending};
-use crate::source::Source;
-use crate::target::Name;
+use crate::transfer::send::{PIECES_AHEAD, Sending};
+use crate::transfer::source::Source;
 
 /// Overwrites a range of an object.
 ///

@@ -1,7 +1,7 @@
 //! What a peer answers: yes, no and why, or nothing in time.
 //!
 //! Problem documents become [`Fault`]s, bodies are read up to a bound, blocks are hashed before they count.
-//! Never: asks another peer; that is decided in [`crate::endpoint`].
+//! Never: asks another peer; that is decided in [`crate::client::endpoint`].
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: it has real deadlines, and hashes beside the network"
@@ -15,8 +15,8 @@ use reqwest::{RequestBuilder, Response, StatusCode};
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use crate::endpoint::{CONNECT_TIMEOUT, Endpoint, IDLE_TIMEOUT};
-use crate::refusal::Refusal;
+use crate::client::endpoint::{CONNECT_TIMEOUT, Endpoint, IDLE_TIMEOUT};
+use crate::client::refusal::Refusal;
 
 /// Largest answer other than a block, in bytes: 10,000 peers of a cluster with their addresses.
 const ANSWER_BYTES_MAX: usize = 32 << 20;

@@ -6,13 +6,13 @@ use protocol::api::{CreateToken, CreateUser, Secret, Tokens, User, Users};
 use reqwest::Method;
 use serde_json::json;
 
+use crate::args::target::segment;
 use crate::args::{KeyCommand, UserCommand};
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::list::Pages;
 use crate::failure::Failure;
-use crate::list::Pages;
 use crate::output;
-use crate::question::Question;
-use crate::target::segment;
 
 /// Does what is asked with users.
 ///

@@ -3,10 +3,10 @@
 use protocol::api::{Clusters, KnownCluster, SearchState};
 
 use crate::args::CatalogCommand;
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output;
-use crate::question::Question;
 
 /// Shows what the first peer that answers knows.
 ///

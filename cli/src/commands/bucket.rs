@@ -7,13 +7,13 @@ use protocol::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
 
+use crate::args::target::segment;
 use crate::args::{BucketCommand, BucketSettings};
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::list;
 use crate::failure::Failure;
-use crate::list;
 use crate::output;
-use crate::question::Question;
-use crate::target::segment;
 
 /// Does what is asked with buckets.
 ///

@@ -8,12 +8,12 @@ use protocol::{Fault, Kind};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::args::target::{Place, segment};
 use crate::args::{List, Versions};
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output::{self, JsonRows};
-use crate::question::Question;
-use crate::target::{Place, segment};
 
 /// Rows of one page: the most that a peer gives.
 pub(crate) const PAGE_ROWS_MAX: u64 = 1000;

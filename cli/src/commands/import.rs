@@ -8,11 +8,11 @@ use protocol::api::{Imported, Object, ObjectOp, UploadBegun};
 use protocol::{Cid, Fault, Kind};
 use reqwest::Method;
 
-use crate::endpoint::Endpoints;
+use crate::args::target::{Name, Target};
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output;
-use crate::question::Question;
-use crate::target::{Name, Target};
 
 /// How long the peers may take to bring it: a terabyte over a slow line. Whoever has enough of waiting ends the command, and with it the
 /// import.

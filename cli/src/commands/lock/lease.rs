@@ -13,9 +13,9 @@ use protocol::{Fault, Kind};
 use reqwest::Method;
 use tokio::time::Instant;
 
-use crate::endpoint::Endpoints;
-use crate::question::{Question, random_hex};
-use crate::target::segment;
+use crate::args::target::segment;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::{Question, random_hex};
 
 /// How long one peer may take to renew or release, at most, and at least: a synced agreement on slow disks.
 const ANSWER_MAX: Duration = Duration::from_secs(10);

@@ -15,13 +15,13 @@ use protocol::dag::{ByteRange, Content, Ways};
 use protocol::limits::BLOCK_BYTES_MAX;
 use protocol::{Cid, Fault, Kind};
 
-use crate::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use crate::commands::stat::{dag_fault, links_of};
 use crate::failure::io_fault;
-use crate::fetch::{Fetch, FetchError};
 use crate::output::Progress;
-use crate::part::{parent_of, rename_new, sync_parent};
-use crate::stat::{dag_fault, links_of};
-use crate::tree::{FILES_AT_A_TIME, TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
+use crate::transfer::fetch::{Fetch, FetchError};
+use crate::transfer::part::{parent_of, rename_new, sync_parent};
+use crate::transfer::tree::{FILES_AT_A_TIME, TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 
 /// Window of each file of a tree: with all at a time, that of a single file.
 const WINDOW_BYTES: u64 = BLOCK_BYTES_MAX as u64;

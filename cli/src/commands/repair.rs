@@ -5,11 +5,11 @@ use protocol::api::{RepairStatus, ScrubProgress};
 use reqwest::Method;
 
 use crate::args::{RepairCommand, ScrubCommand};
-use crate::endpoint::Endpoints;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::queue;
 use crate::failure::Failure;
 use crate::output;
-use crate::question::Question;
-use crate::queue;
 
 /// Shows how repair stands in the cluster, as the first peer says that answers.
 ///

@@ -15,13 +15,13 @@ use protocol::{Fault, Kind};
 use reqwest::Method;
 
 use crate::args::Storage;
-use crate::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use crate::args::target::segment;
+use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use crate::client::request::Question;
 use crate::failure::io_fault;
 use crate::output::Progress;
-use crate::question::Question;
-use crate::send::Sending;
-use crate::source::Source;
-use crate::target::segment;
+use crate::transfer::send::Sending;
+use crate::transfer::source::Source;
 
 /// Deepest tree, in directories below each other: what the system's longest path could name, and few
 /// enough to walk by recursion.

@@ -1,0 +1,7 @@
+//! The HTTP client: requests, authentication, retries and failover between peers.
+
+pub(crate) mod endpoint;
+pub(crate) mod refusal;
+pub(crate) mod request;
+pub(crate) mod response;
+pub(crate) mod token;

@@ -1,0 +1,59 @@
+//! One module per command, and the dispatch to them.
+
+pub(crate) mod access;
+pub(crate) mod bucket;
+pub(crate) mod catalog;
+pub(crate) mod cluster;
+pub(crate) mod download;
+pub(crate) mod import;
+pub(crate) mod list;
+pub(crate) mod lock;
+pub(crate) mod object;
+pub(crate) mod patch;
+pub(crate) mod publish;
+pub(crate) mod queue;
+pub(crate) mod remove;
+pub(crate) mod repair;
+pub(crate) mod search;
+pub(crate) mod stat;
+pub(crate) mod upload;
+
+use crate::args::{Cli, Command};
+use crate::client::endpoint::Endpoints;
+use crate::client::token::Token;
+use crate::failure::Failure;
+
+pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
+    let token = Token::choose(cli.common.token.as_deref())?;
+    let endpoints = &Endpoints::new(&cli.common.endpoints, &token)?;
+    let json = cli.common.json;
+    match &cli.command {
+        Command::Upload(args) => upload::run(endpoints, args, json).await,
+        Command::Download(args) => download::run(endpoints, args, json).await,
+        Command::Cat(args) => download::cat(endpoints, args, json).await,
+        Command::Stat(args) => stat::run(endpoints, args, json).await,
+        Command::Ls(args) => list::run(endpoints, args, json).await,
+        Command::Search(args) => search::run(endpoints, args, json).await,
+        Command::Rm(args) => remove::run(endpoints, args, json).await,
+        Command::Cp(args) => object::copy(endpoints, args, json).await,
+        Command::Mv(args) => object::rename(endpoints, args, json).await,
+        Command::Update(args) => upload::update(endpoints, args, json).await,
+        Command::Write(args) => patch::write(endpoints, args, json).await,
+        Command::Append(args) => patch::append(endpoints, args, json).await,
+        Command::Versions(args) => list::versions(endpoints, args, json).await,
+        Command::Restore(args) => object::restore(endpoints, args, json).await,
+        Command::Tag(args) => object::tag(endpoints, args, json).await,
+        Command::Publish(args) => publish::run(endpoints, args, true, json).await,
+        Command::Unpublish(args) => publish::run(endpoints, args, false, json).await,
+        Command::Catalog(what) => catalog::run(endpoints, what, json).await,
+        Command::Lock(args) => lock::run(endpoints, args, json).await,
+        Command::Bucket(what) => bucket::run(endpoints, what, json).await,
+        Command::User(what) => access::users(endpoints, what, json).await,
+        Command::Key(what) => access::keys(endpoints, what, json).await,
+        Command::Cluster(what) => cluster::run(endpoints, what, json).await,
+        Command::Repair(what) => repair::run(endpoints, what, json).await,
+        Command::Scrub(what) => repair::scrub(endpoints, what, json).await,
+        Command::Gc => repair::collect(endpoints, json).await,
+        Command::Queue { what } => queue::run(endpoints, what.as_ref(), json).await,
+    }
+}
