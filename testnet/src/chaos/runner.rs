@@ -26,7 +26,7 @@ struct Scenario {
 }
 
 /// In an order in which every other one takes half of the time: checks run two shares side by side.
-const SCENARIOS: [Scenario; 36] = [
+const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "vectors",
         shows: "the CLI gives every file and directory of the vectors its CID",
@@ -231,7 +231,7 @@ impl std::str::FromStr for Share {
 
 /// Prints the name of every scenario and what it shows.
 pub fn list() {
-    for scenario in &SCENARIOS {
+    for scenario in SCENARIOS {
         println!("{:<9} {}", scenario.name, scenario.shows);
     }
 }
