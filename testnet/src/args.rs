@@ -12,7 +12,7 @@ use shoal_testnet::plot::{self, PlotArgs};
 use shoal_testnet::sim::{self, SimArgs};
 use tokio::runtime::Runtime;
 
-/// Local networks of real daemons, simulation, and measurements of both.
+/// Run local Shoal clusters, simulations, fault tests and benchmarks.
 #[derive(Debug, Parser)]
 #[command(name = "testnet", version)]
 pub(super) struct Args {
@@ -22,53 +22,53 @@ pub(super) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start real daemons in the background; returns when all are ready.
+    /// Start daemons in the background and wait until they are ready.
     Up(Up),
     /// Kill a node (SIGKILL).
     Kill(OneNode),
     /// Pause a node (SIGSTOP).
     Pause(OneNode),
-    /// Let a paused node go on (SIGCONT).
+    /// Resume a paused node (SIGCONT).
     Resume(OneNode),
-    /// Start a node again, after a clean end if it runs.
+    /// Restart a node, stopping it gracefully first if it is running.
     Restart(OneNode),
     /// Kill a node and destroy its data.
     Wipe(OneNode),
     /// Add one node to a cluster.
     Add(Add),
-    /// Show every node and how the cluster sees it.
+    /// Show each node and how many live peers it sees.
     Status(Folder),
-    /// End every daemon and remove everything that `up` made.
+    /// Stop all daemons and remove the files that `up` created.
     Down(Folder),
-    /// Simulate: the code of the daemon over a virtual clock, network and disk.
+    /// Run the daemon code on a simulated clock, network and disk.
     Sim(SimArgs),
-    /// Faults and bad input on real processes; exits with 1 when anything failed.
+    /// Test real processes with faults and invalid input; exits with 1 on failure.
     Chaos(Chaos),
-    /// Measure: throughput beside raw figures of this machine, survival, memory.
+    /// Run benchmarks.
     Bench(BenchArgs),
-    /// Draw pictures of failure, growth, healing and stealing, from runs that are measured for them.
+    /// Measure and plot failover, cluster growth, repair and work stealing.
     Plot(PlotArgs),
 }
 
 #[derive(Debug, ClapArgs)]
 struct Chaos {
-    /// Run this scenario only; repeat it to name others.
+    /// Run only this scenario (repeatable).
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
-    /// Operations of the clients whose histories are judged; more find more.
+    /// Number of client operations in the linearizability checks.
     #[arg(long, value_name = "N", env = "SHOAL_OPERATIONS", default_value_t = 3_000)]
     operations: u64,
-    /// Run only every N-th scenario, from the K-th on: N runs at a time, each with another K, run all.
+    /// Run shard K of N: every N-th scenario, starting with the K-th.
     #[arg(long, value_name = "K/N", default_value = "1/1")]
     share: chaos::Share,
-    /// List the scenarios and run none.
+    /// List the scenarios without running them.
     #[arg(long)]
     list: bool,
 }
 
 #[derive(Debug, ClapArgs)]
 struct Folder {
-    /// The network's folder.
+    /// Directory that holds the network's state and data.
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
 }
@@ -77,7 +77,7 @@ struct Folder {
 struct OneNode {
     #[command(flatten)]
     folder: Folder,
-    /// The node, such as a0.
+    /// Node name, such as a0.
     node: String,
 }
 
@@ -85,25 +85,25 @@ struct OneNode {
 struct Up {
     #[command(flatten)]
     folder: Folder,
-    /// Nodes of each cluster; several numbers, separated by commas, for several clusters.
+    /// Nodes per cluster; a comma-separated list gives each cluster its own size.
     #[arg(long, default_value = "5", value_delimiter = ',')]
     nodes: Vec<usize>,
-    /// Clusters.
+    /// Number of clusters.
     #[arg(long, default_value_t = 1)]
     clusters: usize,
-    /// Zones that the nodes of a cluster are spread over.
+    /// Number of zones to spread each cluster over.
     #[arg(long, default_value_t = 1)]
     zones: u16,
-    /// Copies of every block.
+    /// Replicas per block.
     #[arg(long, default_value_t = 3)]
     replicas: u8,
-    /// First port; free ones when absent.
+    /// First port to use (default: any free ports).
     #[arg(long)]
     base_port: Option<u16>,
-    /// Tell each node the address of the one before it, instead of the first one's.
+    /// Bootstrap each node from the previous node instead of the first.
     #[arg(long)]
     chain: bool,
-    /// More flags for every daemon, after `--`.
+    /// Extra flags for every daemon, after `--`.
     #[arg(last = true)]
     flags: Vec<String>,
 }
@@ -112,10 +112,10 @@ struct Up {
 struct Add {
     #[command(flatten)]
     folder: Folder,
-    /// The cluster; the first when absent.
+    /// Cluster to join (default: the first).
     #[arg(long)]
     cluster: Option<String>,
-    /// More flags for the daemon, after `--`.
+    /// Extra flags for the daemon, after `--`.
     #[arg(last = true)]
     flags: Vec<String>,
 }
@@ -192,8 +192,8 @@ async fn status(net: &Testnet) {
                     let alive = seen.peers.iter().filter(|peer| peer.state == "alive").count();
                     format!("sees {alive} of {} alive", seen.peers.len())
                 }
-                Err(_) if net.is_running(node) => "does not answer".to_owned(),
-                Err(_) => "does not run".to_owned(),
+                Err(_) if net.is_running(node) => "not responding".to_owned(),
+                Err(_) => "not running".to_owned(),
             };
             println!("  {:<5} pid {:<8} {}  {seen}", node.name, node.pid, node.http);
         }

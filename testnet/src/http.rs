@@ -28,7 +28,7 @@ pub enum HttpError {
         to: u64,
     },
     /// There was no whole answer.
-    #[error("no answer: {0:#}")]
+    #[error("no response: {0:#}")]
     Broken(anyhow::Error),
 }
 
@@ -185,7 +185,9 @@ impl Http {
             let text = answer.text().await.map_err(|error| HttpError::Broken(error.into()))?;
             return Err(match serde_json::from_str(&text) {
                 Ok(problem) => HttpError::Problem(problem),
-                Err(_) => HttpError::Broken(anyhow::anyhow!("no problem document: {text:.200}")),
+                Err(_) => HttpError::Broken(anyhow::anyhow!(
+                    "the response is not a problem document: {text:.200}"
+                )),
             });
         }
         compare(answer, content, first, end).await
@@ -207,7 +209,7 @@ impl Http {
 pub(crate) fn metric_in(text: &str, name: &str) -> anyhow::Result<u64> {
     let line = text.lines().find(|line| line.split_whitespace().next() == Some(name));
     let value = line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok());
-    value.with_context(|| format!("there is no metric {name}"))
+    value.with_context(|| format!("metric {name} not found"))
 }
 
 async fn compare(

@@ -23,25 +23,25 @@ use crate::harness::cables;
 /// What there is to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Bench {
-    /// Upload and download of one file, beside the raw speed of network, hash and disk.
+    /// Upload and download speed of one file, compared with raw network, hash and disk speed.
     Throughput,
-    /// A file outlives the loss of any two of five peers; peak memory of everybody.
+    /// Availability of a file after losing any two of five peers, and peak memory use.
     Survival,
-    /// What an upload costs the uplink of its gateway, when holders bring copies and when they do not.
+    /// Gateway uplink traffic per upload, with and without replica forwarding.
     Spread,
-    /// How soon lost copies come back, and how long reads take meanwhile.
+    /// Time to restore lost replicas, and read latency during repair.
     Repair,
-    /// What joining and draining move, beside the least possible; nobody notices, and nothing is lost.
+    /// Data moved by joins and drains, compared with the minimum.
     Moves,
-    /// How long reads take beside one slow holder, and how many requests more they cost.
+    /// Read latency and extra requests with one slow replica.
     Slow,
-    /// Hit rates of the cache of peers, beside other policies and the best that could be.
+    /// Block cache hit rates, compared with other policies and the optimum.
     Cache,
-    /// Searches over many names, beside SQLite.
+    /// Search latency on a large index, compared with SQLite.
     Search,
-    /// Five clusters that know each other's public names: searches, how soon and how fully, one cut off, and what it costs.
+    /// Federated search over five clusters: latency, freshness, recall, partitions and traffic.
     Catalogs,
-    /// Names agreed on in a second, beside synced appends; a bucket of a million objects.
+    /// Metadata commit rate, compared with synced appends, and operations on a large bucket.
     Meta,
 }
 
@@ -49,25 +49,25 @@ enum Bench {
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Example: testnet bench --only throughput --size 268435456 --repeat 1")]
 pub struct BenchArgs {
-    /// Only this one.
+    /// Run only this benchmark.
     #[arg(value_name = "NAME", value_enum, conflicts_with = "only")]
     name: Option<Bench>,
-    /// The same.
+    /// Same as the NAME argument.
     #[arg(long, value_name = "NAME", value_enum)]
     only: Option<Bench>,
     /// Objects in the bucket of the metadata benchmark.
     #[arg(long, value_name = "N", default_value_t = meta::OBJECTS_DEFAULT, value_parser = clap::value_parser!(u64).range(30_000..))]
     objects: u64,
-    /// Names of the benchmarks of searches and of catalogs, in all clusters together; a million and 100,000 when absent.
+    /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..))]
     names: Option<u64>,
-    /// Bytes of the file, or of all objects together; 1 GiB for throughput, spread and moves, 2 GiB for survival and repair, 256 MiB for slow when absent.
+    /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for survival and repair; 256 MiB for slow).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
-    /// How often throughput is measured; the medians are told.
+    /// Number of throughput runs; the report shows medians.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     repeat: u32,
-    /// Where files and daemons live meanwhile, in a folder of their own; `$TMPDIR` when absent.
+    /// Parent directory for temporary files and daemon data (default: `$TMPDIR`).
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// Print one JSON document instead of tables.

@@ -81,7 +81,7 @@ impl Cables {
     /// # Errors
     /// This process is in no namespace of its own, or may not.
     pub(super) fn new(nodes: u8, lined: Option<u8>) -> anyhow::Result<Self> {
-        ensure!(has_entered(), "cables are only laid in a network namespace of one's own");
+        ensure!(has_entered(), "virtual links require a private network namespace");
         for switch in [PEERS, EXILE, CLIENTS, LINED] {
             // One that an earlier network left has nobody at it any more.
             drop(ip(&["link", "del", switch]));
@@ -99,7 +99,7 @@ impl Cables {
     /// The system does not let it, or there are no more addresses.
     pub(super) fn lay(&mut self) -> anyhow::Result<Cable> {
         let number = self.laid.saturating_add(1);
-        ensure!(number <= NODES_MAX, "there are cables for {NODES_MAX} nodes");
+        ensure!(number <= NODES_MAX, "virtual links support at most {NODES_MAX} nodes");
         self.laid = number;
         let cable = Cable { number, holder: self.namespace()? };
         let (own, is_lined) =
@@ -129,7 +129,7 @@ impl Cables {
     pub(super) fn line(&self, cable: Cable) -> anyhow::Result<&Line> {
         match &self.lined {
             Some((number, Some(line))) if *number == cable.number => Ok(line),
-            Some(_) | None => bail!("node number {} has no line", cable.number),
+            Some(_) | None => bail!("node number {} has no emulated link", cable.number),
         }
     }
 
@@ -137,12 +137,12 @@ impl Cables {
     fn namespace(&mut self) -> anyhow::Result<u32> {
         let mut unshare = Command::new("unshare");
         unshare.args(["--net", "--", "cat"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut holder = unshare.spawn().context("cannot make a network namespace")?;
+        let mut holder = unshare.spawn().context("cannot create a network namespace")?;
         // It echoes once it is in its namespace, and not before.
         let is_there = echo(&mut holder);
         let id = holder.id();
         self.holders.push(holder);
-        is_there.context("the holder of a network namespace does not run")?;
+        is_there.context("the process that holds the network namespace is not running")?;
         inside(id, "ip", &["link", "set", "lo", "up"])?;
         Ok(id)
     }
@@ -195,9 +195,13 @@ pub(super) fn plug(cable: Cable, is_cut: bool) -> anyhow::Result<()> {
 
 fn echo(holder: &mut Child) -> anyhow::Result<()> {
     use io::{Read, Write};
-    holder.stdin.as_mut().context("it has no input")?.write_all(b"?")?;
+    holder.stdin.as_mut().context("the child process has no standard input")?.write_all(b"?")?;
     let mut answer = [0];
-    holder.stdout.as_mut().context("it has no output")?.read_exact(&mut answer)?;
+    holder
+        .stdout
+        .as_mut()
+        .context("the child process has no standard output")?
+        .read_exact(&mut answer)?;
     Ok(())
 }
 
@@ -250,8 +254,8 @@ pub fn enter() -> anyhow::Result<()> {
     if !is_allowed.as_ref().is_ok_and(ExitStatus::success) {
         return Ok(());
     }
-    let own = std::env::current_exe().context("cannot find this program")?;
+    let own = std::env::current_exe().context("cannot locate the testnet executable")?;
     let mut again = Command::new("unshare");
     again.args(kinds).arg("--").arg(own).args(std::env::args_os().skip(1)).env(ENTERED, "1");
-    Err(again.exec()).context("cannot begin anew in another network namespace")
+    Err(again.exec()).context("cannot re-execute testnet in a new network namespace")
 }

@@ -28,7 +28,9 @@ pub(super) fn of(cable: Cable) -> anyhow::Result<Vec<Connection>> {
     let output = ss.args(["-tinHO", "state", "established"]).output().context("cannot run ss")?;
     ensure!(output.status.success(), "ss: {}", String::from_utf8_lossy(&output.stderr).trim());
     let text = String::from_utf8_lossy(&output.stdout);
-    text.lines().map(|line| read(line).with_context(|| format!("ss says {line:?}"))).collect()
+    text.lines()
+        .map(|line| read(line).with_context(|| format!("unexpected output from ss: {line:?}")))
+        .collect()
 }
 
 fn read(line: &str) -> Option<Connection> {

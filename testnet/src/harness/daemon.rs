@@ -30,11 +30,11 @@ const LOG_TAIL_BYTES: u64 = 4096;
 /// # Errors
 /// It is not there.
 pub fn program(name: &str) -> anyhow::Result<PathBuf> {
-    let own = std::env::current_exe().context("cannot find this program")?;
+    let own = std::env::current_exe().context("cannot locate the testnet executable")?;
     let beside = own.ancestors().skip(1).take(2).map(|dir| dir.join(name));
     beside.into_iter().find(|path| path.is_file()).with_context(|| {
         format!(
-            "there is no {name} beside {}; build it with: cargo build --release --workspace",
+            "{name} not found next to {}; build it with: cargo build --release --workspace",
             own.display()
         )
     })
@@ -92,9 +92,9 @@ pub(super) fn is_running(node: &NodeState) -> bool {
 /// Sends a signal to a node's process, if it runs.
 pub(super) fn signal(node: &NodeState, signal: Signal) -> anyhow::Result<()> {
     if !is_running(node) {
-        bail!("node {} does not run", node.name);
+        bail!("node {} is not running", node.name);
     }
-    let pid = i32::try_from(node.pid).ok().and_then(Pid::from_raw).context("no process id")?;
+    let pid = i32::try_from(node.pid).ok().and_then(Pid::from_raw).context("invalid process ID")?;
     kill_process(pid, signal).with_context(|| format!("cannot signal node {}", node.name))
 }
 
@@ -132,7 +132,7 @@ pub(super) fn wait_for_end(node: &NodeState) -> anyhow::Result<()> {
     let begin = Instant::now();
     while is_running(node) {
         if begin.elapsed() > END_TIMEOUT {
-            bail!("node {} did not end within {} s", node.name, END_TIMEOUT.as_secs());
+            bail!("node {} did not exit within {} s", node.name, END_TIMEOUT.as_secs());
         }
         std::thread::sleep(POLL);
     }
@@ -148,7 +148,7 @@ pub(super) async fn wait_until_ready(
     node: &NodeState,
 ) -> anyhow::Result<()> {
     let url = format!("{}/readyz", node.http);
-    wait_until(node, "be ready", || async {
+    wait_until(node, "become ready", || async {
         client.get(&url).send().await.is_ok_and(|answer| answer.status().is_success())
     })
     .await
@@ -181,11 +181,11 @@ pub(super) async fn wait_until<F: Future<Output = bool>>(
     let begin = Instant::now();
     while !condition().await {
         if !is_running(node) {
-            bail!("node {} died; the end of its log:\n{}", node.name, log_tail(&node.log));
+            bail!("node {} exited; last lines of its log:\n{}", node.name, log_tail(&node.log));
         }
         if begin.elapsed() > READY_TIMEOUT {
             bail!(
-                "node {} did not {what} within {} s; the end of its log:\n{}",
+                "node {} did not {what} within {} s; last lines of its log:\n{}",
                 node.name,
                 READY_TIMEOUT.as_secs(),
                 log_tail(&node.log)

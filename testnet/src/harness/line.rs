@@ -78,7 +78,7 @@ impl Line {
                 }
                 Err(fault) => drop(told.send(Err(fault))),
             });
-            tell.recv().context("the end of a line did not begin")??;
+            tell.recv().context("the link emulator did not start")??;
         }
         Ok(Self { delay_micros, _stop: stop })
     }

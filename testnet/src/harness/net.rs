@@ -77,7 +77,7 @@ fn client() -> anyhow::Result<reqwest::Client> {
         .timeout(Duration::from_secs(10))
         .no_proxy()
         .build()
-        .context("cannot make an HTTP client")
+        .context("cannot create an HTTP client")
 }
 
 impl Testnet {
@@ -102,11 +102,11 @@ impl Testnet {
     /// # Errors
     /// As [`Self::up`].
     pub async fn start(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
-        std::fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
+        std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let dir = dir.canonicalize()?;
         let lock = State::lock(&dir)?;
         if State::load(&dir).is_ok() {
-            bail!("there is a network in {} already (end it with down)", dir.display());
+            bail!("a network already exists in {}; remove it with `testnet down`", dir.display());
         }
         let state = State { clusters: Vec::new() };
         let nodes =
@@ -160,7 +160,8 @@ impl Testnet {
         let request = tokens::authorised(self.client.get(&url), &url);
         let answer = request.send().await?.error_for_status()?;
         let text = answer.text().await?;
-        serde_json::from_str(&text).with_context(|| format!("node {} gave no cluster", node.name))
+        serde_json::from_str(&text)
+            .with_context(|| format!("node {} did not return its cluster status", node.name))
     }
 
     /// Returns when every running node knows every running node of its cluster as alive, or as being drained.
@@ -172,7 +173,7 @@ impl Testnet {
             let running: Vec<&NodeState> =
                 cluster.nodes.iter().filter(|node| daemon::is_running(node)).collect();
             for node in &running {
-                daemon::wait_until(node, "find all others", || async {
+                daemon::wait_until(node, "discover all other peers", || async {
                     self.cluster_at(node).await.is_ok_and(|seen| {
                         running.iter().all(|other| {
                             seen.peers.iter().any(|peer| {
@@ -220,7 +221,8 @@ impl Testnet {
     /// # Errors
     /// There is no such node, or its state cannot be saved.
     pub fn forget_bootstrap(&mut self, name: &str) -> anyhow::Result<()> {
-        let node = self.state.node_mut(name).with_context(|| format!("there is no node {name}"))?;
+        let node =
+            self.state.node_mut(name).with_context(|| format!("node {name} does not exist"))?;
         let mut flags = Vec::new();
         let mut given = std::mem::take(&mut node.flags).into_iter();
         while let Some(flag) = given.next() {
@@ -239,7 +241,8 @@ impl Testnet {
     /// # Errors
     /// There is no such node, or its state cannot be saved.
     pub fn set_flag(&mut self, name: &str, flag: &str, value: &str) -> anyhow::Result<()> {
-        let node = self.state.node_mut(name).with_context(|| format!("there is no node {name}"))?;
+        let node =
+            self.state.node_mut(name).with_context(|| format!("node {name} does not exist"))?;
         match node.flags.iter().position(|given| given == flag) {
             Some(at) => {
                 node.flags.splice(at..=at + 1, [flag.to_owned(), value.to_owned()]).for_each(drop)
@@ -255,9 +258,10 @@ impl Testnet {
     /// # Errors
     /// There is no such node, no port is free, or its state cannot be saved.
     pub fn move_peer_port(&mut self, name: &str) -> anyhow::Result<()> {
-        let node = self.state.node_mut(name).with_context(|| format!("there is no node {name}"))?;
+        let node =
+            self.state.node_mut(name).with_context(|| format!("node {name} does not exist"))?;
         let address = node.addrs.first().with_context(|| format!("node {name} has no address"))?;
-        let port = address.split('/').nth(4).context("an address has a port")?.to_owned();
+        let port = address.split('/').nth(4).context("the address has no port")?.to_owned();
         let free = Ports::new(None).take()?;
         let moved = |text: &str| {
             let parts = text
@@ -283,7 +287,7 @@ impl Testnet {
     pub fn cut_off(&self, names: &[&str], is_cut: bool) -> anyhow::Result<()> {
         names.iter().try_for_each(|name| {
             let cable = self.state.node(name)?.cable;
-            cables::plug(cable.with_context(|| format!("node {name} has no cable"))?, is_cut)
+            cables::plug(cable.with_context(|| format!("node {name} has no virtual link"))?, is_cut)
         })
     }
 
@@ -292,8 +296,10 @@ impl Testnet {
     /// # Errors
     /// There is no such node, or it has no line.
     pub fn delay(&self, name: &str, delay: Duration) -> anyhow::Result<()> {
-        let cables = self.cables.as_ref().context("there are no cables")?;
-        cables.line(self.state.node(name)?.cable.context("it has no cable")?)?.delay(delay);
+        let cables = self.cables.as_ref().context("the network has no virtual links")?;
+        cables
+            .line(self.state.node(name)?.cable.context("the node has no virtual link")?)?
+            .delay(delay);
         Ok(())
     }
 
@@ -303,7 +309,10 @@ impl Testnet {
     /// There is no such node, or its cable cannot be limited.
     pub fn limit(&self, name: &str, bytes_per_s: Option<u64>) -> anyhow::Result<()> {
         let cable = self.state.node(name)?.cable;
-        cables::limit(cable.with_context(|| format!("node {name} has no cable"))?, bytes_per_s)
+        cables::limit(
+            cable.with_context(|| format!("node {name} has no virtual link"))?,
+            bytes_per_s,
+        )
     }
 
     /// Returns a node's open connections, and what they carried.
@@ -312,7 +321,7 @@ impl Testnet {
     /// There is no such node, or it has no cable.
     pub fn connections(&self, name: &str) -> anyhow::Result<Vec<Connection>> {
         let cable = self.state.node(name)?.cable;
-        connections::of(cable.with_context(|| format!("node {name} has no cable"))?)
+        connections::of(cable.with_context(|| format!("node {name} has no virtual link"))?)
     }
 
     /// Pauses a node (SIGSTOP).
@@ -400,10 +409,11 @@ impl Testnet {
             Some(name) => self.state.clusters.iter().position(|cluster| cluster.name == name),
             None => (!self.state.clusters.is_empty()).then_some(0),
         };
-        let position = position.context("there is no such cluster")?;
-        let found = self.state.clusters.get(position).context("there is no such cluster")?.clone();
+        let position = position.context("the cluster does not exist")?;
+        let found =
+            self.state.clusters.get(position).context("the cluster does not exist")?.clone();
         if !found.nodes.iter().any(daemon::is_running) {
-            bail!("no node of it runs");
+            bail!("no node of the cluster is running");
         }
         let mut ports = Ports::new(None);
         let node = self.plan(&found, found.nodes.len(), None, &mut ports, flags)?;
@@ -440,7 +450,7 @@ impl Testnet {
     /// A process does not end, or a file cannot be removed.
     pub fn down(self) -> anyhow::Result<()> {
         self.stop_all()?;
-        self.remove_files().context("cannot remove what is left of the network")
+        self.remove_files().context("cannot remove the remaining network files")
     }
 
     fn remove_files(&self) -> std::io::Result<()> {

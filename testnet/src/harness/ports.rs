@@ -45,7 +45,7 @@ impl Ports {
     /// There is none left.
     pub(super) fn take(&mut self) -> anyhow::Result<u16> {
         if let Source::Given(next) = &mut self.source {
-            let port = next.context("there are no ports above 65535: give a lower first one")?;
+            let port = next.context("the port range exceeds 65535; use a lower --base-port")?;
             *next = port.checked_add(1);
             return Ok(port);
         }

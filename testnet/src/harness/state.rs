@@ -81,9 +81,9 @@ impl State {
     pub fn load(dir: &Path) -> anyhow::Result<Self> {
         let path = dir.join(FILE);
         let text = std::fs::read_to_string(&path).with_context(|| {
-            format!("there is no network in {} (start one with up)", dir.display())
+            format!("no network found in {}; start one with `testnet up`", dir.display())
         })?;
-        serde_json::from_str(&text).with_context(|| format!("{} is damaged", path.display()))
+        serde_json::from_str(&text).with_context(|| format!("{} is corrupt", path.display()))
     }
 
     /// Writes the network's file, whole or not at all.
@@ -127,7 +127,7 @@ impl State {
         let nodes = || self.clusters.iter().flat_map(|cluster| &cluster.nodes);
         nodes().find(|node| node.name == name).with_context(|| {
             let names: Vec<&str> = nodes().map(|node| node.name.as_str()).collect();
-            format!("there is no node {name} (there are {})", names.join(", "))
+            format!("node {name} does not exist (nodes: {})", names.join(", "))
         })
     }
 
@@ -137,7 +137,7 @@ impl State {
     /// There is no such node.
     pub(super) fn cluster_of(&self, name: &str) -> anyhow::Result<&ClusterState> {
         let found = self.clusters.iter().find(|c| c.nodes.iter().any(|node| node.name == name));
-        found.with_context(|| format!("there is no node {name}"))
+        found.with_context(|| format!("node {name} does not exist"))
     }
 
     /// Returns the cluster of a node, to be changed.
@@ -146,7 +146,7 @@ impl State {
     /// There is no such node.
     pub(super) fn cluster_of_mut(&mut self, name: &str) -> anyhow::Result<&mut ClusterState> {
         let found = self.clusters.iter_mut().find(|c| c.nodes.iter().any(|node| node.name == name));
-        found.with_context(|| format!("there is no node {name}"))
+        found.with_context(|| format!("node {name} does not exist"))
     }
 
     /// Returns a node by its name, to be changed.

@@ -12,13 +12,13 @@ use crate::bench::scratch::Scratch;
 /// What there is to draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Plot {
-    /// Requests that each peer answers before, during and after the failure of one.
+    /// Requests per peer before, during and after a leader failure.
     Failure,
-    /// What each peer has to do and to hold as peers are added.
+    /// Load and stored data per peer as the cluster grows.
     Growth,
-    /// What lacks and what is copied while a peer joins and while one is lost for good.
+    /// Missing replicas and copy rate after a join and after a permanent peer loss.
     Healing,
-    /// How well waiting work spreads over idle peers, beside other ways.
+    /// Load balance of each work-stealing strategy.
     Stealing,
 }
 
@@ -26,16 +26,16 @@ enum Plot {
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Example: testnet plot --only failure --out /tmp/plots")]
 pub struct PlotArgs {
-    /// Only this one.
+    /// Draw only this plot.
     #[arg(value_name = "NAME", value_enum, conflicts_with = "only")]
     name: Option<Plot>,
-    /// The same.
+    /// Same as the NAME argument.
     #[arg(long, value_name = "NAME", value_enum)]
     only: Option<Plot>,
-    /// Where the pictures and the figures behind them are written.
+    /// Output directory for the charts and their data.
     #[arg(long, value_name = "DIR", default_value = "plots")]
     out: PathBuf,
-    /// Where daemons live meanwhile, in a folder of their own; `$TMPDIR` when absent.
+    /// Parent directory for temporary daemon data (default: `$TMPDIR`).
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 }
@@ -46,7 +46,7 @@ pub struct PlotArgs {
 /// A daemon failed, or a picture cannot be written. What was started is taken down all the same.
 pub async fn main(args: &PlotArgs, out: &mut (impl Write + Send)) -> anyhow::Result<()> {
     std::fs::create_dir_all(&args.out)
-        .with_context(|| format!("cannot make {}", args.out.display()))?;
+        .with_context(|| format!("cannot create {}", args.out.display()))?;
     let scratch = Scratch::make(args.dir.as_deref())?;
     for plot in Plot::value_variants() {
         if args.name.or(args.only).is_some_and(|only| only != *plot) {
@@ -77,6 +77,6 @@ fn machine(plot: Plot) -> anyhow::Result<String> {
     let load = text
         .split_whitespace()
         .next()
-        .map_or(String::new(), |load| format!("; load average of the machine at the end {load}"));
-    Ok(format!("All of it on one machine of {cores} processors{load}."))
+        .map_or(String::new(), |load| format!("; final load average {load}"));
+    Ok(format!("Measured on one machine with {cores} cores{load}."))
 }

@@ -144,7 +144,7 @@ where
 {
     // Doing so again changes nothing.
     register_font(FONT, FontStyle::Normal, epaint_default_fonts::UBUNTU_LIGHT)
-        .map_err(|_| anyhow!("the font cannot be read"))?;
+        .map_err(|_| anyhow!("cannot load the font"))?;
     area.fill(&WHITE)?;
     let (width, height) = (i32::try_from(SIZE.0)?, i32::try_from(SIZE.1)?);
     write(area, &figure.title, (width / 2, GAP - 4), &style(TITLE_PX, HPos::Center, VPos::Top))?;

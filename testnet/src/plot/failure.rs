@@ -65,7 +65,7 @@ async fn run(net: &mut Testnet) -> anyhow::Result<Failure> {
     let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
     let peers: Vec<_> = nodes.map(|node| (node.name.clone(), node.http.clone())).collect();
     let leader = peers.iter().zip(leads).find(|(_, leads)| *leads == 1);
-    let ((killed, url), _) = leader.context("nobody leads")?;
+    let ((killed, url), _) = leader.context("the cluster has no leader")?;
 
     let load = Load::start(&http, peers.iter().cloned(), kept, HABITS);
     let endpoints = Arc::new(load.endpoints());
@@ -86,7 +86,7 @@ async fn run(net: &mut Testnet) -> anyhow::Result<Failure> {
     mark(format!("{killed} killed"));
     net.kill(killed)?;
     pause(WITHOUT).await;
-    mark(format!("{killed} started again"));
+    mark(format!("{killed} restarted"));
     let ready = async {
         let ready =
             until(PATIENCE, async || Ok(http.get(&format!("{url}/readyz")).await.map(drop)?));
@@ -96,7 +96,7 @@ async fn run(net: &mut Testnet) -> anyhow::Result<Failure> {
     pause(AFTER).await;
     let looks = sampler.end().await?;
     let ended = load.end().await?;
-    ensure!(marks.len() == 3, "the peer is not back");
+    ensure!(marks.len() == 3, "the peer has not rejoined");
     let names = peers.iter().map(|(name, _)| name.clone()).collect();
     Ok(Failure { names, killed: killed.clone(), looks, ended, marks })
 }
@@ -113,19 +113,20 @@ impl Failure {
         let told = format!("{} (killed)", self.killed);
         series.push(self.series(&self.killed, told, Colour::Vermillion, Shape::ThickLine));
         let panel = Panel {
-            x: XAxis::numbers("time, s"),
-            y_label: "answered requests per second".to_owned(),
+            x: XAxis::numbers("time (s)"),
+            y_label: "completed requests per second".to_owned(),
             series,
             marks: self.marks,
             ..Panel::default()
         };
         let Ended { passed_on, unanswered } = self.ended;
         let caption = format!(
-            "{PEERS} peers, {REPLICAS} copies of every block. {} clients, as many at each peer, wait for an answer however long it takes, and ask any other peer \
-            when their own does not answer; each pauses {} ms on average before its next request. Nine of ten requests read one of {} objects of {} KiB, every \
-            byte compared; one stores a new object of {} KiB under a name of its own. The killed peer (SIGKILL) led the agreement: until another one leads, \
-            requests wait, as tokens and names are looked up in what is agreed. Whole answers counted by the clients every {} ms, not smoothed. \
-            {passed_on} times a client went to another peer; {unanswered} requests were answered by nobody.",
+            "{PEERS} peers, {REPLICAS} replicas. {} clients are spread evenly over the peers, have no timeout, \
+            and fail over when their peer is unreachable. Mean think time is {} ms. 90% of requests read and \
+            verify one of {} objects of {} KiB; 10% write a new {} KiB object. The killed peer (SIGKILL) was the \
+            Raft leader. Requests wait for the election because token and key lookups need consensus. Clients \
+            count completed responses every {} ms, without smoothing. Failovers: {passed_on}. Failed requests: \
+            {unanswered}.",
             HABITS.clients,
             HABITS.think.as_millis(),
             OBJECTS.0,
@@ -135,7 +136,7 @@ impl Failure {
         );
         Figure {
             name: "failure",
-            title: "Requests that each peer answers while one is killed and comes back".to_owned(),
+            title: "Requests per peer while the leader is killed and restarted".to_owned(),
             columns: 1,
             panels: vec![panel],
             caption,

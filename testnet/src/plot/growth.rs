@@ -121,7 +121,7 @@ fn figure(stages: &[Stage]) -> Figure {
     let each = |title: &str, y_label: &str, of: fn(&Stage) -> &[f64]| {
         let points = stages.iter().zip(0u32..);
         let points = points.filter_map(|(stage, at)| Point::mean_of(at.into(), of(stage)));
-        let name = "mean of the peers; whiskers: least and most loaded peer".to_owned();
+        let name = "mean per peer; whiskers: minimum and maximum".to_owned();
         let points = points.collect();
         panel(
             stages,
@@ -137,22 +137,23 @@ fn figure(stages: &[Stage]) -> Figure {
     };
     let copies = f64::from(REPLICAS) * f64::from(OBJECTS.0);
     let moved =
-        of_joins("copied when the last of them joined", Colour::Orange, Shape::Bars, &|stage| {
+        of_joins("copied when the last peer joined", Colour::Orange, Shape::Bars, &|stage| {
             stage.moved
         });
-    let least = of_joins("an equal share of all copies", Colour::Ink, Shape::Level, &|stage| {
+    let least = of_joins("equal share of all replicas", Colour::Ink, Shape::Level, &|stage| {
         stage.moved.map(|_| copies / stage.peers as f64)
     });
     let panels = vec![
         each("Requests", "requests/s per peer", |stage| &stage.requests_per_s),
-        each("Processor time", "processors per peer", |stage| &stage.processors),
+        each("CPU usage", "cores per peer", |stage| &stage.processors),
         each("Stored", "blocks per peer", |stage| &stage.blocks),
-        panel(stages, "Moved by a join", "blocks", vec![moved, least]),
+        panel(stages, "Data moved by a join", "blocks", vec![moved, least]),
     ];
     let caption = format!(
-        "{} blocks of {} KiB in {REPLICAS} copies. {} clients ask the peers in turn, each {} ms on average after its last answer, for one of the blocks, and \
-        compare every byte. Measured for {} s at each number of peers, once all copies are where they belong and no others are left; clients go on while a \
-        peer joins. Requests counted by the clients, processor time by the system, blocks by the peers.",
+        "{} blocks of {} KiB, {REPLICAS} replicas. {} clients read and verify blocks from the peers in \
+        round-robin order, with a mean think time of {} ms. Each cluster size is measured for {} s after \
+        rebalancing finishes; clients keep running during joins. Request counts come from the clients, CPU \
+        time from the operating system, and block counts from the peers.",
         OBJECTS.0,
         OBJECTS.1 >> 10,
         HABITS.clients,
@@ -161,7 +162,7 @@ fn figure(stages: &[Stage]) -> Figure {
     );
     Figure {
         name: "growth",
-        title: "Load of each peer as peers are added, under the same clients".to_owned(),
+        title: "Load per peer as the cluster grows under a constant workload".to_owned(),
         columns: 2,
         panels,
         caption,

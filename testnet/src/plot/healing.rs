@@ -80,24 +80,24 @@ async fn run(net: &mut Testnet, flags: &[String]) -> anyhow::Result<(Looks, Vec<
     let mut mark = |label: String| marks.push(Mark { x: sampler.now_s(), label });
     pause(REST).await;
 
-    mark("a sixth peer starts".to_owned());
+    mark("sixth peer starts".to_owned());
     let name = net.begin_add(None, flags).await?;
     asked.change(|urls| urls.push(net_url(net, &name)));
     net.finish_add(&name).await?;
-    mark("it is ready, all know it".to_owned());
-    stock::joined(&http, &stock::urls(net), objects, PATIENCE).await.context("a join")?;
-    mark("it holds its share".to_owned());
+    mark("peer joined".to_owned());
+    stock::joined(&http, &stock::urls(net), objects, PATIENCE).await.context("peer join")?;
+    mark("rebalanced".to_owned());
     pause(REST).await;
 
     let lost = net_url(net, LOST);
     asked.change(|urls| urls.retain(|url| *url != lost));
-    mark("one is lost for good".to_owned());
+    mark("one peer lost".to_owned());
     net.wipe(LOST)?;
     let wanted = u64::from(REPLICAS) * objects;
     until(PATIENCE, async || stock::ensure_whole(&http, &stock::urls(net), wanted).await)
         .await
-        .context("a loss")?;
-    mark("all copies are there again".to_owned());
+        .context("peer loss")?;
+    mark("fully replicated".to_owned());
     pause(REST).await;
     Ok((sampler.end().await?, marks))
 }
@@ -156,15 +156,15 @@ fn figure(looks: &Looks, marks: &[Mark]) -> Figure {
     let rates = looks.rates(|_| true);
     let rates = rates.into_iter().map(|point| Point { y: point.y / 1e6, ..point }).collect();
     // Rates end midway between the last two looks.
-    let x = XAxis { end: looks.end_s(), ..XAxis::numbers("time, s") };
+    let x = XAxis { end: looks.end_s(), ..XAxis::numbers("time (s)") };
     let panels = vec![
         Panel {
             x: x.clone(),
             y_label: "blocks".to_owned(),
             series: vec![
-                line("copies that lack, counted", Colour::Vermillion, counted(|lack| lack)),
-                line("copies too many, counted", Colour::Sky, counted(|lack| -lack)),
-                line("blocks that lack a copy, as peers say", Colour::Ink, looks.gauge(SAID)),
+                line("missing replicas (counted)", Colour::Vermillion, counted(|lack| lack)),
+                line("surplus replicas (counted)", Colour::Sky, counted(|lack| -lack)),
+                line("under-replicated blocks (reported)", Colour::Ink, looks.gauge(SAID)),
             ],
             marks: marks.to_vec(),
             ..Panel::default()
@@ -172,22 +172,24 @@ fn figure(looks: &Looks, marks: &[Mark]) -> Figure {
         Panel {
             x,
             y_label: "MB per second".to_owned(),
-            series: vec![line("copied, all peers together", Colour::Blue, rates)],
+            series: vec![line("copied by all peers", Colour::Blue, rates)],
             marks: marks.iter().map(|mark| Mark { label: String::new(), ..*mark }).collect(),
             ..Panel::default()
         },
     ];
     let caption = format!(
-        "{PEERS} peers with {} blocks of {} KiB in {REPLICAS} copies; a sixth one joins; then one of the six is killed (SIGKILL) and its disk destroyed. \
-        --away {AWAY_S}s: who is away is replaced after {AWAY_S} s (10 minutes unless told), and differences are repaired as long after they were seen. No \
-        clients. Every peer asked every {} ms, not smoothed; counted: copies held by the peers that run, against those wanted.",
+        "{PEERS} peers hold {} blocks of {} KiB with {REPLICAS} replicas. A sixth peer joins; then one peer \
+        is killed (SIGKILL) and its data is deleted. With --away {AWAY_S}s, an offline peer is replaced \
+        after {AWAY_S} s (default: 10 minutes), and differences between replicas are repaired after the same \
+        delay. No client load. Peers are sampled every {} ms, without smoothing. Counted series compare the \
+        replicas on running peers with the target number.",
         OBJECTS.0,
         OBJECTS.1 >> 10,
         EVERY.as_millis(),
     );
     Figure {
         name: "healing",
-        title: "Rebalance when a peer joins, and repair when one is lost for good".to_owned(),
+        title: "Rebalancing after a join and repair after a permanent peer loss".to_owned(),
         columns: 1,
         panels,
         caption,

@@ -126,7 +126,7 @@ impl Load {
         }
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let wrong = count(&self.shared.wrong);
-        ensure!(wrong == 0, "{wrong} answers had wrong bytes");
+        ensure!(wrong == 0, "{wrong} responses contained wrong bytes");
         let (passed_on, unanswered) =
             (count(&self.shared.passed_on), count(&self.shared.unanswered));
         Ok(Ended { passed_on, unanswered })

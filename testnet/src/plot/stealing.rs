@@ -53,7 +53,7 @@ fn figure(rows: &[Row]) -> Figure {
             points: points(way, |row| row.makespan),
         });
         let target = Series {
-            name: "target for chosen".to_owned(),
+            name: "target for the chosen strategy".to_owned(),
             colour: Colour::Ink,
             shape: Shape::Level,
             points: points(Way::Chosen, |row| row.makespan_max),
@@ -61,13 +61,9 @@ fn figure(rows: &[Row]) -> Figure {
         let names = peers.iter().map(ToString::to_string).collect();
         Panel {
             title: match start {
-                Start::One => "All work begins on one peer",
-                Start::Skewed => {
-                    "Nine tenths of the work begin on a tenth of the peers, evenly spaced"
-                }
-                Start::Scattered => {
-                    "Nine tenths of the work begin on a tenth of the peers, at random places"
-                }
+                Start::One => "All jobs start on one peer",
+                Start::Skewed => "90% of jobs start on 10% of the peers, evenly spaced",
+                Start::Scattered => "90% of jobs start on 10% of the peers, randomly placed",
             }
             .to_owned(),
             x: XAxis::names("peers", names),
@@ -78,14 +74,16 @@ fn figure(rows: &[Row]) -> Figure {
         }
     });
     let caption = format!(
-        "Simulation of the queues alone, in virtual time: {JOBS_PER_PEER} jobs for each peer there is, of exponential sizes up to four times the average; a \
-        message takes {} average jobs. Makespan: until the last job is done, over the ideal, which is all work over all peers (1 is the best); means \
-        of {SEEDS} seeds; with more than {ALL_WAYS_PEERS_MAX} peers only the chosen way was run. Bars with a gap go on to the figure above them.",
+        "Simulation of the job queues in virtual time, with {JOBS_PER_PEER} jobs per peer. Job sizes are \
+        exponential, capped at four times the mean. Message latency is {} times the mean job duration. \
+        Makespan is the time until the last job finishes; the ideal is total work divided by peers (1 is \
+        best). Values are means of {SEEDS} seeds. Above {ALL_WAYS_PEERS_MAX} peers, only the chosen strategy \
+        runs. Broken bars are labelled with their full value.",
         DELAYS[0],
     );
     Figure {
         name: "stealing",
-        title: "How well waiting work spreads over idle peers, by way of stealing".to_owned(),
+        title: "Load balance by work-stealing strategy".to_owned(),
         columns: 1,
         panels: panels.into(),
         caption,

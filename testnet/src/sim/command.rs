@@ -16,20 +16,19 @@ use super::scenario::{Options, Outcome, Plant, catalogs, run};
 /// What is simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum ScenarioName {
-    /// Uploads and downloads under faults of network, disk and machines; a seed decides everything.
+    /// Uploads and downloads under network, disk and machine faults. Seeded.
     Faults,
-    /// Peers that only agree, under crashes, cuts and changes of members; a seed decides everything.
+    /// Raft consensus under crashes, partitions and membership changes. Seeded.
     Meta,
-    /// Clusters that publish and withdraw while peers crash and clusters split; a seed decides everything.
+    /// Publishing and unpublishing across clusters under crashes and partitions. Seeded.
     Catalogs,
-    /// How evenly and how stably blocks are spread over up to 10,000 peers. Takes no seed.
+    /// Balance and stability of block placement on up to 10,000 peers. Takes no seed.
     Placement,
-    /// How well work spreads over up to 1,000 idle peers, beside other ways to move it. Takes no seed.
+    /// Work-stealing strategies compared on up to 1,000 peers. Takes no seed.
     Steal,
-    /// How many hops lookups among up to 100,000 peers take, a quarter of what tables name being gone. Takes no seed.
+    /// DHT lookup hops on up to 100,000 peers, with 25% stale routing entries. Takes no seed.
     Overlay,
-    /// How much of the best a search finds among up to 5,000 clusters when it asks few of them, and how heads spread among them, 30 %
-    /// of all peers having died. Takes no seed.
+    /// Search recall and catalog gossip among up to 5,000 clusters, with 30% of peers dead. Takes no seed.
     Federation,
 }
 
@@ -42,23 +41,23 @@ pub enum Defect {
     SkipHashCheck,
     /// One holder counts twice towards the write quorum (faults).
     CountTwice,
-    /// Blocks of uploads that go on are freed (faults).
+    /// Blocks of active uploads are garbage-collected (faults).
     CollectUploads,
-    /// What others should hold is dropped before they do (faults).
+    /// Surplus replicas are deleted before the assigned peers have them (faults).
     DropEarly,
-    /// Inventories pass over some partitions, so that what lacks there stays so (faults).
+    /// Anti-entropy skips some partitions, which stay under-replicated (faults).
     SkipPartitions,
-    /// A contact is believed that knows less of its cluster's catalog than was heard (catalogs).
+    /// A stale catalog from a lagging peer is accepted (catalogs).
     BelieveLagging,
     /// Votes count before they are synced (meta).
     VoteNotSynced,
-    /// A leader that starts again leads on in its old term (meta).
+    /// A restarted leader resumes leadership in its old term (meta).
     LeaderRestoreOn,
-    /// The latest state is read without asking a quorum (meta).
+    /// Linearizable reads skip the quorum check (meta).
     StaleRead,
-    /// A new leader ends leases at once that it knows nothing of, so that a lock has two holders (meta).
+    /// A new leader expires leases early, so that a lock has two holders (meta).
     LeaseCutShort,
-    /// A directory that lost what was agreed on starts under its old id (meta).
+    /// A peer that lost its Raft state restarts with its old ID (meta).
     ReusedId,
 }
 
@@ -103,25 +102,25 @@ impl Defect {
 /// Which seeds to run, and how.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SimArgs {
-    /// What to simulate.
+    /// Scenario to simulate.
     #[arg(long, value_enum, default_value = "faults")]
     pub scenario: ScenarioName,
     /// First seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// How many seeds, counting up from the first.
+    /// Number of consecutive seeds to run.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     pub count: u64,
-    /// Number of peers; the seed chooses when absent.
+    /// Number of peers (default: derived from the seed).
     #[arg(long, value_parser = peers)]
     pub peers: Option<usize>,
-    /// A defect to plant, to see that it is found; the search ends with the first seed that finds it.
+    /// Inject this bug, and stop at the first seed that detects it.
     #[arg(long)]
     pub plant: Option<Defect>,
     /// Print every event of the trace.
     #[arg(long)]
     pub trace: bool,
-    /// Print on standard error what the simulated daemons log.
+    /// Print the logs of the simulated daemons to standard error.
     #[arg(long)]
     pub log: bool,
 }

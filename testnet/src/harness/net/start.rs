@@ -17,14 +17,14 @@ use super::{NODES_MAX, Testnet, UpOptions};
 impl Testnet {
     pub(super) async fn start_all(&mut self, options: &UpOptions) -> anyhow::Result<()> {
         if !(1..=26).contains(&options.clusters) {
-            bail!("a network has 1 to 26 clusters, not {}", options.clusters);
+            bail!("a network must have 1 to 26 clusters, not {}", options.clusters);
         }
         let mut ports = Ports::new(options.base_port);
         let mut overlay: Option<String> = None;
         for (number, name) in ('a'..='z').take(options.clusters).enumerate() {
             let count = options.nodes.get(number).or(options.nodes.last()).copied().unwrap_or(1);
             if count == 0 || count > NODES_MAX {
-                bail!("a cluster has 1 to {NODES_MAX} nodes, not {count}");
+                bail!("a cluster must have 1 to {NODES_MAX} nodes, not {count}");
             }
             let mut cluster = ClusterState {
                 name: name.to_string(),
@@ -182,9 +182,10 @@ impl Testnet {
             !is_too_early
         })
         .await?;
-        let answer = answered.take().context("nobody was asked")??;
-        let answer =
-            answer.error_for_status().with_context(|| format!("{} does not invite", host.name))?;
+        let answer = answered.take().context("no node was available for the request")??;
+        let answer = answer
+            .error_for_status()
+            .with_context(|| format!("{} did not issue a join ticket", host.name))?;
         let invited: Invited = serde_json::from_str(&answer.text().await?)?;
         Ok(Some(invited.ticket))
     }
@@ -207,7 +208,7 @@ impl Testnet {
             .peers
             .iter()
             .find(|peer| peer.name == name && !node.former_ids.contains(&peer.peer_id))
-            .with_context(|| format!("node {name} does not know itself"))?;
+            .with_context(|| format!("node {name} is missing from its own cluster status"))?;
         let (peer_id, id) = (own.peer_id.clone(), cluster.id.clone());
         if let Some(node) = self.state.node_mut(name) {
             let address = node.addrs.first().cloned().unwrap_or_default();
