@@ -16,9 +16,7 @@ pub const FORMAT_VERSION: u8 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
     /// Written by a later version.
-    #[error(
-        "{what} has version {found}, expected {FORMAT_VERSION}: this peer is older than others"
-    )]
+    #[error("{what} has version {found}, expected {FORMAT_VERSION}; this peer may need an upgrade")]
     Version {
         /// What was read.
         what: &'static str,
@@ -26,7 +24,7 @@ pub enum FormatError {
         found: u8,
     },
     /// More bytes than it may have.
-    #[error("{what} has {bytes} bytes, at most {bytes_max} are allowed")]
+    #[error("{what} is {bytes} bytes long; the limit is {bytes_max}")]
     TooLong {
         /// What.
         what: &'static str,
@@ -36,7 +34,7 @@ pub enum FormatError {
         bytes_max: usize,
     },
     /// Bytes that are no such value.
-    #[error("{what} cannot be read: {detail}")]
+    #[error("cannot decode {what}: {detail}")]
     Malformed {
         /// What was read.
         what: &'static str,
@@ -99,13 +97,14 @@ pub fn decode<T: DeserializeOwned>(
         return Err(FormatError::TooLong { what, bytes: bytes.len(), bytes_max });
     }
     let malformed = |detail: String| FormatError::Malformed { what, detail };
-    let (version, rest) = bytes.split_first().ok_or_else(|| malformed("no bytes".to_owned()))?;
+    let (version, rest) =
+        bytes.split_first().ok_or_else(|| malformed("the input is empty".to_owned()))?;
     if *version != FORMAT_VERSION {
         return Err(FormatError::Version { what, found: *version });
     }
     let (value, rest) = postcard::take_from_bytes(rest).map_err(|e| malformed(e.to_string()))?;
     if !rest.is_empty() {
-        return Err(malformed(format!("{} bytes too many", rest.len())));
+        return Err(malformed(format!("{} trailing bytes", rest.len())));
     }
     Ok(value)
 }

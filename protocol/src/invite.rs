@@ -33,10 +33,12 @@ pub const WELCOME_PEERS_MAX: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TicketError {
     /// It does not begin as one.
-    #[error("this is not a ticket: a ticket begins with {TICKET_PREFIX}")]
+    #[error("this is not a ticket: join tickets start with {TICKET_PREFIX}")]
     Other,
     /// It is cut, or was altered.
-    #[error("the ticket is damaged: copy it again, whole, or ask for a new one")]
+    #[error(
+        "the ticket is damaged or incomplete; copy it again or create a new one with `shoal cluster invite`"
+    )]
     Damaged,
 }
 
@@ -192,18 +194,17 @@ impl JoinRequest {
     /// [`Kind::Invalid`], with what is wrong.
     pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
-        let unfit =
-            |what: &str| Fault::new(Kind::Invalid, format!("the request to join has {what}"));
+        let unfit = |what: &str| Fault::new(Kind::Invalid, format!("the join request has {what}"));
         let bytes: RequestBytes =
-            decode("the request to join", bytes, GUEST_QUESTION_BYTES_MAX).map_err(invalid)?;
-        let zone = Zone::new(&bytes.zone).ok_or_else(|| unfit("an impossible zone"))?;
+            decode("the join request", bytes, GUEST_QUESTION_BYTES_MAX).map_err(invalid)?;
+        let zone = Zone::new(&bytes.zone).ok_or_else(|| unfit("an invalid zone"))?;
         if bytes.name.len() > NAME_BYTES_MAX {
-            return Err(unfit("too long a name"));
+            return Err(unfit("a name that is too long"));
         }
         let addresses_fit = bytes.addresses.len() <= PEER_ADDRESSES_MAX
             && bytes.addresses.iter().all(|at| at.len() <= ADDRESS_BYTES_MAX && is_address(at));
         if !addresses_fit {
-            return Err(unfit("impossible addresses"));
+            return Err(unfit("invalid addresses"));
         }
         Ok(Self {
             cluster: ClusterId::from_bytes(bytes.cluster),
@@ -241,8 +242,8 @@ pub fn encode_answer(answer: &Result<Welcome, Fault>) -> Bytes {
 /// # Errors
 /// The refusal it holds, or [`Kind::Invalid`] when it is no such answer.
 pub fn decode_answer(bytes: &[u8]) -> Result<Welcome, Fault> {
-    let unfit = || Fault::new(Kind::Invalid, "the answer to the request to join is not understood");
-    match decode("the answer", bytes, GUEST_ANSWER_BYTES_MAX).map_err(|_| unfit())? {
+    let unfit = || Fault::new(Kind::Invalid, "cannot decode the join response");
+    match decode("the join response", bytes, GUEST_ANSWER_BYTES_MAX).map_err(|_| unfit())? {
         AnswerBytes::Welcome(WelcomeBytes { cluster_name, peers }) => {
             if cluster_name.len() > NAME_BYTES_MAX || peers.len() > CLUSTER_PEERS_MAX {
                 return Err(unfit());
@@ -261,7 +262,7 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Welcome, Fault> {
 }
 
 fn bytes_of(value: &impl Serialize) -> Bytes {
-    encode("a message about joining", value, usize::MAX).expect("plain values have bytes")
+    encode("a join message", value, usize::MAX).expect("plain values have bytes")
 }
 
 #[cfg(test)]

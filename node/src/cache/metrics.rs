@@ -21,15 +21,15 @@ impl CacheMetrics {
     /// Adds all of them to `registry`. Names of counters end in `_total` when they are told.
     pub fn register(&self, registry: &mut Registry) {
         let counters = [
-            ("cache_hits", "Blocks of downloads that were found in memory", &self.hits),
-            ("cache_misses", "Blocks of downloads that were not found in memory", &self.misses),
+            ("cache_hits", "Block reads served from the cache", &self.hits),
+            ("cache_misses", "Block reads that missed the cache", &self.misses),
         ];
         for (name, help, counter) in counters {
             registry.register(name, help, counter.clone());
         }
         let gauges = [
-            ("cache_held_bytes", "Bytes of blocks kept in memory", &self.held_bytes),
-            ("cache_capacity_bytes", "Bytes that blocks may take in memory", &self.capacity_bytes),
+            ("cache_held_bytes", "Bytes in the block cache", &self.held_bytes),
+            ("cache_capacity_bytes", "Capacity of the block cache in bytes", &self.capacity_bytes),
         ];
         for (name, help, gauge) in gauges {
             registry.register(name, help, gauge.clone());

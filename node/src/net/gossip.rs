@@ -288,6 +288,6 @@ pub(super) fn publish(behaviour: &mut Behaviour, bytes: &Bytes) {
     match behaviour.publish(IdentTopic::new(TOPIC), bytes.to_vec()) {
         Ok(_) | Err(PublishError::Duplicate) => {}
         // It is told again, and can be asked for.
-        Err(err) => debug!(%err, "nobody was told"),
+        Err(err) => debug!(%err, "cannot publish gossip message"),
     }
 }

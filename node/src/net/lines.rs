@@ -121,7 +121,7 @@ impl Lines {
             && writers.get(class).streams.try_send(stream).is_err()
         {
             // It has two that it did not look at yet, or it has ended: it asks again when a write fails.
-            debug!(%peer, class = class.name(), "stream was not needed");
+            debug!(%peer, class = class.name(), "dropping an unneeded stream");
         }
     }
 

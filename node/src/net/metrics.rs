@@ -35,31 +35,39 @@ impl NetMetrics {
     /// Adds every metric to `registry`, with the prefix `net_`.
     pub fn register(&self, registry: &mut Registry) {
         let net = registry.sub_registry_with_prefix("net");
-        net.register("connections", "Connections with other peers", self.connections.clone());
-        net.register("peers", "Peers of this cluster that are connected", self.peers.clone());
+        net.register("connections", "Open peer connections", self.connections.clone());
+        net.register("peers", "Connected cluster members", self.peers.clone());
         net.register("frames_sent", "Frames written to streams", self.frames_sent.clone());
         net.register("frames_received", "Frames read from streams", self.frames_received.clone());
-        net.register("bytes_sent", "Bytes of frames written", self.bytes_sent.clone());
-        net.register("bytes_received", "Bytes of frames read", self.bytes_received.clone());
+        net.register("bytes_sent", "Frame bytes written to streams", self.bytes_sent.clone());
+        net.register(
+            "bytes_received",
+            "Frame bytes read from streams",
+            self.bytes_received.clone(),
+        );
         net.register(
             "malformed_frames",
-            "Frames that broke the protocol and ended their connection",
+            "Malformed frames that caused a connection to close",
             self.malformed_frames.clone(),
         );
-        net.register("dial_failures", "Dials without a connection", self.dial_failures.clone());
+        net.register(
+            "dial_failures",
+            "Failed outgoing connection attempts",
+            self.dial_failures.clone(),
+        );
         net.register(
             "handshake_failures",
-            "Incoming connections that ended before the peer was known",
+            "Incoming connections that failed before the peer was identified",
             self.handshake_failures.clone(),
         );
         net.register(
             "commands_refused",
-            "Dials that were not begun because too many waited",
+            "Dials dropped because the dial queue was full",
             self.commands_refused.clone(),
         );
         net.register(
             "guests_refused",
-            "Questions of guests that were too many, or found nobody to answer",
+            "Requests from non-member peers rejected by a limit or for lack of a handler",
             self.guests_refused.clone(),
         );
     }

@@ -77,7 +77,7 @@ impl Provisions {
         {
             record.addresses = usable(record.addresses);
             if let Err(err) = kad.store_mut().add_provider(record) {
-                debug!(%err, "what a peer gives is not remembered");
+                debug!(%err, "cannot store provider record");
             }
             return;
         }

@@ -35,7 +35,7 @@ pub fn check_address(text: &str) -> Result<(), String> {
     let address: libp2p::Multiaddr =
         text.parse().map_err(|error: libp2p::multiaddr::Error| error.to_string())?;
     let has_port = |part| matches!(part, Protocol::Tcp(_) | Protocol::Udp(_));
-    if address.iter().any(has_port) { Ok(()) } else { Err("it has no port".to_owned()) }
+    if address.iter().any(has_port) { Ok(()) } else { Err("the address has no port".to_owned()) }
 }
 
 /// Why the network did not start.
@@ -56,7 +56,7 @@ pub enum StartError {
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The machine gives no threads, resolver or sockets, or the identity cannot be used.
-    #[error("network cannot be set up")]
+    #[error("cannot initialize the network")]
     Setup {
         /// What the machine says.
         source: Box<dyn std::error::Error + Send + Sync>,

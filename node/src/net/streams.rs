@@ -109,7 +109,7 @@ async fn close(stream: &mut Option<impl AsyncWrite + Unpin>) {
     if let Some(stream) = stream
         && let Err(err) = stream.close().await
     {
-        debug!(%err, "stream was not closed");
+        debug!(%err, "cannot close stream");
     }
 }
 
@@ -130,7 +130,7 @@ async fn write_batch(
             Ok(header) => gathered.extend_from_slice(&header.encode()),
             Err(err) => {
                 // Messages are encoded within the limits; a frame beyond them is a fault of this program.
-                error!(%err, "frame was too large to be sent");
+                error!(%err, "frame is too large to send");
                 continue;
             }
         }

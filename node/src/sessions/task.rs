@@ -105,7 +105,7 @@ impl<E: Env> Task<E> {
         if !fresh {
             self.open().await?;
         }
-        let busy = || Fault::busy("too many sessions of uploads are open", TICK);
+        let busy = || Fault::busy("too many upload sessions are open; retry later", TICK);
         let last = self.open.last_mut().ok_or_else(busy)?;
         let owner = upload_in(last.session.id, last.next);
         last.next += 1;
@@ -116,14 +116,17 @@ impl<E: Env> Task<E> {
 
     async fn open(&mut self) -> Result<(), Fault> {
         if self.open.len() >= SESSIONS_MAX {
-            return Err(Fault::busy("too many sessions of uploads are open", TICK));
+            return Err(Fault::busy("too many upload sessions are open; retry later", TICK));
         }
         let raft_id = self.meta.raft_id().0;
         let op = Op::OpenSession { raft_id, ttl_ms: millis(SESSION_TTL) };
         let Outcome::SessionOpened { session: id } =
             self.meta.propose(op, Actor::System, PATIENCE).await?
         else {
-            return Err(Fault::new(Kind::Internal, "the cluster gave an answer of another kind"));
+            return Err(Fault::new(
+                Kind::Internal,
+                "unexpected response type from the metadata service",
+            ));
         };
         let now = self.env.now();
         let session = Arc::new(Session { id, active: AtomicU64::new(0) });
@@ -175,10 +178,12 @@ impl<E: Env> Task<E> {
         match (care, &outcome) {
             (_, Ok(())) => {}
             (Care::Renew, Err(fault)) => {
-                warn!(session, err = %fault, "session of uploads not renewed");
+                warn!(session, err = %fault, "cannot renew upload session");
             }
             // Not renewed any more, it ends by itself.
-            (Care::Close, Err(fault)) => debug!(session, err = %fault, "session not closed"),
+            (Care::Close, Err(fault)) => {
+                debug!(session, err = %fault, "cannot close upload session")
+            }
         }
         if care == Care::Close && outcome.is_ok() {
             self.open.retain(|open| open.session.id != session);

@@ -112,7 +112,7 @@ impl Work {
         ended.map_err(|reason| {
             Fault::new(
                 Kind::Unavailable,
-                format!("the job failed too often, the last time: {reason}"),
+                format!("the job failed permanently; last error: {reason}"),
             )
         })
     }

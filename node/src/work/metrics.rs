@@ -29,21 +29,25 @@ impl WorkMetrics {
     /// Adds these metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         let rows = [
-            ("work_enqueued", "Jobs put into the queue", &self.enqueued),
-            ("work_done", "Jobs of this queue that were done, here or elsewhere", &self.done),
-            ("work_died", "Jobs of this queue that were given up", &self.died),
-            ("work_begun", "Jobs that this peer began, of whichever queue", &self.begun),
-            ("work_stolen", "Jobs of other queues that this peer began", &self.stolen),
-            ("work_messages", "Messages about work sent", &self.messages),
+            ("work_enqueued", "Jobs added to this peer's queue", &self.enqueued),
+            ("work_done", "Jobs from this peer's queue completed by any peer", &self.done),
+            ("work_died", "Jobs from this peer's queue that failed permanently", &self.died),
+            ("work_begun", "Jobs started on this peer, from any queue", &self.begun),
+            (
+                "work_stolen",
+                "Jobs started on this peer that were stolen from other queues",
+                &self.stolen,
+            ),
+            ("work_messages", "Job queue messages sent", &self.messages),
             (
                 "work_messages_lost",
-                "Messages about work not sent, or not read",
+                "Job queue messages that could not be sent or decoded",
                 &self.messages_lost,
             ),
         ];
         for (name, help, counter) in rows {
             registry.register(name, help, counter.clone());
         }
-        registry.register("work_depth", "Jobs in the queue of this peer", self.depth.clone());
+        registry.register("work_depth", "Jobs in this peer's queue", self.depth.clone());
     }
 }

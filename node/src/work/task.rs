@@ -89,7 +89,7 @@ impl<E: Env> Shell<E> {
             };
             if let Err(error) = done {
                 // The store fails in the same way, and stops the peer.
-                warn!(err = %error, "the queue cannot be stored");
+                warn!(err = %error, "cannot persist the job queue");
                 return;
             }
         }
@@ -137,7 +137,7 @@ impl<E: Env> Shell<E> {
                 Ok(message) => Input::Message { from, message },
                 Err(error) => {
                     self.inbox.metrics.messages_lost.inc();
-                    debug!(peer = %from, err = %error, "a message about work does not read");
+                    debug!(peer = %from, err = %error, "cannot decode job queue message");
                     return;
                 }
             },
@@ -146,7 +146,8 @@ impl<E: Env> Shell<E> {
             Command::Letter { number, wish, reply } => {
                 let job = JobId { origin: self.env.net().local_peer(), number };
                 if !self.queue.is_dead_letter(job) {
-                    let detail = format!("this peer's queue has no job {number} that was given up");
+                    let detail =
+                        format!("no job {number} among the permanently failed jobs of this peer");
                     reply.send(Err(Fault::new(Kind::NotFound, detail))).ok();
                     return;
                 }
@@ -205,7 +206,10 @@ impl<E: Env> Shell<E> {
                 && is_new(job)
             {
                 self.handle(Input::Cancel { job }, &mut more);
-                let fault = Fault::new(Kind::Full, "no space is left for the queue of work");
+                let fault = Fault::new(
+                    Kind::Full,
+                    "no space is left for the job queue; free disk space on this peer",
+                );
                 self.output(Output::Refused { tag, fault });
             } else {
                 self.output(output);
@@ -222,7 +226,7 @@ impl<E: Env> Shell<E> {
         let durability = if is_synced { Durability::Synced } else { Durability::Buffered };
         match self.env.disk().write(batch, durability).await {
             Err(DiskError::Full) => {
-                warn!("disk is full: no job is taken but what is found again");
+                warn!("disk is full; accepting only jobs that can be rediscovered after a restart");
                 Ok(false)
             }
             outcome => outcome.map(|()| true),
@@ -260,7 +264,7 @@ impl<E: Env> Shell<E> {
                         Input::Finished { lease, outcome: Outcome::Returned },
                         &mut ignored,
                     );
-                    debug!(?lease, "nobody carries out jobs any more");
+                    debug!(?lease, "the job executor has stopped");
                 }
             }
             // It goes on, in vain and without harm.
@@ -286,7 +290,7 @@ impl<E: Env> Shell<E> {
         let frame = message.encode().map(|body| Wire::Work { body }.encode());
         let Ok(Ok(frame)) = frame else {
             lost.inc();
-            return warn!(peer = %to, "a message about work cannot be encoded");
+            return warn!(peer = %to, "cannot encode job queue message");
         };
         let Ok(permit) = Arc::clone(&self.sends).try_acquire_owned() else {
             lost.inc();
@@ -297,7 +301,7 @@ impl<E: Env> Shell<E> {
         self.env.spawn("work.send", async move {
             if let Err(error) = env.net().send(to, Class::Control, frame).await {
                 lost.inc();
-                debug!(peer = %to, err = %error, "a message about work was not sent");
+                debug!(peer = %to, err = %error, "cannot send job queue message");
             }
             drop(permit);
         });

@@ -64,7 +64,7 @@ fn a_head_is_its_clusters_or_nothing() {
     assert_eq!(Head::checked(&signed), Ok(head(1, 5)));
     // Signed by somebody else in its name, and every byte of it changed once.
     let forged = head(1, 5).sign(&key(2)).unwrap();
-    assert_eq!(Head::checked(&forged), Err(CatalogError::Signature { what: "a head" }));
+    assert_eq!(Head::checked(&forged), Err(CatalogError::Signature { what: "a catalog head" }));
     for at in 0..signed.len() {
         let mut changed = signed.to_vec();
         changed[at] ^= 1;
@@ -110,7 +110,7 @@ fn an_entry_is_its_clusters_or_nothing() {
     let signed = entry(1).signed(&key(1));
     let (id, found) = signed.clone().checked(&key(1).public()).unwrap();
     assert_eq!((id, found), (entry(1).id(), entry(1)));
-    let wrong = Err(CatalogError::Signature { what: "an entry" });
+    let wrong = Err(CatalogError::Signature { what: "a catalog entry" });
     assert_eq!(signed.checked(&key(2).public()), wrong);
     // The signature of one entry under another, and a head's signature under an entry.
     let answer = Answer::Entries(vec![entry(1).signed(&key(1))]).encode().unwrap();

@@ -67,7 +67,7 @@ impl Entry {
     #[must_use]
     pub fn bytes(&self) -> Bytes {
         // No longer than the longest names and tags together, which is within the bound.
-        encode("an entry", self, CATALOG_ENTRY_BYTES_MAX).unwrap_or_default()
+        encode("a catalog entry", self, CATALOG_ENTRY_BYTES_MAX).unwrap_or_default()
     }
 
     /// Returns what other clusters keep of it: no more tags than [`CATALOG_TAGS_BYTES_MAX`] bytes, fewer beside a long key, no media type
@@ -109,7 +109,7 @@ impl SignedEntry {
     pub fn checked(self, key: &PublicKey) -> Result<(EntryId, Entry), CatalogError> {
         let id = self.entry.id();
         if !key.has_signed(Signed::Entry, &id.0, &self.signature) {
-            return Err(CatalogError::Signature { what: "an entry" });
+            return Err(CatalogError::Signature { what: "a catalog entry" });
         }
         Ok((id, self.entry))
     }

@@ -111,9 +111,13 @@ impl Head {
     /// # Errors
     /// [`CatalogError::Format`] when it has more contacts than fit.
     pub fn sign(&self, key: &ClusterKey) -> Result<Bytes, CatalogError> {
-        let head = encode("a head", self, CATALOG_HEAD_BYTES_MAX)?;
+        let head = encode("a catalog head", self, CATALOG_HEAD_BYTES_MAX)?;
         let signature = Bytes::copy_from_slice(&key.sign(Signed::Head, &head));
-        Ok(encode("a signed head", &SignedHead { head, signature }, CATALOG_HEAD_BYTES_MAX)?)
+        Ok(encode(
+            "a signed catalog head",
+            &SignedHead { head, signature },
+            CATALOG_HEAD_BYTES_MAX,
+        )?)
     }
 
     /// Returns the head of signed bytes, whoever they come from. Cost: some 50 µs, and less for what is no head.
@@ -121,10 +125,10 @@ impl Head {
     /// # Errors
     /// [`CatalogError`]: it is too long, none, not signed by its cluster, or names contacts or a standing that cannot be.
     pub fn checked(bytes: &[u8]) -> Result<Self, CatalogError> {
-        let signed: SignedHead = decode("a signed head", bytes, CATALOG_HEAD_BYTES_MAX)?;
-        let head: Self = decode("a head", &signed.head, CATALOG_HEAD_BYTES_MAX)?;
+        let signed: SignedHead = decode("a signed catalog head", bytes, CATALOG_HEAD_BYTES_MAX)?;
+        let head: Self = decode("a catalog head", &signed.head, CATALOG_HEAD_BYTES_MAX)?;
         if !head.key.has_signed(Signed::Head, &signed.head, &signed.signature) {
-            return Err(CatalogError::Signature { what: "a head" });
+            return Err(CatalogError::Signature { what: "a catalog head" });
         }
         let Standing { epoch, sequence } = head.standing;
         if epoch >> (u64::BITS - SEQUENCE_BITS) != 0 || sequence >> SEQUENCE_BITS != 0 {

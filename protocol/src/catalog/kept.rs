@@ -14,7 +14,7 @@ use crate::limits::CATALOG_HEAD_BYTES_MAX;
 const ROW_BYTES_MAX: usize = CATALOG_HEAD_BYTES_MAX + 96;
 
 /// Name of it in errors.
-const WHAT: &str = "a cluster's row";
+const WHAT: &str = "a catalog registry record";
 
 /// See the module: the row of a table. Its bytes are fixed (see [`crate::format`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -154,7 +154,7 @@ impl Question {
     /// # Errors
     /// [`CatalogError::Format`] when it is too long.
     pub fn encode(&self) -> Result<Bytes, CatalogError> {
-        Ok(encode("a question", self, OVERLAY_QUESTION_BYTES_MAX)?)
+        Ok(encode("a catalog request", self, OVERLAY_QUESTION_BYTES_MAX)?)
     }
 
     /// Returns the question of bytes.
@@ -162,7 +162,7 @@ impl Question {
     /// # Errors
     /// [`CatalogError::Format`] when they are none, or ask for too much.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
-        let question = decode("a question", bytes, OVERLAY_QUESTION_BYTES_MAX)?;
+        let question = decode("a catalog request", bytes, OVERLAY_QUESTION_BYTES_MAX)?;
         let asks_too_much = match &question {
             Self::Entries { ids, .. } => ids.is_empty() || ids.len() > OVERLAY_IDS_MAX,
             Self::Block { path, .. } => path.len() > WAY_BLOCKS_MAX,
@@ -178,7 +178,7 @@ impl Question {
             | Self::Summary { .. } => false,
         };
         if asks_too_much {
-            Err(malformed("a question", "it asks for too much"))
+            Err(malformed("a catalog request", "the request exceeds a protocol limit"))
         } else {
             Ok(question)
         }
@@ -191,7 +191,7 @@ impl Answer {
     /// # Errors
     /// [`CatalogError::Format`] when it is too long.
     pub fn encode(&self) -> Result<Bytes, CatalogError> {
-        Ok(encode("an answer", self, OVERLAY_ANSWER_BYTES_MAX)?)
+        Ok(encode("a response", self, OVERLAY_ANSWER_BYTES_MAX)?)
     }
 
     /// Returns the answer of bytes.
@@ -199,7 +199,7 @@ impl Answer {
     /// # Errors
     /// [`CatalogError::Format`] when they are none, or tell more than was asked for.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
-        let answer = decode("an answer", bytes, OVERLAY_ANSWER_BYTES_MAX)?;
+        let answer = decode("a response", bytes, OVERLAY_ANSWER_BYTES_MAX)?;
         let tells_too_much = match &answer {
             Self::Heads(heads) => heads.len() > CATALOG_CLUSTERS_TOLD_MAX,
             Self::Entries(entries) => entries.len() > OVERLAY_IDS_MAX,
@@ -215,7 +215,11 @@ impl Answer {
             | Self::Compared(_)
             | Self::Summary { .. } => false,
         };
-        if tells_too_much { Err(malformed("an answer", "it tells too much")) } else { Ok(answer) }
+        if tells_too_much {
+            Err(malformed("a response", "the response exceeds a protocol limit"))
+        } else {
+            Ok(answer)
+        }
     }
 }
 

@@ -48,13 +48,13 @@ pub enum CatalogError {
         what: &'static str,
     },
     /// It names more contacts than it may, or what is none.
-    #[error("a head names contacts that nobody can be reached by")]
+    #[error("the catalog head has invalid contact addresses")]
     Contacts,
     /// It is said to stand where no catalog gets to.
-    #[error("a head is of a change that no catalog gets to")]
+    #[error("the catalog head has an out-of-range version")]
     Standing,
     /// The other side does not go by the protocol of reconciliation.
-    #[error("catalogs cannot be compared: {detail}")]
+    #[error("cannot reconcile catalogs: {detail}")]
     Reconcile {
         /// What it did.
         detail: String,

@@ -115,7 +115,7 @@ impl Pulling {
         self.differs.surplus.extend(have.into_iter().map(|id| EntryId(id.to_bytes())));
         self.differs.missing.extend(need.into_iter().map(|id| EntryId(id.to_bytes())));
         if self.differs.missing.len() > missing_max || self.rounds > RECONCILE_ROUNDS_MAX {
-            let detail = "the other side tells of more than it may".to_owned();
+            let detail = "the remote peer listed more entries than allowed".to_owned();
             return Err(CatalogError::Reconcile { detail });
         }
         Ok(next.map(Bytes::from))

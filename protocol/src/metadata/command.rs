@@ -100,7 +100,7 @@ pub enum Tag {
 
 /// A text that is no [`Tag`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("neither a quoted CID nor a version of an object")]
+#[error("expected a quoted CID or an object version")]
 pub struct NoTag;
 
 impl FromStr for Tag {

@@ -40,7 +40,7 @@ impl core::fmt::Display for LeaseId {
             Self::Session(session) => write!(f, "session {session}"),
             Self::Upload(upload) => write!(f, "upload {upload}"),
             Self::LockHolder { name, fence } => write!(f, "lock {name} with fence {fence}"),
-            Self::LockWaiter { name, place } => write!(f, "place {place} of lock {name}"),
+            Self::LockWaiter { name, place } => write!(f, "queue position {place} of lock {name}"),
         }
     }
 }

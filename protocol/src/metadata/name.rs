@@ -121,7 +121,7 @@ name!(
     /// A lock, or whoever asks for one: 1 to 256 bytes of UTF-8 without control characters.
     LockName,
     |text| !text.is_empty() && is_line(text, LOCK_NAME_BYTES_MAX),
-    "the name of a lock or its owner (1 to 256 bytes without control characters)"
+    "a lock or lock owner name (1 to 256 bytes without control characters)"
 );
 name!(
     /// What a token or ticket is for, for people: at most 128 bytes of UTF-8 without control characters.
@@ -200,11 +200,11 @@ impl Tags {
         }
         for (name, value) in &tags {
             if name.is_empty() || !is_line(name, TAG_NAME_BYTES_MAX) {
-                let expected = "a tag's name (1 to 256 bytes without control characters)";
+                let expected = "a tag name (1 to 256 bytes without control characters)";
                 return Err(NameError::new(name, expected));
             }
             if !is_line(value, TAG_VALUE_BYTES_MAX) {
-                let expected = "a tag's value (at most 512 bytes without control characters)";
+                let expected = "a tag value (at most 512 bytes without control characters)";
                 return Err(NameError::new(value, expected));
             }
         }

@@ -108,7 +108,7 @@ pub enum Outcome {
 /// # Errors
 /// [`FormatError::TooLong`] beyond [`ANSWER_BYTES_MAX`].
 pub fn encode_answer(answer: &Result<Outcome, Refusal>) -> Result<Bytes, FormatError> {
-    encode("an answer", answer, ANSWER_BYTES_MAX)
+    encode("a response", answer, ANSWER_BYTES_MAX)
 }
 
 /// Returns the answer of its bytes.
@@ -116,7 +116,7 @@ pub fn encode_answer(answer: &Result<Outcome, Refusal>) -> Result<Bytes, FormatE
 /// # Errors
 /// Any [`FormatError`].
 pub fn decode_answer(bytes: &[u8]) -> Result<Result<Outcome, Refusal>, FormatError> {
-    decode("an answer", bytes, ANSWER_BYTES_MAX)
+    decode("a response", bytes, ANSWER_BYTES_MAX)
 }
 
 impl Outcome {

@@ -24,7 +24,7 @@ pub struct Reference {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {
     /// It has another size.
-    #[error("{root} has {found} bytes, not size={size}")]
+    #[error("{root} has {found} bytes, which does not match size={size}")]
     Size {
         /// Its root.
         root: Cid,
@@ -34,7 +34,7 @@ pub enum Misfit {
         size: u64,
     },
     /// It is no file.
-    #[error("{root} is a directory, and no object's content: pin it")]
+    #[error("{root} is a directory and cannot be the content of an object; pin it instead")]
     Directory {
         /// Its root.
         root: Cid,

@@ -67,10 +67,10 @@ pub enum Need {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// There is no cluster yet.
-    #[error("the cluster is not founded yet: found it, or join one with a ticket")]
+    #[error("the cluster is not initialized; create a cluster or join one with a ticket")]
     NotFounded,
     /// There is one already.
-    #[error("the cluster is founded already: join it with a ticket")]
+    #[error("the cluster is already initialized; join it with a ticket")]
     AlreadyFounded,
     /// A value that is never right.
     #[error("{detail}")]
@@ -79,13 +79,13 @@ pub enum Refusal {
         detail: String,
     },
     /// The asker is no user, any more.
-    #[error("there is no user {user} any more: ask an administrator for a token of another")]
+    #[error("user {user} no longer exists; ask an administrator for a new token")]
     UnknownActor {
         /// Who.
         user: UserName,
     },
     /// The asker may not.
-    #[error("{actor} may not do this: {}", needed(need))]
+    #[error("permission denied for {actor}: {}", needed(need))]
     Denied {
         /// Who asked.
         actor: String,
@@ -93,7 +93,7 @@ pub enum Refusal {
         need: Need,
     },
     /// There are as many as there may be.
-    #[error("{}: the limit is {limit}", bounded(*what))]
+    #[error("{} (the limit is {limit})", bounded(*what))]
     TooMany {
         /// Of what.
         what: Bounded,
@@ -102,19 +102,21 @@ pub enum Refusal {
     },
 
     /// The name is taken.
-    #[error("user {user} exists already: choose another name")]
+    #[error("user {user} already exists; choose another name")]
     UserExists {
         /// Which.
         user: UserName,
     },
     /// No such user.
-    #[error("there is no user {user}: `shoal user ls` shows those there are")]
+    #[error("user {user} does not exist; list users with `shoal user ls`")]
     NoUser {
         /// Which.
         user: UserName,
     },
     /// The user owns buckets.
-    #[error("user {user} owns {buckets} buckets: remove them or give them to another user first")]
+    #[error(
+        "user {user} owns {buckets} buckets; remove them or transfer them to another user first"
+    )]
     UserOwnsBuckets {
         /// Which.
         user: UserName,
@@ -123,24 +125,24 @@ pub enum Refusal {
     },
     /// Nobody could do anything any more.
     #[error(
-        "without this, nobody could administer the cluster: give another administrator than {user} a token first, or {user} another one"
+        "this would leave the cluster without an administrator token; first create another token for {user}, or one for an administrator other than {user}"
     )]
     LastAdmin {
         /// Which.
         user: UserName,
     },
     /// Two tokens would have one secret.
-    #[error("a token with this secret exists already: make one with another secret")]
+    #[error("a token with this secret already exists; use a different secret")]
     TokenExists,
     /// No such token.
-    #[error("there is no token {id}: it may have been revoked already")]
+    #[error("token {id} does not exist; it may already have been revoked")]
     NoToken {
         /// Which.
         id: u64,
     },
 
     /// The name is taken.
-    #[error("bucket {bucket} exists already and belongs to {owner}: choose another name")]
+    #[error("bucket {bucket} already exists and belongs to {owner}; choose another name")]
     BucketExists {
         /// Which.
         bucket: BucketName,
@@ -148,14 +150,14 @@ pub enum Refusal {
         owner: UserName,
     },
     /// No such bucket.
-    #[error("there is no bucket {bucket}: create it with `shoal bucket create {bucket}`")]
+    #[error("bucket {bucket} does not exist; create it with `shoal bucket create {bucket}`")]
     NoBucket {
         /// Which.
         bucket: BucketName,
     },
     /// The bucket is not empty.
     #[error(
-        "bucket {bucket} holds {objects} objects and {versions} versions: remove them first; versions of deleted objects go by themselves after the grace period"
+        "bucket {bucket} holds {objects} objects and {versions} versions; remove them first (versions of deleted objects expire after the grace period)"
     )]
     BucketNotEmpty {
         /// Which.
@@ -166,7 +168,7 @@ pub enum Refusal {
         versions: u64,
     },
     /// A bound of the bucket would be exceeded.
-    #[error("bucket {bucket} may have {limit} {}: remove some, or raise its quota", quota_unit(*quota))]
+    #[error("bucket {bucket} would exceed its quota of {limit} {}; remove objects or raise the quota", quota_unit(*quota))]
     QuotaExceeded {
         /// Which.
         bucket: BucketName,
@@ -176,7 +178,7 @@ pub enum Refusal {
         limit: u64,
     },
     /// No such object, or it was deleted.
-    #[error("there is no object {bucket}/{key}")]
+    #[error("object {bucket}/{key} does not exist")]
     NoObject {
         /// Its bucket.
         bucket: BucketName,
@@ -184,7 +186,9 @@ pub enum Refusal {
         key: ObjectKey,
     },
     /// No such version, or it is a delete marker.
-    #[error("{bucket}/{key} has no content of version {version}: list its versions")]
+    #[error(
+        "version {version} of {bucket}/{key} does not exist or has no content; list the object's versions"
+    )]
     NoVersion {
         /// Its bucket.
         bucket: BucketName,
@@ -194,19 +198,23 @@ pub enum Refusal {
         version: u64,
     },
     /// The object is in another state than the asker wants it to be.
-    #[error("the precondition failed: {}; read it again and decide anew", state(current.as_ref()))]
+    #[error("precondition failed: {}; check the current state before retrying", state(current.as_ref()))]
     PreconditionFailed {
         /// What it is in: version and root; none: there is no such object.
         current: Option<(u64, Cid)>,
     },
     /// Nobody keeps the blocks of the upload any more.
-    #[error("upload {upload} has ended, and its blocks may be gone: upload the content again")]
+    #[error(
+        "upload {upload} has ended and its blocks may have been deleted; upload the content again"
+    )]
     UploadExpired {
         /// Which.
         upload: OwnerId,
     },
     /// An upload is one content.
-    #[error("upload {upload} is of {root} with {size} bytes: make an upload for each content")]
+    #[error(
+        "upload {upload} is already used for {root} ({size} bytes); start a new upload for different content"
+    )]
     UploadMismatch {
         /// Which.
         upload: OwnerId,
@@ -216,14 +224,14 @@ pub enum Refusal {
         size: u64,
     },
     /// The content is not kept without a name.
-    #[error("{root} is not kept by its CID alone: it may have a name, or be gone already")]
+    #[error("{root} is not pinned; it may belong to a named object or already have been removed")]
     NoPin {
         /// Which.
         root: Cid,
     },
 
     /// A lease has ended.
-    #[error("the lease of {lease} was lost: what it protected may be somebody else's now")]
+    #[error("the lease of {lease} was lost; another client may now hold the resource")]
     LeaseLost {
         /// Which.
         lease: LeaseId,
@@ -231,33 +239,35 @@ pub enum Refusal {
 
     /// No such ticket.
     #[error(
-        "the ticket is unknown: it was never made by this cluster, or is long gone; ask for a new one"
+        "the ticket is unknown: this cluster did not issue it, or it is too old; create a new one with `shoal cluster invite`"
     )]
     TicketUnknown,
     /// No such ticket to take back.
-    #[error("there is no ticket {id}: it may be gone already")]
+    #[error("ticket {id} does not exist; it may already have been removed")]
     NoTicket {
         /// Which.
         id: u64,
     },
     /// Two tickets would have one secret.
-    #[error("a ticket with this secret exists already: make one with another secret")]
+    #[error("a ticket with this secret already exists; use a different secret")]
     TicketExists,
     /// The ticket came too late.
-    #[error("the ticket expired: ask for a new one (`shoal cluster invite`)")]
+    #[error("the ticket expired; create a new one with `shoal cluster invite`")]
     TicketExpired {
         /// When it ended.
         expires: WallTime,
     },
     /// The ticket was used.
-    #[error("the ticket was used by another peer, and works once: ask for a new one")]
+    #[error(
+        "the ticket was used by another peer and is valid only once; create a new one with `shoal cluster invite`"
+    )]
     TicketUsed,
     /// The ticket was taken back.
-    #[error("the ticket was revoked: ask for a new one")]
+    #[error("the ticket was revoked; create a new one with `shoal cluster invite`")]
     TicketRevoked,
     /// The id was removed, and may never vote again.
     #[error(
-        "this peer (raft id {raft_id:x}) was removed from the cluster: start it with an empty data directory and a new ticket"
+        "this peer (Raft ID {raft_id:x}) was removed from the cluster; start it with an empty data directory and a new ticket"
     )]
     MemberRemoved {
         /// Which.
@@ -265,50 +275,50 @@ pub enum Refusal {
     },
     /// Another peer has this id.
     #[error(
-        "raft id {raft_id:x} belongs to another peer: a data directory was copied; start this one with an empty data directory"
+        "Raft ID {raft_id:x} belongs to another peer because a data directory was copied; start this peer with an empty data directory"
     )]
     MemberExists {
         /// Which.
         raft_id: u64,
     },
     /// The peer is a member under another id.
-    #[error("peer {peer} is a member with another data directory: remove that member first")]
+    #[error(
+        "peer {peer} is already a member with a different data directory; remove that member first"
+    )]
     PeerIsMember {
         /// Which.
         peer: PeerId,
     },
     /// No such member.
-    #[error(
-        "there is no member with raft id {raft_id:x}: `shoal cluster peers` shows those there are"
-    )]
+    #[error("no member has Raft ID {raft_id:x}; list members with `shoal cluster peers`")]
     NoMember {
         /// Which.
         raft_id: u64,
     },
     /// The cluster would be gone.
-    #[error("this is the last member: a cluster cannot be without one")]
+    #[error("cannot remove the last member of a cluster")]
     LastMember,
     /// The member is not draining.
-    #[error("member with raft id {raft_id:x} is not draining")]
+    #[error("the member with Raft ID {raft_id:x} is not draining")]
     NotDraining {
         /// Which.
         raft_id: u64,
     },
     /// Somebody else was first.
-    #[error("the topology is of epoch {} by now: compute it anew", current.0)]
+    #[error("the topology changed concurrently and is now at epoch {}; retry", current.0)]
     EpochMoved {
         /// The current epoch.
         current: Epoch,
     },
 
     /// The token is not valid any more.
-    #[error("the token with id {id} was revoked, or its user removed: ask with another one")]
+    #[error("token {id} was revoked or its user was removed; use another token")]
     TokenRevoked {
         /// Which.
         id: u64,
     },
     /// Whoever holds a lock waits for it no more.
-    #[error("{owner} holds {name}: release needs the fence of the grant")]
+    #[error("{owner} holds {name}; releasing the lock requires its fencing token")]
     HoldsLock {
         /// The lock.
         name: LockName,
@@ -319,26 +329,26 @@ pub enum Refusal {
 
 fn needed(need: &Need) -> String {
     match need {
-        Need::Admin => "it takes an administrator".to_owned(),
+        Need::Admin => "this requires an administrator".to_owned(),
         Need::BucketOwner { bucket } => {
-            format!("it takes the owner of bucket {bucket} or an administrator")
+            format!("this requires the owner of bucket {bucket} or an administrator")
         }
-        Need::Owner { user } => format!("it takes {user} or an administrator"),
-        Need::User => "it takes a user".to_owned(),
+        Need::Owner { user } => format!("this requires user {user} or an administrator"),
+        Need::User => "this requires a user token".to_owned(),
     }
 }
 
 const fn bounded(what: Bounded) -> &'static str {
     match what {
-        Bounded::Users => "too many users: remove some first",
-        Bounded::Tokens => "too many tokens of this user: revoke some first",
-        Bounded::Buckets => "too many buckets: remove some first",
-        Bounded::Members => "too many members: remove some first",
+        Bounded::Users => "too many users; remove some first",
+        Bounded::Tokens => "too many tokens for this user; revoke some first",
+        Bounded::Buckets => "too many buckets; remove some first",
+        Bounded::Members => "too many members; remove some first",
         Bounded::Tickets => {
-            "too many tickets: wait until some are forgotten, a day after their end"
+            "too many tickets; wait until old ones are removed, one day after they expire"
         }
-        Bounded::Leases => "too many leases (locks, places, uploads): try again later",
-        Bounded::Waiters => "too many wait for this lock: try again later",
+        Bounded::Leases => "too many leases (locks, lock waiters and uploads); try again later",
+        Bounded::Waiters => "too many clients are waiting for this lock; try again later",
     }
 }
 
@@ -352,7 +362,7 @@ const fn quota_unit(quota: Quota) -> &'static str {
 fn state(current: Option<&(u64, Cid)>) -> String {
     match current {
         Some((version, root)) => format!("the object is at version {version} with content {root}"),
-        None => "there is no such object".to_owned(),
+        None => "the object does not exist".to_owned(),
     }
 }
 
@@ -413,7 +423,7 @@ impl Refusal {
     /// # Errors
     /// [`FormatError::TooLong`] beyond [`ANSWER_BYTES_MAX`].
     pub fn encode(&self) -> Result<Bytes, FormatError> {
-        encode("a refusal", self, ANSWER_BYTES_MAX)
+        encode("an error response", self, ANSWER_BYTES_MAX)
     }
 
     /// Returns the refusal of its bytes.
@@ -421,7 +431,7 @@ impl Refusal {
     /// # Errors
     /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        decode("a refusal", bytes, ANSWER_BYTES_MAX)
+        decode("an error response", bytes, ANSWER_BYTES_MAX)
     }
 }
 

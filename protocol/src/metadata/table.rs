@@ -66,13 +66,16 @@ pub fn session_of(upload: OwnerId) -> u64 {
 
 /// Returns the error of a key whose parts are no names.
 pub(super) fn corrupt_name(key: &[u8]) -> ApplyError {
-    let detail = "it does not end in a name".to_owned();
+    let detail = "the key does not end in a name".to_owned();
     corrupt(key, &FormatError::Malformed { what: "a key", detail })
 }
 
 /// Returns the error of a value that another one says is there.
 pub(super) fn missing(key: &[u8]) -> ApplyError {
-    corrupt(key, &FormatError::Malformed { what: "a value", detail: "it is missing".to_owned() })
+    corrupt(
+        key,
+        &FormatError::Malformed { what: "a value", detail: "the record is missing".to_owned() },
+    )
 }
 
 pub(super) fn corrupt(key: &[u8], error: &FormatError) -> ApplyError {

@@ -32,7 +32,7 @@ pub fn seal<T: Serialize>(what: &'static str, message: &T) -> Result<Bytes, Form
 /// # Errors
 /// As [`decode`], also when the checksum is another.
 pub fn open<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, FormatError> {
-    let damaged = FormatError::Malformed { what, detail: "its checksum is another's".to_owned() };
+    let damaged = FormatError::Malformed { what, detail: "checksum mismatch".to_owned() };
     let end = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or(damaged.clone())?;
     let (bytes, sum) = bytes.split_at(end);
     if checksum(bytes).to_be_bytes() != sum {

@@ -20,16 +20,16 @@ pub struct Touch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OutOfTouch {
     /// It started, and nobody leads as far as it knows.
-    #[error("this peer has not heard from a leader of its cluster since it started")]
+    #[error("this peer has had no contact with a cluster leader since it started")]
     NoLeader,
     /// It has heard from nobody for too long.
-    #[error("this peer has not been in touch with a majority of its cluster for {} ms", silent.as_millis())]
+    #[error("no quorum: this peer has not reached a majority of voters for {} ms", silent.as_millis())]
     Silent {
         /// For how long.
         silent: Duration,
     },
     /// Those it hears from cannot agree either.
-    #[error("the cluster has not agreed on anything that this peer asked for {} ms", unanswered.as_millis())]
+    #[error("no request from this peer has reached consensus for {} ms", unanswered.as_millis())]
     Unanswered {
         /// For how long.
         unanswered: Duration,

@@ -79,7 +79,7 @@ impl fmt::Display for QueryError {
 impl core::error::Error for QueryError {}
 
 /// Why signs alone are refused.
-const NO_WORD: &str = "there is no letter and no digit to search for";
+const NO_WORD: &str = "a search term must contain a letter or digit";
 
 /// The properties that can be named.
 const FIELDS: &str = "tag, type, size, owner, bucket, cluster";
@@ -91,14 +91,14 @@ impl Query {
     /// [`QueryError`] for the first thing that is wrong.
     pub fn parse(text: &str) -> Result<Self, QueryError> {
         if text.len() > SEARCH_QUERY_BYTES_MAX {
-            let detail = format!("a query has {SEARCH_QUERY_BYTES_MAX} bytes at most");
+            let detail = format!("a query can have at most {SEARCH_QUERY_BYTES_MAX} bytes");
             return Err(QueryError { at: 0, detail });
         }
         let mut reader = Reader { rest: text, at: 0 };
         let mut clauses = Vec::new();
         while let Some((at, clause)) = reader.clause()? {
             if clauses.len() == SEARCH_CLAUSES_MAX {
-                let detail = format!("a query has {SEARCH_CLAUSES_MAX} conditions at most");
+                let detail = format!("a query can have at most {SEARCH_CLAUSES_MAX} conditions");
                 return Err(QueryError { at, detail });
             }
             clauses.push(clause);
@@ -189,8 +189,8 @@ impl<'a> Reader<'a> {
         }
         let word = self.bare();
         match word.strip_suffix('*') {
-            _ if word.is_empty() => Self::wrong(at, "a word or a phrase in quotes was expected"),
-            Some("") => Self::wrong(at, "letters were expected before the *"),
+            _ if word.is_empty() => Self::wrong(at, "expected a word or a quoted phrase"),
+            Some("") => Self::wrong(at, "expected letters before the *"),
             _ if !has_word(word) => Self::wrong(at, NO_WORD),
             Some(prefix) => Ok(Wanted::Prefix(prefix.to_owned())),
             None => Ok(Wanted::Word(word.to_owned())),
@@ -207,28 +207,24 @@ impl<'a> Reader<'a> {
     fn quoted(&mut self) -> Result<&'a str, QueryError> {
         let at = self.at;
         let Some(bytes) = self.rest[1..].find('"') else {
-            return Self::wrong(at, "the quotes that open here are not closed");
+            return Self::wrong(at, "this quote is not closed");
         };
         self.take(1);
         let text = self.take(bytes);
         self.take(1);
-        if text.trim().is_empty() {
-            Self::wrong(at, "nothing stands between the quotes")
-        } else {
-            Ok(text)
-        }
+        if text.trim().is_empty() { Self::wrong(at, "the quoted text is empty") } else { Ok(text) }
     }
 
     fn property(&mut self, begins: usize, field: &str) -> Result<Wanted, QueryError> {
         let at = self.at;
         let value = if self.rest.starts_with('"') { self.quoted()? } else { self.bare() };
         if value.is_empty() {
-            return Self::wrong(at, format!("{field}: is followed by nothing"));
+            return Self::wrong(at, format!("expected a value after {field}:"));
         }
         let text = value.to_owned();
         Ok(match field {
             "tag" => match value.split_once('=') {
-                Some(("", _)) => return Self::wrong(at, "a tag is NAME or NAME=VALUE"),
+                Some(("", _)) => return Self::wrong(at, "expected a tag as NAME or NAME=VALUE"),
                 Some((name, value)) => {
                     Wanted::Tag { name: name.to_owned(), value: Some(value.to_owned()) }
                 }
@@ -238,7 +234,7 @@ impl<'a> Reader<'a> {
             "size" => match size(value) {
                 Some((least, most)) => Wanted::Size { least, most },
                 None => {
-                    let detail = "a size is such as >10MB, <=1GiB, 4096 or 10kB..20MB";
+                    let detail = "expected a size such as >10MB, <=1GiB, 4096 or 10kB..20MB";
                     return Self::wrong(at, detail);
                 }
             },
@@ -247,7 +243,7 @@ impl<'a> Reader<'a> {
             "cluster" => Wanted::Cluster(text),
             _ => {
                 let detail = format!(
-                    "{field:?} is no property: there are {FIELDS}; put what you mean as text in quotes"
+                    "unknown filter {field:?}; use one of {FIELDS}, or quote the text to search for it"
                 );
                 return Self::wrong(begins, detail);
             }

@@ -77,19 +77,19 @@ fn others_are_asked_nothing_of_owners_and_clusters() {
 fn what_is_wrong_is_told_with_its_place() {
     let wrong = [
         ("a \"b", 2, "not closed"),
-        ("a \"\"", 2, "nothing stands"),
-        ("é tagg:x", 2, "\"tagg\" is no property"),
-        ("http://x", 0, "no property"),
-        ("tag: x", 4, "followed by nothing"),
+        ("a \"\"", 2, "is empty"),
+        ("é tagg:x", 2, "unknown filter \"tagg\""),
+        ("http://x", 0, "unknown filter"),
+        ("tag: x", 4, "expected a value"),
         ("tag:=x", 4, "NAME=VALUE"),
-        ("x size:big", 7, "a size is"),
-        ("size:2kB..1kB", 5, "a size is"),
-        ("size:<0", 5, "a size is"),
+        ("x size:big", 7, "expected a size"),
+        ("size:2kB..1kB", 5, "expected a size"),
+        ("size:<0", 5, "expected a size"),
         ("a *", 2, "before the *"),
-        ("a -", 3, "was expected"),
-        ("a ... b", 2, "no letter"),
-        ("\"--\"", 0, "no letter"),
-        ("+*", 0, "no letter"),
+        ("a -", 3, "expected a word"),
+        ("a ... b", 2, "letter or digit"),
+        ("\"--\"", 0, "letter or digit"),
+        ("+*", 0, "letter or digit"),
     ];
     for (query, at, detail) in wrong {
         let error = Query::parse(query).expect_err(query);

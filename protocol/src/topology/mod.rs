@@ -74,7 +74,7 @@ impl TryFrom<u8> for ReplicaCount {
     type Error = &'static str;
 
     fn try_from(count: u8) -> Result<Self, Self::Error> {
-        Self::new(count).ok_or("a count of replicas out of range")
+        Self::new(count).ok_or("replica count is out of range")
     }
 }
 
@@ -88,7 +88,7 @@ impl TryFrom<String> for Zone {
     type Error = &'static str;
 
     fn try_from(name: String) -> Result<Self, Self::Error> {
-        Self::new(&name).ok_or("not the name of a zone")
+        Self::new(&name).ok_or("invalid zone name")
     }
 }
 

@@ -339,24 +339,24 @@ impl Copies {
         for kind in Kind::ALL {
             let refused = count(Cause::Refused(kind));
             if refused > 0 {
-                answers.push(format!("{refused} said {kind}"));
+                answers.push(format!("{refused} returned {kind}"));
             }
         }
         let timed_out = count(Cause::TimedOut);
         if timed_out > 0 {
-            answers.push(format!("{timed_out} did not answer in time"));
+            answers.push(format!("{timed_out} timed out"));
         }
         let answers = answers.join(", ");
         let known = self.slots.len();
         if full > 0 {
             let detail = format!(
-                "no room: block {cid} needs {quorum} peers, and of {known} known {answers}; \
+                "not enough space: block {cid} needs {quorum} peers ({known} known: {answers}); \
                  free space or add a peer"
             );
             return Fault::new(Kind::Full, detail);
         }
         let detail = format!(
-            "block {cid} needs {quorum} peers, and of {known} known {answers}; nothing was acknowledged"
+            "no write quorum: block {cid} needs {quorum} peers ({known} known: {answers}); nothing was acknowledged"
         );
         let retry_after = Some(rule.request_timeout);
         Fault { kind: Kind::Unavailable, detail, retry_after }

@@ -462,5 +462,5 @@ struct Call<'a> {
 /// Returns what to tell the user about blocks that are genuine, but make no readable file.
 #[must_use]
 pub fn fault_of(root: Cid, error: &DagError) -> Fault {
-    Fault::new(error.kind(), format!("{root} can't be read: {error}"))
+    Fault::new(error.kind(), format!("cannot read {root}: {error}"))
 }

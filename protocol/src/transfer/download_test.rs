@@ -260,7 +260,7 @@ fn holders_get_three_rounds_before_the_download_fails() {
         }
     }
     assert_eq!(fault(&out).kind, Kind::Unavailable);
-    assert!(fault(&out).detail.contains("of 1 possible holders"), "{}", fault(&out));
+    assert!(fault(&out).detail.contains("of 1 candidate peers"), "{}", fault(&out));
     assert_eq!(now, ms(2_100));
 }
 

@@ -377,8 +377,8 @@ impl Fetch {
         }
         let known = self.slots.len();
         let detail = format!(
-            "block {cid}: of {known} possible holders {missing} have not got it, {corrupt} have a corrupt copy, \
-             {late} did not answer in time, {failed} failed"
+            "cannot read block {cid}: of {known} candidate peers, {missing} do not have it, {corrupt} have a corrupt copy, \
+             {late} timed out, {failed} failed"
         );
         if self.all_missing() {
             return Fault::new(Kind::NotFound, detail);

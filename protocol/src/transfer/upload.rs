@@ -260,7 +260,7 @@ impl Upload {
             Phase::Open => {}
             // A block that comes too late would be missing from what is acknowledged.
             Phase::Ended | Phase::Durable { .. } => {
-                let detail = format!("block {cid} was fed after the end of its upload");
+                let detail = format!("block {cid} arrived after its upload ended");
                 return self.fail(Fault::new(Kind::Internal, detail), out);
             }
             Phase::Acknowledged | Phase::Over => return,
@@ -276,8 +276,8 @@ impl Upload {
         let (quorum, known) = (self.config.replicas.write_quorum(), candidates.len());
         if known < quorum {
             let detail = format!(
-                "{} copies of a block need at least {quorum} peers that offer room, and there are {known}; \
-                 add peers or ask for fewer copies",
+                "{} replicas need at least {quorum} peers with storage capacity, but the cluster has {known}; \
+                 add peers or lower the replica count",
                 self.config.replicas.get()
             );
             return self.fail(Fault::new(Kind::Unavailable, detail), out);

@@ -169,7 +169,7 @@ fn too_few_peers_for_a_quorum_are_refused_by_number() {
     let out = step(&mut upload, ms(0), feed(block(1), apart(&[A, A])));
     let fault = fault(&out);
     assert_eq!(fault.kind, Kind::Unavailable);
-    assert!(fault.detail.contains("at least 2 peers") && fault.detail.contains("there are 1"));
+    assert!(fault.detail.contains("at least 2 peers") && fault.detail.contains("cluster has 1"));
     assert!(upload.is_over());
 }
 
@@ -182,7 +182,7 @@ fn full_peers_are_replaced_and_named_when_nobody_has_room() {
     assert_eq!(step(&mut upload, ms(2), failed(b, B, Kind::Full)), []);
     let out = step(&mut upload, ms(3), failed(b, D, Kind::Full));
     assert_eq!(fault(&out).kind, Kind::Full);
-    assert!(fault(&out).detail.starts_with("no room"), "{}", fault(&out));
+    assert!(fault(&out).detail.starts_with("not enough space"), "{}", fault(&out));
     assert_eq!(out.first(), Some(&cancel(b, C)));
 }
 
@@ -273,7 +273,7 @@ fn nothing_is_acknowledged_when_one_block_lacks_its_quorum() {
     step(&mut upload, ms(3), failed(two, B, Kind::Denied));
     let out = step(&mut upload, ms(4), failed(two, C, Kind::Denied));
     assert_eq!(fault(&out).kind, Kind::Unavailable);
-    assert!(fault(&out).detail.contains("1 stored it, 2 said denied"), "{}", fault(&out));
+    assert!(fault(&out).detail.contains("1 stored it, 2 returned denied"), "{}", fault(&out));
     assert_eq!(step(&mut upload, ms(5), stored(two, B)), []);
 }
 

@@ -105,7 +105,10 @@ impl Answers {
         let (from, answered) = self.waiting.next().await?;
         let (channel, answer) = answered?;
         if answer.bytes.len() > self.answer_bytes_max {
-            error!(bytes = answer.bytes.len(), "answer to a guest was too large to be sent");
+            error!(
+                bytes = answer.bytes.len(),
+                "response to a non-member peer is too large to send"
+            );
             return None;
         }
         self.gate.charge(from, answer.bytes.len(), Instant::now());
@@ -117,6 +120,6 @@ impl Answers {
 pub(in crate::net) fn send(guests: &mut Guests, answered: Answered) {
     let Some((channel, answer)) = answered else { return };
     if guests.send_response(channel, answer).is_err() {
-        debug!("guest had gone before it was answered");
+        debug!("non-member peer disconnected before the response was sent");
     }
 }

@@ -114,7 +114,9 @@ async fn read_length(io: &mut (impl AsyncRead + Unpin), bytes_max: usize) -> io:
     io.read_exact(&mut length).await?;
     let length = u32::from_be_bytes(length) as usize;
     if length > bytes_max {
-        return Err(io::Error::other(format!("{length} bytes are more than {bytes_max}")));
+        return Err(io::Error::other(format!(
+            "message of {length} bytes exceeds the limit of {bytes_max}"
+        )));
     }
     Ok(length)
 }

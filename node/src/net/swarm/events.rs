@@ -62,7 +62,9 @@ impl SwarmTask {
                 }
                 self.tell_listening();
             }
-            SwarmEvent::ListenerError { error, .. } => debug!(err = %error, "listener failed once"),
+            SwarmEvent::ListenerError { error, .. } => {
+                debug!(err = %error, "listener reported a non-fatal error")
+            }
             // Dials under way and external addresses, which nobody acts upon yet.
             SwarmEvent::IncomingConnection { .. }
             | SwarmEvent::Dialing { .. }
@@ -81,7 +83,7 @@ impl SwarmTask {
         if behaviour.sessions.admits(&peer) {
             return;
         }
-        debug!(%peer, "connection closed: it told what cannot be true too often");
+        debug!(%peer, "connection closed: peer sent too many invalid messages");
         behaviour.kad.remove_peer(&peer);
         // A panic elsewhere leaves it whole.
         self.parts.strangers.lock().unwrap_or_else(PoisonError::into_inner).forget(&peer);
@@ -135,7 +137,7 @@ impl SwarmTask {
             }) => {
                 // A peer that stands still holds its connection open; another connection, or another peer,
                 // serves better.
-                debug!(%peer, "connection closed: no answer to ping");
+                debug!(%peer, "connection closed: ping timed out");
                 let _was_open = self.swarm.close_connection(connection);
             }
             CompositionEvent::Guests(event) => self.on_guest(GuestProtocol::Join, event),
@@ -192,11 +194,11 @@ impl SwarmTask {
                 questions.asks.answered(guests, request_id, response);
             }
             Event::OutboundFailure { peer, request_id, error, .. } => {
-                debug!(%peer, err = %error, "question was not answered");
+                debug!(%peer, err = %error, "outbound request failed");
                 questions.asks.failed(guests, request_id);
             }
             Event::InboundFailure { peer, error, .. } => {
-                debug!(%peer, err = %error, "guest was not answered");
+                debug!(%peer, err = %error, "cannot respond to a non-member peer");
             }
             Event::ResponseSent { .. } => {}
         }

@@ -140,7 +140,7 @@ impl SwarmTask {
             match transport::check_is_free(&address) {
                 Ok(()) => free.push(address),
                 Err(error) if transport::is_absent_ipv6(&address, &error) => {
-                    warn!(%address, "not listened on: this machine has no IPv6");
+                    warn!(%address, "skipping listen address: IPv6 is unavailable");
                 }
                 Err(error) => {
                     let address = address.to_string();
@@ -232,7 +232,7 @@ impl SwarmTask {
         for dial in self.bootstrap.due(self.lines.are_none(), now) {
             let connection = dial.connection_id();
             if let Err(err) = self.swarm.dial(dial) {
-                debug!(%err, "bootstrap address was not dialled");
+                debug!(%err, "cannot dial bootstrap address");
                 self.bootstrap.failed(connection, false);
             }
         }
@@ -261,7 +261,7 @@ impl SwarmTask {
             if !self.swarm.is_connected(&peer)
                 && let Err(err) = self.swarm.dial(peer)
             {
-                debug!(%peer, %err, "peer was not dialled");
+                debug!(%peer, %err, "cannot dial peer");
             }
         }
     }
@@ -330,7 +330,7 @@ impl SwarmTask {
                 }
             }
             Err(err) => {
-                debug!(%peer, %err, "peer was not dialled");
+                debug!(%peer, %err, "cannot dial peer");
                 self.give_up(peer);
             }
         }
@@ -360,7 +360,7 @@ impl SwarmTask {
                 if let Some(name) = peer_from_libp2p(&peer)
                     && self.limiter.may_log(name, self.now())
                 {
-                    warn!(peer = %name, class = class.name(), %err, "malformed frame ended connection");
+                    warn!(peer = %name, class = class.name(), %err, "connection closed: malformed frame");
                 }
                 // It may have ended by itself.
                 let _was_connected = self.swarm.disconnect_peer_id(peer);

@@ -75,7 +75,7 @@ pub(in crate::net) fn build(
     match dns::tokio::Transport::system(by_number(key, stack)?) {
         Ok(by_name) => Ok(by_name.boxed()),
         Err(err) => {
-            warn!(%err, "names in addresses cannot be resolved");
+            warn!(%err, "DNS is unavailable; host names in peer addresses will not resolve");
             Ok(by_number(key, stack)?)
         }
     }

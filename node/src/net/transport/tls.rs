@@ -65,10 +65,10 @@ pub(super) struct Tls {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TlsError {
     /// The certificate could not be made.
-    #[error("certificate could not be made")]
+    #[error("cannot generate the peer TLS certificate")]
     Certificate(#[from] certificate::GenError),
     /// The cryptography refused what it was given.
-    #[error("certificate could not be used")]
+    #[error("cannot use the peer TLS certificate")]
     Crypto(#[from] Error),
 }
 
@@ -154,7 +154,7 @@ fn peer_of(certificates: Option<&[CertificateDer<'_>]>) -> io::Result<PeerId> {
         Some([certificate]) => {
             Ok(certificate::parse(certificate).map_err(io::Error::other)?.peer_id())
         }
-        Some(_) | None => Err(io::Error::other("a peer shows exactly one certificate")),
+        Some(_) | None => Err(io::Error::other("a peer must present exactly one certificate")),
     }
 }
 
@@ -186,7 +186,7 @@ macro_rules! signatures {
             _: &CertificateDer<'_>,
             _: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            Err(Error::General("TLS 1.2 is not spoken".to_owned()))
+            Err(Error::General("TLS 1.2 is not supported".to_owned()))
         }
 
         fn verify_tls13_signature(

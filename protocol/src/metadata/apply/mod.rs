@@ -35,7 +35,7 @@ pub use object::check;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     /// The disk failed.
-    #[error("the metadata cannot be read: {0}")]
+    #[error("cannot read the metadata: {0}")]
     Source(#[from] SourceError),
     /// The disk holds what this version did not write.
     #[error("the metadata at {key} is corrupt: {detail}")]

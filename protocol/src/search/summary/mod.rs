@@ -51,7 +51,7 @@ impl Outline {
     /// [`FormatError`] when there are more names or bytes than others take.
     pub fn encode(self) -> Result<Bytes, FormatError> {
         if self.names > SUMMARY_NAMES_MAX {
-            return Err(malformed("it is of too many names"));
+            return Err(malformed("too many names"));
         }
         let mut writer = Writer::default();
         writer.put(VERSION.into(), 8);
@@ -69,7 +69,7 @@ impl Outline {
 }
 
 /// What errors call it.
-const WHAT: &str = "a summary";
+const WHAT: &str = "a catalog summary";
 
 /// Bytes of memory that a search takes for each name while it lasts.
 const SEARCHED_BYTES: usize = 8;
@@ -104,9 +104,9 @@ impl Summary {
         match bytes.first() {
             Some(&VERSION) => {}
             Some(&found) => return Err(FormatError::Version { what: WHAT, found }),
-            None => return Err(malformed("no bytes")),
+            None => return Err(malformed("the input is empty")),
         }
-        Self::read(&bytes).ok_or_else(|| malformed("its words and names cannot be"))
+        Self::read(&bytes).ok_or_else(|| malformed("invalid term dictionary or posting lists"))
     }
 
     fn read(bytes: &Bytes) -> Option<Self> {
