@@ -32,11 +32,11 @@ pub(super) struct Run {
 
 /// Returns the program `shoal`: beside this program, as cargo builds them.
 fn program() -> anyhow::Result<PathBuf> {
-    let own = std::env::current_exe().context("cannot find this program")?;
+    let own = std::env::current_exe().context("cannot locate the testnet executable")?;
     let beside = own.ancestors().skip(1).take(2).map(|dir| dir.join("shoal"));
     beside.into_iter().find(|path| path.is_file()).with_context(|| {
         format!(
-            "there is no shoal beside {}; build it with: cargo build --release --workspace",
+            "shoal not found next to {}; build it with: cargo build --release --workspace",
             own.display()
         )
     })
@@ -55,7 +55,7 @@ pub(super) async fn run(url: &str, arguments: &[&str]) -> anyhow::Result<Run> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let begin = Instant::now();
     let mut child = command.spawn().context("cannot start shoal")?;
-    let pid = child.id().context("shoal ended before it began")?;
+    let pid = child.id().context("shoal exited immediately")?;
     let (mut stdout, mut stderr) = (child.stdout.take(), child.stderr.take());
     let output = async {
         let (mut told, mut why) = (Vec::new(), Vec::new());

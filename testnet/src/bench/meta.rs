@@ -222,7 +222,7 @@ struct Writer {
 
 impl Writer {
     async fn new(net: &Testnet) -> anyhow::Result<Self> {
-        let nodes = &net.state().clusters.first().context("there is no cluster")?.nodes;
+        let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
         let urls: Vec<String> = nodes.iter().map(|node| node.http.clone()).collect();
         let writer = Self { http: Http::new()?, urls };
         let url = format!("{}/api/v1/objects/meta/source", writer.urls[0]);
@@ -248,7 +248,7 @@ impl Writer {
         let at = usize::try_from(client)? % self.urls.len();
         let answer =
             self.http.request(Method::GET, &format!("{}/healthz", self.urls[at])).send().await?;
-        ensure!(answer.status().is_success(), "{} is not well", self.urls[at]);
+        ensure!(answer.status().is_success(), "{} is unhealthy", self.urls[at]);
         Ok(())
     }
 
@@ -322,17 +322,17 @@ impl Metadata {
             (format!("raw: each of {PEERS} writers at once"), self.shared_appends_per_s),
             ("writes, 1 client".into(), self.one_client_per_s),
             (format!("writes, {CLIENTS} clients"), self.many_clients_per_s),
-            ("answers without a write, 1 client".into(), self.one_client_answers_per_s),
+            ("requests without a write, 1 client".into(), self.one_client_answers_per_s),
             (
-                format!("answers without a write, {CLIENTS} clients"),
+                format!("requests without a write, {CLIENTS} clients"),
                 self.many_clients_answers_per_s,
             ),
         ] {
             rates.row([what, whole(per_s), format!("{:.2}", per_s / self.appends_per_s)]);
         }
         for (what, cpu_us) in [
-            ("processor time of a write, 1 client, us".into(), self.one_client_cpu_us),
-            (format!("processor time of a write, {CLIENTS} clients, us"), self.many_clients_cpu_us),
+            ("CPU time per write, 1 client, us".into(), self.one_client_cpu_us),
+            (format!("CPU time per write, {CLIENTS} clients, us"), self.many_clients_cpu_us),
         ] {
             rates.row([what, whole(cpu_us), String::new()]);
         }
@@ -344,9 +344,9 @@ impl Metadata {
             (format!("creates/s at {FEW} objects"), whole(large.creates_per_s_few)),
             (format!("creates/s at {} objects", large.objects), whole(large.creates_per_s_all)),
             ("ratio of the two".into(), format!("{:.2}", large.create_ratio)),
-            (format!("a page of {PAGE} names, p50, ms"), format!("{:.1}", large.page_p50_ms)),
-            (format!("a page of {PAGE} names, p99, ms"), format!("{:.1}", large.page_p99_ms)),
-            ("killed daemon until ready, s".into(), format!("{:.2}", large.restart_s)),
+            (format!("list {PAGE} names, p50, ms"), format!("{:.1}", large.page_p50_ms)),
+            (format!("list {PAGE} names, p99, ms"), format!("{:.1}", large.page_p99_ms)),
+            ("restart after SIGKILL, s".into(), format!("{:.2}", large.restart_s)),
             ("peak memory of daemons, MiB".into(), peaks.collect::<Vec<_>>().join(" + ")),
         ] {
             table.row([what, figure]);

@@ -155,7 +155,10 @@ async fn join(
         let (held, objects) = (stock::copies(http, &urls).await?, clients.objects());
         let newcomer = stock::copies(http, urls.get(PEERS..).unwrap_or_default()).await?;
         let wanted = objects * u64::from(REPLICAS);
-        ensure!(newcomer * 10 > wanted / urls.len() as u64 * 8, "it holds {newcomer} of {wanted}");
+        ensure!(
+            newcomer * 10 > wanted / urls.len() as u64 * 8,
+            "the new peer holds {newcomer} of {wanted}"
+        );
         ensure!(held <= wanted + wanted / 100, "{held} copies instead of {wanted}");
         Ok(())
     })
@@ -176,7 +179,7 @@ async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<
     let urls = stock::urls(net);
     let own = net.state().node(DRAINED)?;
     let others: Vec<String> = urls.iter().filter(|url| **url != own.http).cloned().collect();
-    let asked = others.first().context("others run")?;
+    let asked = others.first().context("no other peer is running")?;
     let wait_ms = DRAIN_WAIT.as_millis();
     let path = format!("{asked}/api/v1/cluster/peers/{}/drain?wait_ms={wait_ms}", own.peer_id);
     let (before, written) = (made(http, net).await?, clients.written());
@@ -185,7 +188,7 @@ async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<
     until(PATIENCE, async || {
         let answer = http.request(Method::POST, &path).send().await?.error_for_status()?;
         let seen: Peer = serde_json::from_str(&answer.text().await?)?;
-        ensure!(seen.drained, "it is not drained yet");
+        ensure!(seen.drained, "the peer is not drained yet");
         Ok(())
     })
     .await?;
@@ -327,19 +330,19 @@ impl Moves {
     /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
-            "moves: {} blocks of {} KiB in {REPLICAS} copies; a sixth peer joins, then {DRAINED} is drained and killed",
+            "moves: {} blocks of {} KiB with {REPLICAS} replicas; a sixth peer joins, then {DRAINED} is drained and killed",
             self.blocks,
             self.block_bytes >> 10,
         );
         let headings = [
             "",
             "moved MiB",
-            "least MiB",
+            "minimum MiB",
             "ratio",
-            "wanted",
+            "target",
             "fullest / share",
-            "wanted",
-            "took s",
+            "target",
+            "time s",
             "reads: p50 ms",
             "p99 ms",
         ];
@@ -364,7 +367,7 @@ impl Moves {
             before.p50_ms, before.p99_ms
         ));
         table.remark(format!(
-            "failed meanwhile: {} of {} reads, {} of {} writes (wanted 0); unreadable after the kill: {} of {}",
+            "failed requests: {} of {} reads, {} of {} writes (target: 0); unreadable after the kill: {} of {}",
             self.reads_failed,
             before.reads + self.join.reads.reads + self.drain.reads.reads,
             self.writes_failed,

@@ -141,7 +141,7 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Repair> 
 impl Lost {
     const fn words(self) -> &'static str {
         match self {
-            Self::Alone => "one, nobody reads",
+            Self::Alone => "one, no readers",
             Self::One => "one",
             Self::SecondMidway => "a second one midway",
             Self::TwoAtOnce => "two at once",
@@ -176,7 +176,7 @@ async fn lose(net: &Testnet, lost: Lost, blocks: u32, loopback: f64) -> anyhow::
     let wanted = u64::from(REPLICAS) * u64::from(blocks);
     let kept = stock::fill(&http, &all, (1, blocks), BLOCK_BYTES).await?;
     until(PATIENCE, async || stock::ensure_whole(&http, &all, wanted).await).await?;
-    say(format!("{wanted} copies are there; now this is lost: {}", lost.words()));
+    say(format!("{wanted} replicas stored; losing peers: {}", lost.words()));
     let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
     let nodes = nodes.filter(|node| !lost.names().contains(&node.name.as_str()));
     let (left, pids): (Vec<String>, Vec<u32>) =
@@ -203,7 +203,7 @@ async fn lose(net: &Testnet, lost: Lost, blocks: u32, loopback: f64) -> anyhow::
     let (first, cpu_from) = progress.first.unwrap_or((complete, cpu_until));
     let copied_s = complete.duration_since(first).as_secs_f64();
     let since = |at: Instant| at.duration_since(last).as_secs_f64();
-    say(format!("all copies were there again after {:.1} s", since(complete)));
+    say(format!("fully replicated after {:.1} s", since(complete)));
     let copies_lacking = wanted - held;
     let bytes = (copies_lacking * BLOCK_BYTES) as f64;
     let before = reads.between(before, begun);
@@ -238,7 +238,7 @@ async fn lose_all(
     lost: Lost,
     (all, survivors, wanted): (&[String], &[String], u64),
 ) -> anyhow::Result<(Instant, u64)> {
-    let (first, others) = lost.names().split_first().context("somebody is lost")?;
+    let (first, others) = lost.names().split_first().context("no peer was lost")?;
     let address = net.state().node(first)?.http.clone();
     let left: Vec<String> = all.iter().filter(|url| **url != address).cloned().collect();
     if lost == Lost::TwoAtOnce {
@@ -253,7 +253,7 @@ async fn lose_all(
         let half = held + (wanted - held) / 2;
         let is_half = async || {
             let now = stock::copies(http, &left).await?;
-            ensure!(now >= half, "{now} copies of {half} that are half of what there was");
+            ensure!(now >= half, "{now} replicas; waiting for the halfway mark of {half}");
             Ok(())
         };
         until(PATIENCE, is_half).await?;
@@ -326,7 +326,7 @@ impl Repair {
     /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
-            "repair: {} blocks of {} KiB in {REPLICAS} copies at {PEERS} peers; loopback {:.0} MB/s, disk {:.0} MB/s",
+            "repair: {} blocks of {} KiB with {REPLICAS} replicas on {PEERS} peers; loopback {:.0} MB/s, disk {:.0} MB/s",
             self.blocks,
             self.block_bytes >> 10,
             self.loopback_mb_per_s,
@@ -334,22 +334,22 @@ impl Repair {
         );
         let headings = [
             "lost",
-            "copies to make",
+            "lost replicas",
             "first after s",
             "all after s",
-            "wanted s",
-            "said after s",
+            "target s",
+            "reported after s",
             "MB/s",
             "cores busy",
             "unreadable",
         ];
         let mut times = Table::new(title, &headings);
         let mut order = Table::new(
-            "fewest copies first",
+            "repair priority",
             &[
                 "lost",
-                "blocks with one copy left",
-                "copies made until the last of them got its second one",
+                "blocks with one replica left",
+                "copies made until all of them had two replicas",
             ],
         );
         let headings = [
@@ -357,14 +357,14 @@ impl Repair {
             "p50 ms",
             "p99 ms",
             "reads",
-            "copying: p50 ms",
+            "repair: p50 ms",
             "p99 ms",
             "reads",
             "p99 ratio",
-            "wanted",
+            "target",
             "failed",
         ];
-        let title = "reads before, and while copies were made";
+        let title = "read latency before and during repair";
         let mut reads = Table::new(title, &headings);
         for loss in &self.losses {
             times.row([
@@ -403,7 +403,7 @@ impl Repair {
             }
         }
         times.remark(format!(
-            "wanted: {COPYING_WANTED:.0} times what loopback takes for the bytes, after the first copy; who is away is replaced after {} s, and copies begin as long after that",
+            "target: {COPYING_WANTED:.0} times the loopback transfer time, from the first copy; an offline peer is replaced after {} s, and repair starts after the same delay again",
             self.away_s
         ));
         vec![times, reads, order]

@@ -26,12 +26,12 @@ impl Scratch {
         let made = match dir {
             Some(dir) => {
                 std::fs::create_dir_all(dir)
-                    .with_context(|| format!("cannot make {}", dir.display()))?;
+                    .with_context(|| format!("cannot create {}", dir.display()))?;
                 builder.tempdir_in(dir)
             }
             None => builder.tempdir(),
         };
-        Ok(Self(made.context("cannot make a folder for what is measured")?))
+        Ok(Self(made.context("cannot create the benchmark directory")?))
     }
 
     /// Returns the folder.

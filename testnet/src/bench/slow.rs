@@ -94,7 +94,7 @@ struct Spell {
 /// # Errors
 /// A daemon failed, or cables cannot be laid here.
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Slow> {
-    ensure!(cables::has_entered(), "peers are slowed by cables, which need a network namespace");
+    ensure!(cables::has_entered(), "slowing a peer requires a network namespace");
     let flags = ["--cache", "0"].map(str::to_owned).to_vec();
     let lined = Some(u8::try_from(PEERS - 1)?);
     let options = UpOptions {
@@ -126,9 +126,9 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
     let asked = net.state().node(ASKED)?.clone();
     let slow = net.state().node(SLOW)?.clone();
     let short = held_by_one(&http, &short, (&slow.http, &asked.http)).await?;
-    ensure!(!short.is_empty(), "no short object is held by {SLOW} and not by {ASKED}");
+    ensure!(!short.is_empty(), "no small object is held by {SLOW} and not by {ASKED}");
 
-    for node in &net.state().clusters.first().context("there is a cluster")?.nodes {
+    for node in &net.state().clusters.first().context("no cluster")?.nodes {
         net.limit(&node.name, Some(WIDTH))?;
     }
     let mut spells = Vec::new();
@@ -166,11 +166,11 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
 
 /// Holds leaders up until the slow one `leads`, or until it does not.
 async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
-    let nodes = &net.state().clusters.first().context("there is a cluster")?.nodes;
+    let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
     until(PATIENCE, async || {
         let id = net.cluster_at(net.state().node(ASKED)?).await?.leader;
         let leader = nodes.iter().find(|node| Some(&node.peer_id) == id.as_ref());
-        let leader = &leader.context("nobody leads")?.name;
+        let leader = &leader.context("the cluster has no leader")?.name;
         if (leader == SLOW) == leads {
             return Ok(());
         }
@@ -178,7 +178,7 @@ async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
         pause(ELECTION).await;
         net.resume(leader)?;
         pause(ELECTION).await;
-        bail!("{leader} led")
+        bail!("the leader was {leader}")
     })
     .await
     .map(drop)
@@ -267,7 +267,7 @@ impl Fault {
     const fn words(self) -> &'static str {
         match self {
             Self::TenTimesSlower => "ten times slower",
-            Self::OneSecondLate => "one second late",
+            Self::OneSecondLate => "one second delay",
         }
     }
 }
@@ -281,25 +281,25 @@ impl Slow {
     /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
-            "slow: reads through {ASKED} beside a slow {SLOW}; {PEERS} peers that send {} MB/s each, {REPLICAS} copies",
+            "slow: reads through {ASKED} with a slow {SLOW}; {PEERS} peers that send {} MB/s each, {REPLICAS} replicas",
             self.bytes_per_s_each / 1_000_000
         );
         let headings = [
-            "slow one, objects of",
+            "slow peer, object size",
             "healthy: p50 ms",
             "p99 ms",
             "reads",
             "slow: p50 ms",
             "p95 ms",
             "p99 ms",
-            "longest ms",
+            "max ms",
             "reads",
             "p99 ratio",
-            "wanted",
+            "target",
             "extra reads",
             "healthy",
-            "wanted",
-            "questions per block",
+            "target",
+            "requests per block",
             "healthy",
             "failed",
         ];
@@ -328,7 +328,7 @@ impl Slow {
             ]);
         }
         table.remark(format!(
-            "{} short objects of which {SLOW} has a copy and {ASKED} has none; {} long ones, of whose blocks each may",
+            "{} small objects stored on {SLOW} but not on {ASKED}; {} large objects with blocks on any peer",
             self.short_objects, self.long_objects
         ));
         vec![table]

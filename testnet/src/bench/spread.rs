@@ -68,10 +68,10 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Spread> 
 }
 
 async fn measure(net: &Testnet, size: u64) -> anyhow::Result<(Sent, Sent)> {
-    let nodes = &net.state().clusters.first().context("there is no cluster")?.nodes;
+    let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
     let urls: Vec<String> = nodes.iter().map(|node| node.http.clone()).collect();
     let long = sent_for(&urls, 101, size, size).await.context("one file")?;
-    let short = sent_for(&urls, 1_001, size, SHORT_BYTES.min(size)).await.context("short files")?;
+    let short = sent_for(&urls, 1_001, size, SHORT_BYTES.min(size)).await.context("small files")?;
     Ok((long, short))
 }
 
@@ -123,7 +123,7 @@ async fn settled(http: &Http, urls: &[String]) -> anyhow::Result<Told> {
         if now == before {
             return Ok(now);
         }
-        ensure!(begin.elapsed() < PATIENCE, "copies are still on their way");
+        ensure!(begin.elapsed() < PATIENCE, "replication is still in progress");
         before = now;
     }
 }
@@ -137,12 +137,13 @@ impl Spread {
     /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
-            "spread: {} MiB through one of five peers, {REPLICAS} copies (at most {SENT_MAX} sent for a long file: {})",
+            "spread: {} MiB through one of five peers, {REPLICAS} replicas (at most {SENT_MAX} sent for a large file: {})",
             self.size_bytes >> 20,
-            if self.holds { "holds" } else { "DOES NOT HOLD" }
+            if self.holds { "met" } else { "MISSED" }
         );
-        let mut table = Table::new(title, &["", "sent / size", "MB/s", "jobs taken by others"]);
-        let short = format!("files of {} MiB, which the gateway sends to all", SHORT_BYTES >> 20);
+        let mut table = Table::new(title, &["", "sent / size", "MB/s", "stolen jobs"]);
+        let short =
+            format!("files of {} MiB, which the gateway sends to every replica", SHORT_BYTES >> 20);
         for (what, sent) in [("one file".to_owned(), self.long), (short, self.short)] {
             table.row([
                 what,

@@ -104,7 +104,7 @@ pub(crate) async fn ensure_whole(http: &Http, urls: &[String], wanted: u64) -> a
     ensure!(held >= wanted, "{held} copies instead of {wanted}");
     let status = status(http, urls).await?;
     // One that has more to compare may say so for minutes, when a copy lies with a stand-in.
-    ensure!(status.blocks_missing_copies == 0, "they say {status:?}");
+    ensure!(status.blocks_missing_copies == 0, "peers report {status:?}");
     Ok(())
 }
 
@@ -139,12 +139,12 @@ pub(crate) async fn joined(
     objects: u64,
     patience: Duration,
 ) -> anyhow::Result<()> {
-    let newcomer = urls.last().context("nobody runs")?;
+    let newcomer = urls.last().context("no peer is running")?;
     let share = u64::from(REPLICAS) * objects / urls.len() as u64;
     // Before anybody has noticed that it joined, nothing lacks and nothing is left over.
     until(patience, async || {
         let held = http.metric(newcomer, "shoal_store_blocks").await?;
-        ensure!(held * 10 > share * 8, "it holds {held}, and its share is {share}");
+        ensure!(held * 10 > share * 8, "the peer holds {held}; its share is {share}");
         Ok(())
     })
     .await?;

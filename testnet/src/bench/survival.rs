@@ -119,7 +119,7 @@ impl Survival {
         let target = scratch.path().join("target");
         let run = client::download(url_of(net, asked)?, &self.cid, &target)
             .await
-            .with_context(|| format!("{killed:?} were killed, {asked} was asked"))?;
+            .with_context(|| format!("reading from {asked} after killing {killed:?}"))?;
         compare(&target, content)?;
         std::fs::remove_file(&target)?;
         self.note_client("download", run.peak_bytes);

@@ -143,7 +143,7 @@ async fn measure(scratch: &Scratch, setup: Setup, content: Content) -> anyhow::R
     let net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let target = scratch.path().join("target");
     let both = async {
-        let nodes = &net.state().clusters.first().context("there is no cluster")?.nodes;
+        let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
         let url = &nodes.first().context("there is no node")?.http;
         let (cid, upload) = timed(nodes, content.size, async {
             client::upload(url, &source).await.map(|(cid, run)| (Some(cid), run))
@@ -283,8 +283,8 @@ impl Throughput {
         speed.remark(
             "net, hash, disk: bytes through sockets, SHA-256 and files per byte of the file",
         );
-        speed.remark("bound: the least of raw speed / bytes; ratio: MB/s of the transfer / bound");
-        speed.remark("client, peers: processor seconds per GiB of the file");
+        speed.remark("bound: minimum of raw speed / bytes; ratio: MB/s of the transfer / bound");
+        speed.remark("client, peers: CPU seconds per GiB of the file");
         vec![raw, speed]
     }
 }

@@ -49,11 +49,11 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     for url in &urls {
         until(PATIENCE, async || see(&ctx.http, url).await).await.context(url.clone())?;
     }
-    repeated(&ctx.http, &urls).await.context("a change that is asked for again")?;
+    repeated(&ctx.http, &urls).await.context("a retried change")?;
     at_once(&ctx.http, &urls).await.context("two changes under one request id")?;
     few_versions(&ctx.http, &urls).await.context("a bucket that keeps one version")?;
     ctx.note(format!(
-        "{} changes in {:.1} s, asked for {} times: each there once",
+        "{} changes in {:.1} s from {} requests; each applied once",
         WRITERS * CHANGES,
         took.as_secs_f64(),
         asked.iter().sum::<usize>(),
@@ -147,7 +147,7 @@ async fn write(http: &Http, urls: &[String], writer: usize) -> anyhow::Result<us
             if !versions.is_empty() {
                 break versions;
             }
-            ensure!(watch.elapsed() < PATIENCE, "{} has no answer", told());
+            ensure!(watch.elapsed() < PATIENCE, "{} got no response", told());
             at = next;
         };
         let is_one = versions.iter().all(|version| *version == versions[0]);
@@ -157,7 +157,7 @@ async fn write(http: &Http, urls: &[String], writer: usize) -> anyhow::Result<us
 }
 
 fn version_of(answer: Answer) -> anyhow::Result<String> {
-    answer.expect(200)?.document::<Object>()?.version.context("an object has a version")
+    answer.expect(200)?.document::<Object>()?.version.context("the object has no version")
 }
 
 /// Fails unless the object has every line once, in the order of its writer, and the last word of each in its place.
@@ -179,7 +179,7 @@ async fn see(http: &Http, url: &str) -> anyhow::Result<()> {
         let (writer, number) = (writer.parse::<usize>()?, number.parse::<usize>()?);
         let expected = next.entry(writer).or_default();
         ensure!(number == *expected, "line {number} of writer {writer} instead of {expected}");
-        ensure!(found == line(writer, number), "line {number} of writer {writer} has other bytes");
+        ensure!(found == line(writer, number), "line {number} of writer {writer} has wrong bytes");
         *expected += 2;
     }
     let is_whole = next.len() == WRITERS && next.values().all(|next| *next >= CHANGES);
@@ -195,12 +195,12 @@ async fn repeated(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     let shorter = Change { bytes: line(0, 0)[..10].to_vec(), ..Change::of(0, 0) };
     for url in urls {
         let Reply::Answered(answer) = same.ask(http, url).await else {
-            anyhow::bail!("no answer through {url}");
+            anyhow::bail!("no response through {url}");
         };
         version_of(answer)?;
         for other in [&other, &longer, &shorter] {
             let Reply::Answered(answer) = other.ask(http, url).await else {
-                anyhow::bail!("no answer through {url}");
+                anyhow::bail!("no response through {url}");
             };
             answer.expect_problem(409, "conflict")?;
         }
@@ -231,7 +231,7 @@ async fn at_once(http: &Http, urls: &[String]) -> anyhow::Result<()> {
             Some(_) => body.starts_with(made.as_bytes()),
             None => body.ends_with(made.as_bytes()) && body.len() == 3 + made.len(),
         };
-        ensure!(there, "round {number}: {made} was made, {body:?} is there");
+        ensure!(there, "round {number}: created {made}, but found {body:?}");
     }
     Ok(())
 }
@@ -267,7 +267,7 @@ async fn few_versions(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     try_join_all(writers).await?;
     let appended = WRITERS * ROUNDS / 2;
     let body = get(http, &urls[1], name).await?.expect(200)?.body;
-    ensure!(body.len() == appended, "{} appends of {appended} are there", body.len());
+    ensure!(body.len() == appended, "{} appends of {appended} were applied", body.len());
 
     let append = async |url: &str, id: &str, bytes: &'static str| {
         let url = format!("{}?append", object_url(url, name));

@@ -43,7 +43,7 @@ impl Reply {
         match self {
             Self::Answered(answer) if (200..300).contains(&answer.status) => Ok(answer),
             Self::Answered(answer) => Err(anyhow::anyhow!("{}", answer.problem())),
-            Self::NotSent => Err(anyhow::anyhow!("nobody listens")),
+            Self::NotSent => Err(anyhow::anyhow!("connection refused")),
             Self::Unknown(why) => Err(anyhow::anyhow!(why)),
         }
     }
@@ -77,7 +77,7 @@ impl Answer {
     /// Returns the document of the body.
     pub(super) fn document<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
         serde_json::from_slice(&self.body)
-            .with_context(|| format!("not the document that was asked for: {}", self.text()))
+            .with_context(|| format!("unexpected response body: {}", self.text()))
     }
 
     /// Fails unless this refuses, with this status, in a document that says so too.

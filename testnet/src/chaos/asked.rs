@@ -50,16 +50,16 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         Ok(())
     })
     .await
-    .context("what the other cluster has")?;
+    .context("searching the remote cluster")?;
     // Its head may come later than its summary.
     until(PATIENCE, async || {
         let known = cluster(ctx, &b0, "a").await?;
-        ensure!(known.held == 0, "it was copied: {known:?}");
+        ensure!(known.held == 0, "the catalog was copied: {known:?}");
         ensure!(known.entries == u64::from(MANY) + 1, "{known:?}");
         Ok(())
     })
     .await?;
-    ctx.http.check(&b0, &root.to_string(), content).await.context("what was found")?;
+    ctx.http.check(&b0, &root.to_string(), content).await.context("downloading the search hit")?;
 
     // The best of both, and nothing of what is private.
     until(PATIENCE, async || {
@@ -81,7 +81,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         keys.extend(page(ctx, &b0, after).await?);
     }
     let distinct: BTreeSet<&String> = keys.iter().collect();
-    ensure!(keys.len() == distinct.len(), "pages show some twice: {keys:?}");
+    ensure!(keys.len() == distinct.len(), "duplicate hits across pages: {keys:?}");
     ensure!(keys.len() == MANY as usize + 1, "pages show {} buoys", keys.len());
     let mut took = Duration::ZERO;
     until(PATIENCE, async || {
@@ -89,7 +89,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         let found = search(ctx, &b0, "buoy").await?;
         took = watch.elapsed();
         ensure!(found.total == 1 && state(&found, "a")? == SearchState::Unanswered, "{found:?}");
-        ensure!(took < LATE, "local hits waited {took:?} for who is silent");
+        ensure!(took < LATE, "local hits waited {took:?} for an unresponsive cluster");
         Ok(())
     })
     .await?;
@@ -99,7 +99,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ensure!(found.total == 1 && state(&found, "a")? == SearchState::Unanswered, "{found:?}");
     let [first, next] = [took, watch.elapsed()].map(|took| took.as_secs_f64());
     ctx.note(format!(
-        "with the other cluster silent an answer took {first:.1} s, and the next one {next:.3} s"
+        "with the other cluster unresponsive, a search took {first:.1} s, and the next one {next:.3} s"
     ));
     for name in ["a0", "a1"] {
         stage.net().resume(name)?;
@@ -124,5 +124,5 @@ async fn page(ctx: &Ctx, url: &str, after: usize) -> anyhow::Result<Vec<String>>
 
 fn state(found: &Found, name: &str) -> anyhow::Result<SearchState> {
     let part = found.clusters.iter().find(|part| part.name == name);
-    Ok(part.context("its part is not told of")?.state)
+    Ok(part.context("the cluster is missing from the search response")?.state)
 }

@@ -80,7 +80,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         let fast = if run == Run::OneSlow { PEERS - 1 } else { PEERS } as f64;
         let slow = if run == Run::OneSlow { 1.0 / SLOWER as f64 } else { 0.0 };
         ctx.note(format!(
-            "{jobs} jobs on one peer, {run:?}: {:.1} s, {:.2} of alone, {:.2} of the ideal of all",
+            "{jobs} jobs on one peer, {run:?}: {:.1} s, {:.2} of the single-peer time, {:.2} of the ideal",
             took.as_secs_f64(),
             took.as_secs_f64() / alone.as_secs_f64(),
             took.as_secs_f64() / (bytes / (rate * (fast + slow)))
@@ -139,7 +139,7 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
     }
     until(alone + PATIENCE, async || {
         let queue = queue(&ctx.http, &url).await?;
-        ensure!(queue.dead == 0, "given up: {:?}", queue.dead_letters);
+        ensure!(queue.dead == 0, "failed permanently: {:?}", queue.dead_letters);
         ensure!(queue.by_kind.values().all(|count| *count == 0), "{:?} are left", queue.by_kind);
         Ok(())
     })
@@ -154,7 +154,7 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
     once_each(&std::fs::read(&log)?[usize::try_from(logged)?..])?;
     let given = queue(&ctx.http, &url).await?.given;
     let is_alone = given.iter().all(|moved| moved.jobs == 0);
-    ensure!(is_alone == (run == Run::Alone), "{run:?}, and it gave {given:?}");
+    ensure!(is_alone == (run == Run::Alone), "{run:?}, but the peer handed out {given:?}");
     Ok(took)
 }
 
@@ -169,18 +169,18 @@ async fn kill_both(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
                 return Ok(());
             }
         }
-        bail!("nobody has anything of others")
+        bail!("no peer has stolen a job")
     })
     .await?;
     stage.net().kill(&thief)?;
     let left = queue(&ctx.http, &victim).await?.by_kind.values().sum::<u64>();
-    ensure!(left > 0, "the work was done before anybody was killed");
+    ensure!(left > 0, "the work was done before any peer was killed");
     stage.net().kill(VICTIM)?;
     stage.net().restart(VICTIM).await?;
     stage.net().restart(&thief).await?;
     let url = stage.url(VICTIM)?;
     let left = queue(&ctx.http, &url).await?.by_kind.values().sum::<u64>();
-    ensure!(left > 0, "nothing was left when both were back");
+    ensure!(left > 0, "no jobs were left when both peers restarted");
     ctx.note(format!("{left} jobs were left when the thief and the victim were back"));
     Ok(())
 }
@@ -230,7 +230,7 @@ fn once_each(log: &[u8]) -> anyhow::Result<()> {
         *written.entry(cid.trim()).or_default() += 1;
     }
     let twice = written.iter().find(|(_, times)| **times != 1);
-    ensure!(twice.is_none(), "written anew more than once: {twice:?}");
-    ensure!(!written.is_empty(), "the log tells of no copy");
+    ensure!(twice.is_none(), "rewritten more than once: {twice:?}");
+    ensure!(!written.is_empty(), "the log mentions no rewritten replica");
     Ok(())
 }

@@ -47,7 +47,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .await?;
     for url in [&gateway, &url] {
         let held = ctx.http.metric(url, "shoal_cache_held_bytes").await?;
-        ensure!(held == 0, "{held} bytes were kept of uploads");
+        ensure!(held == 0, "uploads left {held} bytes in the cache");
     }
 
     ctx.http.check(&url, &cid, OBJECT).await.context("the first time")?;
@@ -64,7 +64,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let after = told(ctx, &url).await?;
     let left = after.hits - before.hits;
     ensure!(left > OBJECT_BLOCKS / 2, "{left} of {OBJECT_BLOCKS} blocks were left");
-    ctx.note(format!("{left} of {OBJECT_BLOCKS} blocks were left by a download of 64 MiB"));
+    ctx.note(format!("{left} of {OBJECT_BLOCKS} blocks stayed cached after a 64 MiB download"));
     Ok(())
 }
 

@@ -50,10 +50,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
     let took = watch.elapsed();
     ctx.note(format!(
-        "found through every peer of the other cluster after {:.1} s (wanted: {SOON})",
+        "found through every peer of the other cluster after {:.1} s (target: {SOON})",
         took.as_secs_f64()
     ));
-    unseen(ctx, &stage, private).await.context("what is private")?;
+    unseen(ctx, &stage, private).await.context("private content")?;
 
     // Its gateway is killed: the others of its cluster give it.
     stage.net().kill("a0")?;
@@ -108,7 +108,7 @@ pub(super) async fn put(
     let bytes = content.slice(0, content.size);
     let stored = ask(ctx.http.request(Method::PUT, &url).body(bytes)).await.done()?;
     let stored: Object = stored.document()?;
-    Ok(stored.cid.context("an object has a root")?.parse()?)
+    Ok(stored.cid.context("the object has no root CID")?.parse()?)
 }
 
 fn content_url(url: &str, cid: Cid) -> String {
@@ -131,7 +131,7 @@ async fn found_one(ctx: &Ctx, url: &str, query: &str, key: &str) -> anyhow::Resu
         Ok(())
     })
     .await?;
-    one.context("it was found")
+    one.context("the search hit is missing")
 }
 
 /// Waits until a query finds so many objects.
@@ -148,7 +148,11 @@ async fn counts(ctx: &Ctx, url: &str, query: &str, wanted: u64) -> anyhow::Resul
 pub(super) async fn cluster(ctx: &Ctx, url: &str, name: &str) -> anyhow::Result<KnownCluster> {
     let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/catalog/clusters"));
     let known: Clusters = ask(request).await.done()?.document()?;
-    known.clusters.into_iter().find(|cluster| cluster.name == name).context("it is not known")
+    known
+        .clusters
+        .into_iter()
+        .find(|cluster| cluster.name == name)
+        .context("the cluster is unknown")
 }
 
 /// Checks that nobody of the other cluster sees anything of what is private.
@@ -162,7 +166,10 @@ async fn unseen(ctx: &Ctx, stage: &Stage, private: Cid) -> anyhow::Result<()> {
         let read = ctx.http.request(Method::GET, &content_url(&url, private));
         ask(read).await.answered()?.expect_problem(404, "not_found")?;
         let known = cluster(ctx, &url, "a").await?;
-        ensure!(known.entries == 1 && known.held == 1, "a count of what is private: {known:?}");
+        ensure!(
+            known.entries == 1 && known.held == 1,
+            "the count includes private objects: {known:?}"
+        );
         ensure!(known.state == SearchState::Searched && known.reachable, "{known:?}");
     }
     Ok(())
@@ -190,7 +197,7 @@ async fn by_command(
     let cid = public.to_string();
     shoal(&files, &[url], &["download", &cid, "-o", "copy"]).await?.expect(0)?;
     let copy = std::fs::read(files.join("copy"))?;
-    ensure!(copy == content.slice(0, content.size), "another file");
-    ctx.note("fetched by its CID with the peer dead that took it, identical");
+    ensure!(copy == content.slice(0, content.size), "the downloaded file differs");
+    ctx.note("fetched identical content by CID after its gateway was killed");
     Ok(())
 }

@@ -41,7 +41,7 @@ impl Ended {
         let err = self.err.trim();
         ensure!(err.lines().count() == 1, "standard error is not one line: {err:?}");
         for word in words {
-            ensure!(err.contains(word), "standard error does not say {word:?}: {err}");
+            ensure!(err.contains(word), "standard error does not contain {word:?}: {err}");
         }
         Ok(self)
     }

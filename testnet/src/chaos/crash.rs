@@ -30,8 +30,8 @@ struct Kept {
 /// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
-    pipe_into_killed_peer(ctx, &mut stage).await.context("killed while it took a pipe")?;
-    file_into_killed_peer(ctx, &mut stage).await.context("killed while it took a file")?;
+    pipe_into_killed_peer(ctx, &mut stage).await.context("killed during an upload from a pipe")?;
+    file_into_killed_peer(ctx, &mut stage).await.context("killed during a file upload")?;
     let mut kept = Vec::new();
     for victim in stage.names() {
         let outcome = kill_after_acknowledgement(ctx, &mut stage, &victim, &mut kept).await;
@@ -74,7 +74,7 @@ fn ensure_only(folder: &Path, name: Option<&str>) -> anyhow::Result<()> {
 async fn pipe_into_killed_peer(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let (folder, url) = (stage.files()?, stage.url("a0")?);
     let mut child = start("shoal", &folder, &["--endpoint", &url, "upload", "-"])?;
-    let mut pipe = child.stdin.take().context("the pipe is open")?;
+    let mut pipe = child.stdin.take().context("the pipe is closed")?;
     let bytes = LARGE.slice(0, 32 << 20);
     let written = within(PATIENCE, "the client", pipe.write_all(&bytes)).await?;
     written.context("the client stopped reading")?;
@@ -138,8 +138,8 @@ async fn kill_after_acknowledgement(
     kept: &mut Vec<Kept>,
 ) -> anyhow::Result<()> {
     let names = stage.names();
-    let at = names.iter().position(|name| name == victim).context("the victim has a name")?;
-    let next = names.get(at + 1).or(names.first()).context("there are several")?.clone();
+    let at = names.iter().position(|name| name == victim).context("the victim has no name")?;
+    let next = names.get(at + 1).or(names.first()).context("too few peers")?.clone();
     // Once as the peer that acknowledged, once as another one.
     for through in [victim, &next] {
         keep(ctx, stage, through, kept).await?;

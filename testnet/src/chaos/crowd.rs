@@ -42,7 +42,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         let answer = request.body(Body::wrap_stream(pieces)).send().await?;
         answer.error_for_status().context("an upload was refused").map(drop)
     };
-    try_join_all((0..UPLOADS).map(upload)).await.context("uploads that go on side by side")?;
+    try_join_all((0..UPLOADS).map(upload)).await.context("concurrent uploads")?;
     let after = content(UPLOADS);
     let stored = ctx.http.upload(&url, after).await.context("an upload after them")?;
     ctx.http.check(&url, &stored.cid, after).await?;

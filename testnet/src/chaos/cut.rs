@@ -59,7 +59,7 @@ pub(super) async fn run(urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> 
     let named = naming(&file.to_string(), &begin_again(ann, urls, &upload).await?, 340_000);
     send(ann.request(Method::POST, &url).json(&named)).await?.expect(200)?;
     let found = send(ann.request(Method::GET, &object_url(&urls[2], "anns/cut"))).await?;
-    ensure!(found.expect(200)?.body == leaves.concat(), "what was cut has other bytes");
+    ensure!(found.expect(200)?.body == leaves.concat(), "the truncated content has wrong bytes");
     send(ann.request(Method::DELETE, &format!("{}/api/v1/content/{folder}", urls[0]))).await?;
     send(ann.request(Method::DELETE, &object_url(&urls[0], "anns/cut"))).await?.expect(200)?;
     Ok(())

@@ -52,7 +52,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let dropped: u64 = dropped.values().sum();
     read(ctx, &mut stage, &kept).await.context("after two joined")?;
     ctx.note(format!(
-        "{dropped} copies dropped within {:.1} s after two peers joined three: {wanted} are left of {} blocks",
+        "{dropped} surplus replicas deleted within {:.1} s after two peers joined three: {wanted} remain for {} blocks",
         took.as_secs_f64(),
         kept.len()
     ));
@@ -62,7 +62,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     stage.net().add(None, &flags).await?;
     until(MOVE_PATIENCE, async || {
         let now = total(ctx, &mut stage).await?;
-        ensure!(now != held_before, "nothing moves");
+        ensure!(now != held_before, "no blocks are moving");
         Ok(())
     })
     .await?;
@@ -71,7 +71,9 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     stage.net().restart(name).await?;
     settled(ctx, &mut stage, (wanted, most)).await.context("after it came back")?;
     read(ctx, &mut stage, &kept).await.context("after it came back")?;
-    ctx.note("a holder was killed while blocks moved: nothing was lost, and no copy is left over");
+    ctx.note(
+        "a holder was killed while blocks moved: nothing was lost, and no surplus replica remains",
+    );
     Ok(())
 }
 
@@ -113,7 +115,7 @@ async fn settled(
         let held = held(ctx, stage).await?;
         let total: u64 = held.values().sum();
         ensure!(total == wanted, "{total} copies instead of {wanted}: {held:?}");
-        ensure!(held.values().all(|held| (1..=most).contains(held)), "not spread: {held:?}");
+        ensure!(held.values().all(|held| (1..=most).contains(held)), "unbalanced: {held:?}");
         Ok(())
     })
     .await

@@ -29,7 +29,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     match Tmpfs::mount(ctx.folder()?, DEVICE_BYTES) {
         Some(device) => by_device(ctx, &device).await.context("by its device"),
         None => {
-            ctx.note("the full device was skipped: needs root, to mount a small one");
+            ctx.note("skipped the full-device case: mounting a small file system requires root");
             Ok(())
         }
     }
@@ -90,7 +90,9 @@ async fn by_capacity(ctx: &Ctx) -> anyhow::Result<()> {
             http.delete(&url, &kept.0).await.context("a deletion")?;
             holds(http, &url, 0).await.context("after a deletion")?;
             kept = (http.upload(&url, next).await.context("into freed space")?.cid, next);
-            http.check(&url, &kept.0, kept.1).await.context("a read of what took freed space")
+            http.check(&url, &kept.0, kept.1)
+                .await
+                .context("reading the object stored in freed space")
         };
         turn.await.with_context(|| format!("round {round}"))?;
     }
@@ -134,5 +136,5 @@ async fn until_taken(http: &Http, url: &str, content: Content) -> anyhow::Result
         Ok(())
     })
     .await?;
-    taken.context("an upload that succeeded has a root")
+    taken.context("the successful upload returned no root CID")
 }

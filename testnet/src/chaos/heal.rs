@@ -41,8 +41,8 @@ type Kept = (String, Content);
 
 /// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    lost_for_good(ctx).await.context("peers lost for good")?;
-    back_soon(ctx).await.context("a peer that is back soon")
+    lost_for_good(ctx).await.context("permanently lost peers")?;
+    back_soon(ctx).await.context("a brief outage")
 }
 
 /// Of five peers two are lost, one after the other, and the second comes back with an empty disk.
@@ -60,7 +60,7 @@ async fn lost_for_good(ctx: &Ctx) -> anyhow::Result<()> {
     let copied = repaired(ctx, &mut stage).await? - before;
     ensure!(copied <= lost + lost / 10, "{copied} blocks were copied for {lost} that were lost");
     ctx.note(format!(
-        "{lost} copies were lost with one of five peers, and {copied} made in {:.1} s ({AWAY} away, {AWAY} to settle)",
+        "{lost} replicas lost with one of five peers; {copied} restored in {:.1} s ({AWAY} offline timeout, {AWAY} to settle)",
         took.as_secs_f64()
     ));
 
@@ -69,7 +69,7 @@ async fn lost_for_good(ctx: &Ctx) -> anyhow::Result<()> {
         read(ctx, &stage.url(&name)?, &kept).await.with_context(|| format!("through {name}"))?;
     }
     healed(ctx, &mut stage, wanted).await.context("without a4 and a3")?;
-    ctx.note("everything is read through each of three after a second one was lost");
+    ctx.note("all objects are readable through the three remaining peers after a second loss");
 
     stage.net().wipe("a3")?;
     stage.net().restart("a3").await?;
@@ -79,12 +79,12 @@ async fn lost_for_good(ctx: &Ctx) -> anyhow::Result<()> {
         ensure_healed(ctx, &mut stage, wanted).await?;
         held = ctx.http.metric(&url, "shoal_store_blocks").await?;
         // Of four peers each should hold three quarters of all blocks.
-        ensure!(held >= wanted / REPLICAS / 2, "it holds {held} blocks");
+        ensure!(held >= wanted / REPLICAS / 2, "the peer holds {held} blocks");
         Ok(())
     });
     let took = took.await.context("a3, emptied")?;
     read(ctx, &url, &kept).await.context("through a3, emptied")?;
-    ctx.note(format!("an emptied peer holds {held} blocks after {:.1} s", took.as_secs_f64()));
+    ctx.note(format!("a wiped peer holds {held} blocks after {:.1} s", took.as_secs_f64()));
     Ok(())
 }
 
@@ -113,7 +113,7 @@ async fn back_soon(ctx: &Ctx) -> anyhow::Result<()> {
     let after = total(ctx, &mut stage).await?;
     let copied = repaired(ctx, &mut stage).await? - copied_before;
     ensure!(copied == 0 && after == before, "{copied} copied, {after} copies after {before}");
-    ctx.note("nothing was copied for a peer that was back soon");
+    ctx.note("a brief outage caused no copying");
     Ok(())
 }
 
@@ -163,7 +163,7 @@ async fn ensure_healed(ctx: &Ctx, stage: &mut Stage, wanted: u64) -> anyhow::Res
         let status = ctx.http.get(&format!("{}/api/v1/repair?own=true", stage.url(&name)?)).await?;
         let status: RepairStatus = serde_json::from_str(&status)?;
         let is_done = status.blocks_missing_copies == 0 && !status.is_more;
-        ensure!(is_done, "{name} says {status:?}");
+        ensure!(is_done, "{name} reports {status:?}");
     }
     Ok(())
 }

@@ -68,7 +68,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .await
     .context("uploads through peers that joined")?;
     ctx.note(format!(
-        "{} uploads through {JOINS} peers while they joined: {REPLICAS} copies each ({refused} tries refused)",
+        "{} uploads through {JOINS} peers while they joined: {REPLICAS} replicas each ({refused} attempts refused)",
         stored.len()
     ));
     came_back_empty(ctx, &mut stage, &stored).await.context("a peer with an empty disk")
@@ -84,14 +84,14 @@ async fn came_back_empty(
     let former = stage.node(name)?.peer_id.clone();
     stage.net().wipe(name)?;
     stage.net().restart(name).await?;
-    ensure!(stage.node(name)?.peer_id != former, "it is the same peer as before");
+    ensure!(stage.node(name)?.peer_id != former, "the wiped peer kept its ID");
     let url = stage.url(name)?;
     for (cid, content) in stored {
-        ctx.http.check(&url, cid, *content).await.context("through the one that was emptied")?;
+        ctx.http.check(&url, cid, *content).await.context("through the wiped peer")?;
     }
     let path = format!("{other}/api/v1/cluster/peers/{former}");
-    ask(ctx.http.request(Method::DELETE, &path)).await.done().context("removing who it was")?;
-    ctx.note("a peer came back with an empty disk as another one, and who it was could be removed");
+    ask(ctx.http.request(Method::DELETE, &path)).await.done().context("removing the old member")?;
+    ctx.note("a wiped peer rejoined with a new ID, and its old member was removed");
     Ok(())
 }
 

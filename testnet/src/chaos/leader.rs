@@ -51,7 +51,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         all_times.extend(times);
         stage.net().restart(&killed).await?;
     }
-    ctx.note(format!("{kills} leaders killed; writes went on after {}", figures(&mut soonest)));
+    ctx.note(format!("{kills} leaders killed; writes resumed after {}", figures(&mut soonest)));
     ctx.note(format!("through each of the others after {}", figures(&mut all_times)));
     let steady = clients.end().await?;
     ctx.note(steady.summary());
@@ -60,7 +60,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let high = percentile(&soonest, 99);
     // Told, and no failure: how busy the machine is decides, too.
     if high > BOUND {
-        ctx.note(format!("that is later than the {} s that are promised", BOUND.as_secs()));
+        ctx.note(format!("this exceeds the target of {} s", BOUND.as_secs()));
     }
 
     let all: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -92,9 +92,9 @@ async fn without_a_majority(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
             send(ctx.http.request(Method::GET, &format!("{url}/healthz"))).await?.expect(200)?;
         }
         // One that starts where nobody leads was never in touch. It is waited for, and not until it is ready.
-        let (first, rest) = gone.split_first().context("somebody was killed")?;
+        let (first, rest) = gone.split_first().context("no peer was killed")?;
         stage.net().kill_all(&left.iter().map(String::as_str).collect::<Vec<_>>())?;
-        stage.net().restart(first).await.context("the first of all that starts again")?;
+        stage.net().restart(first).await.context("the first peer to restart")?;
         let url = stage.url(first)?;
         ready(ctx, &url).await?.expect_problem(503, "unavailable").context("alone")?;
         for name in left.iter().map(String::as_str).chain(rest.iter().copied()) {
@@ -115,7 +115,7 @@ async fn ready(ctx: &Ctx, url: &str) -> anyhow::Result<Answer> {
     let watch = Watch::start();
     let answer = send(ctx.http.request(Method::GET, &format!("{url}/readyz"))).await?;
     let elapsed = watch.elapsed();
-    ensure!(elapsed < AT_ONCE, "it took {} ms to say whether it is ready", elapsed.as_millis());
+    ensure!(elapsed < AT_ONCE, "the readiness check took {} ms", elapsed.as_millis());
     Ok(answer)
 }
 
@@ -124,7 +124,7 @@ fn figures(times: &mut [Duration]) -> String {
     times.sort_unstable();
     let [middle, high, most] =
         [50, 99, 100].map(|percent| percentile(times, percent).as_secs_f64());
-    format!("{middle:.2} s (p50), {high:.2} s (p99), {most:.2} s (most)")
+    format!("{middle:.2} s (p50), {high:.2} s (p99), {most:.2} s (max)")
 }
 
 /// Returns the time that so many of a hundred do not exceed (nearest rank). `times` are in order.

@@ -36,7 +36,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
 
     let told = shoal(&folder, &[&url], &["repair", "status"]).await?.expect(0)?.out;
-    ensure!(told.contains("given up 2 copies"), "nothing is said of what was given up: {told}");
+    ensure!(told.contains("given up 2 copies"), "the output omits the failed jobs: {told}");
 
     // Whoever has the file stores it again: its block is whole, and nothing is left to be done.
     let [stored, lost] = OBJECTS.map(|content| cid(content).to_string());
@@ -50,7 +50,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     letters(ctx, &url, 0).await?;
     let again = shoal(&folder, &[&url], &["queue", "forget", &number]).await?;
     again.expect_one_line(&["no job", &number])?.expect(3)?;
-    ctx.note(format!("{} jobs given up; one done when tried again, one forgotten", OBJECTS.len()));
+    ctx.note(format!(
+        "{} jobs failed permanently; one succeeded on retry and one was discarded",
+        OBJECTS.len()
+    ));
     Ok(())
 }
 
@@ -78,12 +81,12 @@ async fn letters(ctx: &Ctx, url: &str, count: usize) -> anyhow::Result<Vec<DeadL
     until(PATIENCE, async || {
         let queue = queue(&ctx.http, url).await?;
         let waiting = queue.ready + queue.pausing + queue.running;
-        ensure!(waiting == 0, "{waiting} jobs go on");
+        ensure!(waiting == 0, "{waiting} jobs are pending");
         letters = queue.dead_letters;
-        ensure!(letters.len() == count, "given up: {letters:?}");
+        ensure!(letters.len() == count, "failed permanently: {letters:?}");
         Ok(())
     })
     .await
-    .with_context(|| format!("{count} jobs to be given up"))?;
+    .with_context(|| format!("{count} jobs to fail permanently"))?;
     Ok(letters)
 }

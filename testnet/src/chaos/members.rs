@@ -28,10 +28,10 @@ const DRAIN_PATIENCE: Duration = Duration::from_secs(20);
 
 /// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    lost_voter(ctx).await.context("a voter lost for good")?;
-    too_many_leave(ctx).await.context("more removed than can be done without")?;
+    lost_voter(ctx).await.context("a permanently lost voter")?;
+    too_many_leave(ctx).await.context("a removal that would break quorum")?;
     drained_beside_lost(ctx).await.context("one drained right after two were lost")?;
-    restored::run(ctx).await.context("a directory that was put back")?;
+    restored::run(ctx).await.context("a restored data directory")?;
     grow_and_shrink(ctx).await.context("grown and shrunk")
 }
 
@@ -56,7 +56,7 @@ async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
     match ask(ctx.http.request(Method::DELETE, &path(&wanted))).await {
         Reply::Answered(answer) => ensure!(answer.status == 409, "{}", answer.problem()),
         other @ (Reply::NotSent | Reply::Unknown(_)) => {
-            bail!("the removal of one too many: {other:?}")
+            bail!("the unsafe removal: {other:?}")
         }
     }
     for name in lost {
@@ -64,7 +64,9 @@ async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
         ask(ctx.http.request(Method::DELETE, &path(&id))).await.done()?;
     }
     ask(ctx.http.request(Method::DELETE, &path(&wanted))).await.done()?;
-    ctx.note("one too many was not removed, and after those that were lost it was".to_owned());
+    ctx.note(
+        "an unsafe removal was refused, then succeeded once the lost peers were removed".to_owned(),
+    );
     Ok(())
 }
 
@@ -76,7 +78,7 @@ async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
     let names = stage.names();
     let leads = leader(stage.net()).await?;
     let mut others = names.iter().filter(|name| **name != leads);
-    let drained = others.next().context("there are five")?.clone();
+    let drained = others.next().context("fewer than five peers")?.clone();
     let lost: Vec<&str> = others.take(2).map(String::as_str).collect();
     stage.net().kill_all(&lost)?;
     let asked = stage.url(&leads)?;
@@ -86,7 +88,7 @@ async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
     until(PATIENCE + VOTER_AWAY, async || {
         ensure_voters(stage.net(), 3).await?;
         let seen = ask(ctx.http.request(Method::POST, &path)).await.done()?;
-        ensure!(seen.status == 200, "it is not drained yet");
+        ensure!(seen.status == 200, "the peer is not drained yet");
         Ok(())
     })
     .await?;
@@ -97,7 +99,7 @@ async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
         Ok(())
     })
     .await?;
-    ctx.note("one drained beside two that were lost could be switched off".to_owned());
+    ctx.note("a peer drained and shut down safely after two others were lost".to_owned());
     Ok(())
 }
 
@@ -133,7 +135,7 @@ async fn lost_voter(ctx: &Ctx) -> anyhow::Result<()> {
     let away: Vec<&str> = away.iter().map(String::as_str).collect();
     stage.net().restart_all(&away).await?;
     let urls = urls(&mut stage)?;
-    steady.check_all(&urls).await.context("with one lost for good")
+    steady.check_all(&urls).await.context("with one peer permanently lost")
 }
 
 async fn grow_and_shrink(ctx: &Ctx) -> anyhow::Result<()> {
@@ -152,7 +154,7 @@ async fn grow_and_shrink(ctx: &Ctx) -> anyhow::Result<()> {
         let names = running_names(stage.net());
         let name = match names.len() % 2 {
             0 => leader(stage.net()).await?,
-            _ => names.first().context("somebody runs")?.clone(),
+            _ => names.first().context("no peer is running")?.clone(),
         };
         remove(ctx, &mut stage, &name, &clients)
             .await
@@ -187,14 +189,14 @@ async fn remove(ctx: &Ctx, stage: &mut Stage, name: &str, clients: &Clients) -> 
 pub(super) async fn drain(ctx: &Ctx, stage: &mut Stage, name: &str) -> anyhow::Result<String> {
     let peer = stage.node(name)?.peer_id.clone();
     let names = running_names(stage.net());
-    let other = names.iter().find(|other| *other != name).context("others run")?;
+    let other = names.iter().find(|other| *other != name).context("no other peer is running")?;
     let path = format!("{}/api/v1/cluster/peers/{peer}", stage.url(other)?);
     until(PATIENCE, async || {
         let wait_ms = DRAIN_PATIENCE.as_millis();
         let request = ctx.http.request(Method::POST, &format!("{path}/drain?wait_ms={wait_ms}"));
         let answer = ask(request).await.done()?;
         let seen: Peer = serde_json::from_slice(&answer.body)?;
-        ensure!(answer.status == 200 && seen.drained, "it is not drained yet");
+        ensure!(answer.status == 200 && seen.drained, "the peer is not drained yet");
         Ok(())
     })
     .await?;

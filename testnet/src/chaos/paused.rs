@@ -41,7 +41,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     stage.net().resume("a2")?;
     stage.net().wait_until_complete().await?;
     let url = stage.url("a2")?;
-    ctx.http.check(&url, &stored.cid, before).await.context("through the one that stood still")?;
-    ctx.http.check(&url, &stored_during.cid, during).await.context("what it missed")?;
+    ctx.http.check(&url, &stored.cid, before).await.context("through the resumed peer")?;
+    ctx.http
+        .check(&url, &stored_during.cid, during)
+        .await
+        .context("objects written during the pause")?;
     Ok(())
 }

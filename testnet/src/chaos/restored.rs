@@ -42,22 +42,22 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
 
     stage.net().stop(RESTORED)?;
-    put_over(&copy, &node.data_dir).context("putting the copy back")?;
+    put_over(&copy, &node.data_dir).context("restoring the copy")?;
     let flags: Vec<&str> = node.flags.iter().map(String::as_str).collect();
     for start in 1..=2 {
         let watch = Watch::start();
-        let ended = within(PATIENCE, "the end of a peer from the past", shoald(&files, &flags));
+        let ended = within(PATIENCE, "shutdown of the rolled-back peer", shoald(&files, &flags));
         let ended = ended.await??.expect(1)?;
         let told = ended.err.lines().filter(|line| line.starts_with("shoald: "));
         let told: Vec<&str> = told.collect();
         let says = |words: &str| told.len() == 1 && told.iter().all(|line| line.contains(words));
         ensure!(
             says("is an older copy of what this peer had") && says("shoal cluster remove"),
-            "start {start}: it does not say why it ended: {}",
+            "start {start}: the peer did not log why it exited: {}",
             ended.err
         );
         ctx.note(format!(
-            "a directory that was put back ended its peer after {} ms",
+            "a peer with a rolled-back data directory exited after {} ms",
             watch.elapsed().as_millis()
         ));
     }

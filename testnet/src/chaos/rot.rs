@@ -43,10 +43,12 @@ const MERGES: u32 = 6;
 /// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     several_holders(ctx).await.context("three holders")?;
-    drained_without_its_index(ctx).await.context("one drained whose index was lost")?;
-    not_drained_with_a_last_copy(ctx).await.context("the same while another one is away")?;
-    drained_with_a_lost_block(ctx).await.context("one drained with a block that is lost")?;
-    without_segments(ctx).await.context("one whose segments were lost")?;
+    drained_without_its_index(ctx).await.context("draining a peer that lost its index")?;
+    not_drained_with_a_last_copy(ctx)
+        .await
+        .context("draining a peer that lost its index while another is offline")?;
+    drained_with_a_lost_block(ctx).await.context("draining a peer with a lost block")?;
+    without_segments(ctx).await.context("a peer that lost its segments")?;
     in_the_index(ctx).await.context("small blocks in tables")?;
     in_the_log(ctx).await.context("small blocks in the log")?;
     for damage in [Damage::Flip, Damage::Forge] {
@@ -62,14 +64,14 @@ async fn several_holders(ctx: &Ctx) -> anyhow::Result<()> {
     // Under a running daemon, which has the file open.
     let damaged = damage_some(&stage, "a1", OBJECT).await?;
     let found = downloads_find_it(ctx, &stage, "a1", &cid, &damaged).await;
-    found.context("damaged while it ran")?;
+    found.context("corrupted while running")?;
 
     // Under a daemon that stands: what it finds at its start is no reason to stay down.
     stage.net().stop("a2")?;
     let damaged = damage_some(&stage, "a2", OBJECT).await?;
     stage.net().restart("a2").await?;
     let found = downloads_find_it(ctx, &stage, "a2", &cid, &damaged).await;
-    found.context("damaged while it stood")?;
+    found.context("corrupted while stopped")?;
 
     // Without an index segments are read again at the start, damage and all, and the rest is held.
     let other = ctx.http.upload(&stage.url("a0")?, OTHER).await?.cid;
@@ -77,7 +79,7 @@ async fn several_holders(ctx: &Ctx) -> anyhow::Result<()> {
     let damaged = damage_some(&stage, "a3", OTHER).await?.len() as u64;
     let data_dir = stage.node("a3")?.data_dir.clone();
     let written = records(&data_dir)?.len() as u64;
-    std::fs::remove_dir_all(data_dir.join("index")).context("no folder of the index")?;
+    std::fs::remove_dir_all(data_dir.join("index")).context("the index directory is missing")?;
     stage.net().restart("a3").await?;
     let held = ctx.http.metric(&stage.url("a3")?, "shoal_store_blocks").await?;
     ensure!(
@@ -107,7 +109,7 @@ async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
     until(HEAL_PATIENCE, async || {
         for name in stage.names().iter().filter(|name| *name != victim) {
             let held = ctx.http.metric(&stage.url(name)?, "shoal_store_blocks").await?;
-            ensure!(held == 0, "{name} holds {held} blocks of what was deleted");
+            ensure!(held == 0, "{name} holds {held} blocks of deleted objects");
         }
         Ok(())
     })
@@ -137,7 +139,10 @@ async fn not_drained_with_a_last_copy(ctx: &Ctx) -> anyhow::Result<()> {
         let words = ["cluster", "drain", &node.peer_id, "--wait", "1"];
         shoal(&folder, &[&url], &words).await?.expect(6)?;
         let log = std::fs::read_to_string(&node.log)?;
-        ensure!(log.contains("it has the last copy of block"), "it does not say what it waits for");
+        ensure!(
+            log.contains("it has the last copy of block"),
+            "the drain does not report what blocks it"
+        );
         Ok(())
     })
     .await?;
@@ -149,7 +154,7 @@ async fn not_drained_with_a_last_copy(ctx: &Ctx) -> anyhow::Result<()> {
 async fn lose_index(stage: &mut Stage, name: &str) -> anyhow::Result<()> {
     stage.net().stop(name)?;
     let index = stage.node(name)?.data_dir.join("index");
-    std::fs::remove_dir_all(index).context("no folder of the index")?;
+    std::fs::remove_dir_all(index).context("the index directory is missing")?;
     stage.net().restart(name).await
 }
 
@@ -266,7 +271,7 @@ async fn downloads_find_it(
                 return Ok(());
             }
         }
-        bail!("{victim} has no copy repaired")
+        bail!("{victim} repaired no replica")
     })
     .await?;
     Ok(())
@@ -283,7 +288,7 @@ async fn in_the_index(ctx: &Ctx) -> anyhow::Result<()> {
     stage.net().stop(victim)?;
     let index = stage.node(victim)?.data_dir.join("index");
     let damaged = flip(&index, "sst", &kept)?;
-    ensure!(damaged >= DAMAGED, "only {damaged} small blocks lie in tables");
+    ensure!(damaged >= DAMAGED, "only {damaged} small blocks are in tables");
     stage.net().restart(victim).await?;
 
     for round in 0..MERGES {
@@ -319,12 +324,12 @@ async fn in_the_log(ctx: &Ctx) -> anyhow::Result<()> {
     stage.net().kill(victim)?;
     let index = stage.node(victim)?.data_dir.join("index");
     let damaged = flip(&index, "log", &kept)?;
-    ensure!(damaged >= DAMAGED, "only {damaged} small blocks lie in the log");
+    ensure!(damaged >= DAMAGED, "only {damaged} small blocks are in the log");
     stage.net().restart(victim).await?;
 
     let url = stage.url(victim)?;
     let counted = ctx.http.metric(&url, "shoal_disk_cut_records_total").await?;
-    ensure!(counted > 0, "{victim} says nothing of what it lost");
+    ensure!(counted > 0, "{victim} did not report the lost blocks");
     for (cid, content) in &kept {
         ctx.http.check(&url, cid, *content).await?;
     }
@@ -341,7 +346,7 @@ async fn in_the_log(ctx: &Ctx) -> anyhow::Result<()> {
 async fn without_metadata(stage: &mut Stage, victim: &str) -> anyhow::Result<()> {
     stage.net().stop(victim)?;
     let metadata = stage.node(victim)?.data_dir.join("metadata");
-    std::fs::remove_dir_all(metadata).context("no folder of the metadata")?;
+    std::fs::remove_dir_all(metadata).context("the metadata directory is missing")?;
     let Err(error) = stage.net().restart(victim).await else {
         bail!("{victim} started without its metadata");
     };
@@ -411,7 +416,7 @@ async fn only_holder(ctx: &Ctx, damage: Damage) -> anyhow::Result<()> {
             other => bail!("the block alone: {other:?}"),
         }
         let ended = shoal(&folder, &[&url], &["download", &cid, "-o", "copy"]).await?;
-        ensure!(ended.status != Some(0), "the client took a damaged block for good");
+        ensure!(ended.status != Some(0), "the client accepted a corrupt block");
         ended.expect_one_line(&[&third.to_string()])?;
         ensure!(!folder.join("copy").exists(), "the client left a file with damaged bytes");
     }
@@ -425,6 +430,6 @@ fn must_fail(outcome: Result<(), HttpError>) -> anyhow::Result<()> {
     match outcome {
         Err(HttpError::Problem(_) | HttpError::Broken(_)) => Ok(()),
         Err(wrong @ HttpError::Wrong { .. }) => Err(wrong.into()),
-        Ok(()) => bail!("a download gave bytes that are nowhere any more"),
+        Ok(()) => bail!("a download succeeded although no intact replica exists"),
     }
 }

@@ -29,182 +29,182 @@ struct Scenario {
 const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "vectors",
-        shows: "the CLI gives every file and directory of the vectors its CID",
+        shows: "the CLI computes the expected CID for every test vector",
         run: |ctx| vectors::run(ctx).boxed_local(),
     },
     Scenario {
         name: "twenty",
-        shows: "twenty peers find each other, and again without the one they began from",
+        shows: "twenty peers discover each other, and do so again without their bootstrap peer",
         run: |ctx| twenty::run(ctx).boxed_local(),
     },
     Scenario {
         name: "crash",
-        shows: "killed peers lose nothing acknowledged, and clients are told",
+        shows: "killed peers lose no acknowledged write, and interrupted clients get an error",
         run: |ctx| crash::run(ctx).boxed_local(),
     },
     Scenario {
         name: "members",
-        shows: "a lost voter is replaced, a cluster grows and shrinks under its clients, a peer from the past is refused",
+        shows: "a lost voter is replaced, the cluster resizes under load, and a rolled-back peer is rejected",
         run: |ctx| members::run(ctx).boxed_local(),
     },
     Scenario {
         name: "joins",
-        shows: "uploads through a peer that joins have all their copies, and a wiped peer comes back",
+        shows: "uploads through a joining peer are fully replicated, and a wiped peer can rejoin",
         run: |ctx| joins::run(ctx).boxed_local(),
     },
     Scenario {
         name: "leader",
-        shows: "writes go on soon after the leader was killed, and nothing is lost",
+        shows: "writes resume soon after the leader is killed, and none is lost",
         run: |ctx| leader::run(ctx).boxed_local(),
     },
     Scenario {
         name: "histories",
-        shows: "what clients saw under faults could have come from a single copy",
+        shows: "client histories are linearizable under faults",
         run: |ctx| histories::run(ctx).boxed_local(),
     },
     Scenario {
         name: "scrub",
-        shows: "what rots while nobody reads it is found, and written anew from the last good copy",
+        shows: "scrub finds corrupt replicas and repairs them from the last intact one",
         run: |ctx| scrub::run(ctx).boxed_local(),
     },
     Scenario {
         name: "rot",
-        shows: "flipped bytes on a disk are found, counted and never served",
+        shows: "disk corruption is detected, counted and never served",
         run: |ctx| rot::run(ctx).boxed_local(),
     },
     Scenario {
         name: "search",
-        shows: "objects are found by words of their names through every peer, whatever happened to it meanwhile",
+        shows: "search works through every peer, including after restarts and index corruption",
         run: |ctx| search::run(ctx).boxed_local(),
     },
     Scenario {
         name: "catalogs",
-        shows: "what one cluster publishes another finds and fetches, and nothing else; what was withdrawn is gone",
+        shows: "other clusters can find and fetch only currently published objects",
         run: |ctx| catalogs::run(ctx).boxed_local(),
     },
     Scenario {
         name: "unlisted",
-        shows: "what is public is read by its bare CID where no catalog lists it, and what is private nowhere",
+        shows: "public content is readable by CID without a catalog entry; private content is not",
         run: |ctx| unlisted::run(ctx).boxed_local(),
     },
     Scenario {
         name: "silent",
-        shows: "of clusters that list the same content most are silent: the one that answers gives it",
+        shows: "a remote fetch succeeds when most clusters that list the content are unresponsive",
         run: |ctx| silent::run(ctx).boxed_local(),
     },
     Scenario {
         name: "liars",
-        shows: "peers of nobody's that lie to other clusters in every way are refused, bounded and cut off; nobody believes them",
+        shows: "forged gossip, catalogs and blocks are rejected, and their senders are limited and disconnected",
         run: |ctx| liars::run(ctx).boxed_local(),
     },
     Scenario {
         name: "privacy",
-        shows: "an outsider that records every byte sees nothing private, and cannot tell by asking whether something is there",
+        shows: "a non-member that records all its traffic sees no private data and cannot probe for it",
         run: |ctx| privacy::run(ctx).boxed_local(),
     },
     Scenario {
         name: "asked",
-        shows: "a cluster whose catalog is too large to be kept is asked when its summary promises something",
+        shows: "a cluster whose catalog exceeds the quota is queried when its summary matches",
         run: |ctx| asked::run(ctx).boxed_local(),
     },
     Scenario {
         name: "letters",
-        shows: "work that is given up is told with its reason, and is tried again or forgotten when somebody says so",
+        shows: "permanently failed jobs are listed with a reason and can be retried or discarded",
         run: |ctx| letters::run(ctx).boxed_local(),
     },
     Scenario {
         name: "full",
-        shows: "a full peer refuses clearly, goes on reading and uses freed space again",
+        shows: "a full peer rejects writes clearly, keeps serving reads and reuses freed space",
         run: |ctx| full::run(ctx).boxed_local(),
     },
     Scenario {
         name: "crowd",
-        shows: "more uploads than there is memory for a part of each do not stop each other",
+        shows: "concurrent uploads make progress when they exceed the memory budget",
         run: |ctx| crowd::run(ctx).boxed_local(),
     },
     Scenario {
         name: "cached",
-        shows: "what is read again comes from memory, within its bound, also after a large download",
+        shows: "repeated reads hit the cache, which stays within its limit and survives a large download",
         run: |ctx| cached::run(ctx).boxed_local(),
     },
     Scenario {
         name: "steal",
-        shows: "a long upload leaves its gateway once: holders take the jobs of bringing other copies",
+        shows: "the gateway sends a large upload once, and replicas forward it to each other",
         run: |ctx| steal::run(ctx).boxed_local(),
     },
     Scenario {
         name: "backlog",
-        shows: "a peer with a long queue is relieved by others, and each job has its effect once, whoever is killed",
+        shows: "idle peers steal from a long queue, and each job takes effect once despite crashes",
         run: |ctx| backlog::run(ctx).boxed_local(),
     },
     Scenario {
         name: "stress",
-        shows: "many clients of all kinds see no fault while peers die, and nothing is lost",
+        shows: "a mixed workload sees no errors or data loss while peers are killed",
         run: |ctx| stress::run(ctx).boxed_local(),
     },
     Scenario {
         name: "unread",
-        shows: "downloads that nobody reads take little memory and delay nobody",
+        shows: "stalled downloads use little memory and do not delay other clients",
         run: |ctx| unread::run(ctx).boxed_local(),
     },
     Scenario {
         name: "heal",
-        shows: "lost copies come back by themselves, and a short absence moves nothing",
+        shows: "lost replicas are restored automatically, and a brief outage moves no data",
         run: |ctx| heal::run(ctx).boxed_local(),
     },
     Scenario {
         name: "drops",
-        shows: "copies that others hold in a peer's stead are dropped, and never the last ones",
+        shows: "surplus replicas are deleted only after the assigned peers have the block",
         run: |ctx| drops::run(ctx).boxed_local(),
     },
     Scenario {
         name: "paused",
-        shows: "a holder that stands still stops nobody else",
+        shows: "a paused replica does not block other peers",
         run: |ctx| paused::run(ctx).boxed_local(),
     },
     Scenario {
         name: "hostile",
-        shows: "bad input leaves a daemon running, its memory flat and its log quiet",
+        shows: "invalid input causes no crash, memory growth or log flood",
         run: |ctx| hostile::run(ctx).boxed_local(),
     },
     Scenario {
         name: "settings",
-        shows: "wrong settings are told at once, a data directory is used once, ends are clean",
+        shows: "invalid settings are reported at startup, the data directory is locked, and shutdown is clean",
         run: |ctx| settings::run(ctx).boxed_local(),
     },
     Scenario {
         name: "winners",
-        shows: "of writers that race for a name one wins, and all peers show its content",
+        shows: "exactly one conditional writer wins a race for a key, and all peers return its content",
         run: |ctx| winners::run(ctx).boxed_local(),
     },
     Scenario {
         name: "appends",
-        shows: "changes of one object that race are all there, once, although peers die and clients ask again",
+        shows: "concurrent changes to one object each apply once despite crashes and retries",
         run: |ctx| appends::run(ctx).boxed_local(),
     },
     Scenario {
         name: "locks",
-        shows: "a lock has one holder, serves in the order of asking, and outlives dead holders",
+        shows: "a lock has one holder, is granted in FIFO order, and is released when its holder dies",
         run: |ctx| locks::run(ctx).boxed_local(),
     },
     Scenario {
         name: "users",
-        shows: "without a valid token there is nothing, and nobody writes in somebody else's bucket",
+        shows: "requests need a valid token, and users cannot write to each other's buckets",
         run: |ctx| users::run(ctx).boxed_local(),
     },
     Scenario {
         name: "tickets",
-        shows: "bad tickets are refused clearly, strangers get nothing, removed peers are cut off",
+        shows: "invalid tickets are rejected clearly, and non-members and removed peers get no access",
         run: |ctx| tickets::run(ctx).boxed_local(),
     },
     Scenario {
         name: "edit",
-        shows: "a small change of a large object stores little, and readers get a whole version",
+        shows: "a small edit to a large object stores little data, and readers see a complete version",
         run: |ctx| edit::run(ctx).boxed_local(),
     },
     Scenario {
         name: "space",
-        shows: "what is deleted gives its space back, on every peer, without another write",
+        shows: "deleting objects frees space on every peer without further writes",
         run: |ctx| space::run(ctx).boxed_local(),
     },
 ];
@@ -224,7 +224,7 @@ impl std::str::FromStr for Share {
             text.split_once('/').and_then(|(k, n)| Some((k.parse().ok()?, n.parse().ok()?)));
         match numbers {
             Some((k, every)) if (1..=every).contains(&k) => Ok(Self { first: k - 1, every }),
-            Some(_) | None => Err("a share is K/N, with K from 1 to N".to_owned()),
+            Some(_) | None => Err("expected K/N, with K from 1 to N".to_owned()),
         }
     }
 }
@@ -245,7 +245,7 @@ pub fn list() {
 pub async fn run(only: &[String], share: Share, operations: u64) -> anyhow::Result<bool> {
     if let Some(name) = only.iter().find(|name| !SCENARIOS.iter().any(|one| one.name == **name)) {
         let names: Vec<&str> = SCENARIOS.iter().map(|one| one.name).collect();
-        bail!("there is no scenario {name} (there are {})", names.join(", "));
+        bail!("unknown scenario {name} (available: {})", names.join(", "));
     }
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -288,7 +288,7 @@ async fn perform(scenario: &Scenario, ctx: &Ctx) -> anyhow::Result<()> {
     let outcome = AssertUnwindSafe((scenario.run)(ctx)).catch_unwind().await;
     outcome.unwrap_or_else(|_| Err(anyhow!("the scenario panicked")))?;
     match ctx.leftovers().first() {
-        Some(leftover) => bail!("the network was not taken down: {leftover}"),
+        Some(leftover) => bail!("cannot shut down the network: {leftover}"),
         None => Ok(()),
     }
 }

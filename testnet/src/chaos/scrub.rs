@@ -57,14 +57,17 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
     damage(&damaged)?;
     let damaged: Vec<Place> = damaged.into_iter().map(|(place, _)| place.clone()).collect();
     let before = progress(ctx, &url).await?.scrub;
-    ensure!(before.blocks_corrupt == 0, "found before anybody looked: {before:?}");
+    ensure!(
+        before.blocks_corrupt == 0,
+        "corruption was reported before any read or scrub: {before:?}"
+    );
 
     let folder = stage.files()?;
     shoal(&folder, &[&url], &["scrub", "start"]).await?.expect(0)?;
     let mut after = before.clone();
     until(PATIENCE, async || {
         after = progress(ctx, &url).await?.scrub;
-        ensure!(after.passes > before.passes, "no pass ended: {after:?}");
+        ensure!(after.passes > before.passes, "no scrub pass finished: {after:?}");
         Ok(())
     })
     .await?;
@@ -84,7 +87,7 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
     ensure!(told.contains(&counted), "no {counted:?} in {told}");
     read(ctx, &stage, &kept).await?;
     ctx.note(format!(
-        "{} damaged copies found by one pass over {} blocks, and written anew {:.1} s later",
+        "{} corrupt replicas found by one pass over {} blocks, and repaired {:.1} s later",
         damaged.len(),
         after.blocks - before.blocks,
         took.as_secs_f64()
@@ -106,7 +109,7 @@ async fn all_but_one(ctx: &Ctx) -> anyhow::Result<()> {
     ensure!(found == damaged.len() as u64, "{found} found of {}", damaged.len());
     read(ctx, &stage, &kept).await?;
     ctx.note(format!(
-        "{found} copies, all but one of every block, written anew within {:.1} s, read within {WITHIN}",
+        "{found} corrupt replicas (all but one per block) repaired within {:.1} s, with a scrub period of {WITHIN}",
         took.as_secs_f64()
     ));
     Ok(())
@@ -122,9 +125,9 @@ async fn read_first(ctx: &Ctx) -> anyhow::Result<()> {
     for url in stage.urls() {
         met += ctx.http.metric(&url, "shoal_download_corrupt_blocks_total").await?;
     }
-    ensure!(met > 0, "no reader came upon any of {damaged} damaged copies");
+    ensure!(met > 0, "no read hit any of {damaged} corrupt replicas");
     ctx.note(format!(
-        "readers came upon {damaged} damaged copies {met} times, and got no wrong byte"
+        "reads hit {damaged} corrupt replicas {met} times and returned no wrong byte"
     ));
     Ok(())
 }
@@ -190,7 +193,7 @@ async fn copies(stage: &Stage, kept: &[Kept]) -> anyhow::Result<BTreeMap<Place, 
             found.extend(held.map(|(cid, record)| ((name.clone(), cid), record)));
         }
         let lacking = blocks.keys().filter(|cid| holders(&found, cid) < REPLICAS).count();
-        ensure!(lacking == 0, "{lacking} blocks lack copies");
+        ensure!(lacking == 0, "{lacking} blocks are under-replicated");
         Ok(())
     })
     .await?;
@@ -226,7 +229,7 @@ async fn whole(ctx: &Ctx, stage: &Stage, damaged: &[Place]) -> anyhow::Result<st
         }
         let counted = rewritten + repaired;
         let wanted = damaged.len() as u64;
-        ensure!(counted >= wanted, "{rewritten} written anew, {repaired} copied, of {wanted}");
+        ensure!(counted >= wanted, "{rewritten} rewritten, {repaired} copied, of {wanted}");
         for name in &names {
             let now = records(&stage.node(name)?.data_dir)?;
             for (_, cid) in damaged.iter().filter(|(holder, _)| holder == *name) {

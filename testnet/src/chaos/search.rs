@@ -102,7 +102,7 @@ async fn put(ctx: &Ctx, url: &str, name: &str, query: &str) -> anyhow::Result<St
     let url = format!("{url}/api/v1/objects/{name}{query}");
     let request = ctx.http.request(Method::PUT, &url).body(name.to_owned());
     let stored: Object = ask(request).await.done().with_context(|| name.to_owned())?.document()?;
-    stored.version.context("an object that is stored has a version")
+    stored.version.context("the stored object has no version")
 }
 
 /// Waits until a query finds these keys and no other one.

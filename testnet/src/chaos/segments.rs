@@ -34,7 +34,9 @@ pub(super) struct Record {
 /// A file cannot be read, or there is none.
 pub(super) fn records(data_dir: &Path) -> anyhow::Result<BTreeMap<Cid, Record>> {
     let mut paths = Vec::new();
-    for entry in std::fs::read_dir(data_dir.join("segments")).context("no folder of segments")? {
+    for entry in
+        std::fs::read_dir(data_dir.join("segments")).context("the segment directory is missing")?
+    {
         paths.push(entry?.path());
     }
     // Their names are numbers of one width.

@@ -31,10 +31,13 @@ async fn every_fault_at_once(folder: &Path) -> anyhow::Result<()> {
     let ended = shoald(folder, &arguments).await?.expect(USAGE)?;
     for name in ["capacitty", "replicas", "http", "listen", "mdns", "--zone"] {
         let told = ended.err.lines().filter(|line| line.contains(name));
-        ensure!(told.count() >= 1, "nothing is said of {name}: {}", ended.err);
+        ensure!(told.count() >= 1, "the error does not mention {name}: {}", ended.err);
     }
-    ensure!(ended.err.lines().count() == 6, "not one line a fault: {}", ended.err);
-    ensure!(!folder.join("untouched").exists(), "a data directory was made all the same");
+    ensure!(ended.err.lines().count() == 6, "expected one line per error: {}", ended.err);
+    ensure!(
+        !folder.join("untouched").exists(),
+        "a data directory was created despite invalid settings"
+    );
 
     std::fs::write(folder.join("broken.toml"), "replicas = = 3\n")?;
     // With a directory of its own each, lest a daemon that starts all the same takes the user's.
@@ -43,7 +46,10 @@ async fn every_fault_at_once(folder: &Path) -> anyhow::Result<()> {
         shoald(folder, &arguments).await?.expect(USAGE)?.expect_one_line(&[config])?;
     }
     shoald(folder, &["--no-such-flag", "--data-dir", "untouched"]).await?.expect(USAGE)?;
-    ensure!(!folder.join("untouched").exists(), "a data directory was made all the same");
+    ensure!(
+        !folder.join("untouched").exists(),
+        "a data directory was created despite invalid settings"
+    );
     Ok(())
 }
 
@@ -106,7 +112,7 @@ async fn any_port(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
     let listen = "/ip4/127.0.0.1/tcp/0";
     let arguments = ["--data-dir", "any", "--http", "127.0.0.1:0", "--listen", listen];
     let mut daemon = start("shoald", folder, &arguments)?;
-    let log = daemon.stderr.take().context("standard error is open")?;
+    let log = daemon.stderr.take().context("standard error is not captured")?;
     let mut lines = BufReader::new(log).lines();
     let address = within(PATIENCE, "the daemon", async {
         while let Some(line) = lines.next_line().await? {
@@ -115,11 +121,11 @@ async fn any_port(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
                 return anyhow::Ok(address.to_owned());
             }
         }
-        bail!("the log does not say where HTTP is")
+        bail!("the log does not contain the HTTP address")
     })
     .await??;
     let answered = ctx.http.get(&format!("http://{address}/healthz")).await;
-    daemon.kill().await.context("the daemon does not end")?;
+    daemon.kill().await.context("the daemon did not exit")?;
     answered.with_context(|| format!("at {address}, as the log says")).map(drop)
 }
 

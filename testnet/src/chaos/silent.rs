@@ -30,7 +30,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
             let stored = put(ctx, &stage.url(name)?, &key, content(number), "?public=true").await?;
             root = Some(stored);
         }
-        roots.push(root.context("somebody stores it")?);
+        roots.push(root.context("no cluster stored the content")?);
     }
     let listed = u64::from(CONTENTS) * LISTERS.len() as u64;
     until(PATIENCE, async || {
@@ -51,11 +51,11 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         shoal(&files, &[&a0], &download).await?.expect(0)?;
         let wanted = content(number);
         let copy = std::fs::read(files.join("copy"))?;
-        ensure!(copy == wanted.slice(0, wanted.size), "another file");
+        ensure!(copy == wanted.slice(0, wanted.size), "the downloaded file differs");
     }
     let took = watch.elapsed().as_secs_f64();
     ctx.note(format!(
-        "{CONTENTS} files of which {} of {} listers are silent took {took:.1} s",
+        "fetching {CONTENTS} files with {} of {} providers unresponsive took {took:.1} s",
         silent.len(),
         LISTERS.len()
     ));

@@ -167,7 +167,7 @@ async fn give_and_take(ctx: &Ctx, stage: &Stage, lot: Lot) -> anyhow::Result<()>
     until(PATIENCE, async || {
         let now = taken(ctx, stage).await?;
         let grown: u64 = now.iter().zip(&before).map(|(now, then)| now.used - then.used).sum();
-        ensure!(grown >= expected, "all peers say that they took {grown} bytes only");
+        ensure!(grown >= expected, "peers report only {grown} bytes stored");
         Ok(())
     })
     .await?;
@@ -182,8 +182,8 @@ async fn give_and_take(ctx: &Ctx, stage: &Stage, lot: Lot) -> anyhow::Result<()>
                 (now.saturating_sub(before), full.saturating_sub(before))
             };
             for (what, (rest, was)) in [
-                ("by what it says", rest(now.used, full.used, before.used)),
-                ("by its files", rest(now.files, full.files, before.files)),
+                ("as reported", rest(now.used, full.used, before.used)),
+                ("on disk", rest(now.files, full.files, before.files)),
             ] {
                 ensure!(rest <= was / REST_PART, "{name} keeps {rest} of {was} bytes {what}");
             }

@@ -68,7 +68,7 @@ impl Ctx {
     /// Returns an empty folder that goes when it is dropped.
     pub(super) fn folder(&self) -> anyhow::Result<TempDir> {
         let made = tempfile::Builder::new().prefix("shoal-chaos-").tempdir();
-        made.context("cannot make a temporary folder")
+        made.context("cannot create a temporary directory")
     }
 
     /// Starts a network, every node of which knows all others.
@@ -154,7 +154,7 @@ impl Stage {
 
     /// Fails when a node's process has ended.
     pub(super) fn ensure_running(&self, name: &str) -> anyhow::Result<()> {
-        let net = self.net.as_ref().context("there is no network any more")?;
+        let net = self.net.as_ref().context("the network has been shut down")?;
         anyhow::ensure!(net.is_running(self.node(name)?), "node {name} died");
         Ok(())
     }

@@ -154,7 +154,7 @@ impl Steady {
                 lock(&self.wrong).push(told("wrong bytes"));
             }
             Reply::Answered(_) => {}
-            Reply::NotSent => lock(&self.unanswered).push(told("nobody listens")),
+            Reply::NotSent => lock(&self.unanswered).push(told("connection refused")),
             Reply::Unknown(why) => lock(&self.unanswered).push(told(&why)),
         }
     }
@@ -203,7 +203,7 @@ impl Steady {
     pub(super) fn summary(&self) -> String {
         let count = |list: &Mutex<Vec<String>>| lock(list).len();
         format!(
-            "{} writes acknowledged, {} not; {} reads, {} without an answer, {} wrong",
+            "{} writes acknowledged, {} not; {} reads, {} without a response, {} wrong",
             lock(&self.kept).len(),
             self.refused_writes.load(Ordering::Relaxed),
             self.reads.load(Ordering::Relaxed),

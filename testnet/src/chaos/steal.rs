@@ -73,7 +73,7 @@ async fn sent_once(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     let gateway = &stage.node("a0")?.peer_id;
     let given = queue(&ctx.http, &url).await?.given;
     let took: u64 = given.iter().map(|moved| moved.jobs).sum();
-    ensure!(took >= BLOCKS / 2, "{took} jobs were taken of {BLOCKS} blocks");
+    ensure!(took >= BLOCKS / 2, "{took} jobs were stolen for {BLOCKS} blocks");
     for name in ["a1", "a2", "a3", "a4"] {
         let thief = stage.node(name)?;
         let got = queue(&ctx.http, &thief.http).await?.got;
@@ -83,7 +83,7 @@ async fn sent_once(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
         ensure!(given == got, "{given} jobs were given to {name}, which took {got}");
     }
     ctx.note(format!(
-        "the gateway sent {percent} % of an object that has {REPLICAS} copies; {took} jobs were taken from it"
+        "the gateway sent {percent} % of an object that has {REPLICAS} replicas; {took} jobs were stolen from it"
     ));
     Ok(())
 }
@@ -127,7 +127,7 @@ async fn thief_killed(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let stolen = ctx.http.metric(&of_victim, "shoal_work_stolen_total").await?;
     let is_due = async || {
         let now = ctx.http.metric(&of_victim, "shoal_work_stolen_total").await?;
-        ensure!(now > stolen, "{victim} has taken nothing yet");
+        ensure!(now > stolen, "{victim} has stolen no job yet");
         Ok(())
     };
     let kill = || stage.net().kill(victim);
@@ -152,7 +152,7 @@ async fn gateway_killed(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     };
     let kill = || stage.net().kill("a0");
     let (_, uploaded) = act_during_upload(ctx, &url, 200, is_due, kill).await?;
-    ensure!(uploaded.is_err(), "an upload was acknowledged by a peer that was killed in it");
+    ensure!(uploaded.is_err(), "an upload was acknowledged by a peer that was killed during it");
     stage.net().restart("a0").await?;
     let url = stage.url("a0")?;
     empty(ctx, &url).await?;
@@ -166,7 +166,7 @@ async fn gateway_killed(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
 async fn empty(ctx: &Ctx, url: &str) -> anyhow::Result<()> {
     until(QUEUE_PATIENCE, async || {
         let queue = queue(&ctx.http, url).await?;
-        ensure!(queue.dead == 0, "given up: {:?}", queue.dead_letters);
+        ensure!(queue.dead == 0, "failed permanently: {:?}", queue.dead_letters);
         ensure!(queue.by_kind.values().all(|count| *count == 0), "{queue:?}");
         Ok(())
     })

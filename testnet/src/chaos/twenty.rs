@@ -16,7 +16,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.ready_stage(&options).await?;
     let names = stage.names();
     let took = until(PATIENCE, async || all_alive(&mut stage, &names).await).await?;
-    ctx.note(format!("all knew all {:.1} s after the last was ready", took.as_secs_f64()));
+    ctx.note(format!(
+        "discovery finished {:.1} s after the last peer was ready",
+        took.as_secs_f64()
+    ));
 
     // When: the first one dies, and others come back that nobody tells an address, where nobody looks for
     // them: they have to remember.

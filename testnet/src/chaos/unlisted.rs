@@ -44,7 +44,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .await?;
     for name in ["one.txt", "below/two", "below/deeper/three"] {
         let copy = std::fs::read(files.join("copy").join(name))?;
-        ensure!(copy == std::fs::read(files.join("tree").join(name))?, "{name} is another file");
+        ensure!(copy == std::fs::read(files.join("tree").join(name))?, "{name} has wrong content");
     }
 
     // Nobody outside reads what is private: neither by itself nor as a part of what is public.
@@ -72,11 +72,14 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         ask(read).await.answered()?.expect_problem(404, "not_found").map(drop)
     })
     .await
-    .context("a directory that was withdrawn")?;
+    .context("an unpublished directory")?;
     for name in ["a0", "a1", "a2", "a3"] {
         stage.net().kill(name)?;
     }
-    ctx.http.check(&b1, &cid, content).await.context("what was imported, with its cluster gone")
+    ctx.http
+        .check(&b1, &cid, content)
+        .await
+        .context("imported content, with its source cluster offline")
 }
 
 /// Uploads two directories without a name, publishes the first, and returns the CIDs of both.
@@ -89,7 +92,7 @@ async fn directories(stage: &Stage, url: &str) -> anyhow::Result<(String, String
         ("hidden/secret", "secret"),
     ] {
         let path = files.join(name);
-        std::fs::create_dir_all(path.parent().context("it is in a folder")?)?;
+        std::fs::create_dir_all(path.parent().context("the path has no parent directory")?)?;
         std::fs::write(path, text.repeat(1_000))?;
     }
     let folder = shoal(&files, &[url], &["upload", "tree"]).await?.expect(0)?.cid()?.to_owned();

@@ -48,8 +48,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&options).await?;
     without_a_token(ctx, &stage).await.context("without a token")?;
     two_users(ctx, &mut stage).await.context("two users")?;
-    revoked_while_away(ctx, &mut stage).await.context("a token that a peer still believes in")?;
-    pages(ctx, &stage).await.context("users and tokens by pages")?;
+    revoked_while_away(ctx, &mut stage)
+        .await
+        .context("a revoked token that a peer still has cached")?;
+    pages(ctx, &stage).await.context("pagination of users and tokens")?;
     the_administrators_file(&stage).context("the file of the administrator's token")?;
     drop(stage);
     watched_by_nobody(ctx).await.context("with private metrics")
@@ -113,7 +115,10 @@ async fn without_a_token(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     for path in ["/openapi.json", "/api/v1/no-such-thing"] {
         let answer = send(nobody.request(Method::GET, &format!("{url}{path}"))).await?;
         ensure!(answer.status == 401 || answer.status == 404, "{path}: {}", answer.status);
-        ensure!(path != "/openapi.json" || answer.status == 401, "{path} is told to anybody");
+        ensure!(
+            path != "/openapi.json" || answer.status == 401,
+            "{path} is served without a token"
+        );
     }
     for path in WATCHED {
         send(nobody.request(Method::GET, &format!("{url}{path}"))).await?.expect(200)?;
@@ -146,8 +151,8 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     others_write_nothing(ctx, stage, &bob).await?;
     uploads_have_owners(&urls, &ann, &bob).await.context("an upload in parts")?;
     a_name_that_is_given_again(ctx, &urls).await.context("a user of a name that was used")?;
-    cut::run(&urls, &ann).await.context("content that is not what it says")?;
-    parts_stay(ctx, &urls, &ann).await.context("parts of which one breaks off")?;
+    cut::run(&urls, &ann).await.context("content that does not match its description")?;
+    parts_stay(ctx, &urls, &ann).await.context("an interrupted part")?;
     what_is_named_is_kept(&urls, &ann).await.context("content that is named")?;
 
     // By owner, over all buckets, by HTTP and by the client.
@@ -189,7 +194,7 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     ensure!(found.tokens.iter().all(|token| token.user == "bob"), "{found:?}");
     let url = format!("{}/api/v1/tokens/{}", urls[1], secret.id);
     let answer = send(bob.request(Method::DELETE, &url)).await?;
-    ensure!([403, 404].contains(&answer.status), "a stranger's token: {}", answer.status);
+    ensure!([403, 404].contains(&answer.status), "another user's token: {}", answer.status);
     send(ann.request(Method::DELETE, &url)).await?.expect(204)?;
     for url in &urls {
         until(PATIENCE, async || {
@@ -213,7 +218,7 @@ async fn others_write_nothing(ctx: &Ctx, stage: &Stage, bob: &Asker<'_>) -> anyh
         .expect_problem(403, "denied")
         .context("a new name")?;
     let stored = stored_bytes(ctx, stage).await? - before;
-    ensure!(stored == 0, "{stored} bytes were stored for somebody who may not write");
+    ensure!(stored == 0, "{stored} bytes were stored for a user without write permission");
     let operations: BTreeMap<&str, serde_json::Value> = [
         ("anns/copy", json!({ "op": "copy", "from": { "bucket": "bobs", "key": "one" } })),
         ("bobs/taken", json!({ "op": "move", "from": { "bucket": "anns", "key": "one" } })),
@@ -227,7 +232,7 @@ async fn others_write_nothing(ctx: &Ctx, stage: &Stage, bob: &Asker<'_>) -> anyh
     let request = bob.request(Method::DELETE, &object_url(&url, "anns/one"));
     send(request).await?.expect_problem(403, "denied").context("DELETE")?;
     let body = send(bob.request(Method::GET, &object_url(&url, "anns/one"))).await?;
-    ensure!(body.expect(200)?.body == b"first"[..], "somebody else's object changed");
+    ensure!(body.expect(200)?.body == b"first"[..], "another user's object changed");
     Ok(())
 }
 
@@ -272,7 +277,7 @@ async fn uploads_have_owners(
             let next = format!("{:032x}", number + ahead);
             let request = bob.request(Method::POST, &object_url(url, "bobs/two"));
             let answer = send(request.json(&naming(&cid, &next, 4))).await?;
-            answer.expect_problem(409, "conflict").context("an upload that nobody began")?;
+            answer.expect_problem(409, "conflict").context("an unknown upload")?;
         }
         let after = ann.put(url, "anns/after", b"uploads go on".to_vec()).await?;
         ensure!([200, 201].contains(&after.status), "an upload after that: {}", after.status);
@@ -331,10 +336,10 @@ async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
     let first: Stored = first.document()?;
     let broken = futures::stream::iter([
         Ok(bytes::Bytes::from(vec![9; VAIN_BYTES])),
-        Err(std::io::Error::other("the client breaks off")),
+        Err(std::io::Error::other("the client disconnects")),
     ]);
     let broken = ann.request(Method::POST, &part).body(reqwest::Body::wrap_stream(broken));
-    ensure!(send(broken).await.is_err(), "a part that broke off was answered");
+    ensure!(send(broken).await.is_err(), "an interrupted part got a response");
     let failures = async || ctx.http.metric(&urls[0], "shoal_upload_failures_total").await;
     until(PATIENCE, async || {
         ensure!(failures().await? >= 1, "no upload has failed");
@@ -349,7 +354,7 @@ async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
     let request = ann.request(Method::POST, &object_url(&urls[1], "anns/parts"));
     send(request.json(&naming(&first.cid, &upload, 14))).await?.expect(200)?;
     let found = send(ann.request(Method::GET, &object_url(&urls[2], "anns/parts"))).await?;
-    ensure!(found.expect(200)?.body == b"the first part"[..], "the first part has other bytes");
+    ensure!(found.expect(200)?.body == b"the first part"[..], "the first part has wrong bytes");
     Ok(())
 }
 
@@ -359,19 +364,19 @@ async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
     // Two chunks and their root.
     let body: Vec<u8> = (0..(3_u32 << 19)).map(|byte| (byte % 251) as u8).collect();
     let stored = ann.put(&urls[0], "anns/first", body.clone()).await?.expect(201)?;
-    let root = stored.document::<Object>()?.cid.context("an object has a root")?;
+    let root = stored.document::<Object>()?.cid.context("the object has no root CID")?;
     let other = ann.put(&urls[0], "anns/other", body[1..].to_vec()).await?.expect(201)?;
-    let other = other.document::<Object>()?.cid.context("an object has a root")?;
+    let other = other.document::<Object>()?.cid.context("the object has no root CID")?;
     let upload = begin(ann, &urls[1]).await?;
     let url = object_url(&urls[1], "anns/named");
     let name = |body| ann.request(Method::POST, &url).json(&body);
     for size in [0, body.len() - 1, body.len() + 1] {
         let answer = send(name(naming(&root, &upload, size))).await?;
-        answer.expect_problem(400, "invalid").context("a size that is not its")?;
+        answer.expect_problem(400, "invalid").context("a wrong size")?;
     }
     let nowhere = Cid::of(Codec::Raw, b"nobody ever stored this").to_string();
     let answer = send(name(naming(&nowhere, &upload, 23))).await?;
-    answer.expect_problem(409, "conflict").context("content that lies nowhere")?;
+    answer.expect_problem(409, "conflict").context("missing content")?;
     send(ann.request(Method::GET, &url)).await?.expect_problem(404, "not_found")?;
     send(name(naming(&root, &upload, body.len()))).await?.expect(200)?;
     let ended = ann.request(Method::DELETE, &format!("{}/api/v1/uploads/{upload}", urls[2]));
@@ -382,7 +387,7 @@ async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
         send(ann.request(Method::DELETE, &object_url(&urls[0], name))).await?.expect(200)?;
         let found = send(ann.request(Method::GET, &versions)).await?.expect(200)?;
         for version in found.document::<Versions>()?.versions {
-            let version = version.version.context("a version has a number")?;
+            let version = version.version.context("the version has no number")?;
             let url = format!("{}?version={version}", object_url(&urls[0], name));
             send(ann.request(Method::DELETE, &url)).await?.expect(200)?;
         }
@@ -394,11 +399,11 @@ async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
             send(ann.request(Method::GET, &gone)).await?.expect(404).map(|_| ())
         })
         .await
-        .context("what has no name any more is freed")?;
+        .context("unreferenced content is freed")?;
     }
     for url in urls {
         let found = send(ann.request(Method::GET, &object_url(url, "anns/named"))).await?;
-        ensure!(found.expect(200)?.body == body, "what was named has other bytes through {url}");
+        ensure!(found.expect(200)?.body == body, "the named object has wrong bytes through {url}");
     }
     Ok(())
 }
@@ -409,7 +414,7 @@ async fn revoked_while_away(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
     let (eve, secret) = user(ctx, &stage.url("a0")?, "eve").await?;
     let leads = leader(stage.net()).await?;
     let names = stage.names();
-    let away = names.iter().find(|name| **name != leads).context("somebody follows")?.clone();
+    let away = names.iter().find(|name| **name != leads).context("no follower found")?.clone();
     let (url, there) = (stage.url(&away)?, stage.url(&leads)?);
     // Known there before.
     send(eve.request(Method::GET, &format!("{url}/api/v1/whoami"))).await?.expect(200)?;
@@ -519,7 +524,7 @@ async fn watched_by_nobody(ctx: &Ctx) -> anyhow::Result<()> {
         let answer = ask(&nobody).await?;
         answer.expect_problem(401, "denied").with_context(|| path.to_owned())?;
     }
-    daemon.kill().await.context("the daemon does not end")
+    daemon.kill().await.context("the daemon did not exit")
 }
 
 /// Returns the token of the administrator, once the daemon has written it.

@@ -83,14 +83,14 @@ async fn directory(stage: &Stage, vector: &Vector) -> anyhow::Result<()> {
     std::fs::create_dir(&path)?;
     for (number, (name, size)) in (1000..).zip(tree(vector)?) {
         let file = path.join(name);
-        std::fs::create_dir_all(file.parent().context("a file lies in a folder")?)?;
+        std::fs::create_dir_all(file.parent().context("the path has no parent directory")?)?;
         write(&file, Content { seed: number, size })?;
     }
     let uploaded = shoal(&folder, &[&url], &["upload", &vector.name]).await?.expect(0)?;
     ensure!(uploaded.cid()? == vector.cid, "{} instead of {}", uploaded.cid()?, vector.cid);
     let copy = folder.join("copy");
     shoal(&folder, &[&url], &["download", &vector.cid, "-o", "copy"]).await?.expect(0)?;
-    ensure!(read(&path)? == read(&copy)?, "the tree came back as another one");
+    ensure!(read(&path)? == read(&copy)?, "the downloaded tree differs");
     std::fs::remove_dir_all(&path)?;
     std::fs::remove_dir_all(&copy)?;
     Ok(())

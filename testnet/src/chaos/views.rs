@@ -16,7 +16,7 @@ fn running(net: &Testnet) -> Vec<&NodeState> {
 /// Returns what every running node says of the cluster.
 async fn views(net: &Testnet) -> anyhow::Result<Vec<Cluster>> {
     let nodes = running(net);
-    ensure!(!nodes.is_empty(), "no node runs");
+    ensure!(!nodes.is_empty(), "no node is running");
     let mut views = Vec::new();
     for node in nodes {
         views.push(net.cluster_at(node).await?);
@@ -35,10 +35,13 @@ pub(super) async fn leader(net: &Testnet) -> anyhow::Result<String> {
     until(PATIENCE, async || {
         let views = views(net).await?;
         let leaders: BTreeSet<&Option<String>> = views.iter().map(|view| &view.leader).collect();
-        ensure!(leaders.len() == 1, "not all name one leader: {leaders:?}");
-        let leader = views.first().and_then(|view| view.leader.clone()).context("nobody leads")?;
+        ensure!(leaders.len() == 1, "peers disagree on the leader: {leaders:?}");
+        let leader = views
+            .first()
+            .and_then(|view| view.leader.clone())
+            .context("the cluster has no leader")?;
         let found = running(net).into_iter().find(|node| node.peer_id == leader);
-        name = found.context("the leader does not run")?.name.clone();
+        name = found.context("the leader is not running")?.name.clone();
         Ok(())
     })
     .await?;
@@ -55,9 +58,9 @@ pub(super) async fn ensure_voters(net: &Testnet, count: usize) -> anyhow::Result
             .filter(|peer| peer.raft == "voter")
             .map(|peer| peer.peer_id)
             .collect();
-        ensure!(voters.len() == count, "{} vote instead of {count}", voters.len());
+        ensure!(voters.len() == count, "{} voters instead of {count}", voters.len());
         let gone = voters.difference(&alive).count();
-        ensure!(gone == 0, "{gone} of {count} voters do not run");
+        ensure!(gone == 0, "{gone} of {count} voters are not running");
     }
     Ok(())
 }

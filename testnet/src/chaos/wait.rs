@@ -37,7 +37,7 @@ pub(crate) async fn until(
     loop {
         let Err(fault) = condition().await else { return Ok(watch.elapsed()) };
         if watch.elapsed() > patience {
-            return Err(fault.context(format!("not so within {} s", patience.as_secs())));
+            return Err(fault.context(format!("condition not met within {} s", patience.as_secs())));
         }
         tokio::time::sleep(POLL).await;
     }
@@ -53,7 +53,7 @@ pub(crate) async fn within<T>(
     work: impl Future<Output = T>,
 ) -> anyhow::Result<T> {
     let ended = tokio::time::timeout(patience, work).await;
-    ended.with_context(|| format!("{what} did not end within {} s", patience.as_secs()))
+    ended.with_context(|| format!("{what} did not finish within {} s", patience.as_secs()))
 }
 
 /// Returns after this time: how long a fault lasts, or a client thinks. Never: waits for a condition.

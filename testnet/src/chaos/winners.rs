@@ -34,8 +34,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     for round in 0..ROUNDS {
         play(ctx, &stage, &urls, round).await.with_context(|| format!("round {round}"))?;
     }
-    repeated(ctx, &urls).await.context("requests whose answers were lost")?;
-    versions(ctx, &urls).await.context("versions that are removed on a condition")?;
+    repeated(ctx, &urls).await.context("requests whose responses were lost")?;
+    versions(ctx, &urls).await.context("conditional deletes")?;
     ctx.note(format!("{} races of {WRITERS} writers, one winner each", 2 * ROUNDS));
     Ok(())
 }
@@ -61,10 +61,10 @@ async fn repeated(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
         let url = object_url(url, "races/repeated-too");
         let delete = ctx.http.request(Method::DELETE, &url).header("x-shoal-request", &first);
         let deleted: Deleted = send(delete).await?.expect(200)?.document()?;
-        ensure!(deleted.existed, "the first answer");
+        ensure!(deleted.existed, "the first response");
     }
 
-    let tag = format!("\"{}\"", told[0].clone().context("an object has a version")?);
+    let tag = format!("\"{}\"", told[0].clone().context("the object has no version")?);
     let replace: [(&str, &str); 2] = [("if-match", &tag), ("x-shoal-request", &second)];
     let append: [(&str, &str); 2] = [("if-match", &tag), ("x-shoal-request", &third)];
     let appended = async |url: &str| {
@@ -82,7 +82,7 @@ async fn repeated(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     for url in &urls[..2] {
         put(&ctx.http, url, "races/repeated", changed, &replace).await?.expect(412)?;
     }
-    let weak = format!("W/\"{}\"", told[0].clone().context("an object has a version")?);
+    let weak = format!("W/\"{}\"", told[0].clone().context("the object has no version")?);
     let weak: [(&str, &str); 1] = [("if-match", &weak)];
     let refused = put(&ctx.http, &urls[0], "races/repeated", changed, &weak).await?;
     refused.expect(412).context("a weak tag").map(drop)
@@ -97,7 +97,7 @@ async fn versions(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
         stored.push(answer.document()?);
     }
     let [old, new] = &stored[..] else { return Ok(()) };
-    let version = old.version.as_ref().context("an object has a version")?;
+    let version = old.version.as_ref().context("the object has no version")?;
     let tags = [old, new].map(|object| object.cid.clone().unwrap_or_default());
     let remove = async |url: &str, condition: (&str, &str)| {
         let url = format!("{}?version={version}", object_url(url, name));
@@ -133,7 +133,7 @@ async fn play(ctx: &Ctx, stage: &Stage, urls: &[String], round: u32) -> anyhow::
         0 => created.object.version.clone(),
         _ => created.object.cid.clone(),
     };
-    let tag = format!("\"{}\"", seen.context("an object has a version and a root")?);
+    let tag = format!("\"{}\"", seen.context("the object has no version or root CID")?);
     let replaced = race(ctx, urls, &name, 2 * round + 1, ("if-match", &tag)).await?;
     let replaced = replaced.won_with(200).context("to replace")?;
     everybody_shows(ctx, urls, &name, &replaced).await.context("after the replacement")?;
@@ -187,7 +187,7 @@ async fn everybody_shows(
         ensure!(object == winner.object, "{url} shows {object:?}, {:?} won", winner.object);
         let bytes = answer.expect(200)?.body;
         let expected = winner.content.slice(0, winner.content.size);
-        ensure!(bytes == expected, "{url} gives other bytes than those that won");
+        ensure!(bytes == expected, "{url} does not return the winner's content");
         Ok(())
     });
     try_join_all(looks).await.map(drop)

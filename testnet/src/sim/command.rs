@@ -130,7 +130,7 @@ fn peers(text: &str) -> Result<usize, String> {
     text.parse()
         .ok()
         .filter(|count| (1..=100).contains(count))
-        .ok_or("not within 1 to 100".to_owned())
+        .ok_or("must be between 1 and 100".to_owned())
 }
 
 /// Runs the seeds and prints a line for each, with every violation. Returns whether all went as it should:
@@ -152,7 +152,8 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     if takes_none
         && (args.plant.is_some() || args.peers.is_some() || args.seed != 1 || args.count != 1)
     {
-        let detail = "this scenario takes no seeds, peers and plants: it is always the same";
+        let detail =
+            "this scenario is fixed and does not accept --seed, --count, --peers or --plant";
         return Err(io::Error::new(io::ErrorKind::InvalidInput, detail));
     }
     match args.scenario {
@@ -174,7 +175,7 @@ fn show_logs() {
 }
 
 fn elsewhere(defect: Defect) -> io::Error {
-    io::Error::other(format!("this scenario cannot have the defect {defect:?}"))
+    io::Error::other(format!("this scenario does not support the injected bug {defect:?}"))
 }
 
 fn catalog_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
@@ -199,7 +200,7 @@ fn catalog_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         }
         let is_it = |violation: &Violation| violation.property == Property::Withdrawn;
         if believe_lagging && outcome.violations.iter().any(is_it) {
-            writeln!(out, "found at seed {seed}, the {}. one", seed - args.seed + 1)?;
+            writeln!(out, "found at seed {seed}, attempt {}", seed - args.seed + 1)?;
             return Ok(true);
         }
     }
@@ -229,7 +230,7 @@ fn agreement_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         };
         if let Some(violation) = options.plant.and_then(breaks) {
             let name = violation.property.name();
-            writeln!(out, "found at seed {seed}, the {}. one, by {name}", seed - args.seed + 1)?;
+            writeln!(out, "found at seed {seed}, attempt {}, by {name}", seed - args.seed + 1)?;
             return Ok(true);
         }
     }
@@ -255,7 +256,7 @@ fn seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         };
         if let Some(violation) = options.plant.and_then(breaks) {
             let name = violation.property.name();
-            writeln!(out, "found at seed {seed}, the {}. one, by {name}", seed - args.seed + 1)?;
+            writeln!(out, "found at seed {seed}, attempt {}, by {name}", seed - args.seed + 1)?;
             return Ok(true);
         }
     }
@@ -265,8 +266,8 @@ fn seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         total.acknowledged,
         list(&total.refused)
     )?;
-    writeln!(out, "requests about names answered: {}", total.named)?;
-    writeln!(out, "content without a name let go of: {}", total.deleted)?;
+    writeln!(out, "object requests completed: {}", total.named)?;
+    writeln!(out, "unnamed content released: {}", total.deleted)?;
     writeln!(out, "downloads: {} delivered, failed {}", total.delivered, list(&total.failed))?;
     writeln!(out, "faults: {:?}", total.faults)?;
     writeln!(out, "{} seeds, {} with violations {failed:?}", args.count, failed.len())?;

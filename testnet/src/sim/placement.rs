@@ -44,7 +44,7 @@ struct Row {
 pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     writeln!(
         out,
-        "placement: {PARTITIONS} partitions, {REPLICAS} copies; means over {CHANGES} joins and leaves"
+        "placement: {PARTITIONS} partitions, {REPLICAS} replicas; means over {CHANGES} joins and leaves"
     )?;
     writeln!(
         out,
@@ -92,17 +92,17 @@ pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     }
     writeln!(
         out,
-        "fullest: over its fair share, at the founding; after: the mean of it after one join or leave"
+        "fullest: load of the fullest peer / its fair share, initially; after: the mean after one join or leave"
     )?;
     writeln!(
         out,
-        "join, leave: copies moved over the newcomer's fair share, and over what the leaver held"
+        "join, leave: replicas moved / the new peer's fair share, and / the departing peer's replicas"
     )?;
     writeln!(
         out,
         "shared: replica sets with two copies in one zone (counted with 3 or more zones)"
     )?;
-    writeln!(out, "{}", if all_hold { "all targets hold" } else { "a target is missed" })?;
+    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
     Ok(all_hold)
 }
 
@@ -118,7 +118,7 @@ fn measure(count: usize, spread: u64, zones: usize) -> anyhow::Result<Row> {
     let mut prng = Prng::new(count as u64 ^ spread << 32 ^ (zones as u64) << 48);
     let peers = (0..count).map(|index| peer(&mut prng, index, spread, zones));
     let peers: Vec<TopologyPeer> = peers.collect::<anyhow::Result<_>>()?;
-    let replicas = ReplicaCount::new(REPLICAS).context("the replica count is in range")?;
+    let replicas = ReplicaCount::new(REPLICAS).context("the replica count is out of range")?;
     let topology = Topology::new(Epoch(1), replicas, peers.clone());
     let (founding, full) = timed(|| Placement::new(&topology));
     let mut row = Row { fullest: fullest(&founding), full, ..Row::default() };
@@ -134,7 +134,7 @@ fn measure(count: usize, spread: u64, zones: usize) -> anyhow::Result<Row> {
         let fair = load.map_or(0.0, |load| load.fair_copies_q16 as f64 / 65_536.0);
         row.join += moved(&founding, &joined).copies_moved() as f64 / fair;
 
-        let leaver = &peers[prng.index(peers.len()).context("there are peers")?];
+        let leaver = &peers[prng.index(peers.len()).context("no peers")?];
         let (left, took) = timed(|| founding.without_peer(Epoch(2), leaver.id));
         changed += took;
         let held = founding.partitions_of(leaver.id).count();
@@ -159,7 +159,7 @@ fn peer(prng: &mut Prng, index: usize, spread: u64, zones: usize) -> anyhow::Res
     for part in key.chunks_exact_mut(8) {
         part.copy_from_slice(&prng.next_u64().to_be_bytes());
     }
-    let zone = Zone::new(&format!("zone-{}", index % zones)).context("the zone has a name")?;
+    let zone = Zone::new(&format!("zone-{}", index % zones)).context("invalid zone name")?;
     let capacity_bytes = (1 + index as u64 % spread) << 40;
     Ok(TopologyPeer { id: PeerId::from_public_key(key), zone, capacity_bytes })
 }

@@ -2,6 +2,9 @@
 
 /// A seed, and what it found.
 pub const SEEDS: &[(u64, &str)] = &[
-    (266, "an upload of the storm that was acknowledged in the calm lost its gateway's disk there"),
-    (1720, "a peer that was cut off as it joined did not let in who led when it was back"),
+    (
+        266,
+        "an upload began during the faults, was acknowledged after them, and then lost its gateway's disk",
+    ),
+    (1720, "a peer partitioned while joining rejected the new leader after reconnecting"),
 ];

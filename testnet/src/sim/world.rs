@@ -81,7 +81,7 @@ impl World {
         let world = self.clone();
         tokio::spawn(async move {
             if let Err(panic) = AssertUnwindSafe(task).catch_unwind().await {
-                world.fail(format!("a task of the run panicked: {}", panic_text(panic.as_ref())));
+                world.fail(format!("a simulation task panicked: {}", panic_text(panic.as_ref())));
             }
         });
     }

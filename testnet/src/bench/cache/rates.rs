@@ -92,20 +92,11 @@ impl Rates {
     /// Returns the results as tables.
     pub(in crate::bench) fn tables(&self) -> Vec<Table> {
         let title = format!(
-            "cache: hits in percent of {} requests for {} objects of one size, from empty",
+            "cache: hit rate (%) over {} requests for {} equal-sized objects, starting empty",
             self.requests, self.objects
         );
-        let headings = [
-            "requests",
-            "cache",
-            "Shoal",
-            "LRU",
-            "LFU",
-            "LFU, all",
-            "optimum",
-            "of the better",
-            "",
-        ];
+        let headings =
+            ["requests", "cache", "Shoal", "LRU", "LFU", "LFU, all", "optimum", "vs best", ""];
         let mut table = Table::new(title, &headings);
         for row in &self.rows {
             let percent = |rate: f64| format!("{:.1}", 100.0 * rate);
@@ -123,11 +114,12 @@ impl Rates {
                 verdict.to_owned(),
             ]);
         }
-        table.remark("two classes: 80 % of the requests for 20 % of the objects, equal among themselves; nested: the same again within those");
-        table.remark("changing: each popular rank goes to another object once, and 2 % of the requests are scans");
-        table.remark("LFU counts while it holds, \"LFU, all\" counts everything for ever; the optimum knows the future");
+        table.remark("two classes: 80% of requests go uniformly to 20% of objects; nested: the same skew again within that 20%");
+        table
+            .remark("changing: each popular object is replaced once, and 2% of requests are scans");
+        table.remark("LFU counts only cached objects, \"LFU, all\" counts all objects; the optimum knows future requests");
         table.remark(format!(
-            "of the better: Shoal over the better of LRU and LFU; at least {OF_THE_BETTER_MIN} is wanted, and more than 1 at {AHEAD_AT_PERCENT} %"
+            "vs best: Shoal / max(LRU, LFU); target: at least {OF_THE_BETTER_MIN}, and above 1 at {AHEAD_AT_PERCENT}%"
         ));
         vec![table]
     }

@@ -60,9 +60,9 @@ pub(super) async fn cut(
     clusters: &[Vec<String>],
     (own, unused, total): (std::ops::Range<u64>, u64, u64),
 ) -> anyhow::Result<Cut> {
-    let (lost, others) = clusters.split_last().context("there are clusters")?;
+    let (lost, others) = clusters.split_last().context("no clusters")?;
     let others: Vec<String> = others.iter().flatten().cloned().collect();
-    let cluster = net.state().clusters.last().context("there are clusters")?;
+    let cluster = net.state().clusters.last().context("no clusters")?;
     let nodes: Vec<&str> = cluster.nodes.iter().map(|node| node.name.as_str()).collect();
     net.cut_off(&nodes, true)?;
     let since = Instant::now();
@@ -97,16 +97,16 @@ pub(super) async fn cut(
         until(PATIENCE, async || {
             let found = find(http, url, "", 1).await?;
             let state = part_of(&found, &cluster.id)?;
-            ensure!(state == SearchState::Unreachable, "{url} says that it is {state:?}");
+            ensure!(state == SearchState::Unreachable, "{url} reports state {state:?}");
             Ok(())
         })
         .await
     };
-    try_join_all(others.iter().map(is_marked)).await.context("nobody notices the cut")?;
+    try_join_all(others.iter().map(is_marked)).await.context("the partition was not detected")?;
     let unreachable_after_s = since.elapsed().as_secs_f64();
 
     let before = pulled(http, &others).await?;
-    let wanted = known(http, lost.first().context("it has peers")?).await?.own.entries;
+    let wanted = known(http, lost.first().context("the cluster has no peers")?).await?.own.entries;
     let late = (added.len() + changed.len()) as u64;
     net.cut_off(&nodes, false)?;
     let healed = Instant::now();
@@ -114,16 +114,16 @@ pub(super) async fn cut(
         until(PATIENCE, async || {
             let known = known(http, url).await?.clusters;
             let held = known.into_iter().find(|known| known.id == cluster.id);
-            let KnownCluster { held, state, .. } = held.context("it is not known")?;
+            let KnownCluster { held, state, .. } = held.context("the cluster is unknown")?;
             ensure!(held == wanted, "{url} has {held} of its {wanted} names");
-            ensure!(state == SearchState::Searched, "{url} says that it is {state:?}");
+            ensure!(state == SearchState::Searched, "{url} reports state {state:?}");
             let found = find(http, url, &format!("tag:{TAG}"), 1).await?.total;
             ensure!(found == late, "{url} finds {found} of {late} late names");
             Ok(())
         })
         .await
     };
-    try_join_all(others.iter().map(has_caught_up)).await.context("the cut has healed")?;
+    try_join_all(others.iter().map(has_caught_up)).await.context("after the partition healed")?;
     let caught_up_after_s = healed.elapsed().as_secs_f64();
     let after = pulled(http, &others).await?;
     let pulled: Vec<(u64, u64)> =
@@ -148,7 +148,7 @@ pub(super) async fn cut(
 
 fn part_of(found: &Found, cluster: &str) -> anyhow::Result<SearchState> {
     let part = found.clusters.iter().find(|part| part.id == cluster);
-    Ok(part.context("its part is missing")?.state)
+    Ok(part.context("the cluster is missing from the search response")?.state)
 }
 
 /// Returns what a peer knows of all clusters.

@@ -82,7 +82,7 @@ pub(super) async fn watch(
         let found: Option<Vec<Duration>> = found.collect();
         missed += usize::from(found.is_none());
         let found = found.unwrap_or_else(|| vec![PATIENCE]);
-        everywhere.push(*found.iter().max().context("there are peers")?);
+        everywhere.push(*found.iter().max().context("no peers")?);
         each.extend(found);
     }
     Ok(Fresh {

@@ -85,10 +85,7 @@ pub(super) struct Catalogs {
 /// # Errors
 /// A daemon failed, or cables cannot be laid here.
 pub(super) async fn run(scratch: &Scratch, names: u64) -> anyhow::Result<Catalogs> {
-    ensure!(
-        cables::has_entered(),
-        "a cluster is cut off by cables, which need a network namespace"
-    );
+    ensure!(cables::has_entered(), "partitioning a cluster requires a network namespace");
     let flags = ["--cache", CACHE, FEDERATE, "false"].map(str::to_owned).to_vec();
     let options = UpOptions {
         clusters: CLUSTERS,
@@ -128,7 +125,7 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
     net.restart_all(&nodes.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     until_known(&http, &all, alone * CLUSTERS as u64).await?;
     let met_after_s = met.elapsed().as_secs_f64();
-    say(format!("they were known everywhere {met_after_s:.0} s after the clusters met"));
+    say(format!("they reached every peer {met_after_s:.0} s after the clusters connected"));
 
     let begun = Instant::now();
     fill(&names, each, alone..each).await?;
@@ -137,10 +134,12 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
     say(format!("the rest of {total} names was published in {published_live_s:.0} s"));
     pause(OLD).await;
     let known = try_join_all(all.iter().map(|url| count(&http, url))).await?;
-    let known_after_10_s = known.into_iter().min().context("there are peers")?;
+    let known_after_10_s = known.into_iter().min().context("no peers")?;
     until_known(&http, &all, total).await?;
     let complete_after_s = published.elapsed().as_secs_f64();
-    say(format!("all were known everywhere {complete_after_s:.1} s after the last one"));
+    say(format!(
+        "all names reached every peer {complete_after_s:.1} s after the last was published"
+    ));
 
     let searches_early = searches::spell(&http, &all, total, SPELL).await?;
     let mut prng = Prng::new(total);
@@ -150,11 +149,14 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
         recall_found += searches::recall(&http, url, &asked).await?;
     }
     let p99_ms = searches_early.all.p99_ms;
-    say(format!("searches took {p99_ms:.1} ms at p99; now everybody rests"));
+    say(format!("searches took {p99_ms:.1} ms at p99; measuring idle traffic"));
     let rest = rest::listen(net).await?;
     let searches = searches::spell(&http, &all, total, SPELL).await?;
     let fresh = fresh::watch(&http, &names, &clusters, total).await?;
-    say(format!("new names took {:.0} ms at p99; now one is cut off", fresh.everywhere.p99_ms));
+    say(format!(
+        "new names took {:.0} ms at p99; partitioning one cluster",
+        fresh.everywhere.p99_ms
+    ));
     // Above those that were published just now.
     let own = total - each..total;
     let cut = cut::cut(net, &http, &names, &clusters, (own, 2 * total, total)).await?;
@@ -189,7 +191,7 @@ async fn fill(names: &Names, each: u64, part: std::ops::Range<u64>) -> anyhow::R
 async fn until_known(http: &Http, urls: &[String], total: u64) -> anyhow::Result<()> {
     until(PATIENCE, async || {
         let known = try_join_all(urls.iter().map(|url| count(http, url))).await?;
-        ensure!(known.iter().all(|known| *known == total), "they know {known:?} of {total}");
+        ensure!(known.iter().all(|known| *known == total), "peers have {known:?} of {total} names");
         Ok(())
     })
     .await

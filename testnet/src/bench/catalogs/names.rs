@@ -50,7 +50,7 @@ impl Names {
     /// One did not take it.
     pub(super) async fn new(http: &Http, clusters: Vec<Vec<String>>) -> anyhow::Result<Self> {
         for urls in &clusters {
-            let url = urls.first().context("a cluster has peers")?;
+            let url = urls.first().context("the cluster has no peers")?;
             let url = format!("{url}/api/v1/objects/{BUCKET}/{SOURCE}");
             let answer = http.request(Method::PUT, &url).body(CONTENT).send().await?;
             ensure!(answer.status().is_success(), "no content: {}", answer.status());
@@ -119,8 +119,8 @@ impl Names {
         key: &str,
         op: &ObjectOp,
     ) -> anyhow::Result<()> {
-        let urls = self.clusters.get(cluster).context("there is such a cluster")?;
-        let url = urls.get(client % urls.len().max(1)).context("a cluster has peers")?;
+        let urls = self.clusters.get(cluster).context("the cluster does not exist")?;
+        let url = urls.get(client % urls.len().max(1)).context("the cluster has no peers")?;
         let url = format!("{url}/api/v1/objects/{BUCKET}/{key}");
         for _ in 0..TRIES {
             let answer = self.http.request(Method::POST, &url).json(op).send().await?;

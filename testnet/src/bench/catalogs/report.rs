@@ -18,7 +18,7 @@ pub(super) fn tables(of: &Catalogs) -> Vec<Table> {
         "catalogs: {CLUSTERS} clusters of {PEERS} peers, {} public names each",
         of.names / CLUSTERS as u64
     );
-    let mut table = Table::new(title, &["", "measured", "wanted", ""]);
+    let mut table = Table::new(title, &["", "measured", "target", ""]);
     let mut row = |what: &str, figure: String, wanted: String, holds: bool| {
         let verdict = if holds { "pass" } else { "FAIL" };
         table.row([what.to_owned(), figure, wanted, verdict.to_owned()]);
@@ -26,48 +26,48 @@ pub(super) fn tables(of: &Catalogs) -> Vec<Table> {
     let ms = |took: f64| format!("{took:.1} ms");
     let (cut, fresh) = (&of.cut, &of.fresh);
     for (what, took) in [
-        ("searches within half a minute after many names came, p99", of.searches_early.all.p99_ms),
-        ("searches later, p99", of.searches.all.p99_ms),
-        ("searches while one cluster is cut off, p99", cut.searches.all.p99_ms),
-        ("searches in the one that is cut off, p99", cut.searches_inside.all.p99_ms),
+        ("search within 30 s of a bulk publish, p99", of.searches_early.all.p99_ms),
+        ("search in steady state, p99", of.searches.all.p99_ms),
+        ("search with one cluster partitioned, p99", cut.searches.all.p99_ms),
+        ("search inside the partitioned cluster, p99", cut.searches_inside.all.p99_ms),
     ] {
         row(what, ms(took), format!("< {SEARCH_MS:.0} ms"), took < SEARCH_MS);
     }
     let percent = |part: u64, all: u64| format!("{:.2} %", 100.0 * part as f64 / all as f64);
     row(
-        "names known to the last peer 10 s after they were published",
+        "names on the slowest peer 10 s after publishing",
         percent(of.known_after_10_s, of.names),
         "100 %".to_owned(),
         of.known_after_10_s == of.names,
     );
     row(
-        "names found that were asked for just so",
+        "recall of exact-name queries",
         percent(of.recall_found, of.recall_asked),
         "100 %".to_owned(),
         of.recall_found == of.recall_asked,
     );
     row(
-        "a new name until it is found everywhere, p99",
+        "time until a new name is searchable everywhere, p99",
         ms(fresh.everywhere.p99_ms),
         format!("<= {FRESH_MS:.0} ms"),
         fresh.everywhere.p99_ms <= FRESH_MS && fresh.missed == 0,
     );
     row(
-        "peers that say how old the part is that was cut off",
+        "peers that report the age of the partitioned catalog",
         format!("{} of {}", cut.marked, cut.peers),
         "all".to_owned(),
         cut.marked == cut.peers,
     );
     let pulled = cut.pulled_bytes_max as f64 / cut.lacking_bytes as f64;
     row(
-        "pulled after the cut, over the bytes that were missing",
+        "bytes pulled after the partition / bytes missing",
         format!("{pulled:.2}"),
         format!("<= {PULLED:.2}"),
         pulled <= PULLED,
     );
     let rest = &of.rest;
     row(
-        "sent to other clusters at rest, by the peer that sends most",
+        "idle traffic to other clusters, busiest peer",
         format!("{:.0} B/s", rest.sent_per_s_max),
         format!("<= {REST_BYTES:.0} B/s"),
         rest.sent_per_s_max <= REST_BYTES,
@@ -80,21 +80,21 @@ fn remarks(of: &Catalogs, table: &mut Table) {
     let (cut, fresh, rest) = (&of.cut, &of.fresh, &of.rest);
     let (all, slowest) = (&of.searches.all, &of.searches.slowest);
     table.remark(format!(
-        "searches: {} by one client, p50 {:.1} ms, longest {:.1}; slowest kind: {}, p99 {:.1} ms",
+        "searches: {} by one client, p50 {:.1} ms, max {:.1}; slowest kind: {}, p99 {:.1} ms",
         all.reads, all.p50_ms, all.max_ms, of.searches.slowest_kind, slowest.p99_ms
     ));
     table.remark(format!(
-        "published in {:.0} s before the clusters met; every peer knew those {:.0} s after it was started anew for that",
+        "initial names: published in {:.0} s; on every peer {:.0} s after the restart that connected the clusters",
         of.published_alone_s, of.met_after_s
     ));
     table.remark(format!(
-        "the last ones were published in {:.0} s; every peer knew all of them {:.1} s after the last one ({} s wanted)",
+        "remaining names: published in {:.0} s; on every peer {:.1} s after the last one (target: {} s)",
         of.published_live_s,
         of.complete_after_s,
         OLD.as_secs()
     ));
     table.remark(format!(
-        "new names: until found everywhere p50 {:.0} ms, longest {:.0}; by each peer p50 {:.0}; {} missed; searches meanwhile p99 {:.1} ms",
+        "new names: searchable everywhere p50 {:.0} ms, max {:.0}; per peer p50 {:.0}; {} missed; concurrent searches p99 {:.1} ms",
         fresh.everywhere.p50_ms,
         fresh.everywhere.max_ms,
         fresh.each.p50_ms,
@@ -102,11 +102,11 @@ fn remarks(of: &Catalogs, table: &mut Table) {
         fresh.searches.p99_ms
     ));
     table.remark(format!(
-        "cut off by its cables: said to be unreachable by all others after {:.0} s, caught up with {:.1} s after it came back",
+        "partition: reported unreachable by all other peers after {:.0} s; caught up {:.1} s after healing",
         cut.unreachable_after_s, cut.caught_up_after_s
     ));
     table.remark(format!(
-        "meanwhile it published {} names, withdrew {} and changed {}: {} bytes of entries; pulled by each peer: {} (most: {}), by questions of {}",
+        "during the partition: {} names published, {} unpublished, {} changed ({} bytes); bytes pulled per peer: {} (max {}), request bytes: {}",
         cut.added,
         cut.withdrawn,
         cut.changed,
@@ -116,7 +116,7 @@ fn remarks(of: &Catalogs, table: &mut Table) {
         cut.asked_bytes
     ));
     table.remark(format!(
-        "at rest, each peer sends {:.0} B/s to other clusters and takes {:.0} (most: {:.0}): gossip, and all that keeps the overlay; up to {:.0} B/s in the minute in which it refreshes its table; {:.0} B/s to its own cluster",
+        "idle gossip and DHT traffic per peer: {:.0} B/s sent, {:.0} received (max {:.0}); up to {:.0} B/s during a routing table refresh; {:.0} B/s within the cluster",
         rest.sent_per_s, rest.received_per_s, rest.received_per_s_max, rest.sent_per_s_busiest, rest.own_sent_per_s
     ));
 }

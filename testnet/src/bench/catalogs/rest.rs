@@ -87,7 +87,7 @@ fn carried(net: &Testnet) -> anyhow::Result<All> {
     for cluster in &net.state().clusters {
         for node in &cluster.nodes {
             let address = node.addrs.first().and_then(|address| address.split('/').nth(2));
-            places.insert(address.context("a node has an address")?, &cluster.name);
+            places.insert(address.context("the node has no address")?, &cluster.name);
         }
     }
     let mut all = BTreeMap::new();

@@ -68,7 +68,7 @@ pub(super) async fn spell(
     while begun.elapsed() < time {
         let kind = number % KINDS.len();
         let asked = search::question(kind, names, &mut prng);
-        let url = prng.index(urls.len()).and_then(|at| urls.get(at)).context("there are peers")?;
+        let url = prng.index(urls.len()).and_then(|at| urls.get(at)).context("no peers")?;
         let at = Instant::now();
         find(http, url, &asked.ours, 20).await?;
         took[kind].push(at.elapsed());
@@ -77,7 +77,7 @@ pub(super) async fn spell(
     let of_kinds = took.iter().map(|took| Latencies::of(took.iter().copied()));
     let slowest = KINDS.into_iter().zip(of_kinds);
     let slowest = slowest.max_by(|(_, a), (_, b)| a.p99_ms.total_cmp(&b.p99_ms));
-    let (slowest_kind, slowest) = slowest.context("there are kinds of questions")?;
+    let (slowest_kind, slowest) = slowest.context("no query kinds")?;
     let all = Latencies::of(took.into_iter().flatten());
     Ok(Answered { all, slowest_kind, slowest })
 }
@@ -93,7 +93,7 @@ pub(super) async fn recall(http: &Http, url: &str, numbers: &[u64]) -> anyhow::R
         // The last word, and the number behind it, which no other name has.
         let mut words = key.rsplitn(3, ' ');
         let (last, before) = (words.next(), words.next());
-        let (last, before) = last.zip(before).context("a key has words")?;
+        let (last, before) = last.zip(before).context("the key has no words")?;
         let before = before.rsplit('/').next().unwrap_or(before);
         let told = find(http, url, &format!("\"{before} {last}\""), 5).await?;
         found += u64::from(told.hits.iter().any(|hit| hit.key == key));

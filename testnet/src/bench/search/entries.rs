@@ -61,10 +61,10 @@ pub(in crate::bench) const KINDS: [&str; 10] = [
     "a rare word",
     "two words",
     "three words",
-    "a beginning of three letters",
+    "a three-letter prefix",
     "a phrase of two words",
-    "a word with one error",
-    "a long word with two errors",
+    "a word with one typo",
+    "a long word with two typos",
     "a word, a tag",
     "a word, type and size",
 ];

@@ -64,7 +64,7 @@ struct Kind {
 /// # Errors
 /// One of them cannot be written or read.
 pub(in crate::bench) fn run(scratch: &Scratch, objects: u64) -> anyhow::Result<Searches> {
-    ensure!(objects >= STEP, "fewer than {STEP} names say nothing");
+    ensure!(objects >= STEP, "the benchmark needs at least {STEP} names");
     let folder = scratch.path().join("names");
     let index = Index::open(&folder).map_err(fault)?;
     let ours = cost(&folder, objects, || {
@@ -188,10 +188,10 @@ impl Searches {
             ]);
         }
         costs.remark(format!("a commit of 200 changes: {:.1} ms", self.commit_ms));
-        costs.remark("memory: by how much the process grew meanwhile; files that are mapped count as far as they were touched");
+        costs.remark("memory: growth in resident size, including touched pages of mapped files");
         let mut times = Table::new(
             format!(
-                "search: {QUESTIONS} questions of each kind, the best 20; peers count all that match"
+                "search: {QUESTIONS} queries of each kind, top 20; Shoal also counts all matches"
             ),
             &["", "p50 ms", "p99 ms", "FTS5 p50 ms", "FTS5 p99 ms"],
         );
@@ -206,7 +206,7 @@ impl Searches {
             ]);
         }
         times.remark(
-            "FTS5 forgives no errors; peers forgive them in every word of four letters or more",
+            "FTS5 has no typo tolerance; Shoal allows typos in words of four or more letters",
         );
         vec![costs, times]
     }

@@ -58,7 +58,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let ((), readings) = try_join(changes, readers.read(&urls[1..3])).await?;
     let seen = readers.judge(&readings)?;
     ctx.note(format!(
-        "{} readings in {:.0} s, {} of them while the object changed: each whole, none of the past",
+        "{} reads in {:.0} s, {} of them during a change; none torn or stale",
         readings.len(),
         watch.elapsed().as_secs_f64(),
         seen
@@ -95,9 +95,9 @@ async fn change_all(
 /// Returns what the object is now, by its name, and what its bytes must be.
 async fn known(ctx: &Ctx, stage: &Stage, model: &Model) -> anyhow::Result<Known> {
     let object = look(&ctx.http, &stage.url("a3")?, NAME).await?;
-    ensure!(object.size == model.size(), "it has {} bytes", object.size);
-    let version = object.version.context("it has no version")?;
-    let cid = object.cid.context("it has no root")?;
+    ensure!(object.size == model.size(), "the object has {} bytes", object.size);
+    let version = object.version.context("the object has no version")?;
+    let cid = object.cid.context("the object has no root")?;
     Ok(Known { version: version.parse()?, cid, digest: model.digest().await })
 }
 
@@ -127,7 +127,7 @@ async fn apply(
     let told: serde_json::Value = serde_json::from_str(&told)?;
     let figure = |name: &str| {
         let found = told.get(name).and_then(serde_json::Value::as_u64);
-        found.with_context(|| format!("stat does not say {name}: {told}"))
+        found.with_context(|| format!("stat does not show {name}: {told}"))
     };
     let (blocks, bytes) = (figure("new_blocks")?, figure("new_block_bytes")?);
     let fits = (leaves + 1..=leaves + NODES_MAX).contains(&blocks)
@@ -136,11 +136,14 @@ async fn apply(
     let text = shoal(&folder, &[&url], &["stat", NAME]).await?.expect(0)?.out;
     let line = text.lines().find(|line| line.starts_with("new blocks"));
     let says = line.is_some_and(|line| line.contains(&format!("{blocks}, ")));
-    ensure!(says, "stat does not tell people of {blocks} new blocks: {text}");
+    ensure!(says, "stat does not show {blocks} new blocks: {text}");
 
     let written = stored_bytes(ctx, stage).await? - before;
     let most = u64::from(REPLICAS) * bytes;
-    ensure!(written <= most, "{written} bytes were stored where {most} are new with all copies");
+    ensure!(
+        written <= most,
+        "{written} bytes were stored; expected at most {most} across all replicas"
+    );
     Ok(format!("{blocks} new blocks, {bytes} bytes; peers stored {written}"))
 }
 

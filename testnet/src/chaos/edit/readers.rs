@@ -134,7 +134,7 @@ impl<'a> Readers<'a> {
         let known = self.known.borrow();
         judge(&known, readings)?;
         let across = readings.iter().filter(|one| one.changes[0] < one.changes[1]).count();
-        ensure!(across > 0, "nobody read while the object changed");
+        ensure!(across > 0, "no read overlapped a change");
         Ok(across)
     }
 }
@@ -143,10 +143,10 @@ fn judge(known: &[Known], readings: &[Reading]) -> anyhow::Result<()> {
     for reading in readings {
         let Reading { version, tag, digest, after, .. } = reading;
         let named = known.iter().find(|known| known.version == *version);
-        let named = named.with_context(|| format!("nobody wrote the version {version}"))?;
+        let named = named.with_context(|| format!("version {version} was never written"))?;
         ensure!(*tag == format!("\"{}\"", named.cid), "version {version} came as {tag}");
-        ensure!(*digest == named.digest, "bytes came that are not those of version {version}");
-        ensure!(version >= after, "version {version} came when {after} was acknowledged");
+        ensure!(*digest == named.digest, "the response does not match version {version}");
+        ensure!(version >= after, "version {version} was read after {after} was acknowledged");
     }
     Ok(())
 }

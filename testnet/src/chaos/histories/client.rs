@@ -215,7 +215,7 @@ impl Client {
             Reply::Unknown(_) => return self.world.unknown(),
         };
         let Some(found) = contents(place, &answer) else {
-            return self.unexpected("list of strange things", &answer);
+            return self.unexpected("unexpected listing", &answer);
         };
         place.record.answered(&self.world.clock, begin, Operation::List { found });
         Fate::Counted

@@ -42,7 +42,7 @@ pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let urls: Vec<String> =
         stage.names().iter().map(|name| stage.url(name)).collect::<Result<_, _>>()?;
     let bucket = format!("{}/api/v1/buckets/{BUCKET}", stage.url("a0")?);
-    ask(ctx.http.request(Method::PUT, &bucket)).await.done().context("making the bucket")?;
+    ask(ctx.http.request(Method::PUT, &bucket)).await.done().context("creating the bucket")?;
 
     let watch = Watch::start();
     let world = Arc::new(World::new(&ctx.http, urls, ctx.operations()));
@@ -56,7 +56,7 @@ pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         round(&mut stage, &mut prng, &mut faults).await?;
         let target = world.left().saturating_sub(between);
         until(QUIET_PATIENCE, async || {
-            ensure!(world.left() <= target, "operations do not go on");
+            ensure!(world.left() <= target, "operations are not making progress");
             Ok(())
         })
         .await?;
@@ -68,8 +68,8 @@ pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
     let (done, unknown) = world.counts();
     ctx.note(format!(
-        "{done} operations in {:.0} s, {unknown} with an unknown outcome; killed {}, paused {}, ended {}, cut off {}, \
-         {} of which led",
+        "{done} operations in {:.0} s, {unknown} with an unknown outcome; killed {}, paused {}, stopped {}, partitioned {}, \
+         {} of them leaders",
         watch.elapsed().as_secs_f64(),
         faults.killed,
         faults.paused,
@@ -78,10 +78,15 @@ pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         faults.leaders
     ));
     if !has_entered() {
-        ctx.note("nobody was cut off: this system lets us make no network namespaces");
+        ctx.note("skipped partitions: cannot create network namespaces on this system");
     }
     let surprises = world.surprises();
-    ensure!(surprises.is_empty(), "{} strange answers: {:?}", surprises.len(), surprises.first());
+    ensure!(
+        surprises.is_empty(),
+        "{} unexpected responses: {:?}",
+        surprises.len(),
+        surprises.first()
+    );
     ensure!(unknown * 100 <= done, "more than 1 % of the outcomes are unknown");
     judge(ctx, &world).await
 }
@@ -93,7 +98,7 @@ async fn judge(ctx: &Ctx, world: &World) -> anyhow::Result<()> {
     let locks = world.locks.all().into_iter().map(|lock| (lock.number, lock.record.events()));
     let locks = judge_all::<Lock>(locks.collect(), lock::falsified).await?;
     ctx.note(format!(
-        "{} prefixes and {} locks judged in {:.1} s, the longest history in {:.2} s; {} and {} falsified ones found",
+        "{} prefixes and {} locks checked in {:.1} s, the longest history in {:.2} s; {} and {} injected violations detected",
         prefixes.histories,
         locks.histories,
         watch.elapsed().as_secs_f64(),
@@ -101,7 +106,7 @@ async fn judge(ctx: &Ctx, world: &World) -> anyhow::Result<()> {
         prefixes.falsified,
         locks.falsified
     ));
-    ensure!(prefixes.falsified > 0, "no history could be falsified: too few operations");
+    ensure!(prefixes.falsified > 0, "too few operations to inject a violation");
     let wrong: Vec<String> = prefixes.wrong.into_iter().chain(locks.wrong).collect();
     ensure!(wrong.is_empty(), "{} histories are not linearizable: {wrong:#?}", wrong.len());
     Ok(())
@@ -143,12 +148,16 @@ where
         });
     }
     while let Some(judged) = judging.join_next().await {
-        let (number, events, is_right, is_found, took_s) = judged.context("the judge failed")?;
+        let (number, events, is_right, is_found, took_s) =
+            judged.context("the linearizability checker failed")?;
         verdict.longest_s = verdict.longest_s.max(took_s);
         if !is_right {
             verdict.wrong.push(format!("{number}: {events:?}"));
         }
-        ensure!(is_found != Some(false), "the judge did not find history {number} falsified");
+        ensure!(
+            is_found != Some(false),
+            "the checker missed the violation injected into history {number}"
+        );
         verdict.falsified += usize::from(is_found.is_some());
     }
     Ok(verdict)

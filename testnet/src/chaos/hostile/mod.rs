@@ -58,7 +58,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         }
         stage.ensure_running("a0").with_context(|| request.name.clone())?;
     }
-    ensure!(faults.is_empty(), "{} wrong answers:\n    {}", faults.len(), faults.join("\n    "));
+    ensure!(faults.is_empty(), "{} wrong responses:\n    {}", faults.len(), faults.join("\n    "));
     for wire in Wire::ALL {
         let tried = wire.send(target.peer_port).await;
         tried.and_then(|_| stage.ensure_running("a0")).with_context(|| format!("{wire:?}"))?;
@@ -111,8 +111,10 @@ impl Target {
         let parts = node.addrs.first().and_then(|address| address.split('/').nth(4));
         Ok(Self {
             url: node.http.clone(),
-            http_port: http_port.context("the HTTP address has a port")?,
-            peer_port: parts.and_then(|port| port.parse().ok()).context("an address has a port")?,
+            http_port: http_port.context("the HTTP address has no port")?,
+            peer_port: parts
+                .and_then(|port| port.parse().ok())
+                .context("the address has no port")?,
             pid: node.pid,
             log: node.log.clone(),
         })
@@ -188,8 +190,8 @@ async fn works(stage: &Stage, known: Content, cid: &str) -> anyhow::Result<()> {
     let stored = http.upload(&stage.url("a0")?, content).await?;
     for name in ["a0", "a1"] {
         let url = stage.url(name)?;
-        http.check(&url, &stored.cid, content).await.context("what was just stored")?;
-        http.check(&url, cid, known).await.context("what was there before")?;
+        http.check(&url, &stored.cid, content).await.context("the new object")?;
+        http.check(&url, cid, known).await.context("the existing object")?;
     }
     Ok(())
 }

@@ -65,7 +65,7 @@ impl Request {
         let text = String::from_utf8_lossy(&bytes);
         let Some((head, body)) = text.split_once("\r\n\r\n") else { return Ok(None) };
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
-        let status = status.with_context(|| format!("{head:?} is no answer"))?;
+        let status = status.with_context(|| format!("{head:?} is not an HTTP response"))?;
         Ok(Some(Answer { status, head: head.to_owned(), body: body.to_owned() }))
     }
 }

@@ -51,7 +51,8 @@ fn lies(honest: &Bytes, contact: &str) -> anyhow::Result<Vec<(&'static str, Byte
         Bytes::from(bytes)
     };
     // Behind the versions and the length of the head stands the key.
-    let key = honest.get(4..36).and_then(|key| key.try_into().ok()).context("a head has a key")?;
+    let key =
+        honest.get(4..36).and_then(|key| key.try_into().ok()).context("the head has no key")?;
     let mut foreign = signer.head("a", 0, contact);
     foreign.key = key;
     foreign.standing.sequence = 1_000;
@@ -68,9 +69,9 @@ fn lies(honest: &Bytes, contact: &str) -> anyhow::Result<Vec<(&'static str, Byte
         ("a long name", with(|head| head.name = "n".repeat(NAME_BYTES_MAX + 1))?),
         ("a name with control characters", with(|head| head.name = "\u{1b}[31mred".to_owned())?),
         ("a name over two lines", with(|head| head.name = "one\ntwo".to_owned())?),
-        ("a contact that is none", with(|head| head.contacts = vec!["\u{1b}[2J".to_owned()])?),
-        ("contacts without number", with(|head| head.contacts = vec![head.contacts.concat(); 7])?),
-        ("peers without number", with(|head| head.peers = u32::MAX)?),
+        ("an invalid contact", with(|head| head.contacts = vec!["\u{1b}[2J".to_owned()])?),
+        ("too many contacts", with(|head| head.contacts = vec![head.contacts.concat(); 7])?),
+        ("too many peers", with(|head| head.peers = u32::MAX)?),
     ])
 }
 
@@ -95,7 +96,7 @@ pub(super) async fn each(ctx: &Ctx, stage: &Stage, honest: &Bytes) -> anyhow::Re
         for url in &urls {
             before.push(refused(&ctx.http, url).await?);
         }
-        let liar = liar.as_ref().context("there is a liar")?;
+        let liar = liar.as_ref().context("no malicious peer")?;
         ensure!(liar.tell(vec![lie]).await? == 1, "{name}: it was not sent");
         for (url, before) in urls.iter().zip(before) {
             until(PATIENCE, async || {
@@ -163,18 +164,21 @@ async fn flood_all(urls: &[String], addresses: &[String]) -> anyhow::Result<Floo
             flooded.sent += liar.tell(burst.collect()).await?;
             pause(PAUSE).await;
             for address in addresses {
-                ensure!(liar.times_closed(address)? > 0, "{address} listens still");
+                ensure!(liar.times_closed(address)? > 0, "{address} is still listening");
             }
             Ok(())
         })
         .await?;
         flooded.peers += 1;
         // It may come back, and is known.
-        let address = addresses.first().context("there are daemons")?;
+        let address = addresses.first().context("no daemons")?;
         let closed = liar.times_closed(address)?;
         until(PATIENCE, async || {
             liar.dial(address).await?;
-            ensure!(liar.times_closed(address)? > closed, "{address} took it back");
+            ensure!(
+                liar.times_closed(address)? > closed,
+                "{address} accepted the banned peer again"
+            );
             Ok(())
         })
         .await?;
@@ -182,7 +186,10 @@ async fn flood_all(urls: &[String], addresses: &[String]) -> anyhow::Result<Floo
     for (url, before) in urls.iter().zip(before) {
         let looked_at = refused(&http, url).await? - before;
         let most = LOOKED_AT_MAX * flooded.peers as u64;
-        ensure!(looked_at <= most, "{url} looked at {looked_at} lies, {most} were allowed");
+        ensure!(
+            looked_at <= most,
+            "{url} processed {looked_at} invalid messages; the limit is {most}"
+        );
         flooded.looked_at = flooded.looked_at.max(looked_at);
     }
     Ok(flooded)

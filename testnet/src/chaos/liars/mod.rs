@@ -66,21 +66,21 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         listener.meet(&address).await?;
     }
     let honest = untold_head(ctx, &stage, &listener).await?;
-    replays(ctx, &stage, &listener, &honest, withdrawn).await.context("a head from the past")?;
-    let told = gossip::each(ctx, &stage, &honest).await.context("lies told to everybody")?;
+    replays(ctx, &stage, &listener, &honest, withdrawn).await.context("a replayed catalog head")?;
+    let told = gossip::each(ctx, &stage, &honest).await.context("forged gossip")?;
     let unlisted = unlisted(ctx, &stage, &a0).await.context("content in no catalog")?;
     let bait = Bait { whole: root, first_block: unlisted.clone() };
-    let liars = offer(&stage, &honest, &bait).await.context("catalogs that lie")?;
+    let liars = offer(&stage, &honest, &bait).await.context("forged catalogs")?;
     believed(ctx, &stage, &liars).await?;
     wrong_bytes(ctx, &stage, &liars, root).await.context("a provider that gives wrong bytes")?;
-    shown::run(ctx, &stage).await.context("what people are shown")?;
+    shown::run(ctx, &stage).await.context("terminal output")?;
     // Whoever is silent for long is not asked alone.
     speak_again(&stage, &liars).await?;
     believed(ctx, &stage, &liars).await?;
     until(PATIENCE, async || Ok(ctx.http.check(&b0, &unlisted.0.to_string(), UNLISTED).await?))
         .await
-        .context("content that is listed by one who gives only its first block")?;
-    costly(ctx, &stage).await.context("questions that cost much")?;
+        .context("a provider that serves only the first block")?;
+    costly(ctx, &stage).await.context("expensive queries")?;
 
     let quiet = search_times(ctx, &stage, async { Ok(()) }).await?.0;
     let (busy, flooded) = search_times(ctx, &stage, gossip::flood(&stage)).await?;
@@ -96,21 +96,22 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut grown = 0;
     for (name, before) in stage.names().iter().zip(before) {
         stage.ensure_running(name)?;
-        let peak = process::peak_bytes(stage.node(name)?.pid).context("it has no memory")?;
+        let peak = process::peak_bytes(stage.node(name)?.pid)
+            .context("cannot read the daemon's memory use")?;
         let more = peak.saturating_sub(before);
         ensure!(more <= GROWTH_BYTES_MAX, "{name} took {more} bytes more than before");
         grown = grown.max(more);
     }
     ctx.note(format!(
-        "{told} lies told to everybody and {} catalogs with lies: nothing of them is listed; {} peers sent {} messages of nonsense, \
-         each was cut off by all, and no daemon looked at more than {}",
+        "{told} forged gossip messages and {} forged catalogs were rejected; {} peers sent {} invalid messages, \
+         each was disconnected, and no daemon processed more than {}",
         liars.len(),
         flooded.peers,
         flooded.sent,
         flooded.looked_at,
     ));
     ctx.note(format!(
-        "a daemon's memory rose by {} MiB at most; p99 of searches {:.1} ms before the floods and {:.1} beside them: {slower:.1} times (wanted: \
+        "a daemon's memory rose by {} MiB at most; p99 of searches {:.1} ms before the floods and {:.1} during them: {slower:.1} times (target: \
          {SLOWER_WANTED:.0})",
         grown >> 20,
         quiet.as_secs_f64() * 1e3,
@@ -167,8 +168,8 @@ async fn untold_head(ctx: &Ctx, stage: &Stage, outsider: &Outsider) -> anyhow::R
     let leader = cluster.leader.context("there is no leader")?;
     let other = if stage.node("a0")?.peer_id == leader { "a1" } else { "a0" };
     let (told, _) = outsider.ask(&stage.address(other)?, Question::Heads.encode()?).await?;
-    let Answer::Heads(heads) = Answer::decode(&told.context("no answer")?)? else {
-        anyhow::bail!("no heads were told");
+    let Answer::Heads(heads) = Answer::decode(&told.context("no response")?)? else {
+        anyhow::bail!("no catalog heads were returned");
     };
     Ok(heads.into_iter().next().context("there is no head")?.0)
 }
@@ -204,7 +205,7 @@ async fn replays(
     ask(ctx.http.request(Method::DELETE, &gone)).await.done()?;
     let a = protocol::catalog::Head::checked(past)?.cluster();
     until(PATIENCE, async || {
-        ensure!(search(ctx, &b0, "wreck").await?.total == 0, "it is found still");
+        ensure!(search(ctx, &b0, "wreck").await?.total == 0, "the object is still searchable");
         let known = known(ctx, &b0, a).await?;
         ensure!(known.held == known.entries, "{known:?}");
         Ok(())
@@ -214,7 +215,7 @@ async fn replays(
     tell_and_wait(ctx, stage, outsider, past.clone()).await?;
     let after = known(ctx, &b0, a).await?;
     ensure!((after.entries, after.held) == (before.entries, before.held), "{before:?}, {after:?}");
-    ensure!(search(ctx, &b0, "wreck").await?.total == 0, "what was withdrawn is found again");
+    ensure!(search(ctx, &b0, "wreck").await?.total == 0, "an unpublished object reappeared");
     let read = ctx.http.request(Method::GET, &format!("{b0}/api/v1/content/{withdrawn}"));
     ask(read).await.answered()?.expect_problem(404, "not_found")?;
 
@@ -265,7 +266,7 @@ async fn offer(stage: &Stage, honest: &Bytes, bait: &Bait) -> anyhow::Result<Vec
         for address in stage.addresses()? {
             outsider.meet(&address).await?;
         }
-        ensure!(outsider.tell(vec![head]).await? == 1, "{lie:?}: it was not told");
+        ensure!(outsider.tell(vec![head]).await? == 1, "{lie:?}: the head was not announced");
         liars.push(Liar { lie, cluster, entries, shelf, outsider });
     }
     Ok(liars)
@@ -279,10 +280,14 @@ async fn speak_again(stage: &Stage, liars: &[Liar]) -> anyhow::Result<()> {
         }
         let head = {
             let shelf = liar.shelf.lock().unwrap_or_else(PoisonError::into_inner);
-            let catalog = shelf.catalogs.get(&liar.cluster).context("it has a catalog")?;
+            let catalog = shelf.catalogs.get(&liar.cluster).context("the peer has no catalog")?;
             catalog.head_now(&liar.outsider.address)?
         };
-        ensure!(liar.outsider.tell(vec![head]).await? == 1, "{:?}: it was not told", liar.lie);
+        ensure!(
+            liar.outsider.tell(vec![head]).await? == 1,
+            "{:?}: the head was not announced",
+            liar.lie
+        );
     }
     Ok(())
 }
@@ -308,7 +313,7 @@ async fn believed(ctx: &Ctx, stage: &Stage, liars: &[Liar]) -> anyhow::Result<()
     }
     for url in stage.urls() {
         let found = search(ctx, &url, "forgery").await?;
-        ensure!(found.total == 0, "a lie is found: {found:?}");
+        ensure!(found.total == 0, "a forged entry is searchable: {found:?}");
     }
     Ok(())
 }
@@ -322,7 +327,7 @@ async fn wrong_bytes(ctx: &Ctx, stage: &Stage, liars: &[Liar], root: Cid) -> any
     let read = ask(ctx.http.request(Method::GET, &own)).await;
     ensure!(read.done().is_err(), "wrong bytes were passed on");
     let wrong = liar.shelf.lock().unwrap_or_else(PoisonError::into_inner).wrong_blocks;
-    ensure!(wrong > 0, "the liar was never asked");
+    ensure!(wrong > 0, "the malicious peer received no request");
     // It speaks for its cluster still: what it says of its catalog is true.
     ensure!(liar.outsider.is_connected(&stage.address("b0")?)?, "it was cut off");
     Ok(())
@@ -350,7 +355,7 @@ async fn costly(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     asker.meet(&stage.address("b0")?).await?;
     for bytes in [OVERLAY_QUESTION_BYTES_MAX + 1, 1 << 20] {
         let (answer, _) = asker.ask(&stage.address("b0")?, vec![1; bytes].into()).await?;
-        ensure!(answer.is_none(), "a question of {bytes} bytes was answered");
+        ensure!(answer.is_none(), "a request of {bytes} bytes was answered");
     }
     ctx.note(format!("two searches of the costliest kind took {:.1} ms", took.as_secs_f64() * 1e3));
     Ok(())
@@ -368,7 +373,7 @@ async fn search_times<T>(
     let (mut times, mut done) = (Vec::new(), None);
     while done.is_none() || times.len() < scaled(SEARCHES, 10 * SEARCHES) {
         let watch = Watch::start();
-        let url = urls.get(times.len() % urls.len()).context("there are peers")?;
+        let url = urls.get(times.len() % urls.len()).context("no peers")?;
         let searching = search(ctx, url, "lighthuose");
         let mut searching = std::pin::pin!(searching);
         let found = loop {
@@ -379,9 +384,9 @@ async fn search_times<T>(
             }
         };
         times.push(watch.elapsed());
-        ensure!(found.total == 1, "a search beside lies finds {found:?}");
+        ensure!(found.total == 1, "a search during the flood finds {found:?}");
     }
     times.sort_unstable();
-    let slow = times.get(times.len() * 99 / 100).copied().context("there were searches")?;
+    let slow = times.get(times.len() * 99 / 100).copied().context("no searches ran")?;
     Ok((slow, done.context("it has ended")?))
 }

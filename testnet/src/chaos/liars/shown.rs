@@ -116,7 +116,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     calm(stage, &b0, &["stat", &target]).await?;
     calm(stage, &b0, &["rm", &target]).await?;
     ctx.note(format!(
-        "{} names with signs for terminals: each is one line without any",
+        "{} names with terminal control characters each printed as one clean line",
         KEYS.len()
     ));
     Ok(())

@@ -73,7 +73,7 @@ pub(super) fn judge(turns: &[Turn]) -> anyhow::Result<Figures> {
                 figures.dead_holders += usize::from(turn.is_dead);
             }
             None => {
-                ensure!(turn.is_dead, "somebody at lock {} was never served", turn.lock);
+                ensure!(turn.is_dead, "a waiter for lock {} was never served", turn.lock);
                 figures.dead_waiters += 1;
             }
         }

@@ -60,13 +60,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let figures = judge(&turns)?;
     ensure!(
         figures.takeovers * 2 > figures.dead_holders,
-        "of {} holders that died only {} had anybody behind them",
+        "of {} holders that died only {} had a waiter",
         figures.dead_holders,
         figures.takeovers
     );
     ctx.note(format!(
         "{} grants to {CLIENTS} clients in {:.1} s; {} holders and {} waiters died; {} pairs in order of \
-         asking; the next one was served {} ms after a dead one's lease at worst",
+         arrival; the next waiter was served {} ms after a dead holder's lease expired, at worst",
         figures.grants,
         took.as_secs_f64(),
         figures.dead_holders,

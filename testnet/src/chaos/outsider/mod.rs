@@ -92,8 +92,8 @@ impl Outsider {
 
     async fn order<T>(&self, order: impl FnOnce(oneshot::Sender<T>) -> Order) -> anyhow::Result<T> {
         let (done, is_done) = oneshot::channel();
-        self.orders.send(order(done)).await.ok().context("the outsider has ended")?;
-        within(PATIENCE, "an order", is_done).await?.context("the outsider has ended")
+        self.orders.send(order(done)).await.ok().context("the external peer has stopped")?;
+        within(PATIENCE, "an order", is_done).await?.context("the external peer has stopped")
     }
 
     /// Connects to the peer at an address, and waits until it takes gossip.
@@ -101,7 +101,10 @@ impl Outsider {
         let (peer, bare) = named(address)?;
         self.order(|done| Order::Dial { peer, address: bare, done }).await?;
         until(PATIENCE, async || {
-            ensure!(lock(&self.seen).listeners.contains(&peer), "{peer} takes no gossip");
+            ensure!(
+                lock(&self.seen).listeners.contains(&peer),
+                "{peer} is not subscribed to gossip"
+            );
             Ok(())
         })
         .await

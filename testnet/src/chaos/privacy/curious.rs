@@ -118,7 +118,7 @@ pub(super) async fn look(
             Some(Answer::Block(bytes)) if root.matches(&bytes) => {}
             // It was withdrawn meanwhile.
             None => {}
-            Some(answer) => bail!("another answer for {root}: {answer:?}"),
+            Some(answer) => bail!("unexpected response for {root}: {answer:?}"),
         }
     }
     Ok(())

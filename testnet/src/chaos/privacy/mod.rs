@@ -77,7 +77,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
             ensure!(known.own.entries == entries, "{:?} instead of {entries} entries", known.own);
             curious::look(&recorder, address, &mut learned).await?;
         }
-        let latest = learned.standings.last().context("no head was told")?;
+        let latest = learned.standings.last().context("no catalog head was announced")?;
         ensure!(latest.0.sequence == changes, "{latest:?} after {changes} changes");
         Ok(())
     })
@@ -88,22 +88,19 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let private = work.private();
     unseen(&record, &private, &work.public())?;
     ctx.note(format!(
-        "{operations} operations, {changes} of them public: {} private roots and blocks, and no word, tag or name of them in {} KiB that came to an outsider",
+        "{operations} operations, {changes} of them public; none of {} private roots and blocks, nor their names or tags, appeared in {} KiB sent to a non-member",
         private.len(),
         record.bytes() >> 10,
     ));
     drop(recorder);
     let compared = requests(&addresses, &private, &work.public()).await.context("requests")?;
     for comparison in &compared {
-        ensure!(comparison.count >= 2 * ASKERS, "too few answers: {comparison:?}");
+        ensure!(comparison.count >= 2 * ASKERS, "too few responses: {comparison:?}");
     }
-    ensure!(
-        !times::tell_apart(&compared),
-        "answers tell what is there by their time: {compared:?}"
-    );
+    ensure!(!times::tell_apart(&compared), "response times reveal private content: {compared:?}");
     let all = times::together(&compared);
     ctx.note(format!(
-        "{} requests for private content and for none: median {:.3} and {:.3} ms; of two the private one took longer in {:.0} % of cases",
+        "{} requests for private and for missing content: median {:.3} and {:.3} ms; the private request took longer in {:.0} % of cases",
         all.count,
         all.median_there.as_secs_f64() * 1e3,
         all.median_absent.as_secs_f64() * 1e3,
@@ -115,12 +112,12 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 /// Checks that all numbers that were told follow from what is public.
 fn counts(learned: &Learned, changes: u64, entries: u64) -> anyhow::Result<()> {
     for (standing, told) in &learned.standings {
-        ensure!(standing.epoch <= 1, "another beginning of the catalog: {standing:?}");
+        ensure!(standing.epoch <= 1, "unexpected catalog epoch: {standing:?}");
         ensure!(standing.sequence <= changes, "{standing:?} after {changes} changes");
         ensure!(*told <= standing.sequence, "{told} entries after {standing:?}");
     }
     ensure!(learned.sequences.iter().all(|sequence| *sequence <= changes), "a later entry");
-    let last = learned.standings.last().context("no head was told")?;
+    let last = learned.standings.last().context("no catalog head was announced")?;
     ensure!(last.1 == entries, "{last:?} instead of {entries} entries");
     Ok(())
 }
@@ -146,7 +143,7 @@ fn unseen(record: &Record, private: &[Cid], public: &[Cid]) -> anyhow::Result<()
     let text = |found: &&[u8]| String::from_utf8_lossy(found).into_owned();
     ensure!(
         found.is_empty(),
-        "private, and seen: {:?}",
+        "private data leaked: {:?}",
         found.iter().map(text).collect::<Vec<_>>()
     );
     Ok(())
@@ -158,7 +155,7 @@ async fn requests(
     private: &[Cid],
     public: &[Cid],
 ) -> anyhow::Result<Vec<Comparison>> {
-    let address = addresses.first().context("there are peers")?;
+    let address = addresses.first().context("no peers")?;
     let mut askers = Vec::new();
     for _ in 0..ASKERS {
         let asker = Outsider::start(silent(), None).await?;
@@ -191,7 +188,7 @@ async fn requests(
                 Some(answer) => anyhow::bail!("{cid} was answered: {answer:?}"),
             }
         }
-        compared.push(Comparison::of(&times).context("nothing was answered")?);
+        compared.push(Comparison::of(&times).context("no request got a response")?);
     }
     let asker = askers.first().context("there are some")?;
     provided(asker, private, public).await?;
@@ -207,13 +204,13 @@ async fn provided(asker: &Outsider, private: &[Cid], public: &[Cid]) -> anyhow::
                 return Ok(());
             }
         }
-        anyhow::bail!("nobody says that it gives what is public")
+        anyhow::bail!("public content has no provider record")
     })
     .await?;
     for cid in private.iter().take(scaled(5, PROVIDED_MAX)) {
         for key in [name(cid), cid.digest().to_vec(), cid.to_bytes()[2..].to_vec()] {
             let providers = asker.providers(&key).await?;
-            ensure!(providers == 0, "{providers} peers say that they provide {cid}");
+            ensure!(providers == 0, "{providers} peers claim to provide {cid}");
         }
     }
     Ok(())

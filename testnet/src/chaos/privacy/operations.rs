@@ -138,7 +138,7 @@ impl Work {
             self.roots().private.extend(leaves.clone());
         }
         let stored = ask(self.request(prng, Method::PUT, path).body(bytes)).await.done()?;
-        let root = root_of(&stored)?.context("what was stored has a root")?;
+        let root = root_of(&stored)?.context("the stored object has no root CID")?;
         if is_private {
             let mut roots = self.roots();
             roots.private.insert(root);

@@ -209,7 +209,7 @@ impl Client {
         }
         match sizes.keys().next() {
             None => Ok(()),
-            Some(key) => Err(format!("{path} shows {key}, which nobody made")),
+            Some(key) => Err(format!("{path} shows {key}, which was never created")),
         }
     }
 
@@ -247,7 +247,7 @@ impl Client {
             }
             let is_for_good = statuses.iter().any(|status| !matches!(status, 429 | 503));
             if statuses.is_empty() || is_for_good || watch.elapsed() > PATIENCE {
-                return Err(format!("{method} {path} had no answer: {}", faults.join("; ")));
+                return Err(format!("{method} {path} got no response: {}", faults.join("; ")));
             }
             pause(wait).await;
             wait = (2 * wait).min(PAUSE_MAX);

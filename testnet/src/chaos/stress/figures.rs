@@ -34,7 +34,7 @@ impl Figures {
                 f64::from(micros[rank]) / 1e3
             };
             format!(
-                "{what:?}: {} requests; p50 {:.1}, p90 {:.1}, p99 {:.1}, p99.9 {:.1}, most {:.1} ms",
+                "{what:?}: {} requests; p50 {:.1}, p90 {:.1}, p99 {:.1}, p99.9 {:.1}, max {:.1} ms",
                 micros.len(),
                 at(500),
                 at(900),

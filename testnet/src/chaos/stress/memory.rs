@@ -34,7 +34,8 @@ impl Memory {
     ) -> anyhow::Result<T> {
         let look = async {
             loop {
-                let bytes = process::resident_bytes(self.pid).context("it does not run")?;
+                let bytes =
+                    process::resident_bytes(self.pid).context("the daemon is not running")?;
                 // A panic elsewhere leaves a list as it is.
                 self.seen.lock().unwrap_or_else(PoisonError::into_inner).push(bytes);
                 pause(EVERY).await;

@@ -86,7 +86,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
     let again = world.asked_again.load(Ordering::Relaxed);
     ctx.note(format!(
-        "{requests} requests in {:.0} s, {kills} peers killed; asked again {again} times, none failed",
+        "{requests} requests in {:.0} s, {kills} peers killed; {again} retries, none failed",
         took.as_secs_f64(),
     ));
     world.figures.lines().into_iter().for_each(|line| ctx.note(line));

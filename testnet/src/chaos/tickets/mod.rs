@@ -24,7 +24,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![3, 1], clusters: 2, ..UpOptions::default() };
     let mut stage = ctx.stage(&options).await?;
     tickets(ctx, &mut stage).await?;
-    stranger::run(ctx, &stage).await.context("a stranger")?;
+    stranger::run(ctx, &stage).await.context("a non-member peer")?;
     drop(stage);
     // Anew: members that came and went may still have a vote for a moment, and are missed with those that go.
     let mut stage = ctx.stage(&UpOptions::default()).await?;
@@ -89,7 +89,7 @@ async fn tickets(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         remove(ctx, &home, &joined.with_context(|| format!("{}, later", bad.directory))?).await?;
     }
     remove(ctx, &home, &member).await?;
-    ctx.note(format!("{} kinds of tickets that open nothing", all.len() + 1));
+    ctx.note(format!("{} kinds of invalid ticket rejected", all.len() + 1));
     Ok(())
 }
 
@@ -107,7 +107,11 @@ async fn refused(folder: &Path, bad: &Bad) -> anyhow::Result<()> {
     let Ended { err, .. } = ended.expect(bad.status)?;
     let mut told = err.lines().filter(|line| line.starts_with("shoald: "));
     let (line, more) = (told.next().unwrap_or_default(), told.next());
-    ensure!(line.contains(bad.says) && more.is_none(), "it does not say {:?}: {err}", bad.says);
+    ensure!(
+        line.contains(bad.says) && more.is_none(),
+        "the error does not contain {:?}: {err}",
+        bad.says
+    );
     Ok(())
 }
 
@@ -144,7 +148,7 @@ async fn remove(ctx: &Ctx, url: &str, name: &str) -> anyhow::Result<()> {
     let cluster: protocol::api::Cluster =
         serde_json::from_str(&ctx.http.get(&format!("{url}/api/v1/cluster")).await?)?;
     let found = cluster.peers.iter().find(|peer| peer.name == name);
-    let peer = &found.with_context(|| format!("{name} is no member"))?.peer_id;
+    let peer = &found.with_context(|| format!("{name} is not a member"))?.peer_id;
     let request =
         ctx.http.request(Method::DELETE, &format!("{url}/api/v1/cluster/peers/{peer}?force=true"));
     send(request).await?.expect(204)?;

@@ -40,7 +40,10 @@ pub(super) async fn run(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         let content = Content { seed: 100 + seed, size: 200_000 };
         let stored: protocol::api::Object =
             put(&ctx.http, &url, &name, content, &[]).await?.expect(201)?.document()?;
-        all.push((Foreign { name, cid: stored.cid.context("it has a root")? }, content));
+        all.push((
+            Foreign { name, cid: stored.cid.context("the object has no root CID")? },
+            content,
+        ));
     }
     settled(ctx, stage).await?;
     let awake = foreign_to(stage, "a4", &all)?;
@@ -77,7 +80,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         let read = readable(ctx, &at, unread, CUT_OFF).await;
         ensure!(read.is_empty(), "{name} reads {} again", read.join(", "));
         ctx.note(format!(
-            "{name} read nothing from others {} ms after it was told so ({} ms after its removal was asked for)",
+            "{name} lost access {} ms after its removal was confirmed ({} ms after the request)",
             took.as_millis(),
             since.as_millis()
         ));
@@ -97,11 +100,15 @@ async fn settled(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     let took = until(PATIENCE, async || {
         let cluster: Cluster = serde_json::from_str(&ctx.http.get(&url).await?)?;
         let voters = cluster.peers.iter().filter(|peer| peer.raft == "voter").count();
-        ensure!((voters, cluster.peers.len()) == (5, 5), "{voters} vote of {:?}", cluster.peers);
+        ensure!(
+            (voters, cluster.peers.len()) == (5, 5),
+            "{voters} voters among {:?}",
+            cluster.peers
+        );
         Ok(())
     })
     .await?;
-    ctx.note(format!("all five voted after {} ms", took.as_millis()));
+    ctx.note(format!("all five peers were voters after {} ms", took.as_millis()));
     Ok(())
 }
 

@@ -49,7 +49,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     let (refusals_before, watch) = (refusals(stage)?, Watch::start());
     let mut connection = stranger.connect().await?;
     let guest = stranger.ask(&mut connection, GUEST, &[]).await?;
-    ensure!(guest.is_agreed, "not even what is open to everybody was agreed to: {guest:?}");
+    ensure!(guest.is_agreed, "the public protocol was not negotiated: {guest:?}");
     let mut told = 0;
     for number in 0..TRIES {
         if number % STREAMS == 0 {
@@ -58,13 +58,13 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
         let class = Class::ALL[number % Class::ALL.len()];
         let (name, asked) = (protocol_name(cluster, class), question(cid, number)?);
         let answer = stranger.ask(&mut connection, &name, &asked).await?;
-        ensure!(!answer.is_agreed, "try {number}: {name} was agreed to: {answer:?}");
-        ensure!(answer.bytes.is_empty(), "try {number}: {} bytes came", answer.bytes.len());
+        ensure!(!answer.is_agreed, "attempt {number}: {name} was negotiated: {answer:?}");
+        ensure!(answer.bytes.is_empty(), "attempt {number}: received {} bytes", answer.bytes.len());
         if number < GUESSES {
             let answer = stranger.ask(&mut connection, GUEST, &guess(cluster, number)).await?;
             // Who asks too often is not answered.
             let Some(answer) = answer.bytes.get(4..) else { continue };
-            let refusal = decode_answer(answer).err().context("a guessed ticket let it in")?;
+            let refusal = decode_answer(answer).err().context("a guessed ticket was accepted")?;
             ensure!(refusal.kind == Kind::Denied, "a guessed ticket: {refusal}");
             told += 1;
         }
@@ -72,9 +72,9 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     ensure!(told > 0, "none of {GUESSES} guessed tickets was answered");
     let lines = refusals(stage)? - refusals_before;
     let allowed = 1 + watch.elapsed().as_secs() / 60;
-    ensure!(lines as u64 <= allowed, "the log names one stranger {lines} times");
+    ensure!(lines as u64 <= allowed, "the log names one non-member {lines} times");
     ctx.note(format!(
-        "a stranger asked {TRIES} times for a block, and guessed {GUESSES} tickets, of which {told} were answered"
+        "a non-member requested a block {TRIES} times and guessed {GUESSES} tickets, of which {told} got a response"
     ));
     Ok(())
 }
@@ -163,12 +163,12 @@ impl Stranger {
             drop(stream.read_to_end(&mut came).await);
             anyhow::Ok(came)
         };
-        let came = within(PATIENCE, "an answer", driven(connection, exchange)).await??;
+        let came = within(PATIENCE, "a response", driven(connection, exchange)).await??;
         if let Some(bytes) = came.strip_prefix(expected.as_slice()) {
             return Ok(Came { is_agreed: true, bytes: bytes.to_vec() });
         }
         let rest = came.strip_prefix(refused.as_slice());
-        let rest = rest.with_context(|| format!("neither agreed to nor refused: {came:?}"))?;
+        let rest = rest.with_context(|| format!("neither accepted nor refused: {came:?}"))?;
         Ok(Came { is_agreed: false, bytes: rest.to_vec() })
     }
 }

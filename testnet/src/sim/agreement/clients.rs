@@ -65,6 +65,6 @@ pub(super) async fn read(group: &Group, host: &Host) -> bool {
 
 async fn register(meta: &Meta<SimEnv>) -> Result<u64, Fault> {
     let settings = meta.read(Freshness::Latest, |source| query::settings(source)).await?;
-    let none = || Fault::new(Kind::NotFound, "the cluster is not founded");
+    let none = || Fault::new(Kind::NotFound, "the cluster is not initialized");
     settings.map(|settings| settings.grace_ms).ok_or_else(none)
 }

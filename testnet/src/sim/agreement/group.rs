@@ -94,7 +94,7 @@ impl Handler for Doorman {
 
     async fn handle(&self, from: PeerId, request: Request) -> Result<Reply, Fault> {
         let Request::Meta { body } = request else {
-            return Err(Fault::new(Kind::Internal, "nothing else is asked here"));
+            return Err(Fault::new(Kind::Internal, "unexpected request type"));
         };
         Ok(Reply::Meta { body: self.meta.serve(from, body).await? })
     }
@@ -294,7 +294,7 @@ impl Group {
             within(&hosts[0], async move { first.found(command).await }).await
         };
         if let Err(fault) = founded {
-            let detail = format!("the cluster was not founded: {fault}");
+            let detail = format!("cannot create the cluster: {fault}");
             self.history.violated(Property::Heals, detail);
         }
         for host in &hosts[1..] {
@@ -305,7 +305,7 @@ impl Group {
         let wanted = protocol::metadata::voters::voter_count(hosts.len());
         while first.status().voters().len() != wanted {
             if self.world.clock().nanos() >= end {
-                let detail = "the voters were never complete".to_owned();
+                let detail = "the voter set was never complete".to_owned();
                 self.history.violated(Property::Heals, detail);
                 return;
             }
@@ -391,7 +391,7 @@ pub(super) async fn within<T: Send + 'static>(
     host: &Host,
     request: impl Future<Output = Result<T, Fault>> + Send + 'static,
 ) -> Result<T, Fault> {
-    let gone = || Fault::new(Kind::Unavailable, "the process went away");
+    let gone = || Fault::new(Kind::Unavailable, "the process exited");
     let Some(meta) = host.meta() else { return Err(gone()) };
     let (done, outcome) = oneshot::channel();
     meta.env().spawn("client", async move {

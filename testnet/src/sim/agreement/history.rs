@@ -74,7 +74,8 @@ impl History {
                 }
                 drop(shared);
                 if first != digest {
-                    let detail = format!("n{peer} applied another entry at {index} than others");
+                    let detail =
+                        format!("n{peer} applied a different entry at {index} than other peers");
                     self.violated(Property::Agreed, detail);
                 }
             }
@@ -99,7 +100,7 @@ impl History {
             match shared.values.get(&value).copied() {
                 None => Some(format!("write of {value} was acknowledged and never applied")),
                 Some(index) if index <= floor => Some(format!(
-                    "write of {value} took effect at {index}, before it was asked for, at {floor}"
+                    "write of {value} took effect at {index}, before it was requested at {floor}"
                 )),
                 Some(index) => {
                     shared.floor = shared.floor.max(index);

@@ -46,7 +46,7 @@ impl Claims {
             let is_later = other.fence >= claim.fence;
             (is_held || is_later).then(|| {
                 format!(
-                    "lock {lock_number} was granted to {client} (token {}) while {who} has it (token {}) until {} ms",
+                    "lock {lock_number} was granted to {client} (token {}) while {who} holds it (token {}) until {} ms",
                     claim.fence,
                     other.fence,
                     other.until / 1_000_000

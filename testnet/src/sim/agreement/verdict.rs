@@ -60,7 +60,7 @@ async fn answers(group: &Group, host: &Arc<Host>, value: u64, end: u64) {
         }
         if group.world.clock().nanos() >= end {
             let status = host.meta().map(|meta| meta.status());
-            let detail = format!("n{} does not heal: {status:?}", host.number);
+            let detail = format!("n{} did not recover: {status:?}", host.number);
             group.history.violated(Property::Heals, detail);
             return;
         }
@@ -80,7 +80,7 @@ async fn complete(group: &Group, end: u64) {
             }
         }
         if group.world.clock().nanos() >= end {
-            let detail = format!("the voters are not complete: {status:?}");
+            let detail = format!("the voter set is incomplete: {status:?}");
             group.history.violated(Property::Heals, detail);
             return;
         }

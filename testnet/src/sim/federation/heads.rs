@@ -28,20 +28,20 @@ const SEED: u64 = 1;
 
 /// What the columns mean, and what is not in them.
 const NOTES: &[&str] = &[
-    "conns: connections of a peer; mesh: those of them that it passes heads on to",
-    "heads: told since the crash, as often as the daemon does, and one a second for a minute as if something changed somewhere",
-    "in time, in 1 s: living peers of other clusters that knew such a head a minute, and a second, after it was told",
-    "bytes per peer and second, sent before the crash: heads; hints, who says that some are there; asked, the question twice a minute",
-    "(1/4): what hints would be if a quarter of all others were told, as gossipsub does unless it is told otherwise",
-    "a head: what each costs a peer, all copies and hints together, beside what the pace of the daemon reckons with",
-    "heads that were told before the crash and reached everybody then are not counted as delivered",
-    "left out, which makes it look worse than it is:",
-    "  all who die are silent, and are noticed after 20 to 35 s; where only the daemon stopped, connections end at once",
-    "  connections that end are not replaced; where a cluster lost most of its peers, it says nothing any more",
-    "left out, which makes it look better than it is:",
-    "  ways of 5 to 105 ms whatever is on them, one message of 1,000 lost; everybody has as many connections as any other",
-    "  some 90 bytes below each message, what keeps connections open, and the connection to whoever is asked",
-    "  another member speaks for its cluster at once when the one that did has died",
+    "conns: connections per peer; mesh: those on which it forwards catalog heads",
+    "heads: announced since the crash at the daemon's rate, plus one change per second for a minute",
+    "in time, in 1 s: live peers of other clusters that received a head within a minute, and within a second",
+    "bytes sent per peer per second before the crash: heads; hints (gossip announcements); asked (polls, twice a minute)",
+    "(1/4): hint traffic with gossipsub's default of announcing to a quarter of the peers",
+    "per head: bytes per peer for one head, with duplicates and hints, against the daemon's budget",
+    "heads that reached every peer before the crash are not counted as delivered",
+    "pessimistic assumptions:",
+    "  dead peers are silent and detected after 20 to 35 s; a stopped daemon would close its connections at once",
+    "  closed connections are not replaced; a cluster that lost most of its peers stops announcing",
+    "optimistic assumptions:",
+    "  latency is 5 to 105 ms regardless of load, with 0.1% loss; all peers have the same number of connections",
+    "  about 90 bytes of framing per message, keep-alives and connections for polls are not counted",
+    "  another member takes over at once when a cluster's announcing peer dies",
 ];
 
 /// Prints the figures of every size and says whether all targets hold.
@@ -57,7 +57,7 @@ fn print(clusters: &[u32], connections: &[u32], out: &mut dyn Write) -> anyhow::
     writeln!(out, "heads: clusters of {MEMBERS} peers, 30 % of which die at once")?;
     writeln!(
         out,
-        "targets: {} % know a head {} s after it was told; at most {HEAD_BUDGET_BYTES} bytes per peer and second",
+        "targets: {} % receive a head within {} s; at most {HEAD_BUDGET_BYTES} bytes per peer per second",
         DELIVERED_MIN * 100.0,
         IN_TIME_MS / 1_000
     )?;
@@ -76,7 +76,7 @@ fn print(clusters: &[u32], connections: &[u32], out: &mut dyn Write) -> anyhow::
         "asked",
         "sum",
         "(1/4)",
-        "a head"
+        "per head"
     )?;
     let mut all_hold = true;
     for clusters in clusters {
@@ -92,7 +92,7 @@ fn print(clusters: &[u32], connections: &[u32], out: &mut dyn Write) -> anyhow::
     for note in NOTES {
         writeln!(out, "{note}")?;
     }
-    writeln!(out, "{}", if all_hold { "all targets hold" } else { "a target is missed" })?;
+    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
     Ok(all_hold)
 }
 

@@ -56,13 +56,13 @@ impl Way {
 
 /// What the columns mean, and what is not in them.
 const NOTES: &[&str] = &[
-    "recall: of the ten first places of what a search over all names finds, those that are filled by hits with as high a score when only",
-    "  so many clusters are asked; hits with equal scores stand for each other, questions that find nothing are left out; whole: answers with all places filled",
-    "summary: chosen by summaries, as the daemon does; words: by who has most of the words, as filters of words tell;",
-    "  counts: by how many names have each word; largest: by who has most names; truth: by all answers, which is the most that so few clusters have",
-    "bits: of a summary for each of its names; those of one catalog of all names of 500 clusters stand below",
-    "left out, which makes it look better than it is: whoever is asked answers, with its best by the measure of all; no summary is out of date;",
-    "  the age of names, which decides among hits that fit alike; words are what summaries are made of, without accents and scripts that have no blanks",
+    "recall: share of the global top ten matched by equally scored hits when only the given number of clusters",
+    "  is queried; queries without hits are excluded; whole: queries with full recall",
+    "cluster selection: summary: by catalog summary, as in the daemon; words: by query words present, as with Bloom filters;",
+    "  counts: by names per word; largest: by catalog size; truth: by the actual results, an upper bound",
+    "bits: summary bits per name; the figure for one combined catalog of 500 clusters is below",
+    "optimistic assumptions: every queried cluster responds and ranks by global statistics; no summary is stale;",
+    "  object age is ignored; names have no accents, compound words or scripts without spaces",
 ];
 
 /// A cluster beside a question.
@@ -99,12 +99,12 @@ fn print(
 ) -> anyhow::Result<bool> {
     writeln!(
         out,
-        "federation: recall of searches that ask few clusters, {questions} questions at each size"
+        "federation: recall of searches routed to a few clusters, {questions} queries at each size"
     )?;
     write!(
         out,
         "{:>8} {:>6} {:>9} {:>6} | {:>7} |",
-        "clusters", "asked", "names", "bits", "wanted"
+        "clusters", "asked", "names", "bits", "target"
     )?;
     Way::ALL.iter().try_for_each(|way| write!(out, " {:>8}", way.name()))?;
     writeln!(out, " | {:>8} |", "whole")?;
@@ -135,12 +135,12 @@ fn print(
     let summary = summary_of(&language, &names)?;
     writeln!(
         out,
-        "one catalog of {} names: {:.1} bits a name, and {:.1} in memory",
+        "one catalog of {} names: {:.1} bits per name, and {:.1} in memory",
         names.len(),
         summary.0 as f64 * 8.0 / names.len() as f64,
         summary.1.memory() as f64 * 8.0 / names.len() as f64
     )?;
-    writeln!(out, "{}", if all_hold { "all targets hold" } else { "a target is missed" })?;
+    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
     Ok(all_hold)
 }
 
@@ -170,7 +170,7 @@ impl World {
         let questions: Vec<Question> =
             (0..questions).map(|_| question(language, clusters, &mut prng)).collect();
         let wish = |question: &Question| -> anyhow::Result<Wish> {
-            let query = Query::parse(&question.text).context("a question that is none")?;
+            let query = Query::parse(&question.text).context("invalid query")?;
             Ok(Wish::of(&query, |text| text.split_whitespace().map(str::to_owned).collect()))
         };
         let wishes: Vec<Wish> = questions.iter().map(wish).collect::<anyhow::Result<_>>()?;

@@ -112,7 +112,7 @@ impl Process {
             && let Some(life) = self.life.upgrade()
         {
             let peer = life.peer();
-            life.world().fail(format!("{peer} leaves its network events untaken, at {event:?}"));
+            life.world().fail(format!("{peer} is not consuming its network events, at {event:?}"));
         }
     }
 

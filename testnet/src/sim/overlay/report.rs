@@ -17,22 +17,22 @@ const SEED: u64 = 1;
 
 /// What the columns mean, and what is not in them.
 const NOTES: &[&str] = &[
-    "entries: of a table, on average; stale: the share of them whose peers are gone",
-    "hops: requests in a row to the farthest answer, for each lookup; requests: all of a lookup; gone: those to peers that are gone",
-    "seconds: until a lookup ends, with 0.1 s for an answer and 10 s for a peer that is gone and silent",
-    "closest: lookups that ended with the closest living peer; all 20: with all 20 that are",
-    "record: lookups that asked one of the peers that the publisher's lookup had found before peers went",
-    "in 10 s: those that had found the closest, and a record, when the daemon gives up",
-    "left out, which makes it look worse than it is:",
-    "  nobody notices who is gone: a daemon refreshes its table every five minutes, and one that came later takes the place of a silent peer",
-    "  all that are gone are silent: where only the daemon stopped, the dial is refused at once",
-    "left out, which makes it look better than it is:",
-    "  peers go at once, all equally likely; nobody comes, goes or changes tables during lookups",
-    "  nobody lies, no message is lost, everybody reaches everybody; all round trips are equal",
-    "  a refresh finds the closest peers of all without the way to them; each peer refreshed once, after all had joined",
-    "  everybody answers at once, whatever the limits of its connections; addresses are known",
-    "left out besides: ids have 64 bits and are drawn, where those of peers are hashes of 256",
-    "a record is a model of a provider's, of which a daemon keeps a bounded number for others",
+    "entries: mean routing table size; stale: share of entries for departed peers",
+    "hops: longest request chain per lookup; requests: total per lookup; gone: requests to departed peers",
+    "seconds: lookup time, with 0.1 s per response and a 10 s timeout for a departed peer",
+    "closest: lookups that found the closest live peer; all 20: lookups that found the 20 closest",
+    "record: lookups that reached a peer on which the record was stored before the departures",
+    "in 10 s: lookups that found the closest peer, and a record, before the daemon's timeout",
+    "pessimistic assumptions:",
+    "  stale entries are never evicted; a real daemon refreshes its table every five minutes and replaces silent peers",
+    "  departed peers are silent; the host of a stopped daemon would refuse the dial at once",
+    "optimistic assumptions:",
+    "  peers depart together, uniformly at random; membership and tables do not change during lookups",
+    "  all peers are honest and reachable, no message is lost, and all round trips are equal",
+    "  a refresh finds the closest peers without a lookup; each peer refreshes once, after all have joined",
+    "  peers respond at once regardless of connection limits; all addresses are known",
+    "other simplifications: IDs are random 64-bit values instead of 256-bit hashes",
+    "a record models a DHT provider record; a real daemon stores a bounded number of them",
 ];
 
 /// Prints the figures of every size and says whether all targets hold.
@@ -46,7 +46,7 @@ pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
 fn print(sizes: &[u32], lookups: u32, out: &mut dyn Write) -> anyhow::Result<bool> {
     writeln!(
         out,
-        "overlay: {lookups} lookups at each size, after 26 of 100 peers went; median/p99/max"
+        "overlay: {lookups} lookups at each size, after 26% of peers departed; median/p99/max"
     )?;
     writeln!(
         out,
@@ -80,7 +80,7 @@ fn print(sizes: &[u32], lookups: u32, out: &mut dyn Write) -> anyhow::Result<boo
     for note in NOTES {
         writeln!(out, "{note}")?;
     }
-    writeln!(out, "{}", if all_hold { "all targets hold" } else { "a target is missed" })?;
+    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
     Ok(all_hold)
 }
 

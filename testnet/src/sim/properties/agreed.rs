@@ -18,7 +18,7 @@ impl Log {
         let first = self.entries.entry(index).or_insert_with(|| bytes.to_vec());
         (first != bytes).then(|| {
             let (first, second) = (shown(first), shown(bytes));
-            format!("entry {index} was carried out as {first} and as {second}")
+            format!("entry {index} was applied as {first} and as {second}")
         })
     }
 }

@@ -13,7 +13,7 @@ pub fn piece(expected: &Bytes, offset: u64, piece: &[u8]) -> Option<String> {
     let wrong = right.and_then(|right| right.iter().zip(piece).position(|(a, b)| a != b));
     Some(match wrong {
         Some(at) => format!("the byte at {} is wrong", begin + at),
-        None => format!("{} bytes at {offset} reach behind the end", piece.len()),
+        None => format!("{} bytes at {offset} extend past the end", piece.len()),
     })
 }
 
@@ -41,7 +41,7 @@ mod tests {
         assert_eq!(piece(&object, 3, b""), None);
         assert!(piece(&object, 3, b"tint").unwrap().contains("byte at 4"));
         assert!(piece(&object, 2, b"tent").is_some());
-        assert!(piece(&object, 5, b"ntx").unwrap().contains("behind"));
+        assert!(piece(&object, 5, b"ntx").unwrap().contains("past the end"));
         assert!(size(&object, 7).is_none() && size(&object, 8).is_some());
         assert!(end(7, 7).is_none() && end(7, 6).is_some());
     }

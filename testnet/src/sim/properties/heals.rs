@@ -17,7 +17,10 @@ pub fn judge(what: &str, late: bool, at_millis: u64) -> Option<Violation> {
     late.then(|| Violation {
         property: Property::Heals,
         at_millis,
-        detail: format!("{what} did not work within {} s of calm", HEAL_WITHIN.as_secs()),
+        detail: format!(
+            "{what} did not succeed within {} s after the faults stopped",
+            HEAL_WITHIN.as_secs()
+        ),
     })
 }
 

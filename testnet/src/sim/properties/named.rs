@@ -73,7 +73,7 @@ impl Story<'_> {
         });
         let newest = known.max()?;
         (newest >= version)
-            .then(|| format!("version {version} is not behind {newest}, which was there before"))
+            .then(|| format!("version {version} is not greater than the earlier version {newest}"))
     }
 
     fn write(&self, request: &Request, now: Seen, replaced: Option<u64>) -> Option<String> {
@@ -83,10 +83,10 @@ impl Story<'_> {
         }
         let twins = self.requests.iter().filter(|other| other.version() == Some(version));
         if twins.count() > 1 {
-            return Some(format!("version {version} was given twice"));
+            return Some(format!("version {version} was assigned twice"));
         }
         let What::Write { condition, .. } = request.what else {
-            return Some(format!("version {version} was written by what is no write"));
+            return Some(format!("version {version} was written by a request that is not a write"));
         };
         let holds = match condition {
             Condition::Anyhow => true,
@@ -94,7 +94,7 @@ impl Story<'_> {
             Condition::Version(wanted) => replaced == Some(wanted),
         };
         if !holds {
-            return Some(format!("version {version} replaced {replaced:?} against {condition:?}"));
+            return Some(format!("version {version} replaced {replaced:?} despite {condition:?}"));
         }
         let between = |other: &&Request| {
             let at = other.version();
@@ -128,7 +128,7 @@ impl Story<'_> {
                 return Some(format!("version {version} was found with content {root}"));
             }
             if ended < request.begun && at > version {
-                return Some(format!("version {version} was found after {at} was told of"));
+                return Some(format!("version {version} was found after {at} was observed"));
             }
         }
         let may_have_written = |other: &Request| {
@@ -148,7 +148,8 @@ impl Story<'_> {
     fn absent(&self, request: &Request, floor: Option<u64>) -> Option<String> {
         let floor = floor?;
         let excused = self.may_be_deleted(floor, u64::MAX, request.ended);
-        (!excused).then(|| format!("nothing was found after version {floor}, which nobody deleted"))
+        (!excused)
+            .then(|| format!("nothing was found after version {floor}, which was never deleted"))
     }
 
     /// A write on the condition of absence is refused only where something may have been.
@@ -165,7 +166,7 @@ impl Story<'_> {
             writes && happened && other.begun <= request.ended
         };
         let excused = self.requests.iter().any(may_be_there);
-        (!excused).then(|| "a name that nobody wrote was refused as taken".to_owned())
+        (!excused).then(|| "a key that was never written was rejected as existing".to_owned())
     }
 }
 

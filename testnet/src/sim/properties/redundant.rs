@@ -18,7 +18,7 @@ pub fn judge(lacking: u64, what: &str, at_millis: u64) -> Option<Violation> {
         property: Property::Heals,
         at_millis,
         detail: format!(
-            "{lacking} references lack a copy after {} s of calm: {what}",
+            "{lacking} references are under-replicated {} s after the faults stopped: {what}",
             REDUNDANT_WITHIN.as_secs()
         ),
     })

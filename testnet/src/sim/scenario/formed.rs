@@ -49,7 +49,7 @@ pub(super) async fn until(cluster: &Cluster, what: &str, is_so: impl Fn() -> boo
 pub(super) async fn join(cluster: &Cluster, host: &Arc<Host>) {
     operator::invite(cluster, &cluster.hosts()[0], host).await;
     host.boot();
-    until(cluster, "a newcomer is let in", || host.node().is_some()).await;
+    until(cluster, "a new peer is admitted", || host.node().is_some()).await;
 }
 
 /// Says whether a peer leads, as far as it knows.

@@ -42,7 +42,7 @@ pub(super) async fn judge(cluster: &Arc<Cluster>) -> Option<Violation> {
     loop {
         let lacking = look(cluster).await.unwrap_or_else(|fault| Lacking {
             references: 1,
-            example: format!("nobody knows which ({fault})"),
+            example: format!("cannot identify the blocks ({fault})"),
         });
         if lacking.references == 0 || clock.nanos() >= deadline {
             let at_millis = clock.nanos() / 1_000_000;
@@ -120,5 +120,5 @@ async fn referenced(
 }
 
 fn silent() -> Fault {
-    Fault::new(Kind::Unavailable, "a peer gave no answer")
+    Fault::new(Kind::Unavailable, "a peer did not respond")
 }

@@ -98,7 +98,7 @@ fn expect_written(outcome: Outcome) -> Result<Written, Fault> {
 }
 
 fn another(outcome: &Outcome) -> Fault {
-    Fault::new(Kind::Internal, format!("another answer: {outcome:?}"))
+    Fault::new(Kind::Internal, format!("unexpected response: {outcome:?}"))
 }
 
 /// Asks for the current version of a name, and notes what was told.
@@ -195,7 +195,7 @@ impl Asker {
                 let bytes = Bytes::from([before, more].concat());
                 if oracle.learn(&bytes) != outcome.root {
                     let detail =
-                        format!("version {} has other bytes than were added", outcome.version);
+                        format!("version {} does not contain the appended bytes", outcome.version);
                     oracle.violated(Property::Genuine, detail);
                 }
             }
@@ -297,7 +297,7 @@ impl Asker {
             let options = UploadOptions::default();
             let cid = node.pin_content(actor(), request, source, options).await?.root.cid;
             if cut.is_some() {
-                let detail = format!("upload {cid} was acknowledged without its end");
+                let detail = format!("upload {cid} was acknowledged although it was incomplete");
                 cluster.oracle.violated(Property::Genuine, detail);
             }
             let object = Object { cid, bytes, gateway: host.number };
@@ -374,7 +374,7 @@ fn source(
             env.sleep_until(env.now().after(Duration::from_millis(prng.below(50)))).await;
         }
         if cut.is_some_and(|cut| sent >= cut) {
-            let gone = Fault::new(Kind::Invalid, "the client went away");
+            let gone = Fault::new(Kind::Invalid, "the client disconnected");
             return Some((Err(gone), (env, Bytes::new(), prng, usize::MAX)));
         }
         if sent >= bytes.len() {

@@ -117,7 +117,7 @@ async fn serves(
         });
         late.extend(verdict(cluster, what, outcome.await));
     }
-    let bytes = Bytes::from(format!("after the storm, through {}", host.number));
+    let bytes = Bytes::from(format!("after the faults, through {}", host.number));
     let what = format!("upload through n{}", host.number);
     let outcome = until(cluster, deadline, async || {
         let asker = Asker { cluster: Arc::clone(cluster), host: Arc::clone(&host) };
@@ -244,7 +244,7 @@ async fn until(
 }
 
 fn answered<T>(outcome: Option<Result<T, Fault>>) -> Result<T, Fault> {
-    outcome.unwrap_or_else(|| Err(Fault::new(Kind::Unavailable, "the peer gave no answer")))
+    outcome.unwrap_or_else(|| Err(Fault::new(Kind::Unavailable, "the peer did not respond")))
 }
 
 /// Downloads content through one peer; where nobody knows what it should be, its hashes have to do.

@@ -145,7 +145,10 @@ fn simulate(seed: u64, peers: usize, start: Start, delay: f64, way: Way) -> Figu
 /// # Errors
 /// When `out` cannot be written.
 pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
-    writeln!(out, "steal: {JOBS_PER_PEER} jobs a peer, means of {SEEDS} seeds; all idle before")?;
+    writeln!(
+        out,
+        "steal: {JOBS_PER_PEER} jobs per peer, means of {SEEDS} seeds; all peers start idle"
+    )?;
     writeln!(
         out,
         "targets: makespan <= {MAKESPAN_MAX:?} for {PEERS:?} peers at a delay of {}, messages <= {MESSAGES_MAX} at both",
@@ -179,14 +182,14 @@ pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     }
     writeln!(
         out,
-        "start: all work on one peer; nine tenths of it on a tenth of the peers, evenly spaced (90/10) or at random places (random)"
+        "start: all jobs on one peer, or 90% of them on 10% of the peers, evenly spaced (90/10) or randomly placed (random)"
     )?;
     writeln!(
         out,
-        "makespan: over the ideal, which is all work over all peers; worst: of the seeds"
+        "makespan: completion time / ideal (total work / peers); worst: maximum over the seeds"
     )?;
-    writeln!(out, "messages: of any kind for each job, from when the work comes until it is done")?;
-    writeln!(out, "{}", if all_hold { "all targets hold" } else { "a target is missed" })?;
+    writeln!(out, "messages: messages of all kinds per job, from submission to completion")?;
+    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
     Ok(all_hold)
 }
 

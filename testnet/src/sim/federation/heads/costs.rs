@@ -45,7 +45,7 @@ impl Costs {
         let other = known(2, &heads);
         let asked = |differ: usize| asked(&known(1, &heads[..heads.len() - differ]), &other);
         let asked = (0..=DIFFER_MAX.min(heads.len() - 1)).map(asked).collect::<anyhow::Result<_>>();
-        let head = heads.first().context("there is a cluster")?.len() + FRAME_BYTES;
+        let head = heads.first().context("no cluster")?.len() + FRAME_BYTES;
         Ok(Self { head: head as f64, asked: asked? })
     }
 
@@ -80,7 +80,7 @@ fn head(cluster: u32) -> anyhow::Result<Bytes> {
     };
     let head = Head {
         key: key.public(),
-        name: DisplayName::new("somewhere").context("it is a name")?,
+        name: DisplayName::new("somewhere").context("invalid name")?,
         standing: Standing { epoch: 1, sequence: 10_000 },
         entries: 10_000,
         peers: MEMBERS,

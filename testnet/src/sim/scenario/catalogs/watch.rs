@@ -85,7 +85,8 @@ impl Watch {
                 let back: Vec<u64> = now.intersection(&seen.gone).copied().collect();
                 if !back.is_empty() && seen.now != now {
                     let (own, number, other) = place;
-                    let detail = format!("{back:?} of cluster {other} came back at {own}.{number}");
+                    let detail =
+                        format!("{back:?} of cluster {other} reappeared at {own}.{number}");
                     self.clusters[own].1.oracle.violated(Property::Withdrawn, detail);
                 }
                 seen.now = now;
@@ -118,7 +119,7 @@ impl Watch {
         for (number, (_, cluster)) in self.clusters.iter().enumerate() {
             match published_by(cluster).await {
                 Some(all) => published.push(all),
-                None => return vec![format!("cluster {number} does not say what it publishes")],
+                None => return vec![format!("cannot list the public objects of cluster {number}")],
             }
         }
         let wrong = |((own, number, other), host, id): (_, Arc<Host>, _)| {
