@@ -2,9 +2,10 @@
 //!
 //! Never: decides what is alike, or what comes first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::catalog::{Entry, EntryId};
+use protocol::search::part_term;
 use protocol::{ClusterId, Fault, Kind};
 use serde::{Deserialize, Serialize};
 use tantivy::TantivyDocument;
@@ -13,10 +14,7 @@ use tantivy::schema::{
     TextOptions, Value,
 };
 
-use super::words::Words;
-
-/// Name of the way in which texts are divided into words.
-const WORDS: &str = "shoal_words";
+use super::words::{PARTS_TOKENIZER, WORDS_TOKENIZER, Words, has_compound};
 
 /// What stands between the parts of a term: in no name, and before all that are, so that ids are in the order of names.
 const SEPARATOR: char = '\0';
@@ -137,6 +135,10 @@ pub(super) struct Searched {
     pub(super) name: Field,
     /// Words of tags and content type.
     pub(super) words: Field,
+    /// Word parts of the texts in `name` that contain a compound word.
+    pub(super) name_parts: Field,
+    /// The same for `words`.
+    pub(super) word_parts: Field,
     pub(super) tag: Field,
     pub(super) content_type: Field,
     pub(super) bucket: Field,
@@ -165,22 +167,32 @@ pub(super) const MODIFIED: &str = "modified";
 /// Name of the field with the version, by which it is seen whether a document is as the object is.
 pub(super) const VERSION: &str = "version";
 
-/// The version of the fields and of what is kept: an index of another one is made anew.
-pub(super) const LAYOUT: u32 = 6;
+/// Version of the schema, tokenizers and files. It names the directory of the index.
+pub(super) const LAYOUT: u32 = 7;
+/// The layout without word parts and metadata checksums. It stores documents in the same JSON.
+pub(super) const PREVIOUS_LAYOUT: u32 = 6;
+
+fn add_text(doc: &mut TantivyDocument, (whole, parts): (Field, Field), text: &str) {
+    doc.add_text(whole, text);
+    if has_compound(text) {
+        doc.add_text(parts, text);
+    }
+}
 
 impl Searched {
     fn add(&self, doc: &mut TantivyDocument, document: &Document) {
+        let (names, words) = ((self.name, self.name_parts), (self.words, self.word_parts));
         // Two values: no phrase goes across.
-        doc.add_text(self.name, &document.key);
-        doc.add_text(self.name, &document.bucket);
+        add_text(doc, names, &document.key);
+        add_text(doc, names, &document.bucket);
         for (name, value) in &document.tags {
-            doc.add_text(self.words, name);
-            doc.add_text(self.words, value);
+            add_text(doc, words, name);
+            add_text(doc, words, value);
             doc.add_text(self.tag, tag_term(name, None));
             doc.add_text(self.tag, tag_term(name, Some(value)));
         }
         let content_type = type_of(&document.content_type);
-        doc.add_text(self.words, &content_type);
+        add_text(doc, words, &content_type);
         if let Some((major, _)) = content_type.split_once('/') {
             doc.add_text(self.content_type, major);
         }
@@ -194,12 +206,16 @@ impl Fields {
     pub(super) fn new() -> Self {
         let mut schema = Schema::builder();
         let indexing = TextFieldIndexing::default()
-            .set_tokenizer(WORDS)
+            .set_tokenizer(WORDS_TOKENIZER)
             .set_index_option(IndexRecordOption::WithFreqsAndPositions);
+        let parts = indexing.clone().set_tokenizer(PARTS_TOKENIZER).set_fieldnorms(false);
+        let parts = TextOptions::default().set_indexing_options(parts);
         let text = TextOptions::default().set_indexing_options(indexing);
         let mut searched = |of: &str| Searched {
             name: schema.add_text_field(&format!("{of}name"), text.clone()),
             words: schema.add_text_field(&format!("{of}words"), text.clone()),
+            name_parts: schema.add_text_field(&format!("{of}name_parts"), parts.clone()),
+            word_parts: schema.add_text_field(&format!("{of}word_parts"), parts.clone()),
             tag: schema.add_text_field(&format!("{of}tag"), STRING),
             content_type: schema.add_text_field(&format!("{of}content_type"), STRING),
             bucket: schema.add_text_field(&format!("{of}bucket"), STRING),
@@ -244,11 +260,13 @@ impl Fields {
     }
 
     /// Returns what was kept of an object.
-    pub(super) fn kept(&self, doc: &TantivyDocument) -> Result<Document, Fault> {
-        let bytes = doc.get_first(self.kept).and_then(|value| value.as_bytes());
-        let corrupt =
-            |why: String| Fault::new(Kind::Corrupt, format!("a document of the index: {why}"));
-        let bytes = bytes.ok_or_else(|| corrupt("nothing was kept".to_owned()))?;
+    pub(super) fn kept(doc: &TantivyDocument) -> Result<Document, Fault> {
+        // The only stored field. Its number differs between layouts.
+        let bytes = doc.field_values().find_map(|(_, value)| value.as_bytes());
+        let corrupt = |why: String| {
+            Fault::new(Kind::Corrupt, format!("corrupt document in the search index: {why}"))
+        };
+        let bytes = bytes.ok_or_else(|| corrupt("the stored field is missing".to_owned()))?;
         serde_json::from_slice(bytes).map_err(|error| corrupt(error.to_string()))
     }
 }
@@ -270,17 +288,29 @@ impl Words {
     /// Returns the words of an entry's name, and of what else it is found by, as the index has them.
     #[must_use]
     pub fn of_entry(&mut self, entry: &Entry) -> (Vec<String>, Vec<String>) {
-        let mut all = |texts: Vec<&str>| texts.into_iter().flat_map(|text| self.of(text)).collect();
-        let content_type = type_of(entry.content_type.as_str());
-        let tags = entry.tags.as_map().iter().flat_map(|(name, value)| [&name[..], &value[..]]);
-        (
-            all(vec![entry.key.as_str(), entry.bucket.as_str()]),
-            all(tags.chain([&content_type[..]]).collect()),
-        )
+        map_texts(entry, |texts| texts.iter().flat_map(|text| self.of(text)).collect())
+    }
+
+    /// Returns the terms that a catalog summary lists for an entry. Whole words come first, so the
+    /// limit on terms per name drops parts before it drops words.
+    pub(crate) fn summary_terms(&mut self, entry: &Entry) -> (Vec<String>, Vec<String>) {
+        map_texts(entry, |texts| {
+            let mut terms: Vec<String> = texts.iter().flat_map(|text| self.of(text)).collect();
+            let mut seen: BTreeSet<String> = terms.iter().cloned().collect();
+            let compounds = texts.iter().filter(|text| has_compound(text));
+            // Backwards: the file name says more than the folders before it.
+            let parts = compounds.flat_map(|text| self.part_tokens(text).into_iter().rev());
+            let parts = parts.filter(|part| seen.insert(part.text.clone()));
+            terms.extend(parts.map(|part| part_term(&part.text)));
+            terms
+        })
     }
 }
 
-/// Returns the name under which the fields ask for [`super::words::analyzer`].
-pub(super) const fn analyzer_name() -> &'static str {
-    WORDS
+/// Maps the texts of an entry's name, then those of its tags and content type.
+fn map_texts<T>(entry: &Entry, mut map: impl FnMut(&[&str]) -> T) -> (T, T) {
+    let content_type = type_of(entry.content_type.as_str());
+    let tags = entry.tags.as_map().iter().flat_map(|(name, value)| [&name[..], &value[..]]);
+    let rest: Vec<&str> = tags.chain([&content_type[..]]).collect();
+    (map(&[entry.key.as_str(), entry.bucket.as_str()]), map(&rest))
 }

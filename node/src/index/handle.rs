@@ -6,33 +6,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use protocol::search::Query;
 use protocol::{Cid, ClusterId, Fault, Kind, WallTime};
 use tantivy::collector::{Count, TopDocs};
-use tantivy::directory::MmapDirectory;
-use tantivy::indexer::LogMergePolicy;
 use tantivy::query::{
     Bm25StatisticsProvider, BooleanQuery, Occur, Query as TantivyQuery, TermQuery,
 };
 use tantivy::schema::{Field, IndexRecordOption};
 use tantivy::{
-    DocId, DocSet, IndexReader, IndexWriter, ReloadPolicy, Score, Searcher, SegmentReader,
-    TERMINATED, TantivyDocument, TantivyError, Term,
+    DocId, DocSet, IndexWriter, Score, Searcher, SegmentReader, TERMINATED, TantivyError, Term,
 };
 use tracing::warn;
 
-use super::document::{Document, Fields, Id, LAYOUT, MODIFIED, VERSION, analyzer_name};
+use super::document::{Document, Fields, Id, MODIFIED, VERSION};
+use super::integrity::Health;
 use super::query;
-use super::words::analyzer;
-
-/// Memory of the writer between two commits: the least that tantivy takes, and some.
-const WRITER_BYTES: usize = 20 << 20;
-
-/// The part of a segment that may be of documents that were removed before it is written anew: without a bound they would stay until there are
-/// as many segments again, and whoever changes what he publishes would take several times his part of the disk.
-const REMOVED_MAX: f32 = 0.3;
+use super::storage::Storage;
 
 /// How much more something counts that was written just now, and how long until that is half of it.
 const FRESH_BOOST: f64 = 0.25;
@@ -82,12 +73,15 @@ pub struct Found {
 
 /// An index. Clones are handles to the same one.
 #[derive(Clone)]
-pub struct Index(Arc<Inner>);
+pub struct Index(pub(super) Arc<Inner>);
 
-struct Inner {
-    index: tantivy::Index,
-    reader: IndexReader,
-    fields: Fields,
+pub(super) struct Inner {
+    /// `None` for an index in memory.
+    pub(super) folder: Option<PathBuf>,
+    /// Replaced when the index is rebuilt.
+    pub(super) storage: RwLock<Arc<Storage>>,
+    pub(super) health: Arc<Health>,
+    pub(super) fields: Fields,
     /// None before the first change, and after one that failed.
     writer: Mutex<Option<IndexWriter>>,
 }
@@ -99,30 +93,18 @@ impl fmt::Debug for Index {
 }
 
 impl Index {
-    /// Opens the index in a folder, which is made where there is none. One that cannot be read, or is of another layout, is
-    /// removed: all of it is derived.
+    /// Opens or creates the index in a folder and verifies its checksums. An outdated or corrupt
+    /// index is rebuilt from its stored documents, or emptied if that is not possible.
     ///
     /// # Errors
     /// [`Kind::Internal`] when the folder cannot be written.
     pub fn open(folder: &Path) -> Result<Self, Fault> {
-        // Another layout is another folder.
-        let place = folder.join(LAYOUT.to_string());
-        match Self::open_at(&place) {
-            Ok(index) => Ok(index),
-            Err(error) => {
-                warn!(err = %error, "the index of names cannot be read, and is made anew");
-                remove(&place)?;
-                Self::open_at(&place).map_err(|error| failed(&error))
-            }
-        }
-    }
-
-    fn open_at(place: &PathBuf) -> Result<Self, TantivyError> {
-        std::fs::create_dir_all(place)?;
         let fields = Fields::new();
-        let index =
-            tantivy::Index::open_or_create(MmapDirectory::open(place)?, fields.schema.clone())?;
-        Self::over(index, fields)
+        let storage = Storage::open(folder, &fields).map_err(|error| {
+            let detail = format!("cannot open the search index in {}: {error}", folder.display());
+            Fault::new(Kind::Internal, detail)
+        })?;
+        Ok(Self::new(Some(folder.to_owned()), storage, fields))
     }
 
     /// Returns an empty index in memory.
@@ -131,14 +113,21 @@ impl Index {
     /// [`Kind::Internal`] when it cannot be made.
     pub fn in_memory() -> Result<Self, Fault> {
         let fields = Fields::new();
-        Self::over(tantivy::Index::create_in_ram(fields.schema.clone()), fields)
-            .map_err(|error| failed(&error))
+        let storage = Storage::in_memory(&fields).map_err(|error| failed(&error))?;
+        Ok(Self::new(None, storage, fields))
     }
 
-    fn over(index: tantivy::Index, fields: Fields) -> Result<Self, TantivyError> {
-        index.tokenizers().register(analyzer_name(), analyzer());
-        let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual).try_into()?;
-        Ok(Self(Arc::new(Inner { index, reader, fields, writer: Mutex::new(None) })))
+    fn new(folder: Option<PathBuf>, storage: Storage, fields: Fields) -> Self {
+        let (storage, writer) = (RwLock::new(Arc::new(storage)), Mutex::new(None));
+        Self(Arc::new(Inner { folder, storage, health: Arc::default(), fields, writer }))
+    }
+
+    pub(super) fn storage(&self) -> Arc<Storage> {
+        Arc::clone(&self.0.storage.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn searcher(&self) -> Searcher {
+        self.storage().reader.searcher()
     }
 
     /// Returns how far it reflects what the cluster agrees on: every change below this place in the log. 0 for an index that
@@ -147,14 +136,15 @@ impl Index {
     /// # Errors
     /// [`Kind::Internal`] when it cannot be read.
     pub fn position(&self) -> Result<u64, Fault> {
-        let metas = self.0.index.load_metas().map_err(|error| failed(&error))?;
+        let metas =
+            self.checked(|| self.storage().index.load_metas().map_err(|error| failed(&error)))?;
         Ok(metas.payload.and_then(|text| text.parse().ok()).unwrap_or(0))
     }
 
     /// Returns the objects in it.
     #[must_use]
     pub fn documents(&self) -> u64 {
-        self.0.reader.searcher().num_docs()
+        self.searcher().num_docs()
     }
 
     /// Takes changes, which are found from the next commit on.
@@ -194,7 +184,7 @@ impl Index {
             commit.set_payload(&position.to_string());
             commit.commit().map(drop).map_err(|error| failed(&error))
         })?;
-        self.0.reader.reload().map_err(|error| failed(&error))
+        self.checked(|| self.storage().reader.reload().map_err(|error| failed(&error)))
     }
 
     /// Does something with the writer. One that failed is not used again: it may be anyhow.
@@ -203,19 +193,14 @@ impl Index {
         what: impl FnOnce(&mut IndexWriter) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let mut writer = self.lock();
-        let open = match writer.as_mut() {
-            Some(open) => open,
+        let outcome = self.checked(|| match writer.as_mut() {
+            Some(open) => what(open),
             None => {
-                let opened =
-                    self.0.index.writer_with_num_threads::<TantivyDocument>(1, WRITER_BYTES);
-                let opened = opened.map_err(|error| failed(&error))?;
-                let mut merges = LogMergePolicy::default();
-                merges.set_del_docs_ratio_before_merge(REMOVED_MAX);
-                opened.set_merge_policy(Box::new(merges));
-                writer.insert(opened)
+                let opened = self.storage().writer().map_err(|error| failed(&error))?;
+                opened.set_merge_policy(self.merge_policy());
+                what(writer.insert(opened))
             }
-        };
-        let outcome = what(open);
+        });
         if outcome.is_err() {
             *writer = None;
         }
@@ -236,7 +221,7 @@ impl Index {
         if let Some(writer) = self.lock().take()
             && let Err(error) = writer.wait_merging_threads()
         {
-            warn!(err = %error, "the index of names was not tidied");
+            warn!(err = %error, "cannot finish merging search index segments");
         }
     }
 
@@ -252,9 +237,10 @@ impl Index {
         limit: usize,
     ) -> Result<Vec<(Id, u64)>, Fault> {
         let mut found = BTreeSet::new();
-        for segment in self.0.reader.searcher().segment_readers() {
-            let some = self.ids_of(segment, (after, last), limit);
-            found.extend(some.map_err(|error| failed(&error))?);
+        for segment in self.searcher().segment_readers() {
+            let read =
+                || self.ids_of(segment, (after, last), limit).map_err(|error| failed(&error));
+            found.extend(self.checked(read)?);
         }
         Ok(found.into_iter().take(limit).collect())
     }
@@ -300,9 +286,8 @@ impl Index {
     /// [`Kind::Internal`] when it cannot be read.
     pub fn search(&self, query: &Query, page: Page, now: WallTime) -> Result<Found, Fault> {
         let asked = query::of(query, &self.0.fields);
-        let searcher = self.0.reader.searcher();
-        let found = self.search_in(&asked, &searcher, page, now.as_unix_millis());
-        found.map_err(|error| failed(&error))?
+        let searcher = self.searcher();
+        self.search_in(&asked, &searcher, page, now.as_unix_millis())
     }
 
     /// Searches entries of other clusters; of these alone, if `among` names some. Of very many words that are alike not all are found, so
@@ -318,9 +303,8 @@ impl Index {
         now: WallTime,
     ) -> Result<Found, Fault> {
         let asked = query::of_others(query, among, &self.0.fields);
-        let searcher = self.0.reader.searcher();
-        let found = self.search_in(&asked, &searcher, page, now.as_unix_millis());
-        found.map_err(|error| failed(&error))?
+        let searcher = self.searcher();
+        self.search_in(&asked, &searcher, page, now.as_unix_millis())
     }
 
     /// Searches this index and entries of other clusters in `others`, as [`Self::search`] and [`Self::search_others`] do, and measures
@@ -335,12 +319,12 @@ impl Index {
         page: Page,
         now: WallTime,
     ) -> Result<[Found; 2], Fault> {
-        let all = Together([self.0.reader.searcher(), others.0.reader.searcher()]);
+        let all = Together([self.searcher(), others.searcher()]);
         let now = now.as_unix_millis();
         let ours = self.search_in(&query::of(query, &self.0.fields), &all, page, now);
         let asked = query::of_others(query, among, &others.0.fields);
         let theirs = others.search_in(&asked, &all, page, now);
-        Ok([ours.map_err(|error| failed(&error))??, theirs.map_err(|error| failed(&error))??])
+        Ok([ours?, theirs?])
     }
 
     /// Searches what is public alone, for those who are to learn nothing of the rest, not even by how long it takes: how rare a word is
@@ -351,8 +335,7 @@ impl Index {
     pub fn search_public(&self, query: &Query, page: Page, now: WallTime) -> Result<Found, Fault> {
         let fields = &self.0.fields;
         let asked = query::of_public(query, fields);
-        let found = self.search_in(&asked, &AllAlike, page, now.as_unix_millis());
-        found.map_err(|error| failed(&error))?
+        self.search_in(&asked, &AllAlike, page, now.as_unix_millis())
     }
 
     /// Searches documents that are not in the index, by its measure: what others say that fits is found here if it does.
@@ -370,9 +353,8 @@ impl Index {
         beside.change(documents.into_iter().map(Box::new).map(IndexChange::Put).collect())?;
         beside.commit(0)?;
         let asked = query::of(query, &self.0.fields);
-        let all = Together([self.0.reader.searcher(), beside.0.reader.searcher()]);
-        let found = beside.search_in(&asked, &all, page, now.as_unix_millis());
-        found.map_err(|error| failed(&error))?
+        let all = Together([self.searcher(), beside.searcher()]);
+        beside.search_in(&asked, &all, page, now.as_unix_millis())
     }
 
     /// Returns an entry of each cluster that lists content of this root, of so many clusters or some more: one that lists it often
@@ -391,9 +373,9 @@ impl Index {
             let mut asked = vec![(Occur::Must, is(fields.cid, root.to_string()))];
             let known = found.keys().map(|cluster: &ClusterId| cluster.to_string());
             asked.extend(known.map(|cluster| (Occur::MustNot, is(fields.cluster, cluster))));
-            let searcher = self.0.reader.searcher();
+            let searcher = self.searcher();
             let others = self.search_in(&BooleanQuery::new(asked), &searcher, page, 0);
-            let others = others.map_err(|error| failed(&error))??.hits;
+            let others = others?.hits;
             let (is_last, before) = (others.len() < LISTED_PAGE, found.len());
             for document in others.into_iter().map(|hit| hit.document) {
                 if let Some((cluster, _)) = document.listed {
@@ -412,9 +394,8 @@ impl Index {
         statistics: &dyn Bm25StatisticsProvider,
         page: Page,
         now_ms: u64,
-    ) -> Result<Result<Found, Fault>, TantivyError> {
-        let fields = &self.0.fields;
-        let searcher = self.0.reader.searcher();
+    ) -> Result<Found, Fault> {
+        let searcher = self.searcher();
         let top = TopDocs::with_limit(page.limit.max(1)).and_offset(page.after);
         let ranked = top.tweak_score(move |segment: &SegmentReader| {
             let modified = segment.fast_fields().u64(MODIFIED).ok();
@@ -425,16 +406,17 @@ impl Index {
                 (f64::from(score) * (1.0 + FRESH_BOOST * freshness), modified)
             }
         });
-        let (best, total) =
-            searcher.search_with_statistics_provider(asked, &(ranked, Count), statistics)?;
-        let mut hits = Vec::with_capacity(best.len());
-        for ((score, _), address) in best {
-            match fields.kept(&searcher.doc(address)?) {
-                Ok(document) => hits.push(Hit { document, score }),
-                Err(fault) => return Ok(Err(fault)),
+        self.checked(|| {
+            let (best, total) = searcher
+                .search_with_statistics_provider(asked, &(ranked, Count), statistics)
+                .map_err(|error| failed(&error))?;
+            let mut hits = Vec::with_capacity(best.len());
+            for ((score, _), address) in best {
+                let stored = searcher.doc(address).map_err(|error| failed(&error))?;
+                hits.push(Hit { document: Fields::kept(&stored)?, score });
             }
-        }
-        Ok(Ok(Found { hits, total: total as u64 }))
+            Ok(Found { hits, total: total as u64 })
+        })
     }
 }
 
@@ -484,15 +466,6 @@ fn freshness(age_ms: u64) -> f64 {
     (-(age_ms as f64) / FRESH_HALF_MS).exp2()
 }
 
-fn remove(place: &Path) -> Result<(), Fault> {
-    std::fs::remove_dir_all(place).map_err(|error| {
-        let detail =
-            format!("the index of names at {} cannot be removed: {error}", place.display());
-        Fault::new(Kind::Internal, detail)
-    })
-}
-
-fn failed(error: &TantivyError) -> Fault {
-    let mend = "if this goes on, stop the peer and remove the folder `names`: it is made anew";
-    Fault::new(Kind::Internal, format!("the index of names: {error} ({mend})"))
+pub(super) fn failed(error: &TantivyError) -> Fault {
+    Fault::new(Kind::Internal, format!("search index error: {error}"))
 }

@@ -15,7 +15,7 @@ const NOW_MS: u64 = 1_700_000_000_000;
 /// Of a day.
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
-fn document(key: &str, tags: &[(&str, &str)]) -> Document {
+pub(super) fn document(key: &str, tags: &[(&str, &str)]) -> Document {
     let tags: BTreeMap<String, String> =
         tags.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     Document {
@@ -33,11 +33,11 @@ fn document(key: &str, tags: &[(&str, &str)]) -> Document {
     }
 }
 
-fn put(document: Document) -> IndexChange {
+pub(super) fn put(document: Document) -> IndexChange {
     IndexChange::Put(Box::new(document))
 }
 
-fn index_of(documents: impl IntoIterator<Item = Document>) -> Index {
+pub(super) fn index_of(documents: impl IntoIterator<Item = Document>) -> Index {
     let index = Index::in_memory().expect("there is memory");
     index.change(documents.into_iter().map(put).collect()).expect("they are taken");
     index.commit(1).expect("they are committed");
@@ -45,7 +45,7 @@ fn index_of(documents: impl IntoIterator<Item = Document>) -> Index {
 }
 
 /// Returns the keys that a query finds, best first.
-fn keys(index: &Index, query: &str) -> Vec<String> {
+pub(super) fn keys(index: &Index, query: &str) -> Vec<String> {
     let query = Query::parse(query).expect("it is a query");
     let page = Page { after: 0, limit: 100 };
     let found = index.search(&query, page, WallTime::from_unix_millis(NOW_MS)).expect("it reads");
@@ -53,7 +53,7 @@ fn keys(index: &Index, query: &str) -> Vec<String> {
     found.hits.into_iter().map(|hit| hit.document.key).collect()
 }
 
-fn sorted(mut keys: Vec<String>) -> Vec<String> {
+pub(super) fn sorted(mut keys: Vec<String>) -> Vec<String> {
     keys.sort();
     keys
 }

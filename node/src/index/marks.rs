@@ -5,7 +5,7 @@
 
 use protocol::api::{Mark, Marked};
 use protocol::limits::SEARCH_MARKS_MAX;
-use protocol::search::relevance::errors_forgiven;
+use protocol::search::relevance::{errors_forgiven, part_errors_forgiven};
 use protocol::search::{Clause, Query, Wanted};
 use tantivy::Term;
 use tantivy::query::{DfaWrapper, FuzzyTermQuery};
@@ -25,10 +25,10 @@ enum Pattern {
 
 impl Pattern {
     /// Returns what is like a word that people typed.
-    fn like(word: &str) -> Self {
+    fn like(word: &str, errors: u8) -> Self {
         // Only its text counts here.
         let term = Term::from_field_text(Field::from_field_id(0), word);
-        match FuzzyTermQuery::new(term, errors_forgiven(word), true).automaton() {
+        match FuzzyTermQuery::new(term, errors, true).automaton() {
             Ok(automaton) => Self::Like(automaton),
             Err(_) => Self::Exactly(word.to_owned()),
         }
@@ -51,30 +51,17 @@ struct Marker<'a> {
     words: Words,
     /// Words that stand beside each other.
     phrases: Vec<Vec<Pattern>>,
+    /// The same clauses, split into word parts.
+    part_phrases: Vec<Vec<Pattern>>,
     query: &'a Query,
 }
 
 impl<'a> Marker<'a> {
     fn of(query: &'a Query) -> Self {
-        let mut divided = Words::default();
-        let wanted = query.clauses.iter().filter(|clause| !clause.excludes);
-        let phrases = wanted.filter_map(|Clause { wanted, .. }| {
-            let (Wanted::Word(text) | Wanted::Phrase(text) | Wanted::Prefix(text)) = wanted else {
-                return None;
-            };
-            let mut words = divided.of(text);
-            let last = words.pop()?;
-            let last = if matches!(wanted, Wanted::Prefix(_)) {
-                Pattern::Begins(last)
-            } else if matches!(wanted, Wanted::Word(_)) && words.is_empty() {
-                Pattern::like(&last)
-            } else {
-                Pattern::Exactly(last)
-            };
-            Some(words.into_iter().map(Pattern::Exactly).chain([last]).collect())
-        });
-        let phrases = phrases.collect();
-        Self { words: divided, phrases, query }
+        let mut words = Words::default();
+        let phrases = patterns(query, |text| words.of(text), errors_forgiven);
+        let part_phrases = patterns(query, |text| words.parts(text), part_errors_forgiven);
+        Self { words, phrases, part_phrases, query }
     }
 
     /// Returns the parts of a document that were asked for, in order.
@@ -101,10 +88,13 @@ impl<'a> Marker<'a> {
         if self.names(part, tag, text) {
             found.push((0, text.len()));
         }
-        let words = self.words.tokens(text);
-        for begin in 0..words.len() {
-            let spans = self.phrases.iter().filter_map(|phrase| span(phrase, &words[begin..]));
-            found.extend(spans);
+        let (words, parts) = (self.words.tokens(text), self.words.part_tokens(text));
+        for (phrases, tokens) in [(&self.phrases, words), (&self.part_phrases, parts)] {
+            let positions: Vec<&[Token]> =
+                tokens.chunk_by(|a, b| a.position == b.position).collect();
+            for begin in 0..positions.len() {
+                found.extend(phrases.iter().filter_map(|phrase| span(phrase, &positions[begin..])));
+            }
         }
         let chars = |bytes: usize| text.get(..bytes).map_or(0, |before| before.chars().count());
         let marked = together(found).into_iter().take(SEARCH_MARKS_MAX);
@@ -141,14 +131,43 @@ pub fn marks<'a>(
     documents.into_iter().map(|document| marker.marks(document)).collect()
 }
 
-/// Returns the bytes that a phrase takes at the beginning of these words, if it stands there.
-fn span(phrase: &[Pattern], words: &[Token]) -> Option<(usize, usize)> {
-    let words = words.get(..phrase.len())?;
-    let (first, last) = (words.first()?, words.last()?);
-    // One that is too long for the index stands between others that are.
-    let is_whole = last.position == first.position + phrase.len() - 1;
-    let fits = phrase.iter().zip(words).all(|(pattern, word)| pattern.fits(&word.text));
-    (is_whole && fits).then_some((first.offset_from, last.offset_to))
+/// Returns a sequence of patterns for each text clause that a hit must match.
+fn patterns(
+    query: &Query,
+    mut tokenize: impl FnMut(&str) -> Vec<String>,
+    typos: fn(&str) -> u8,
+) -> Vec<Vec<Pattern>> {
+    let required = query.clauses.iter().filter(|clause| !clause.excludes);
+    let phrases = required.filter_map(|Clause { wanted, .. }| {
+        let (Wanted::Word(text) | Wanted::Phrase(text) | Wanted::Prefix(text)) = wanted else {
+            return None;
+        };
+        let mut words = tokenize(text);
+        let last = words.pop()?;
+        let last = if matches!(wanted, Wanted::Prefix(_)) {
+            Pattern::Begins(last)
+        } else if matches!(wanted, Wanted::Word(_)) && words.is_empty() {
+            Pattern::like(&last, typos(&last))
+        } else {
+            Pattern::Exactly(last)
+        };
+        Some(words.into_iter().map(Pattern::Exactly).chain([last]).collect())
+    });
+    phrases.collect()
+}
+
+/// Returns the byte range of a phrase that matches at the first position. Each position lists its
+/// tokens, shortest first.
+fn span(phrase: &[Pattern], positions: &[&[Token]]) -> Option<(usize, usize)> {
+    let first = positions.first()?.first()?;
+    let mut end = first.offset_to;
+    for (at, pattern) in phrase.iter().enumerate() {
+        // A word that is too long to be indexed leaves a gap in the positions.
+        let fits =
+            |token: &&Token| token.position == first.position + at && pattern.fits(&token.text);
+        end = positions.get(at)?.iter().find(fits)?.offset_to;
+    }
+    Some((first.offset_from, end))
 }
 
 /// Returns ranges in order, those that overlap as one; none that is empty.

@@ -1,14 +1,18 @@
-//! The index that searches look into: what objects are called, and what is said of them.
+//! The full-text search index, built on tantivy.
 //!
-//! Home of tantivy. All of it is derived from what the cluster agrees on: it says how far it reflects that, and whoever doubts it
-//! removes it and makes it anew. Never: asked whether an object exists; holds up a write.
+//! A peer has one index of local objects and one of other clusters' catalogs. Both are derived
+//! data: they are verified and rebuilt automatically, and never delay an object write.
 
 mod alike;
+mod directory;
 mod document;
 mod handle;
+mod integrity;
 mod marks;
+mod parts;
 mod phrase;
 mod query;
+mod storage;
 mod words;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -27,10 +31,14 @@ pub use words::Words;
 /// Those of `what`, and [`Kind::Internal`] where it panics.
 pub fn guarded<T>(what: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(what)).unwrap_or_else(|_| {
-        let detail = "an index cannot be read: stop the peer and remove the folders `names` and `catalogs`, which are made anew";
+        let detail = "cannot read the search index; it is rebuilt automatically if it is corrupt";
         Err(Fault::new(Kind::Internal, detail))
     })
 }
 
 #[cfg(test)]
 mod index_test;
+#[cfg(test)]
+mod integrity_test;
+#[cfg(test)]
+mod parts_test;

@@ -118,9 +118,9 @@ impl Weight for PhraseBegins {
 
     fn explain(&self, reader: &SegmentReader, doc: DocId) -> tantivy::Result<Explanation> {
         if self.scorer(reader, 1.0)?.seek(doc) == doc {
-            Ok(Explanation::new("words in their order", 1.0))
+            Ok(Explanation::new("phrase prefix", 1.0))
         } else {
-            Err(TantivyError::InvalidArgument(format!("{doc} has no such words")))
+            Err(TantivyError::InvalidArgument(format!("document {doc} does not match")))
         }
     }
 }

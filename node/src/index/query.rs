@@ -6,19 +6,22 @@
 use std::ops::Bound;
 
 use protocol::ClusterId;
-use protocol::search::relevance::{ALIKE_SCORE, NAME_BOOST, PREFIX_SCORE, errors_forgiven};
+use protocol::search::relevance::{
+    ALIKE_SCORE, NAME_BOOST, PART_ALIKE_SCORE, PART_SCORE, PREFIX_SCORE, errors_forgiven,
+    part_errors_forgiven,
+};
 use protocol::search::{Clause, Query, Wanted};
 use tantivy::Term;
 use tantivy::query::{
-    AllQuery, BooleanQuery, BoostQuery, ConstScoreQuery, EmptyQuery, FuzzyTermQuery, Occur,
-    PhraseQuery, Query as TantivyQuery, RangeQuery, TermQuery,
+    AllQuery, BooleanQuery, BoostQuery, ConstScoreQuery, DisjunctionMaxQuery, EmptyQuery,
+    FuzzyTermQuery, Occur, PhraseQuery, Query as TantivyQuery, RangeQuery, TermQuery,
 };
 use tantivy::schema::{Field, IndexRecordOption};
 
 use super::alike::Alike;
 use super::document::{Fields, Searched, tag_term};
 use super::phrase::PhraseBegins;
-use super::words::Words;
+use super::words::{Words, has_compound};
 
 pub(super) type Asked = Box<dyn TantivyQuery>;
 
@@ -75,7 +78,43 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    /// Matches a clause against whole words and word parts. The better score counts.
     fn wanted(&mut self, wanted: &Wanted, is_exact: bool) -> Asked {
+        let whole = self.whole(wanted, is_exact);
+        let (Wanted::Word(text) | Wanted::Phrase(text) | Wanted::Prefix(text)) = wanted else {
+            return whole;
+        };
+        let parts = self.words.parts(text);
+        let Some((last, leading)) = parts.split_last() else { return whole };
+        let mut fields = vec![(self.fields.name_parts, NAME_BOOST), (self.fields.word_parts, 1.0)];
+        // `invoice2031` also finds `invoice-2031`, which has no compound and is in no parts field.
+        if has_compound(text) {
+            fields.extend([(self.fields.name, NAME_BOOST), (self.fields.words, 1.0)]);
+        }
+        let allows_typos = matches!(wanted, Wanted::Word(_)) && leading.is_empty() && !is_exact;
+        let errors = if allows_typos { part_errors_forgiven(last) } else { 0 };
+        let mut alternatives = vec![whole];
+        for (field, boost) in fields {
+            let term = Term::from_field_text(field, last);
+            if errors > 0 {
+                let alike = self.alike(field, FuzzyTermQuery::new(term.clone(), errors, true));
+                alternatives.push(Box::new(ConstScoreQuery::new(alike, PART_ALIKE_SCORE * boost)));
+            }
+            let query: Asked = match (matches!(wanted, Wanted::Prefix(_)), leading) {
+                (false, []) => Box::new(TermQuery::new(term, IndexRecordOption::Basic)),
+                (false, _) => Box::new(PhraseQuery::new(terms(field, &parts))),
+                (true, []) => self.alike(field, FuzzyTermQuery::new_prefix(term, 0, true)),
+                (true, _) => {
+                    let (words, begins) = (terms(field, leading), last.clone());
+                    Box::new(PhraseBegins { field, words, begins, most: self.most_alike })
+                }
+            };
+            alternatives.push(Box::new(ConstScoreQuery::new(query, PART_SCORE * boost)));
+        }
+        Box::new(DisjunctionMaxQuery::new(alternatives))
+    }
+
+    fn whole(&mut self, wanted: &Wanted, is_exact: bool) -> Asked {
         let fields = self.fields;
         match wanted {
             Wanted::Word(text) => match &self.words.of(text)[..] {

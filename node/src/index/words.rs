@@ -1,22 +1,35 @@
-//! How texts are divided into words: runs of letters and digits with the marks on them, without case and accents.
+//! Tokenizers. A word is a run of letters, digits and combining marks. Words are indexed whole
+//! and, in separate fields, as their [`parts`].
 //!
-//! A letter and its accent may be two characters in a name, as some systems write files: they count as the one that people type. Never:
-//! knows which texts the index has.
+//! Tokens are normalized to NFC, lower-cased and stripped of accents.
 
 use std::fmt;
+use std::ops::Range;
 
+use protocol::search::SplitWord;
 use tantivy::tokenizer::{
     AsciiFoldingFilter, LowerCaser, RemoveLongFilter, TextAnalyzer, Token, TokenStream, Tokenizer,
+    TokenizerManager,
 };
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
-/// Bytes of a word that is remembered; longer ones are noise.
+use super::parts;
+
+/// Tokens of this length or more are not indexed.
 const WORD_BYTES_MAX: usize = 255;
 
-/// What divides texts into words as the index does.
+/// Name of the tokenizer for whole words.
+pub(super) const WORDS_TOKENIZER: &str = "shoal_words";
+/// Name of the tokenizer for word parts.
+pub(super) const PARTS_TOKENIZER: &str = "shoal_parts";
+
+/// Tokenizes text the way the index does.
 #[derive(Clone)]
-pub struct Words(TextAnalyzer);
+pub struct Words {
+    whole: TextAnalyzer,
+    parts: TextAnalyzer,
+}
 
 impl fmt::Debug for Words {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -26,72 +39,141 @@ impl fmt::Debug for Words {
 
 impl Default for Words {
     fn default() -> Self {
-        Self(analyzer())
+        Self { whole: analyzer(word_spans), parts: analyzer(part_spans) }
     }
 }
 
 impl Words {
-    /// Returns the words of a text.
+    /// Returns the whole words of a text.
     #[must_use]
     pub fn of(&mut self, text: &str) -> Vec<String> {
         self.tokens(text).into_iter().map(|token| token.text).collect()
     }
 
-    /// Returns the same with where they stand.
+    /// Returns the words of a query, each with its parts.
+    pub(crate) fn split(&mut self, text: &str) -> Vec<SplitWord> {
+        let words = self.tokens(text).into_iter();
+        let split = |word: Token| SplitWord {
+            parts: self.parts(&text[word.offset_from..word.offset_to]),
+            whole: word.text,
+        };
+        words.map(split).collect()
+    }
+
+    /// Returns the parts of a query in order, without joined pairs.
+    pub(super) fn parts(&mut self, text: &str) -> Vec<String> {
+        let mut tokens = self.part_tokens(text);
+        tokens.dedup_by_key(|token| token.position);
+        tokens.into_iter().map(|token| token.text).collect()
+    }
+
+    /// Returns the tokens that a whole-word field holds for a text.
     pub(super) fn tokens(&mut self, text: &str) -> Vec<Token> {
-        let mut tokens = Vec::new();
-        self.0.token_stream(text).process(&mut |token| tokens.push(token.clone()));
-        tokens
+        collect(&mut self.whole, text)
+    }
+
+    /// Returns the tokens that a parts field holds for a text.
+    pub(super) fn part_tokens(&mut self, text: &str) -> Vec<Token> {
+        collect(&mut self.parts, text)
     }
 }
 
-/// Returns what the index divides texts by.
-pub(super) fn analyzer() -> TextAnalyzer {
-    TextAnalyzer::builder(Runs::default())
+/// Whether a text contains a word with several parts.
+pub(super) fn has_compound(text: &str) -> bool {
+    word_ranges(text).any(|word| !parts::boundaries(&text[word]).is_empty())
+}
+
+pub(super) fn register(tokenizers: &TokenizerManager) {
+    let Words { whole, parts } = Words::default();
+    tokenizers.register(WORDS_TOKENIZER, whole);
+    tokenizers.register(PARTS_TOKENIZER, parts);
+}
+
+fn collect(analyzer: &mut TextAnalyzer, text: &str) -> Vec<Token> {
+    let mut tokens = Vec::new();
+    analyzer.token_stream(text).process(&mut |token| tokens.push(token.clone()));
+    tokens
+}
+
+fn analyzer(spans: fn(&str) -> Vec<Span>) -> TextAnalyzer {
+    TextAnalyzer::builder(SpanTokenizer { spans, token: Token::default() })
         .filter(RemoveLongFilter::limit(WORD_BYTES_MAX))
         .filter(LowerCaser)
         .filter(AsciiFoldingFilter)
         .build()
 }
 
-/// Finds runs of letters, digits and marks, composed (Unicode Standard Annex 15, form C).
-#[derive(Clone, Debug, Default)]
-struct Runs(Token);
+/// The position of a token, and its bytes in the text.
+type Span = (usize, Range<usize>);
 
-/// The runs of one text.
-struct RunsOf<'a> {
+fn word_ranges(text: &str) -> impl Iterator<Item = Range<usize>> {
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        let start = end + text[end..].find(char::is_alphanumeric)?;
+        let length = text[start..].find(|c: char| !c.is_alphanumeric() && !is_combining_mark(c));
+        end = length.map_or(text.len(), |length| start + length);
+        Some(start..end)
+    })
+}
+
+fn word_spans(text: &str) -> Vec<Span> {
+    word_ranges(text).enumerate().collect()
+}
+
+/// Returns every part. Two adjacent camelCase parts are also joined, at the position of the first,
+/// so that `youtube` finds `MyYouTubeClip`.
+fn part_spans(text: &str) -> Vec<Span> {
+    let is_letters = |part: &Range<usize>| parts::is_letters(&text[part.clone()]);
+    let (mut spans, mut position) = (Vec::new(), 0);
+    for word in word_ranges(text) {
+        let parts = parts::split(text, word);
+        for (at, part) in parts.iter().enumerate() {
+            spans.push((position, part.clone()));
+            if let Some(next) = parts.get(at + 1)
+                && parts.len() > 2
+                && is_letters(part)
+                && is_letters(next)
+            {
+                spans.push((position, part.start..next.end));
+            }
+            position += 1;
+        }
+    }
+    spans
+}
+
+#[derive(Clone, Debug)]
+struct SpanTokenizer {
+    spans: fn(&str) -> Vec<Span>,
+    token: Token,
+}
+
+struct SpanStream<'a> {
     text: &'a str,
-    /// Behind the last one.
-    at: usize,
+    spans: std::vec::IntoIter<Span>,
     token: &'a mut Token,
 }
 
-impl Tokenizer for Runs {
-    type TokenStream<'a> = RunsOf<'a>;
+impl Tokenizer for SpanTokenizer {
+    type TokenStream<'a> = SpanStream<'a>;
 
-    fn token_stream<'a>(&'a mut self, text: &'a str) -> RunsOf<'a> {
-        self.0.reset();
-        RunsOf { text, at: 0, token: &mut self.0 }
+    fn token_stream<'a>(&'a mut self, text: &'a str) -> SpanStream<'a> {
+        self.token.reset();
+        SpanStream { text, spans: (self.spans)(text).into_iter(), token: &mut self.token }
     }
 }
 
-impl TokenStream for RunsOf<'_> {
+impl TokenStream for SpanStream<'_> {
     fn advance(&mut self) -> bool {
-        let rest = &self.text[self.at..];
-        // A mark belongs to what is before it.
-        let Some(start) = rest.find(char::is_alphanumeric) else { return false };
-        let rest = &rest[start..];
-        let length = rest.find(|c: char| !c.is_alphanumeric() && !is_combining_mark(c));
-        let run = &rest[..length.unwrap_or(rest.len())];
-        self.token.offset_from = self.at + start;
-        self.at += start + run.len();
-        self.token.offset_to = self.at;
-        self.token.position = self.token.position.wrapping_add(1);
+        let Some((position, bytes)) = self.spans.next() else { return false };
+        self.token.position = position;
+        (self.token.offset_from, self.token.offset_to) = (bytes.start, bytes.end);
         self.token.text.clear();
-        if run.is_ascii() {
-            self.token.text.push_str(run);
+        let text = &self.text[bytes];
+        if text.is_ascii() {
+            self.token.text.push_str(text);
         } else {
-            self.token.text.extend(run.nfc());
+            self.token.text.extend(text.nfc());
         }
         true
     }

@@ -16,5 +16,5 @@ pub use backlog::Backlog;
 pub use query::{Clause, Query, QueryError, Wanted};
 pub use route::route;
 pub use summaries::{Summaries, whom_to_ask};
-pub use summary::{Estimate, Outline, Statistics, Summary};
-pub use wish::Wish;
+pub use summary::{Estimate, Outline, Statistics, Summary, part_term};
+pub use wish::{SplitWord, Wish};

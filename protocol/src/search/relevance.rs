@@ -10,6 +10,12 @@ pub const PREFIX_SCORE: f32 = 0.5;
 /// See [`PREFIX_SCORE`].
 pub const ALIKE_SCORE: f32 = 0.2;
 
+/// Score of a match on part of a word, such as `budget` in `BudgetDraft`: above a typo, and below
+/// all but the most common whole words.
+pub const PART_SCORE: f32 = 0.3;
+/// Score of a match on part of a word with a typo.
+pub const PART_ALIKE_SCORE: f32 = 0.1;
+
 /// Letters that a word has in which one error is forgiven, and two: shorter ones are like too many others.
 const ONE_ERROR_CHARS: usize = 4;
 /// See [`ONE_ERROR_CHARS`].
@@ -31,6 +37,13 @@ pub fn errors_forgiven(word: &str) -> u8 {
         LONG_CHARS..LONGEST_CHARS => 1,
         LONGEST_CHARS.. => 0,
     }
+}
+
+/// Returns how many typos are allowed in a word part. Numbers must match exactly: `2031` should
+/// not find `invoice2032`.
+#[must_use]
+pub fn part_errors_forgiven(part: &str) -> u8 {
+    if part.starts_with(char::is_numeric) { 0 } else { errors_forgiven(part) }
 }
 
 #[cfg(test)]

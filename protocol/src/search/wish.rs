@@ -9,8 +9,8 @@ use std::sync::{Arc, LazyLock};
 use fst::Automaton;
 use levenshtein_automata::{DFA, Distance, LevenshteinAutomatonBuilder, SINK_STATE};
 
-use super::relevance::errors_forgiven;
-use super::summary::kept;
+use super::relevance::{errors_forgiven, part_errors_forgiven};
+use super::summary::{kept, part_term};
 use super::{Clause, Query, Wanted};
 
 /// What words are alike by: their making takes milliseconds.
@@ -30,6 +30,22 @@ pub struct Wish {
     is_vague: bool,
 }
 
+/// Parts of one query word that are looked up. Each costs a pass over all names, and ignoring the
+/// rest only overestimates.
+const SUBWORDS_MAX: usize = 6;
+
+/// A normalized query word and its parts, such as `invoice2031` with `invoice` and `2031`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SplitWord {
+    /// The whole word.
+    pub whole: String,
+    /// Its parts in order. A simple word is its own only part. Empty matches whole words only.
+    pub parts: Vec<String>,
+}
+
+/// The summary terms that match one part of a query word. Any of them is enough.
+pub(super) type Subword = Vec<(String, How)>;
+
 /// A word that is looked for.
 #[derive(Clone, Debug)]
 pub(super) struct Part {
@@ -37,6 +53,8 @@ pub(super) struct Part {
     pub(super) place: Place,
     pub(super) word: String,
     pub(super) how: How,
+    /// A name that contains all of these matches too.
+    pub(super) subwords: Vec<Subword>,
     /// Whether it says something of relevance.
     pub(super) ranks: bool,
 }
@@ -99,6 +117,13 @@ impl Wish {
     /// Returns what a query looks for. `words`: divides a text as the indexes do whose names are summed up.
     #[must_use]
     pub fn of(query: &Query, mut words: impl FnMut(&str) -> Vec<String>) -> Self {
+        let unsplit = |whole| SplitWord { whole, parts: Vec::new() };
+        Self::with_parts(query, |text| words(text).into_iter().map(unsplit).collect())
+    }
+
+    /// Like [`Self::of`], but also matches the word parts that summaries list under [`part_term`].
+    #[must_use]
+    pub fn with_parts(query: &Query, mut words: impl FnMut(&str) -> Vec<SplitWord>) -> Self {
         let mut wish = Self::default();
         for Clause { excludes, wanted } in &query.clauses {
             let (text, place, ranks) = match wanted {
@@ -130,24 +155,44 @@ impl Wish {
                 continue;
             }
             let last = words.len().saturating_sub(1);
-            for (at, word) in words.into_iter().enumerate() {
+            for (at, SplitWord { whole: word, parts }) in words.into_iter().enumerate() {
                 let how = if matches!(wanted, Wanted::Prefix(_)) && at == last {
                     How::Begins
                 } else if matches!(wanted, Wanted::Word(_)) && last == 0 && !excludes {
-                    alike(&word)
+                    alike(&word, errors_forgiven(&word))
                 } else {
                     How::Exactly
                 };
-                wish.parts.push(Part { excludes: *excludes, place, word, how, ranks });
+                // A summary does not record whether parts are adjacent.
+                let is_compound = parts.len() > 1;
+                wish.is_vague |= is_compound;
+                let is_whole_only = !ranks || (*excludes && is_compound);
+                let subwords = if is_whole_only { Vec::new() } else { subwords(&parts, &how) };
+                wish.parts.push(Part { excludes: *excludes, place, word, how, subwords, ranks });
             }
         }
         wish
     }
 }
 
-fn alike(word: &str) -> How {
+/// Returns the terms for the parts of a word. `whole` is how the word itself is matched.
+fn subwords(parts: &[String], whole: &How) -> Vec<Subword> {
+    let subword = |(at, part): (usize, &String)| {
+        let term = part_term(part);
+        let how = match whole {
+            How::Begins if at + 1 == parts.len() => How::Begins,
+            How::Alike(_) if parts.len() == 1 => alike(&term, part_errors_forgiven(part)),
+            How::Begins | How::Alike(_) | How::Exactly => How::Exactly,
+        };
+        let as_word = (parts.len() > 1).then(|| (part.clone(), how.clone()));
+        as_word.into_iter().chain([(term, how)]).collect()
+    };
+    parts.iter().enumerate().take(SUBWORDS_MAX).map(subword).collect()
+}
+
+fn alike(word: &str, errors: u8) -> How {
     let kept = kept(word);
-    match errors_forgiven(word) {
+    match errors {
         0 => How::Exactly,
         1 => How::Alike(Alike(Arc::new(ONE_ERROR.build_dfa(kept)))),
         2.. => How::Alike(Alike(Arc::new(TWO_ERRORS.build_dfa(kept)))),

@@ -69,10 +69,12 @@ pub(crate) async fn keep<E: Env>(
 ) {
     let Some(index) = catalogs.index().cloned() else { return };
     let now = context.env.now();
+    index.monitor(&context.env);
     // Each task sends once, and those that pull wait for an answer before.
     let (bring, mut brought) = mpsc::channel(PULLS_MAX + GREETINGS_MAX + 1);
     let mut keeper = Keeper {
-        book: Book::new(limits),
+        book: Book::new(limits.clone()),
+        limits,
         writing: Arc::new(Mutex::new(())),
         bring,
         pulls: 0,
@@ -99,6 +101,7 @@ struct Keeper<E: Env> {
     catalogs: Catalogs,
     index: Index,
     book: Book,
+    limits: BookLimits,
     writing: Arc<Mutex<()>>,
     /// Where tasks say what they brought.
     bring: mpsc::Sender<Brought>,
@@ -154,6 +157,16 @@ impl<E: Env> Keeper<E> {
         Ok(())
     }
 
+    /// Rebuilds a corrupt index, then reloads the registry so that lost catalogs are pulled again.
+    async fn repair_index(&mut self) {
+        self.index.repair(&self.context.env).await;
+        self.followed.clear();
+        self.book = Book::new(self.limits.clone());
+        if let Err(err) = self.open().await {
+            warn!(%err, "cannot reload the catalog registry; clusters will be rediscovered");
+        }
+    }
+
     async fn run(
         &mut self,
         mut gossip: mpsc::Receiver<Gossip>,
@@ -161,7 +174,9 @@ impl<E: Env> Keeper<E> {
     ) {
         loop {
             self.start_pulls();
-            let can_pull = self.pulls < PULLS_MAX && !self.is_forgetting;
+            let can_pull =
+                self.pulls < PULLS_MAX && !self.is_forgetting && !self.index.is_corrupt();
+            let is_idle = self.pulls == 0 && !self.is_forgetting;
             let pull_at = self.book.next_deadline().filter(|_| can_pull);
             let settle_at = self.settle_at;
             let deadlines = [Some(self.greet_at), pull_at, settle_at].into_iter().flatten();
@@ -178,6 +193,7 @@ impl<E: Env> Keeper<E> {
                         }
                     }
                 }
+                () = self.index.corrupted(), if is_idle => self.repair_index().await,
                 heard = gossip.recv() => {
                     let Some(gossip) = heard else { return };
                     self.on_gossip(gossip);
@@ -192,7 +208,7 @@ impl<E: Env> Keeper<E> {
         loop {
             self.start_forgetting();
             // An entry that comes must not go with those that are forgotten.
-            if self.pulls >= PULLS_MAX || self.is_forgetting {
+            if self.pulls >= PULLS_MAX || self.is_forgetting || self.index.is_corrupt() {
                 return;
             }
             let gone = self.book.give_way(now, self.context.env.wall());

@@ -121,7 +121,7 @@ async fn make<E: Env>(context: &Context<E>, catalog: Catalog) -> Result<Made, Fa
         let add = move || {
             let mut words = Words::default();
             for entry in entries.into_iter().flatten() {
-                let (name, rest) = words.of_entry(&entry);
+                let (name, rest) = words.summary_terms(&entry);
                 outline.add(name, rest);
             }
             outline

@@ -73,7 +73,7 @@ pub(super) async fn ask<E: Env>(
     let looked_for = query.clone();
     let choose = move || {
         let mut words = Words::default();
-        let wish = Wish::of(&looked_for, |text| words.of(text));
+        let wish = Wish::with_parts(&looked_for, |text| words.split(text));
         let whom = whom_to_ask(&wish, &summaries).into_iter();
         let whom = whom.filter_map(|(at, promised)| Some((clusters.get(at)?.clone(), promised)));
         whom.collect::<Vec<(Known, u32)>>()

@@ -34,6 +34,7 @@ const COMMIT_EVERY: usize = 50_000;
 /// Has the index follow for as long as the peer runs.
 pub(crate) async fn follow<E: Env>(context: Context<E>, search: Search) {
     let Some(index) = search.index.clone() else { return };
+    index.monitor(&context.env);
     let concerns = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
     let effects = context.meta.effects(concerns);
     let backlog = Backlog::All;
@@ -58,8 +59,16 @@ impl<E: Env> Follower<E> {
     /// Waits for changes, and has the index reflect them.
     async fn step(&mut self) -> ControlFlow<()> {
         if self.backlog.is_empty() {
-            let told = self.effects.next().await;
-            self.note(told)?;
+            tokio::select! {
+                biased; // corruption is checked below in either case
+                told = self.effects.next() => self.note(told)?,
+                () = self.index.corrupted() => {}
+            }
+        }
+        if self.index.is_corrupt() {
+            self.search.standing().is_built = false;
+            self.index.repair(&self.context.env).await;
+            self.backlog = Backlog::All;
         }
         if self.has_begun {
             self.gather(GATHER).await?;

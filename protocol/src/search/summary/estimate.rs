@@ -2,10 +2,14 @@
 //!
 //! Source: Robertson and Zaragoza, "The probabilistic relevance framework: BM25 and beyond", 2009, with the constants of the index.
 
-use super::super::relevance::{ALIKE_SCORE, NAME_BOOST, PREFIX_SCORE};
-use super::super::wish::{How, Part, Place, Wish};
+use core::iter::zip;
+
+use fst::automaton::Str;
+
+use super::super::relevance::{ALIKE_SCORE, NAME_BOOST, PART_SCORE, PREFIX_SCORE};
+use super::super::wish::{How, Part, Place, Subword, Wish};
 use super::Summary;
-use super::field::Field;
+use super::field::{Field, kept};
 use crate::limits::ROUTE_PLACES;
 
 /// What a word counts more that stands there again, at most; and how much long names count less.
@@ -130,7 +134,26 @@ impl Summary {
                 });
             }
         }
+        for (field, boost) in self.fields.iter().zip([NAME_BOOST, 1.0]) {
+            let matches = self.names_with_all(field, &part.subwords);
+            for (score, _) in scores.iter_mut().zip(matches).filter(|(_, is_match)| *is_match) {
+                *score = score.max(PART_SCORE * boost);
+            }
+        }
         scores
+    }
+
+    /// Returns for each name whether it contains every subword. Empty if there are no subwords.
+    fn names_with_all(&self, field: &Field, subwords: &[Subword]) -> Vec<bool> {
+        let lookup = |(term, how): &(String, How)| match how {
+            How::Exactly => field.names_like(&self.bytes, Str::new(kept(term))),
+            How::Begins => field.names_beginning(&self.bytes, term),
+            How::Alike(alike) => field.names_like(&self.bytes, alike),
+        };
+        let either = |a: Vec<bool>, b: Vec<bool>| zip(a, b).map(|(a, b)| a | b).collect();
+        let both = |a: Vec<bool>, b: Vec<bool>| zip(a, b).map(|(a, b)| a & b).collect();
+        let each = subwords.iter().filter_map(|terms| terms.iter().map(lookup).reduce(either));
+        each.reduce(both).unwrap_or_default()
     }
 }
 

@@ -24,6 +24,15 @@ const VERSION: u8 = 1;
 /// Bits of a count of names or words.
 const COUNT_BITS: u32 = 32;
 
+/// Returns the term under which a summary lists part of a compound word.
+///
+/// The prefix is more edits away from any word than a typo may be. Peers that search only whole
+/// words therefore never match these terms, and expect no hits that they would discard.
+#[must_use]
+pub fn part_term(part: &str) -> String {
+    format!("+++{part}")
+}
+
 /// What a summary is made of: names are added one by one, those that are alike behind each other where that is possible, since
 /// they take less then.
 #[derive(Debug, Default)]
