@@ -29,6 +29,7 @@ mod members;
 mod outsider;
 mod paused;
 mod privacy;
+mod reindex;
 mod requests;
 mod restored;
 mod rot;

@@ -78,6 +78,11 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| search::run(ctx).boxed_local(),
     },
     Scenario {
+        name: "reindex",
+        shows: "running peers rebuild corrupt indexes of local objects and remote catalogs",
+        run: |ctx| super::reindex::run(ctx).boxed_local(),
+    },
+    Scenario {
         name: "catalogs",
         shows: "other clusters can find and fetch only currently published objects",
         run: |ctx| catalogs::run(ctx).boxed_local(),
