@@ -12,8 +12,8 @@ use protocol::topology::{ReplicaCount, Zone};
 use protocol::{Fault, Kind, PeerId};
 use tracing::info;
 
+use crate::cluster::request_join;
 use crate::env::{Disk, DiskError, Env, Map};
-use crate::flows;
 use crate::home::{Home, Stage};
 use crate::meta::{self, Freshness, Meta};
 
@@ -188,7 +188,7 @@ pub(crate) async fn enter<E: Env>(
                 capacity_bytes,
                 addresses,
             };
-            let welcome = flows::ask_to_join(env, ticket, &request).await?;
+            let welcome = request_join(env, ticket, &request).await?;
             let home = Home::joined(home.cluster, &welcome);
             home.save(env).await?;
             info!(cluster = %welcome.cluster_name, "joined");

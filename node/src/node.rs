@@ -5,7 +5,9 @@
 
 mod settings;
 mod start;
+mod subsystems;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,28 +23,34 @@ use protocol::search::Query;
 use protocol::work::Collect;
 use protocol::{Cid, ClusterId, Fault, Kind, OwnerId, PeerId, WallTime};
 
+use crate::cluster::ClusterContext;
 use crate::env::Env;
-use crate::flows::{
-    self, Catalogs, Change, Context, Description, Download, EditAt, Heal, Root, Scope, Scrub,
-    Search, Searched, UploadOptions, Uploaded,
-};
+use crate::federation::{self, Catalogs};
 use crate::index::{Document, Page};
 use crate::meta::Meta;
+use crate::objects::{
+    self, Change, Description, Download, EditAt, ObjectContext, Root, UploadOptions, Uploaded,
+};
 use crate::peers::Peers;
+use crate::repair::{self, Heal, Scrub};
+use crate::search::{Scope, Search, Searched};
 use crate::store::Usage;
 use crate::work::LetterWish;
 
 pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings};
+pub(crate) use subsystems::Subsystems;
 
 /// A running peer. Clones are handles to the same one.
 #[derive(Clone, Debug)]
 pub struct Node<E: Env> {
     cluster: ClusterId,
-    context: Context<E>,
+    subsystems: Arc<Subsystems<E>>,
     heal: Heal,
     scrub: Scrub,
     search: Search,
     catalogs: Catalogs,
+    /// Read only by [`Self::context`].
+    pub(crate) compat: Arc<crate::compat::flows::Context<E>>,
 }
 
 impl<E: Env> Node<E> {
@@ -55,37 +63,45 @@ impl<E: Env> Node<E> {
     /// Returns what the cluster agrees on.
     #[must_use]
     pub fn meta(&self) -> &Meta<E> {
-        &self.context.meta
+        &self.objects().meta
     }
 
-    /// Returns what flows need.
+    /// Returns the services of the object data path.
     #[must_use]
-    pub fn context(&self) -> &Context<E> {
-        &self.context
+    pub fn objects(&self) -> &ObjectContext<E> {
+        &self.subsystems.objects
+    }
+
+    /// Returns the services needed to change the cluster's membership.
+    pub(crate) fn membership(&self) -> &ClusterContext<E> {
+        &self.subsystems.cluster
     }
 
     /// Returns the peer table.
     #[must_use]
     pub fn peers(&self) -> &Peers {
-        &self.context.peers
+        &self.objects().peers
     }
 
     /// Returns how much this peer holds.
     #[must_use]
     pub fn usage(&self) -> Usage {
-        self.context.store.usage()
+        self.objects().store.usage()
     }
 
     /// Adds the metrics of every service to a registry.
     pub fn register_metrics(&self, registry: &mut Registry) {
-        self.context.store.metrics().register(registry);
-        self.context.rpc.metrics().register(registry);
-        self.context.cache.metrics().register(registry);
-        self.context.meta.metrics().register(registry);
-        self.context.metrics.register(registry);
+        self.objects().store.metrics().register(registry);
+        self.objects().rpc.metrics().register(registry);
+        self.objects().cache.metrics().register(registry);
+        self.objects().meta.metrics().register(registry);
+        self.objects().metrics.register(registry);
+        self.subsystems.repair.gc_metrics.register(registry);
+        self.subsystems.search.metrics.register(registry);
+        self.subsystems.federation.metrics.register(registry);
         self.heal.metrics().register(registry);
         self.scrub.metrics().register(registry);
-        self.context.work.metrics().register(registry);
+        self.objects().work.metrics().register(registry);
     }
 
     /// Returns the work that waits here, and what moved between this peer and others.
@@ -93,8 +109,8 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// [`Kind::Unavailable`] when the peer shuts down.
     pub async fn queue(&self) -> Result<api::Queue, Fault> {
-        let (summary, letters) = self.context.work.look().await?;
-        let (own, now) = (self.context.peers.view().own(), self.context.env.wall());
+        let (summary, letters) = self.objects().work.look().await?;
+        let (own, now) = (self.objects().peers.view().own(), self.objects().env.wall());
         Ok(api::Queue::of(own, now, &summary, &letters))
     }
 
@@ -103,7 +119,7 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// [`Kind::NotFound`] when there is no such job; [`Kind::Unavailable`] when the peer shuts down.
     pub async fn settle_letter(&self, number: u64, wish: LetterWish) -> Result<(), Fault> {
-        self.context.work.settle_letter(number, wish).await
+        self.objects().work.settle_letter(number, wish).await
     }
 
     /// Searches the objects of this cluster and the public ones of others, as this peer knows them.
@@ -111,7 +127,7 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// As [`Search`] says: a page too far behind, a cluster that is not known, no index.
     pub async fn search(&self, query: Query, scope: Scope, page: Page) -> Result<Searched, Fault> {
-        self.search.search(&self.context, &self.catalogs, query, scope, page).await
+        self.search.search(&self.subsystems.search, &self.catalogs, query, scope, page).await
     }
 
     /// Returns what is known of other clusters.
@@ -125,7 +141,7 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// [`Kind::Unavailable`] when the peer shuts down.
     pub async fn repair_status(&self) -> Result<RepairStatus, Fault> {
-        flows::repair_status(&self.heal, &self.scrub, &self.context.work).await
+        repair::repair_status(&self.heal, &self.scrub, &self.objects().work).await
     }
 
     /// Returns how repair and scrub stand in the whole cluster, as far as peers are there and answer.
@@ -134,7 +150,7 @@ impl<E: Env> Node<E> {
     /// As [`Self::repair_status`].
     pub async fn repair_status_of_all(&self) -> Result<RepairStatus, Fault> {
         let own = self.repair_status().await?;
-        Ok(flows::repair_status_with_others(&self.context, own).await)
+        Ok(repair::cluster_repair_status(&self.subsystems.repair, own).await)
     }
 
     /// Begins to read everything again now, as fast as a scrub may.
@@ -151,11 +167,11 @@ impl<E: Env> Node<E> {
     /// [`Kind::Busy`] when the queue is full; [`Kind::Unavailable`] when the peer shuts down.
     pub async fn collect(&self) -> Result<(), Fault> {
         let there: Vec<PeerId> = {
-            let view = self.context.peers.view();
+            let view = self.objects().peers.view();
             view.peers().keys().copied().filter(|peer| view.is_there(*peer)).collect()
         };
         for peer in there {
-            self.context.work.put(Collect(peer).job()).await?;
+            self.objects().work.put(Collect(peer).job()).await?;
         }
         Ok(())
     }
@@ -165,7 +181,7 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// [`Kind::Unavailable`] while no address is known by which others reach a peer.
     pub fn new_ticket(&self, expires: WallTime) -> Result<([u8; 32], Ticket), Fault> {
-        let view = self.context.peers.view();
+        let view = self.objects().peers.view();
         let own = view.own();
         // This peer first: it is there.
         let mut infos: Vec<_> = view.peers().values().collect();
@@ -181,11 +197,11 @@ impl<E: Env> Node<E> {
             return Err(Fault::new(Kind::Unavailable, detail));
         }
         let mut secret = [0; 32];
-        self.context.env.fill_secret(&mut secret);
+        self.objects().env.fill_secret(&mut secret);
         Ok((secret, Ticket { cluster: self.cluster, addresses, secret, expires }))
     }
 
-    /// See [`flows::put_object`].
+    /// See [`objects::put_object`].
     ///
     /// # Errors
     /// As there.
@@ -196,10 +212,10 @@ impl<E: Env> Node<E> {
         source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
         options: UploadOptions,
     ) -> Result<Written, Fault> {
-        flows::put_object(&self.context, change, description, source, options).await
+        objects::put_object(self.objects(), change, description, source, options).await
     }
 
-    /// See [`flows::edit_object`].
+    /// See [`objects::edit_object`].
     ///
     /// # Errors
     /// As there.
@@ -210,10 +226,10 @@ impl<E: Env> Node<E> {
         source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
         options: UploadOptions,
     ) -> Result<Written, Fault> {
-        flows::edit_object(&self.context, change, at, source, options).await
+        objects::edit_object(self.objects(), change, at, source, options).await
     }
 
-    /// See [`flows::pin_content`].
+    /// See [`objects::pin_content`].
     ///
     /// # Errors
     /// As there.
@@ -224,26 +240,26 @@ impl<E: Env> Node<E> {
         source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
         options: UploadOptions,
     ) -> Result<Uploaded, Fault> {
-        flows::pin_content(&self.context, actor, request, source, options).await
+        objects::pin_content(self.objects(), actor, request, source, options).await
     }
 
-    /// See [`flows::begin_upload`].
+    /// See [`objects::begin_upload`].
     ///
     /// # Errors
     /// As there.
     pub async fn begin_upload(&self, actor: Actor) -> Result<(OwnerId, Duration), Fault> {
-        flows::begin_upload(&self.context, actor).await
+        objects::begin_upload(self.objects(), actor).await
     }
 
-    /// See [`flows::end_upload`].
+    /// See [`objects::end_upload`].
     ///
     /// # Errors
     /// As there.
     pub async fn end_upload(&self, actor: Actor, upload: OwnerId) -> Result<(), Fault> {
-        flows::end_upload(&self.context, actor, upload).await
+        objects::end_upload(self.objects(), actor, upload).await
     }
 
-    /// See [`flows::upload_part`].
+    /// See [`objects::upload_part`].
     ///
     /// # Errors
     /// As there.
@@ -254,10 +270,10 @@ impl<E: Env> Node<E> {
         source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
         options: UploadOptions,
     ) -> Result<Uploaded, Fault> {
-        flows::upload_part(&self.context, actor, upload, source, options).await
+        objects::upload_part(self.objects(), actor, upload, source, options).await
     }
 
-    /// See [`flows::put_block`].
+    /// See [`objects::put_block`].
     ///
     /// # Errors
     /// As there.
@@ -268,30 +284,31 @@ impl<E: Env> Node<E> {
         block: (Cid, Bytes),
         options: UploadOptions,
     ) -> Result<(), Fault> {
-        flows::put_block(&self.context, actor, upload, block, options).await
+        objects::put_block(self.objects(), actor, upload, block, options).await
     }
 
-    /// See [`flows::refer`].
+    /// See [`objects::refer`].
     ///
     /// # Errors
     /// As there.
     pub async fn refer(&self, actor: Actor, request: RequestId, op: Op) -> Result<Outcome, Fault> {
-        flows::refer(&self.context, actor, request, op).await
+        objects::refer(self.objects(), actor, request, op).await
     }
 
-    /// See [`flows::download`].
+    /// See [`objects::download()`].
     ///
     /// # Errors
     /// As there.
     pub async fn download(&self, root: Root, range: ByteRange) -> Result<Download, Fault> {
-        match flows::download(&self.context, root, range).await {
+        match objects::download(self.objects(), root, range).await {
             // A bare root that nobody here holds may be another cluster's.
             Err(fault)
                 if fault.kind == Kind::NotFound
                     && matches!(root, Root::Bare(_))
                     && self.catalogs.is_on() =>
             {
-                flows::fetch(&self.context, &self.catalogs, root.cid(), range).await
+                federation::fetch(&self.subsystems.federation, &self.catalogs, root.cid(), range)
+                    .await
             }
             opened => opened,
         }
@@ -301,7 +318,7 @@ impl<E: Env> Node<E> {
     /// it where that is known.
     ///
     /// # Errors
-    /// [`Kind::NotFound`] when no cluster that is known has made it public; and as [`flows::put_block`].
+    /// [`Kind::NotFound`] when no cluster that is known has made it public; and as [`objects::put_block`].
     pub async fn import(
         &self,
         actor: Actor,
@@ -309,16 +326,16 @@ impl<E: Env> Node<E> {
         upload: OwnerId,
         options: UploadOptions,
     ) -> Result<(u64, Option<Document>), Fault> {
-        let keep = flows::Keep { actor, upload, options };
-        flows::import(&self.context, &self.catalogs, root, keep).await
+        let keep = federation::Keep { actor, upload, options };
+        federation::import(&self.subsystems.federation, &self.catalogs, root, keep).await
     }
 
-    /// See [`flows::block`].
+    /// See [`objects::block`].
     ///
     /// # Errors
     /// As there.
     pub async fn block(&self, block: Root) -> Result<Bytes, Fault> {
-        flows::block(&self.context, block).await
+        objects::block(self.objects(), block).await
     }
 
     /// Returns one whole block that a client asks for, of this cluster or of another's public content. `above`: the blocks that lead
@@ -327,10 +344,10 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// As [`Self::block`].
     pub async fn block_below(&self, above: Vec<Cid>, cid: Cid) -> Result<Bytes, Fault> {
-        match flows::block(&self.context, Root::Bare(cid)).await {
+        match objects::block(self.objects(), Root::Bare(cid)).await {
             Err(fault) if fault.kind == Kind::NotFound && self.catalogs.is_on() => {
                 let way: Vec<Cid> = above.into_iter().chain([cid]).collect();
-                flows::fetch_block(&self.context, &self.catalogs, &way).await
+                federation::fetch_block(&self.subsystems.federation, &self.catalogs, &way).await
             }
             found => found,
         }
@@ -339,7 +356,7 @@ impl<E: Env> Node<E> {
     /// Returns the machine below.
     #[must_use]
     pub fn env(&self) -> &E {
-        &self.context.env
+        &self.objects().env
     }
 
     /// Returns once the disk or the agreement has failed, with the reason: the peer must stop then. [`Kind::Conflict`]
@@ -347,15 +364,15 @@ impl<E: Env> Node<E> {
     pub async fn failed(&self) -> Fault {
         tokio::select! {
             biased; // either is reason enough
-            reason = self.context.store.failed() => Fault::new(Kind::Internal, reason),
-            reason = self.context.meta.failed() => reason,
+            reason = self.objects().store.failed() => Fault::new(Kind::Internal, reason),
+            reason = self.objects().meta.failed() => reason,
         }
     }
 
     /// Finishes what was begun, hands leadership over where this peer has it, and returns when nothing is left
     /// to do. The peer stays a member of its cluster: it may come back.
     pub async fn stop(&self) {
-        self.context.meta.stop().await;
-        self.context.store.stop().await;
+        self.objects().meta.stop().await;
+        self.objects().store.stop().await;
     }
 }

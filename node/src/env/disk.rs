@@ -36,7 +36,7 @@ pub enum Map {
     Segments,
     /// Addresses of known peers and other facts about the cluster.
     Peers,
-    /// What is known of other clusters: `crate::flows`, catalogs.
+    /// What is known of other clusters: see `crate::federation`.
     Catalogs,
     /// The queue of work: `crate::work`.
     Jobs,

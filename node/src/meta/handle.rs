@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use protocol::fault_injection::{Bug, Bugs};
 use protocol::metadata::{Command, Effect, Outcome};
 use protocol::raft::{Identity, decode, encode};
 use protocol::{ClusterId, Fault, Instant, Kind, PeerId};
@@ -28,7 +29,7 @@ use super::quiet::Quiet;
 use super::read::ReadIndexes;
 use super::runtime::MetaHost;
 use super::serve::failed;
-use super::settings::{MetaSettings, Planted};
+use super::settings::MetaSettings;
 use super::snapshot::Receiver;
 use super::status::{MetaStatus, RaftId, StatusWatch};
 use super::touch::Question;
@@ -52,6 +53,7 @@ struct Inner<E: Env> {
     host: MetaHost,
     identity: Identity,
     settings: MetaSettings,
+    bugs: Bugs,
     raft: Raft<E>,
     log: Log<E>,
     machine: MachineView,
@@ -97,15 +99,15 @@ impl<E: Env> Meta<E> {
         let failure = Failure::default();
         let metrics = MetaMetrics::default();
         let flusher = Flusher::start(&env, failure.clone());
-        let planted = settings.planted;
-        let log = Log::open(&env, flusher, settings.sync_before_return, planted);
+        let bugs = settings.bugs();
+        let log = Log::open(&env, flusher, settings.sync_before_return, bugs);
         let log = log.await.map_err(unreadable)?;
         let observer = settings.observer.clone();
         let machine = Machine::open(&env, failure.clone(), metrics.clone(), observer);
         let machine = machine.await.map_err(unreadable)?;
         let view = machine.view();
         let post = Post::new(env.clone(), rpc, identity);
-        let is_off = planted.copies_unnoticed;
+        let is_off = bugs.has(Bug::RollbackUndetected);
         let check_in = CheckIn::start(env.clone(), post.clone(), failure.clone(), is_off);
         let check_in = check_in.await.map_err(unreadable)?;
         let quiet = Quiet::default();
@@ -118,6 +120,7 @@ impl<E: Env> Meta<E> {
             host,
             identity,
             settings,
+            bugs,
             raft,
             log,
             machine: view,
@@ -329,8 +332,8 @@ impl<E: Env> Meta<E> {
         &self.inner.settings
     }
 
-    pub(super) fn planted(&self) -> Planted {
-        self.inner.settings.planted
+    pub(super) fn bugs(&self) -> Bugs {
+        self.inner.bugs
     }
 
     pub(super) fn machine(&self) -> &MachineView {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use protocol::Instant;
+use protocol::fault_injection::Bug;
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::{Actor, Effect, Lease, LeaseId, Op, query};
 use tracing::debug;
@@ -121,7 +122,7 @@ async fn load<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) -> bool {
         after = page.last().map(|lease| lease.id.clone());
         for Lease { id, ttl_ms, renewals, .. } in page {
             let whole = Duration::from_millis(ttl_ms);
-            let left = if meta.planted().lease_cut_short { Duration::ZERO } else { whole };
+            let left = if meta.bugs().has(Bug::LeaseCutShort) { Duration::ZERO } else { whole };
             countdowns.note(id.clone(), renewals, now.after(left));
             seen.insert(id);
         }

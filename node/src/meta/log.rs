@@ -15,12 +15,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{LogIdOptionExt, OptionalSend};
+use protocol::fault_injection::{Bug, Bugs};
 use protocol::raft::{Ballot, Place, Record, decode, encode};
 use tokio::sync::oneshot;
 
 use super::convert::{self, entry_bytes, invalid_data};
 use super::flusher::{Flusher, Job, Told};
-use super::settings::Planted;
 use super::types::{Entry, LogId, Types, Vote};
 use crate::env::{Change, Disk, DiskError, Env, Home, Map};
 
@@ -47,7 +47,7 @@ pub(super) struct Log<E: Env> {
     flusher: Flusher,
     state: Arc<Mutex<State>>,
     sync_before_return: bool,
-    planted: Planted,
+    bugs: Bugs,
 }
 
 impl<E: Env> Clone for Log<E> {
@@ -57,7 +57,7 @@ impl<E: Env> Clone for Log<E> {
             flusher: self.flusher.clone(),
             state: Arc::clone(&self.state),
             sync_before_return: self.sync_before_return,
-            planted: self.planted,
+            bugs: self.bugs,
         }
     }
 }
@@ -157,7 +157,7 @@ impl<E: Env> Log<E> {
         env: &E,
         flusher: Flusher,
         sync_before_return: bool,
-        planted: Planted,
+        bugs: Bugs,
     ) -> Result<Self, DiskError> {
         let disk = env.disk().clone();
         let stored = disk
@@ -181,7 +181,7 @@ impl<E: Env> Log<E> {
         };
         state.last = state.purged;
         let state = Arc::new(Mutex::new(state));
-        let log = Self { disk, flusher, state, sync_before_return, planted };
+        let log = Self { disk, flusher, state, sync_before_return, bugs };
         log.find_end().await?;
         log.check_committed().await?;
         Ok(log)
@@ -399,7 +399,7 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
         let (done, durable) = oneshot::channel();
         let job = Job {
             changes: vec![self.put(VOTE, value)],
-            synced: !self.planted.vote_not_synced,
+            synced: !self.bugs.has(Bug::VoteNotSynced),
             told: Told::Signal(done),
         };
         self.flusher.queue(job).await?;

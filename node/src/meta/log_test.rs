@@ -5,6 +5,7 @@ use openraft::async_runtime::{AsyncRuntime, Oneshot};
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
 use protocol::Prng;
+use protocol::fault_injection::{Bug, Bugs};
 
 use super::Log;
 use crate::disk::RealDisk;
@@ -13,15 +14,15 @@ use crate::meta::flusher::{Failure, Flusher};
 use crate::meta::machine::Machine;
 use crate::meta::metrics::MetaMetrics;
 use crate::meta::runtime::{MetaHost, MetaRuntime};
-use crate::meta::settings::{Observer, Planted};
+use crate::meta::settings::Observer;
 use crate::meta::types::{Entry, LeaderId, LogId, Payload, Proposal, Types, Vote};
 use crate::store::testing::{MemoryDisk, TestEnv};
 
 const DEVICE_BYTES: u64 = 1 << 30;
 
-async fn open<D: Disk>(env: &TestEnv<D>, synced: bool, planted: Planted) -> Log<TestEnv<D>> {
+async fn open<D: Disk>(env: &TestEnv<D>, synced: bool, bugs: Bugs) -> Log<TestEnv<D>> {
     let flusher = Flusher::start(env, Failure::default());
-    Log::open(env, flusher, synced, planted).await.unwrap()
+    Log::open(env, flusher, synced, bugs).await.unwrap()
 }
 
 async fn machine<D: Disk>(env: &TestEnv<D>) -> Machine<TestEnv<D>> {
@@ -40,7 +41,7 @@ impl StoreBuilder<Types, Log<TestEnv<MemoryDisk>>, Machine<TestEnv<MemoryDisk>>>
     ) -> Result<((), Log<TestEnv<MemoryDisk>>, Machine<TestEnv<MemoryDisk>>), StorageError<Types>>
     {
         let env = TestEnv::new(MemoryDisk::new(DEVICE_BYTES));
-        Ok(((), open(&env, self.synced, Planted::default()).await, machine(&env).await))
+        Ok(((), open(&env, self.synced, Bugs::NONE).await, machine(&env).await))
     }
 }
 
@@ -67,7 +68,7 @@ impl StoreBuilder<Types, Log<TestEnv<RealDisk>>, Machine<TestEnv<RealDisk>>, Roc
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::open(dir.path()).unwrap();
         let env = TestEnv::new(disk.clone());
-        let log = open(&env, false, Planted::default()).await;
+        let log = open(&env, false, Bugs::NONE).await;
         Ok((Rocks { disk, _dir: dir }, log, machine(&env).await))
     }
 }
@@ -109,12 +110,12 @@ async fn what_is_said_to_be_committed_is_there_after_a_start() {
         [(id(1, 3), Some(id(1, 3))), (id(1, 5), Some(id(1, 5))), (id(1, 9), None), (id(2, 3), None)]
     {
         let env = TestEnv::new(MemoryDisk::new(DEVICE_BYTES));
-        let mut log = open(&env, false, Planted::default()).await;
+        let mut log = open(&env, false, Bugs::NONE).await;
         append(&mut log, (0..5).map(|index| entry(1, index, 10)).collect()).await;
         log.save_committed(Some(said)).await.unwrap();
         // It goes with what is written next.
         append(&mut log, vec![entry(1, 5, 10)]).await;
-        let mut log = open(&env, false, Planted::default()).await;
+        let mut log = open(&env, false, Bugs::NONE).await;
         assert_eq!(log.read_committed().await.unwrap(), told, "{said}");
     }
 }
@@ -123,12 +124,12 @@ async fn what_is_said_to_be_committed_is_there_after_a_start() {
 async fn what_was_flushed_survives_a_power_cut_and_what_was_voted_too() {
     let (mut with_tail, mut lost_votes) = (0, 0);
     for seed in 0..200 {
-        for planted in [false, true] {
+        for skip_sync in [false, true] {
             let mut prng = Prng::new(seed);
             let disk = MemoryDisk::new(DEVICE_BYTES);
             let env = TestEnv::new(disk.clone());
-            let planted = Planted { vote_not_synced: planted, ..Planted::default() };
-            let mut log = open(&env, false, planted).await;
+            let bugs = Bugs::NONE.with(Bug::VoteNotSynced, skip_sync);
+            let mut log = open(&env, false, bugs).await;
             append(&mut log, (0..10).map(|index| entry(1, index, 10)).collect()).await;
             // Given a tail that is readable and not flushed, or not known to be.
             log.append((10..15).map(|index| entry(1, index, 10)), IOFlushed::noop()).await.unwrap();
@@ -140,9 +141,9 @@ async fn what_was_flushed_survives_a_power_cut_and_what_was_voted_too() {
                 log.save_vote(&Vote::new(7, 3)).await.unwrap();
                 env.kill().await;
                 disk.crash(&mut prng);
-                let mut log = open(&TestEnv::new(disk.clone()), false, planted).await;
+                let mut log = open(&TestEnv::new(disk.clone()), false, bugs).await;
                 let vote = log.read_vote().await.unwrap();
-                if planted.vote_not_synced {
+                if skip_sync {
                     lost_votes += u32::from(vote.is_none());
                 } else {
                     assert_eq!(vote, Some(Vote::new(7, 3)), "seed {seed}");
@@ -151,7 +152,7 @@ async fn what_was_flushed_survives_a_power_cut_and_what_was_voted_too() {
             }
             env.kill().await;
             disk.crash(&mut prng);
-            let mut log = open(&TestEnv::new(disk.clone()), false, planted).await;
+            let mut log = open(&TestEnv::new(disk.clone()), false, bugs).await;
             let left = log.try_get_log_entries(..).await.unwrap();
             assert!(left.len() >= 10, "seed {seed}");
             with_tail += u32::from(left.len() > 10);
@@ -160,14 +161,14 @@ async fn what_was_flushed_survives_a_power_cut_and_what_was_voted_too() {
         }
     }
     assert!(with_tail > 20, "the tail is never kept");
-    assert!(lost_votes > 10, "the planted defect is never seen");
+    assert!(lost_votes > 10, "the injected bug is never seen");
 }
 
 #[tokio::test]
 async fn a_long_log_is_read_from_disk_and_memory_alike() {
     let disk = MemoryDisk::new(DEVICE_BYTES);
     let env = TestEnv::new(disk.clone());
-    let mut log = open(&env, false, Planted::default()).await;
+    let mut log = open(&env, false, Bugs::NONE).await;
     // Given more entries than memory keeps.
     let count = 2 * super::CACHE_BYTES_MAX as u64 / 10_000;
     for index in 0..count {
@@ -196,7 +197,7 @@ async fn a_long_log_is_read_from_disk_and_memory_alike() {
         if reopened {
             env.kill().await;
             disk.crash_losing_all();
-            log = open(&TestEnv::new(disk.clone()), false, Planted::default()).await;
+            log = open(&TestEnv::new(disk.clone()), false, Bugs::NONE).await;
         }
         let left = log.try_get_log_entries(..).await.unwrap();
         assert_eq!(left.iter().map(|entry| entry.log_id).collect::<Vec<_>>(), expected);

@@ -33,10 +33,11 @@ mod touch;
 mod types;
 mod watch;
 
+pub use crate::compat::planted::MetaPlanted as Planted;
 pub use effects::{Effects, Told};
 pub use handle::Meta;
 pub(crate) use handle::forget_identity;
 pub use metrics::MetaMetrics;
 pub use read::Freshness;
-pub use settings::{MetaSettings, Observed, Observer, Planted};
+pub use settings::{MetaSettings, Observed, Observer};
 pub use status::{MembershipAt, MetaStatus, RaftId, Seated, StatusWatch};

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
+use protocol::fault_injection::Bug;
 use protocol::metadata::{Source, SourceError};
 use protocol::raft::{Answer, Ask};
 use protocol::{Fault, Instant, Kind, PeerId};
@@ -202,7 +203,7 @@ impl<E: Env> Meta<E> {
 
     /// Returns the read index, if this peer leads and a quorum says so.
     pub(super) async fn read_index_here(&self) -> Answer {
-        if self.planted().stale_read && self.status().is_leader {
+        if self.bugs().has(Bug::StaleRead) && self.status().is_leader {
             return Answer::ReadIndex(self.status().applied.unwrap_or(0));
         }
         let linearizer = self.raft().get_read_linearizer(ReadPolicy::ReadIndex);

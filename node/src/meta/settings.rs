@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
+use protocol::fault_injection::Bug;
 use protocol::limits::META_ENTRIES_MAX;
 use protocol::metadata::{Command, Op};
 use protocol::raft::{Content, Record, encode};
@@ -25,21 +26,6 @@ const MARK_PAUSE: Duration = Duration::from_secs(60);
 const SNAPSHOT_ENTRIES: u64 = 20_000;
 /// Entries kept for followers that were away briefly: some ten seconds of a busy cluster, or minutes of most.
 const LOG_ENTRIES_KEPT: u64 = 10_000;
-
-/// Defects on purpose, to see that the checks find them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Planted {
-    /// Votes count before they are synced.
-    pub vote_not_synced: bool,
-    /// A leader that starts again leads on in its old term.
-    pub leader_restore_on: bool,
-    /// The latest state is read where somebody believes that he leads, without asking a quorum.
-    pub stale_read: bool,
-    /// A new leader ends leases at once that it knows nothing of.
-    pub lease_cut_short: bool,
-    /// A directory that was replaced by an older copy is taken for one that only started again.
-    pub copies_unnoticed: bool,
-}
 
 /// Who looks on while entries are applied: the checks of the simulator.
 #[derive(Clone, Default)]
@@ -121,7 +107,7 @@ pub struct MetaSettings {
     pub controller: bool,
     /// Test-only defects.
     #[doc(hidden)]
-    pub planted: Planted,
+    pub planted: super::Planted,
     /// Test-only eyes.
     #[doc(hidden)]
     pub observer: Observer,
@@ -140,7 +126,7 @@ impl MetaSettings {
             sync_before_return: false,
             mark_pause: MARK_PAUSE,
             controller: true,
-            planted: Planted::default(),
+            planted: super::Planted::default(),
             observer: Observer::default(),
         }
     }
@@ -169,7 +155,7 @@ impl MetaSettings {
             enable_pre_vote: Some(true),
             // Until this peer has checked in.
             enable_elect: false,
-            enable_leader_restore: Some(self.planted.leader_restore_on),
+            enable_leader_restore: Some(self.bugs().has(Bug::LeaderRestoreOn)),
             allow_log_reversion: None,
             ..Config::default()
         };

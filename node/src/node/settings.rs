@@ -10,11 +10,12 @@ use protocol::repair::ScrubSettings;
 use protocol::topology::Zone;
 use protocol::transfer::SpreadRule;
 
+use crate::Planted;
 use crate::entry::Entry;
-use crate::flows::{HealSettings, Planted, WorkSettings};
 use crate::index::Index;
 use crate::meta;
 use crate::peers::Placements;
+use crate::repair::{HealSettings, WorkSettings};
 use crate::store::StoreSettings;
 
 /// See the module.

@@ -3,6 +3,7 @@
 //! The only place that knows every service. Never: answers anybody.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::catalog::BookLimits;
@@ -13,14 +14,18 @@ use protocol::wire::Class;
 use protocol::{Fault, Kind, PeerId};
 use tokio::sync::mpsc;
 
-use super::{Federation, Node, NodeSettings};
+use super::{Federation, Node, NodeSettings, Subsystems};
 use crate::cache::BlockCache;
+use crate::cluster;
 use crate::entry::{self, Newcomer};
 use crate::env::{Env, GuestProtocol, Membership, Net};
-use crate::flows::{self, Catalogs, Context, Heal, Scrub, ScrubInbox, Search, WorkSettings};
-use crate::meta::{Meta, MetaSettings};
+use crate::federation::{self, Catalogs};
+use crate::meta::Meta;
+use crate::objects::{LockWaits, ObjectContext, ObjectMetrics};
 use crate::peers::{Peers, PeersSettings};
+use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
 use crate::rpc::{Rpc, RpcMetrics, dispatch};
+use crate::search::{self, PublicIndex, Search};
 use crate::serve::PeerHandler;
 use crate::sessions::Sessions;
 use crate::store::{self, Store};
@@ -36,14 +41,11 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// Why the store cannot be opened, or the cluster's refusal to let it in.
     pub async fn start(env: E, settings: NodeSettings) -> Result<Self, Fault> {
-        let mut store_settings = settings.store.clone();
-        store_settings.planted.ack_before_sync = settings.planted.ack_before_sync;
         let home = entry::home(&env, &settings.entry).await?;
         let cluster = home.cluster;
-        let store = store::start(env.clone(), store_settings).await?;
+        let store = store::start(env.clone(), settings.store_settings()).await?;
         let rpc = Rpc::new(env.clone(), RpcMetrics::default());
-        let mut meta_settings = MetaSettings::new(cluster);
-        meta_settings.planted = settings.meta.planted;
+        let mut meta_settings = settings.meta_settings(cluster);
         meta_settings.observer = settings.meta.observer.clone();
         let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
         let (heal, heal_inbox) = Heal::new();
@@ -82,43 +84,57 @@ impl<E: Env> Node<E> {
         };
         let events = env.net().take_events().ok_or_else(taken)?;
         let peers = Peers::start(env.clone(), own, rpc.clone(), events, gossip).await?;
-        env.spawn("node.usage", tell_usage(env.clone(), store.clone(), peers.clone()));
+        env.spawn("node.usage", report_usage(env.clone(), store.clone(), peers.clone()));
         let sessions = Sessions::start(env.clone(), meta.clone());
-        let context = Context::new(env, store, peers, rpc, meta, sessions, work);
-        let context = context.with_cache(BlockCache::new(settings.cache_bytes));
-        let context = context.with_spread(settings.spread).with_planted(settings.planted);
+        let subsystems = Arc::new(Subsystems::new(ObjectContext {
+            env,
+            store,
+            peers,
+            rpc,
+            cache: BlockCache::new(settings.cache_bytes),
+            meta,
+            sessions,
+            locks: LockWaits::default(),
+            work,
+            spread: settings.spread,
+            metrics: ObjectMetrics::default(),
+            bugs: settings.bugs(),
+            state: Arc::default(),
+        }));
+        let compat = Arc::new(settings.compat_context(&subsystems));
         let search = Search::over(settings.index);
         let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
-        let node = Self { cluster, context, heal, scrub, search, catalogs };
-        node.start_flows(members)?;
+        let node = Self { cluster, subsystems, heal, scrub, search, catalogs, compat };
+        node.start_background(members)?;
         node.start_federation(settings.federation)?;
-        let healing = flows::heal(node.context.clone(), settings.heal, heal_inbox);
-        node.context.env.spawn("heal", healing);
+        let healing =
+            repair::run_anti_entropy(node.subsystems.repair.clone(), settings.heal, heal_inbox);
+        node.env().spawn("heal", healing);
         node.start_scrub(settings.scrub, scrub_inbox)?;
         node.start_work(settings.work, work_inbox, tasks);
         Ok(node)
     }
 
     /// Starts what goes on for as long as the peer runs.
-    fn start_flows(&self, first: BTreeSet<PeerId>) -> Result<(), Fault> {
-        let context = &self.context;
-        let (env, meta) = (&context.env, &context.meta);
+    fn start_background(&self, first: BTreeSet<PeerId>) -> Result<(), Fault> {
+        let Subsystems { objects, repair, cluster, search, .. } = &*self.subsystems;
+        let (env, meta) = (self.env(), self.meta());
         let guests = env.net().take_guests(GuestProtocol::Join).ok_or_else(taken)?;
-        env.spawn("members", flows::follow_members(context.clone(), self.cluster, first));
-        env.spawn("guests", flows::answer_guests(env.clone(), meta.clone(), self.cluster, guests));
-        env.spawn("locks", context.locks.clone().follow(meta.clone()));
-        env.spawn("collect", flows::collect(context.clone()));
-        env.spawn("drain", flows::drain(context.clone()));
-        env.spawn("watchdog", flows::watchdog(context.clone()));
-        env.spawn("search", flows::follow_objects(context.clone(), self.search.clone()));
+        env.spawn("members", cluster::follow_members(cluster.clone(), self.cluster, first));
+        env.spawn("guests", cluster::serve_joins(env.clone(), meta.clone(), self.cluster, guests));
+        env.spawn("locks", objects.locks.clone().follow(meta.clone()));
+        env.spawn("collect", repair::run_gc(repair.clone()));
+        env.spawn("drain", repair::drain(repair.clone()));
+        env.spawn("watchdog", cluster::watchdog(cluster.clone(), objects.store.clone()));
+        env.spawn("search", search::run_indexer(search.clone(), self.search.clone()));
         Ok(())
     }
 
     /// Starts what tells other clusters of this one, and knows of them.
     fn start_federation(&self, federation: Option<Federation>) -> Result<(), Fault> {
-        let context = &self.context;
+        let context = &self.subsystems.federation;
         let (env, net) = (&context.env, context.env.net());
-        let strangers = net.take_guests(GuestProtocol::Overlay).ok_or_else(taken)?;
+        let requests = net.take_guests(GuestProtocol::Overlay).ok_or_else(taken)?;
         let gossip = net.take_gossip().ok_or_else(taken)?;
         // What nobody takes is refused.
         let Some(Federation { quota, .. }) = federation else { return Ok(()) };
@@ -131,28 +147,25 @@ impl<E: Env> Node<E> {
             blocked: quota.blocked,
         };
         let catalogs = &self.catalogs;
-        env.spawn("catalog.provide", flows::provide_roots(context.clone()));
-        env.spawn("catalog.tell", flows::tell_catalog(context.clone(), catalogs.clone()));
-        let keeping = flows::keep_catalogs(context.clone(), catalogs.clone(), limits, gossip);
-        env.spawn("catalog.keep", keeping);
-        let answering = flows::answer_strangers(
-            context.clone(),
-            catalogs.clone(),
-            self.search.clone(),
-            strangers,
-        );
-        env.spawn("catalog.answer", answering);
+        env.spawn("catalog.provide", federation::provide(context.clone()));
+        env.spawn("catalog.tell", federation::announce_catalog(context.clone(), catalogs.clone()));
+        let registry = federation::run_registry(context.clone(), catalogs.clone(), limits, gossip);
+        env.spawn("catalog.keep", registry);
+        let index =
+            PublicIndex { context: self.subsystems.search.clone(), search: self.search.clone() };
+        let server = federation::serve(context.clone(), catalogs.clone(), index, requests);
+        env.spawn("catalog.answer", server);
         Ok(())
     }
 
     /// Starts what looks for rot, and what writes corrupt copies anew.
     fn start_scrub(&self, settings: ScrubSettings, inbox: ScrubInbox) -> Result<(), Fault> {
-        let context = &self.context;
+        let context = &self.subsystems.repair;
         let corrupt = context.store.take_corrupt().ok_or_else(taken)?;
         let metrics = self.scrub.metrics().clone();
-        let rewriting = flows::rewrite(context.clone(), self.heal.clone(), metrics, corrupt);
+        let rewriting = repair::rewrite(context.clone(), self.heal.clone(), metrics, corrupt);
         context.env.spawn("scrub.rewrite", rewriting);
-        context.env.spawn("scrub", flows::scrub(context.clone(), settings, inbox));
+        context.env.spawn("scrub", repair::scrub(context.clone(), settings, inbox));
         Ok(())
     }
 
@@ -163,11 +176,11 @@ impl<E: Env> Node<E> {
         inbox: work::Inbox,
         tasks: mpsc::Receiver<work::Task>,
     ) {
-        let (context, copied) = (&self.context, self.heal.metrics().clone());
-        context.env.spawn("work", flows::queue(context.clone(), inbox, settings.steals));
-        context.env.spawn("work.peers", flows::follow_peers(context.clone()));
-        let carrying = flows::carry_out(context.clone(), settings.budget, copied, tasks);
-        context.env.spawn("work.jobs", carrying);
+        let (context, copied) = (&self.subsystems.repair, self.heal.metrics().clone());
+        context.env.spawn("work", repair::run_queue(context.clone(), inbox, settings.steals));
+        context.env.spawn("work.peers", repair::follow_peers(context.clone()));
+        let executor = repair::run_executor(context.clone(), settings.budget, copied, tasks);
+        context.env.spawn("work.jobs", executor);
     }
 }
 
@@ -175,7 +188,7 @@ fn taken() -> Fault {
     Fault::new(Kind::Internal, "another peer runs over this network already")
 }
 
-async fn tell_usage<E: Env>(env: E, store: Store<E>, peers: Peers) {
+async fn report_usage<E: Env>(env: E, store: Store<E>, peers: Peers) {
     loop {
         peers.set_used_bytes(store.usage().used_bytes);
         env.sleep_until(env.now().after(USAGE_INTERVAL)).await;

@@ -10,9 +10,9 @@ use protocol::{Cid, Fault, Kind, PeerId};
 use tracing::warn;
 
 use crate::env::Env;
-use crate::flows::{Heal, Scrub, repair_status};
 use crate::log_limiter::LogLimiter;
 use crate::meta::Meta;
+use crate::repair::{Heal, Scrub, repair_status};
 use crate::rpc::Handler;
 use crate::store::{Store, StoreError};
 use crate::work::Work;

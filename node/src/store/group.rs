@@ -3,6 +3,7 @@
 //! All new records of a group go to the active segment in one write and one sync, then one batch tells the
 //! index. Only then is anybody answered. If the write finds no room, the segment is cut back to where it was.
 
+use protocol::fault_injection::Bug;
 use protocol::index::{Place, block_key, footprint, reference_keys};
 use protocol::repair::RowKey;
 use std::collections::{BTreeMap, BTreeSet};
@@ -327,12 +328,12 @@ impl<E: Env> Writer<E> {
     }
 
     async fn execute(&mut self, plan: Plan) -> Result<Vec<Verdict>, StoreError> {
-        let planted = self.settings.planted.ack_before_sync;
-        self.append(plan.parts, !planted).await?;
+        let skip_sync = self.bugs.has(Bug::AckBeforeSync);
+        self.append(plan.parts, !skip_sync).await?;
         if let Some(changes) = plan.changes {
             // The records of the segment tell the index again after a crash; nothing else does.
             let durability =
-                if plan.synced && !planted { Durability::Synced } else { Durability::Buffered };
+                if plan.synced && !skip_sync { Durability::Synced } else { Durability::Buffered };
             if let Err(error) = self.commit(changes, durability).await {
                 self.cut_back().await?;
                 return Err(error);

@@ -38,10 +38,11 @@ mod task;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use crate::compat::planted::StorePlanted as Planted;
 pub use depart::{Departed, Proviso};
 pub use error::StoreError;
 pub use handle::{Store, start};
 pub use inventory::{Rows, RowsWanted};
 pub use metrics::StoreMetrics;
 pub use scrub::Indexed;
-pub use settings::{Planted, StoreSettings, Usage};
+pub use settings::{StoreSettings, Usage};

@@ -5,10 +5,11 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use protocol::cid::Codec;
+use protocol::fault_injection::{Bug, inject};
 use protocol::{Cid, OwnerId, Prng};
 
 use super::testing::{MemoryDisk, TestEnv};
-use super::{Planted, Store, StoreSettings, start};
+use super::{Store, StoreSettings, start};
 
 const BLOCKS: u64 = 12;
 const OWNERS: u64 = 4;
@@ -64,14 +65,13 @@ fn owner(number: u64) -> OwnerId {
 }
 
 impl Run {
-    async fn new(seed: u64, planted: Planted) -> Self {
+    async fn new(seed: u64) -> Self {
         let disk = MemoryDisk::new(1 << 30);
         let env = TestEnv::new(disk.clone());
         let mut settings = StoreSettings::with_capacity(1 << 20);
         settings.segment_bytes = 16 << 10;
         settings.small_block_bytes = 512;
         settings.reserve_bytes = Some(1000);
-        settings.planted = planted;
         let store = start(env.clone(), settings.clone()).await.unwrap();
         let (certain, possible) = (BTreeSet::new(), BTreeSet::new());
         Self { prng: Prng::new(seed), disk, env, store, settings, certain, possible }
@@ -222,8 +222,9 @@ fn check(holds: bool, otherwise: &str) -> Result<(), String> {
     if holds { Ok(()) } else { Err(otherwise.to_owned()) }
 }
 
-async fn run(seed: u64, planted: Planted) -> Result<(), String> {
-    let mut run = Run::new(seed, planted).await;
+async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
+    let _bugs = inject(bug);
+    let mut run = Run::new(seed).await;
     for _ in 0..60 {
         run.step().await?;
     }
@@ -234,7 +235,7 @@ async fn run(seed: u64, planted: Planted) -> Result<(), String> {
 async fn nothing_acknowledged_is_lost_and_nothing_released_stays() {
     let mut failures = BTreeMap::new();
     for seed in 0..300 {
-        if let Err(failure) = run(seed, Planted::default()).await {
+        if let Err(failure) = run(seed, None).await {
             failures.insert(seed, failure);
         }
     }
@@ -244,7 +245,7 @@ async fn nothing_acknowledged_is_lost_and_nothing_released_stays() {
 #[tokio::test(start_paused = true)]
 async fn a_store_that_acknowledges_before_the_sync_is_found_out() {
     for seed in 0..300 {
-        if let Err(failure) = run(seed, Planted { ack_before_sync: true }).await {
+        if let Err(failure) = run(seed, Some(Bug::AckBeforeSync)).await {
             assert!(failure.contains("acknowledged") || failure.contains("corrupt"), "{failure}");
             return;
         }

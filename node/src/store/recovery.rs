@@ -57,6 +57,7 @@ impl<E: Env> Writer<E> {
         let device = shared.env.disk().space().await.map_err(|error| shared.noted(error))?;
         let mut writer = Self {
             shared,
+            bugs: settings.bugs(),
             settings: settings.fitted_to(device),
             table: Table::default(),
             active: None,

@@ -20,15 +20,7 @@ pub struct StoreSettings {
     pub reserve_bytes: Option<u64>,
     /// Mistakes on request, for tests of the tests.
     #[doc(hidden)]
-    pub planted: Planted,
-}
-
-/// Mistakes that a test can switch on, to see that the checks find them.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Planted {
-    /// Acknowledge what was not synced.
-    pub ack_before_sync: bool,
+    pub planted: super::Planted,
 }
 
 impl StoreSettings {
@@ -40,7 +32,7 @@ impl StoreSettings {
             segment_bytes: 256 << 20,
             small_block_bytes: 64 << 10,
             reserve_bytes: None,
-            planted: Planted::default(),
+            planted: super::Planted::default(),
         }
     }
 

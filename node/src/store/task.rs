@@ -4,6 +4,7 @@
 //! steps in between. Owns the table of segments and the active segment. Never: touches the disk again after
 //! a failure.
 
+use protocol::fault_injection::Bugs;
 use protocol::index::{self, Place, SEGMENT_KEYS, Segment, segment_key};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -46,6 +47,7 @@ pub(super) struct Room {
 /// State of the writer.
 pub(super) struct Writer<E: Env> {
     pub(super) shared: Arc<Shared<E>>,
+    pub(super) bugs: Bugs,
     pub(super) settings: StoreSettings,
     pub(super) table: Table,
     pub(super) active: Option<Active<<E::Disk as Disk>::File>>,

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 
 use super::comparison::View;
 use super::summary::Stamp;
+use crate::fault_injection::Bug;
 use crate::limits::{REPAIR_CONFIRMED_FOR, REPAIR_CONFIRMED_MAX};
 use crate::placement::Partition;
 use crate::topology::Epoch;
@@ -101,7 +102,6 @@ pub fn may_drop(
     if view.desired.should_hold(partition, view.own) {
         return Err(Keep::StandsIn);
     }
-    let is_planted = view.summary.drops_early();
     let said = confirmations.by.get(&partition).filter(|_| confirmations.epoch == epoch);
     let confirmed_at = |peer: &PeerId| {
         let (at, asked) = said?.get(peer)?;
@@ -111,7 +111,7 @@ pub fn may_drop(
     for peer in placement.replica_set(partition).filter(|peer| view.desired.is_live(*peer)) {
         match confirmed_at(&peer) {
             Some(asked) => until = until.min(asked.after(REPAIR_CONFIRMED_FOR)),
-            None if is_planted => {}
+            None if view.summary.bugs.has(Bug::DropEarly) => {}
             None => return Err(Keep::Unconfirmed(peer)),
         }
         holders.push(peer);

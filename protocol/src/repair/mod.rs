@@ -25,6 +25,7 @@ mod scrub;
 mod status;
 mod summary;
 
+pub use crate::compat::RepairPlanted as Planted;
 pub use absence::Absences;
 pub use agenda::{Agenda, Part, Place};
 pub use budget::{Budget, BudgetSettings};
@@ -42,7 +43,7 @@ pub use row::{Row, RowKey};
 pub use rows::{Missing, RowComparison, RowStep, Side};
 pub use scrub::{Scrub, ScrubSettings, ScrubStatus};
 pub use status::{Meter, RepairStatus, ScrubProgress, status};
-pub use summary::{Bucket, Planted, Stamp, Summary};
+pub use summary::{Bucket, Stamp, Summary};
 
 #[cfg(test)]
 mod comparison_test;

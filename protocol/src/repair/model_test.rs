@@ -5,10 +5,11 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::Absence;
 use super::model::{World, WorldSettings};
 use super::testing::{member, peer, placement};
-use super::{Absence, Planted};
 use crate::Prng;
+use crate::fault_injection::{Bug, inject};
 use crate::limits::REPAIR_AWAY;
 use crate::placement::{Partition, moved};
 use crate::topology::Epoch;
@@ -20,15 +21,16 @@ const SEEDS: u64 = 30;
 const QUIET_TICKS: u32 = 400;
 
 fn settings(peers: u64) -> WorldSettings {
-    WorldSettings { peers, copies: 3, rows: 400, planted: Planted::default() }
+    WorldSettings { peers, copies: 3, rows: 400 }
 }
 
 /// Lives through a history of faults, and says what went wrong.
-fn history(seed: u64, peers: u64, faults: u32, planted: Planted) -> Result<(), String> {
+fn history(seed: u64, peers: u64, faults: u32, bug: Option<Bug>) -> Result<(), String> {
     let mut prng = Prng::new(seed);
     let rows = 100 + prng.below(300);
     let copies = if prng.chance(1, 4) { 2 } else { 3 };
-    let settings = WorldSettings { peers, copies, rows, planted };
+    let settings = WorldSettings { peers, copies, rows };
+    let _bugs = inject(bug);
     let mut world = World::new(prng.fork(), settings);
     for _ in 0..faults {
         world.fault(&mut prng);
@@ -48,7 +50,7 @@ fn size(seed: u64) -> u64 {
 #[test]
 fn after_faults_of_all_kinds_every_row_has_its_copies_and_nothing_was_dropped_early() {
     for seed in 0..SEEDS {
-        if let Err(wrong) = history(seed, size(seed), 8, Planted::default()) {
+        if let Err(wrong) = history(seed, size(seed), 8, None) {
             panic!("seed {seed}: {wrong}");
         }
     }
@@ -56,15 +58,13 @@ fn after_faults_of_all_kinds_every_row_has_its_copies_and_nothing_was_dropped_ea
 
 #[test]
 fn a_cluster_of_thirty_heals_too() {
-    history(1_000, 30, 5, Planted::default()).unwrap();
+    history(1_000, 30, 5, None).unwrap();
 }
 
 #[test]
-fn defects_that_were_planted_are_found() {
-    let skips = Planted { inventory_skips_a_partition: true, ..Planted::default() };
-    let early = Planted { drops_early: true, ..Planted::default() };
-    for (planted, name) in [(skips, "skips"), (early, "drops early")] {
-        let finds = |seed: &u64| history(*seed, size(*seed), 8, planted).is_err();
+fn injected_bugs_are_found() {
+    for (bug, name) in [(Bug::SkipPartitions, "skips"), (Bug::DropEarly, "drops early")] {
+        let finds = |seed: &u64| history(*seed, size(*seed), 8, Some(bug)).is_err();
         assert!((0..SEEDS).any(|seed| finds(&seed)), "{name} was not found");
     }
 }

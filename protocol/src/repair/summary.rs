@@ -10,17 +10,8 @@
 use std::collections::BTreeMap;
 
 use super::row::Row;
+use crate::fault_injection::{Bug, Bugs};
 use crate::placement::Partition;
-
-/// Defects on purpose, to see that the checks find them.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Planted {
-    /// Summaries pass over the rows of every eighth partition.
-    pub inventory_skips_a_partition: bool,
-    /// A peer drops what it no longer should hold before the others confirmed to hold it.
-    pub drops_early: bool,
-}
 
 /// The rows of one partition, or of several, in short.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,7 +43,7 @@ pub struct Summary {
     buckets: BTreeMap<Partition, (Bucket, Stamp)>,
     /// Changes so far: the last stamp that was given.
     changes: u64,
-    planted: Planted,
+    pub(super) bugs: Bugs,
 }
 
 impl Summary {
@@ -62,11 +53,11 @@ impl Summary {
         Self::default()
     }
 
-    /// Returns the summary of nothing, with defects.
+    /// Returns an empty summary that inherits the injected bugs of its owner.
     #[doc(hidden)]
     #[must_use]
-    pub fn planted(planted: Planted) -> Self {
-        Self { planted, ..Self::default() }
+    pub fn with_bugs(bugs: Bugs) -> Self {
+        Self { bugs, ..Self::default() }
     }
 
     /// Notes that a row is there that was not. To tell of one twice is a mistake that only a new summary mends.
@@ -89,7 +80,7 @@ impl Summary {
 
     fn change(&mut self, row: &Row, changed: impl Fn(Bucket) -> Bucket) {
         let partition = row.partition();
-        if self.planted.inventory_skips_a_partition && partition.index().is_multiple_of(8) {
+        if self.bugs.has(Bug::SkipPartitions) && partition.index().is_multiple_of(8) {
             return;
         }
         self.changes += 1;
@@ -115,11 +106,6 @@ impl Summary {
     /// Returns the partitions that have rows, in order.
     pub fn partitions(&self) -> impl Iterator<Item = (Partition, Bucket)> + '_ {
         self.buckets.iter().map(|(partition, (bucket, _))| (*partition, *bucket))
-    }
-
-    /// Says whether the defect of that name is planted.
-    pub(super) const fn drops_early(&self) -> bool {
-        self.planted.drops_early
     }
 
     /// Returns the partitions of a range that have rows, in order.

@@ -7,6 +7,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::candidate::{Candidate, ZoneIndex};
+use crate::fault_injection::{Bug, Bugs};
 use crate::limits::{PUT_ATTEMPTS_MAX, PUT_RETRY_PAUSE};
 use crate::topology::ReplicaCount;
 use crate::{Cid, Fault, Instant, Kind, PeerId};
@@ -16,8 +17,7 @@ use crate::{Cid, Fault, Instant, Kind, PeerId};
 pub(super) struct Rule {
     pub replicas: ReplicaCount,
     pub request_timeout: Duration,
-    /// The planted bug: answers are counted, not peers.
-    pub counts_duplicates: bool,
+    pub bugs: Bugs,
 }
 
 /// Peers that failed this upload lately, and until when they are a last resort.
@@ -64,7 +64,7 @@ pub(super) struct Copies {
     /// Since when the block waits only for copies beyond its quorum.
     pub late_since: Option<Instant>,
     slots: Vec<Slot>,
-    /// Answers of peers that had answered before; counted only under the planted bug.
+    /// Answers of peers that had answered before; counted only under [`Bug::CountTwice`].
     answers_repeated: usize,
 }
 
@@ -174,7 +174,7 @@ impl Copies {
                 return;
             }
             let last_resort = live < rule.replicas.write_quorum();
-            if rule.counts_duplicates
+            if rule.bugs.has(Bug::CountTwice)
                 && let Some(peer) = self.repeat()
             {
                 targets.push(peer);
@@ -222,7 +222,7 @@ impl Copies {
     /// a zone lasts while a peer there has stored the block, is being asked or could still be asked.
     pub(super) fn is_durable(&self, now: Instant, rule: &Rule, shunned: &Shunned) -> bool {
         let quorum = rule.replicas.write_quorum();
-        if rule.counts_duplicates {
+        if rule.bugs.has(Bug::CountTwice) {
             return self.counted(rule) >= quorum;
         }
         if self.stored_count() < quorum {
@@ -300,12 +300,12 @@ impl Copies {
 
     /// Returns how many holders the block is believed to have.
     fn counted(&self, rule: &Rule) -> usize {
-        let repeated = if rule.counts_duplicates { self.answers_repeated } else { 0 };
+        let repeated = if rule.bugs.has(Bug::CountTwice) { self.answers_repeated } else { 0 };
         self.stored_count() + repeated
     }
 
     /// Returns a holder to take the place of one that failed, though it has the block already: the other
-    /// half of the planted bug, without which a shell that matches answers to requests would hide it.
+    /// half of [`Bug::CountTwice`], without which a shell that matches answers to requests would hide it.
     fn repeat(&mut self) -> Option<PeerId> {
         let has_failed = |slot: &Slot| matches!(slot.state, State::Failed { .. });
         if !self.slots.iter().any(has_failed) {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::candidate::{Candidate, distinct};
 use super::copies::{Copies, Rule, Shunned};
+use crate::fault_injection::Bugs;
 use crate::limits::{
     BLOCK_BYTES_MAX, BLOCK_REQUEST_TIMEOUT, LATE_COPY_GRACE, UPLOAD_BLOCKS_MAX,
     UPLOAD_RECENT_BLOCKS_MAX, UPLOAD_WINDOW_BYTES,
@@ -27,7 +28,7 @@ pub struct UploadConfig {
     pub request_timeout: Duration,
     /// How long copies beyond the write quorum may hold up the acknowledgement, or a full window.
     pub late_copy_grace: Duration,
-    /// A planted bug for tests of the tests: two answers of one holder count as two holders.
+    /// Kept for compatibility. Use [`crate::fault_injection`] instead.
     #[doc(hidden)]
     pub counts_duplicates: bool,
 }
@@ -168,7 +169,7 @@ impl Upload {
         let rule = Rule {
             replicas: config.replicas,
             request_timeout: config.request_timeout,
-            counts_duplicates: config.counts_duplicates,
+            bugs: config.bugs(),
         };
         Self {
             config,
@@ -178,6 +179,14 @@ impl Upload {
             recent: Recent::default(),
             shunned: BTreeMap::new(),
         }
+    }
+
+    /// Inherits the injected bugs of the component that starts this upload.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_bugs(mut self, bugs: Bugs) -> Self {
+        self.rule.bugs = bugs;
+        self
     }
 
     /// Says whether another block should be fed now. Changes only with [`Upload::handle`].

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::testing::{block, ms, peer};
 use super::{Candidate, Upload, UploadConfig, UploadInput, UploadOutput, ZoneIndex};
+use crate::fault_injection::{Bug, inject};
 use crate::limits::CHUNK_BYTES;
 use crate::topology::ReplicaCount;
 use crate::{Cid, Instant, Kind, PeerId, Prng};
@@ -173,7 +174,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
     let mut world = World::new(seed);
     let replicas = ReplicaCount::new(1 + u8::try_from(world.prng.below(5)).unwrap()).unwrap();
     let mut config = UploadConfig::new(replicas);
-    config.counts_duplicates = counts_duplicates;
+    let _bugs = inject(counts_duplicates.then_some(Bug::CountTwice));
     config.window_bytes = (4 + u32::try_from(world.prng.below(8)).unwrap()) * CHUNK_BYTES;
     let bytes_most = 2 * u64::from(config.window_bytes);
     let quorum = replicas.write_quorum();

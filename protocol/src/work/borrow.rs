@@ -6,6 +6,7 @@ use super::interface::Output;
 use super::message::{LeaseName, Lent, Outcome};
 use super::queue::Queue;
 use super::steal::Answer;
+use crate::fault_injection::Bug;
 use crate::{Instant, PeerId};
 
 impl Queue {
@@ -17,7 +18,7 @@ impl Queue {
         jobs: Vec<Lent>,
     ) -> bool {
         let is_answer = self.thief.granted(now, from, answer, jobs.is_empty());
-        if !is_answer && !self.planted.ask_not_checked {
+        if !is_answer && !self.bugs.has(Bug::DuplicateGrantAccepted) {
             self.decline(now, &jobs);
             return false;
         }

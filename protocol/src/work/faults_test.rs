@@ -7,9 +7,9 @@ use core::time::Duration;
 
 use super::testing::{Stored, enqueue, id, replicate};
 use super::{
-    Change, Input, JobId, JobSpec, LeaseName, Message, Outcome, Output, Planted, Policy, Queue,
-    Suits,
+    Change, Input, JobId, JobSpec, LeaseName, Message, Outcome, Output, Policy, Queue, Suits,
 };
+use crate::fault_injection::{Bug, inject};
 use crate::limits::WORK_LEASE;
 use crate::{Instant, PeerId, Prng};
 
@@ -67,7 +67,6 @@ struct Peer {
 struct World {
     now: Instant,
     prng: Prng,
-    planted: Planted,
     peers: Vec<Peer>,
     events: BTreeMap<(Instant, u64), Event>,
     order: u64,
@@ -87,7 +86,7 @@ fn index_of(peer: PeerId) -> usize {
 }
 
 impl World {
-    fn new(seed: u64, planted: Planted) -> Self {
+    fn new(seed: u64) -> Self {
         let mut prng = Prng::new(seed);
         let count = 2 + prng.index(5).unwrap();
         let peer = || Peer {
@@ -99,7 +98,6 @@ impl World {
         };
         let mut world = Self {
             now: Instant::ZERO,
-            planted,
             peers: (0..count).map(|_| peer()).collect(),
             events: BTreeMap::new(),
             order: 0,
@@ -144,7 +142,6 @@ impl World {
         state.life += 1;
         let policy = Policy { slots: 2, ..Policy::default() };
         let mut queue = Queue::new(own, policy, prng, state.stored.numbers, state.stored.rows());
-        queue.plant(self.planted);
         state.queue = Some(queue);
         self.tell_peers(peer);
     }
@@ -396,8 +393,9 @@ impl World {
     }
 }
 
-fn outcome(seed: u64, planted: Planted) -> World {
-    let mut world = World::new(seed, planted);
+fn outcome(seed: u64, bug: Option<Bug>) -> World {
+    let _bugs = inject(bug);
+    let mut world = World::new(seed);
     world.run_all();
     world
 }
@@ -406,7 +404,7 @@ fn outcome(seed: u64, planted: Planted) -> World {
 fn each_job_is_done_once_in_effect_whoever_crashes() {
     let (mut stolen, mut jobs) = (0, 0);
     for seed in 1..=SEEDS {
-        let world = outcome(seed, Planted::default());
+        let world = outcome(seed, None);
         assert!(world.violations.is_empty(), "seed {seed}: {:#?}", world.violations);
         stolen += world.stolen;
         jobs += world.accepted.len();
@@ -415,17 +413,16 @@ fn each_job_is_done_once_in_effect_whoever_crashes() {
     assert!(stolen > SEEDS * 5 && jobs as u64 > 30 * SEEDS, "{stolen} of {jobs} moved");
 }
 
-fn is_found(planted: Planted) -> bool {
+fn is_found(bug: Bug) -> bool {
     // A panic is a find too: the ledger takes no number twice.
-    let is_clean = |seed| outcome(seed, planted).violations.is_empty();
+    let is_clean = |seed| outcome(seed, Some(bug)).violations.is_empty();
     (1..=300).any(|seed| !std::panic::catch_unwind(|| is_clean(seed)).unwrap_or(false))
 }
 
 #[test]
-fn planted_defects_are_found() {
-    let none = Planted::default();
-    assert!(is_found(Planted { lease_not_checked: true, ..none }));
-    assert!(is_found(Planted { job_dropped_on_steal: true, ..none }));
-    assert!(is_found(Planted { ask_not_checked: true, ..none }));
-    assert!(is_found(Planted { numbers_reused: true, ..none }));
+fn injected_bugs_are_found() {
+    assert!(is_found(Bug::JobLeaseUnchecked));
+    assert!(is_found(Bug::JobDroppedOnSteal));
+    assert!(is_found(Bug::DuplicateGrantAccepted));
+    assert!(is_found(Bug::JobNumbersReused));
 }

@@ -74,20 +74,6 @@ impl Default for Policy {
     }
 }
 
-/// Defects on purpose, to see that the checks find them.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Planted {
-    /// Whatever is reported of a job counts, under whichever token.
-    pub lease_not_checked: bool,
-    /// A job that is granted is forgotten.
-    pub job_dropped_on_steal: bool,
-    /// A grant is taken as often as it arrives.
-    pub ask_not_checked: bool,
-    /// Numbers are drawn anew after a crash.
-    pub numbers_reused: bool,
-}
-
 /// Something that happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {

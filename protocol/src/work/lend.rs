@@ -12,6 +12,7 @@ use super::queue::Queue;
 use super::ready::Part;
 use super::steal::{Answer, Purpose};
 use super::waiters::Waiter;
+use crate::fault_injection::Bug;
 use crate::limits::{
     FRAME_BODY_BYTES_MAX, WORK_GRANT_JOBS_MAX, WORK_HOLDER_BYTES, WORK_LEASE, WORK_LENT_BYTES,
     WORK_MESSAGE_SPARE,
@@ -176,7 +177,7 @@ impl Queue {
                 let job = entry.job.clone();
                 self.ready.remove(&job);
                 let lease_ms = u32::try_from(WORK_LEASE.as_millis()).unwrap_or(u32::MAX);
-                if self.planted.job_dropped_on_steal {
+                if self.bugs.has(Bug::JobDroppedOnSteal) {
                     self.ledger.remove(id);
                     out.push(Output::Store(Change::Remove(id)));
                 } else {

@@ -27,8 +27,9 @@ mod summary;
 mod taken;
 mod waiters;
 
+pub use crate::compat::WorkPlanted as Planted;
 pub use collect::Collect;
-pub use interface::{Change, Fit, Input, Output, Planted, Policy, Share, Suits};
+pub use interface::{Change, Fit, Input, Output, Policy, Share, Suits};
 pub(crate) use job::Moved;
 #[cfg(test)]
 pub(crate) use job::SOURCES_MAX;

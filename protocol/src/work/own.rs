@@ -9,6 +9,7 @@ use super::job::{Job, JobId, JobSpec, Priority, Row, RowState, clipped};
 use super::ledger::{Entry, State};
 use super::message::{Done, LeaseName, Outcome};
 use super::queue::Queue;
+use crate::fault_injection::Bug;
 use crate::limits::{
     WORK_BUSY_PAUSE, WORK_DEAD_MAX, WORK_JOBS_MAX, WORK_RETRY_PAUSE, WORK_RETRY_PAUSE_MAX,
 };
@@ -108,10 +109,10 @@ impl Queue {
         let Some(entry) = self.ledger.get(lease.job) else { return false };
         match entry.state {
             State::Running { token } | State::Granted { token, .. } => {
-                token == lease.token || self.planted.lease_not_checked
+                token == lease.token || self.bugs.has(Bug::JobLeaseUnchecked)
             }
             State::Ready | State::Pausing { .. } | State::Dead { .. } => {
-                self.planted.lease_not_checked
+                self.bugs.has(Bug::JobLeaseUnchecked)
             }
         }
     }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::compare::Comparisons;
 use super::hints::Hints;
-use super::interface::{Change, Fit, Input, Output, Planted, Policy};
+use super::interface::{Change, Fit, Input, Output, Policy};
 use super::job::{JobId, Row, RowState, clipped};
 use super::ledger::{Ledger, State};
 use super::lend::{Pile, SHARE_JOBS_MIN, weight_of};
@@ -20,6 +20,7 @@ use super::steal::{Answer, Hunger, Thief};
 use super::summary::Moves;
 use super::taken::Taken;
 use super::waiters::Waiters;
+use crate::fault_injection::{Bug, Bugs};
 use crate::limits::{WORK_NUMBERS_RESERVED, WORK_SLOTS_MAX};
 use crate::{Instant, PeerId, Prng};
 
@@ -43,7 +44,7 @@ pub(super) struct Run {
 pub struct Queue {
     pub(super) own: PeerId,
     pub(super) policy: Policy,
-    pub(super) planted: Planted,
+    pub(crate) bugs: Bugs,
     pub(super) prng: Prng,
     /// The next number for a job or a token, and the first that may not be drawn yet.
     next_number: u64,
@@ -96,7 +97,7 @@ impl Queue {
         Self {
             own,
             policy,
-            planted: Planted::default(),
+            bugs: Bugs::injected(),
             prng,
             next_number: numbers,
             numbers_end: numbers,
@@ -113,12 +114,6 @@ impl Queue {
             meter: Meter::default(),
             moves: Moves::default(),
         }
-    }
-
-    /// Plants defects.
-    #[doc(hidden)]
-    pub const fn plant(&mut self, planted: Planted) {
-        self.planted = planted;
     }
 
     /// Takes one input. `fit` says what suits whom.
@@ -288,7 +283,7 @@ impl Queue {
     pub(super) fn draw(&mut self, out: &mut Vec<Output>) -> u64 {
         if self.next_number >= self.numbers_end {
             self.numbers_end = self.next_number.saturating_add(WORK_NUMBERS_RESERVED);
-            if !self.planted.numbers_reused {
+            if !self.bugs.has(Bug::JobNumbersReused) {
                 out.push(Output::Store(Change::Numbers(self.numbers_end)));
             }
         }

@@ -8,7 +8,7 @@ use futures::{Stream, StreamExt, stream};
 use protocol::{Fault, Kind};
 
 use crate::env::Env;
-use crate::flows::Download;
+use crate::objects::Download;
 
 /// How long a client may send nothing in the middle of a body: longer than a lost Wi-Fi takes to return.
 const STALL_MAX: Duration = Duration::from_secs(60);

@@ -13,7 +13,7 @@ use super::auth::{Caller, GUARDED};
 use super::problem::Failure;
 use super::search::{millis, state_of};
 use crate::env::Env;
-use crate::flows::{Asked, Part};
+use crate::search::{Asked, Part};
 
 /// Lists the clusters that this peer knows of.
 #[utoipa::path(get, path = "/api/v1/catalog/clusters",

@@ -16,8 +16,8 @@ use super::auth::{Caller, GUARDED};
 use super::params::Params;
 use super::problem::Failure;
 use super::{Api, PAGE_MAX, documents, id_of, named, proposed};
+use crate::cluster::{all_members, removal};
 use crate::env::Env;
-use crate::flows::{all_members, removal};
 use crate::meta::{Freshness, RaftId};
 
 /// How long a ticket may be used unless its maker says.
@@ -140,7 +140,7 @@ pub(super) async fn remove(
     let force = params.flag("force")?.unwrap_or(false);
     caller.must_be_admin()?;
     let member = member(&api, &id).await?;
-    let op = removal(api.node.context(), &member, force).await?;
+    let op = removal(api.node.membership(), &member, force).await?;
     proposed(&api, &caller, &headers, op).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -19,7 +19,7 @@ use super::auth::{Caller, GUARDED};
 use super::params::{self, Params};
 use super::problem::{self, Failure};
 use super::{Api, body, documents, limit_of, named, proposed, request_id};
-use crate::flows::{Root, UploadOptions};
+use crate::objects::{Root, UploadOptions};
 
 /// The end of a path that should be a CID, or why it is not even text.
 pub(super) type CidPath = Result<Path<String>, PathRejection>;

@@ -11,7 +11,7 @@ use protocol::{Fault, Kind, WallTime};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use crate::flows::Description;
+use crate::objects::Description;
 
 /// Returns a time as RFC 3339 has it, in UTC with milliseconds.
 pub(super) fn time_text(at: WallTime) -> String {

@@ -12,7 +12,7 @@ use protocol::metadata::{Op, Outcome, Source, query};
 use super::auth::{Caller, GUARDED};
 use super::problem::Failure;
 use super::{Api, documents, proposed};
-use crate::flows::{Acquire, acquire_lock, lock_name};
+use crate::objects::{Acquire, acquire_lock, lock_name};
 
 /// How long a lock is kept without a renewal unless its owner says.
 const TTL: Duration = Duration::from_secs(30);
@@ -51,7 +51,7 @@ pub(super) async fn change(
         LockOp::Acquire => {
             let wait = request.wait_ms.map_or(Duration::ZERO, Duration::from_millis).min(WAIT_MAX);
             let wanted = Acquire { actor: caller.actor(), name, owner, ttl, wait };
-            acquire_lock(api.node.context(), wanted).await?
+            acquire_lock(api.node.objects(), wanted).await?
         }
         LockOp::Renew => {
             let fence = request

@@ -35,8 +35,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::env::real::RealEnv;
-use crate::flows::{new_request, propose};
 use crate::node::Node;
+use crate::objects::{new_request, propose};
 use auth::Caller;
 use params::Params;
 use problem::Failure;

@@ -25,8 +25,8 @@ use super::content::{self, Entity};
 use super::params::{self, Params};
 use super::problem::Failure;
 use super::{Api, body, documents, limit_of, named, proposed, request_id};
-use crate::flows::{Change, Description, EditAt, Root, new_request};
 use crate::meta::Freshness;
+use crate::objects::{Change, Description, EditAt, Root, new_request};
 
 /// Header with the version of an object.
 const VERSION: HeaderName = HeaderName::from_static("x-shoal-version");

@@ -16,8 +16,8 @@ use super::documents::time_text;
 use super::params::Params;
 use super::problem::Failure;
 use crate::env::Env;
-use crate::flows::{Asked, FoundHit, Part, Scope, Searched};
 use crate::index::Page;
+use crate::search::{Asked, FoundHit, Part, Scope, Searched};
 
 /// Hits of a page unless more are asked for.
 const HITS: usize = 20;

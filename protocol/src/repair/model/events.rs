@@ -120,7 +120,7 @@ impl World {
         let next = self.placement().with_peer(self.next_epoch(), member(number, "z"));
         self.placements.push(Arc::new(next));
         let epoch = self.placements.len() - 1;
-        let node = Node::new(epoch, self.settings.planted, self.now);
+        let node = Node::new(epoch, self.now);
         self.nodes.insert(peer(number), node);
     }
 
@@ -155,7 +155,7 @@ impl World {
         let epoch = node.epoch;
         if !node.is_dead {
             let is_up = node.is_up;
-            *node = Node { is_up, ..Node::new(epoch, self.settings.planted, self.now) };
+            *node = Node { is_up, ..Node::new(epoch, self.now) };
         }
     }
 

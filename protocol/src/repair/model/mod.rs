@@ -13,7 +13,7 @@ use std::sync::Arc;
 use node::Node;
 
 use super::testing::{peer, placement, row};
-use super::{Absence, Desired, Planted, Row, RowKey, Scope};
+use super::{Absence, Desired, Row, RowKey, Scope};
 use crate::placement::Placement;
 use crate::{Instant, OwnerId, PeerId, Prng};
 
@@ -25,7 +25,6 @@ pub(super) struct WorldSettings {
     pub(super) peers: u64,
     pub(super) copies: u8,
     pub(super) rows: u64,
-    pub(super) planted: Planted,
 }
 
 /// What went over the network.
@@ -61,7 +60,7 @@ impl World {
     pub(super) fn new(prng: Prng, settings: WorldSettings) -> Self {
         let placement = placement(settings.peers, settings.copies);
         let now = Instant::from_millis(1_000_000);
-        let fresh = |number| (peer(number), Node::new(0, settings.planted, now));
+        let fresh = |number| (peer(number), Node::new(0, now));
         let mut world = Self {
             prng,
             now,

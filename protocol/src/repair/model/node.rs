@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::{Absences, Confirmations, Page, Plan, Planted, Row, RowKey, Summary};
+use super::super::{Absences, Confirmations, Page, Plan, Row, RowKey, Summary};
+use crate::fault_injection::Bugs;
 use crate::limits::{INVENTORY_ROWS_MAX, REPAIR_ROWS_MAX, REPAIR_SETTLE};
 use crate::placement::Partition;
 use crate::{Cid, Instant};
@@ -25,7 +26,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub(super) fn new(epoch: usize, planted: Planted, hurt: Instant) -> Self {
+    pub(super) fn new(epoch: usize, hurt: Instant) -> Self {
         Self {
             is_up: true,
             is_dead: false,
@@ -33,7 +34,7 @@ impl Node {
             store: BTreeMap::new(),
             dangling: BTreeMap::new(),
             rotten: BTreeSet::new(),
-            summary: Summary::planted(planted),
+            summary: Summary::with_bugs(Bugs::injected()),
             absences: Absences::default(),
             plan: Plan::new(REPAIR_SETTLE, REPAIR_ROWS_MAX),
             confirmations: Confirmations::new(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::env::{Env as _, Membership, Net as _, NetEvent};
-use node::meta::{Freshness, Meta, MetaSettings, Observer, Planted};
+use node::meta::{Freshness, Meta, MetaSettings, Observer};
 use node::rpc::{Handler, Rpc, RpcMetrics, dispatch};
 use protocol::metadata::{
     Actor, Command, DisplayName, Label, Member, MemberState, Op, Outcome, RequestId, Source, query,
@@ -243,13 +243,6 @@ impl Group {
             log_entries_kept: self.plan.log_entries_kept,
             sync_before_return: self.plan.sync_before_return,
             mark_pause: MARK_PAUSE,
-            planted: Planted {
-                vote_not_synced: self.plant == Some(Plant::VoteNotSynced),
-                leader_restore_on: self.plant == Some(Plant::LeaderRestoreOn),
-                stale_read: self.plant == Some(Plant::StaleRead),
-                lease_cut_short: self.plant == Some(Plant::LeaseCutShort),
-                copies_unnoticed: self.plant == Some(Plant::ReusedId),
-            },
             observer: Observer::new(move |observed| history.observed(number, observed)),
             ..MetaSettings::new(CLUSTER)
         }

@@ -24,6 +24,7 @@ use super::world::{self, World};
 use group::Group;
 use history::History;
 use plan::Plan;
+use protocol::fault_injection::{Bug, inject};
 
 /// A defect that the daemon's code is told to have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +42,17 @@ pub enum Plant {
 }
 
 impl Plant {
+    /// Returns the bug to inject.
+    const fn bug(self) -> Bug {
+        match self {
+            Self::VoteNotSynced => Bug::VoteNotSynced,
+            Self::LeaderRestoreOn => Bug::LeaderRestoreOn,
+            Self::StaleRead => Bug::StaleRead,
+            Self::LeaseCutShort => Bug::LeaseCutShort,
+            Self::ReusedId => Bug::RollbackUndetected,
+        }
+    }
+
     /// Returns the properties of which it breaks one at least. Whatever else breaks does not count as finding it.
     #[must_use]
     pub const fn breaks(self) -> &'static [Property] {
@@ -125,6 +137,7 @@ async fn play(world: World, seed: u64, options: &Options) -> Outcome {
     let mut prng = world.prng();
     let plan = Plan::draw(&mut prng, options.peers);
     let history = History::new(&world);
+    let _bugs = inject(options.plant.map(Plant::bug));
     let group = Group::new(&world, &history, plan.clone(), options.plant);
     group.found().await;
 

@@ -11,6 +11,7 @@ use super::plan::Plan;
 use crate::sim::properties::{Property, Violation};
 use crate::sim::world::{self, World};
 use crate::sim::{LinkHabits, Loss};
+use protocol::fault_injection::inject;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 /// Values that are written, each once.
@@ -128,6 +129,7 @@ fn a_disk_that_was_put_back_to_before_it_joined_takes_no_entries() {
 /// Five vote. Of two of them nobody knows what the other three agreed on; one of these three loses it, and one is
 /// gone: the last one's log is the only one that has it, and its word keeps the forgetful one from voting.
 async fn forgotten(world: World, plant: Option<Plant>) -> Vec<Violation> {
+    let _bugs = inject(plant.map(Plant::bug));
     let (group, hosts) = calm(&world, 5, plant).await;
     let [leader, restored, knowing, away @ ..] = hosts.as_slice() else { panic!("five peers") };
     let network = world.network();

@@ -55,14 +55,14 @@ async fn read(node: &Node<SimEnv>, root: Root) -> Result<Vec<u8>, Fault> {
 
 /// What a peer did to read: blocks it asked of holders, bytes its store read, blocks it found in memory.
 fn effort(node: &Node<SimEnv>) -> (u64, u64, u64) {
-    let context = node.context();
+    let context = node.objects();
     let (asked, hits) = (context.metrics.block_requests.get(), context.cache.metrics().hits.get());
     (asked, context.store.metrics().read_bytes.get(), hits)
 }
 
 /// Frees every block of one peer, the root among them.
 async fn release(node: &Node<SimEnv>, root: Cid) {
-    let store = &node.context().store;
+    let store = &node.objects().store;
     for owner in store.owners_after(None, 100).await.expect("the store answers") {
         store.release(owner).await.expect("the store answers");
     }
@@ -74,7 +74,7 @@ fn a_second_download_asks_nobody_and_reads_no_disk() {
     on_nodes(1, CACHE_BYTES, async |nodes| {
         let node = &nodes[0];
         let (root, bytes) = store(node).await;
-        assert_eq!(node.context().cache.metrics().held_bytes.get(), 0, "uploads are not kept");
+        assert_eq!(node.objects().cache.metrics().held_bytes.get(), 0, "uploads are not kept");
         assert_eq!(read(node, Root::Bare(root)).await, Ok(bytes.clone()));
         let (asked, from_disk, _) = effort(node);
         assert!(asked > 5 && from_disk >= OBJECT_BYTES as u64, "{asked} asked, {from_disk} read");
@@ -91,7 +91,7 @@ fn a_block_that_is_read_alone_is_looked_for_and_kept_as_any_other() {
     on_nodes(1, CACHE_BYTES, async |nodes| {
         let node = &nodes[0];
         let (root, _) = store(node).await;
-        let misses = || node.context().cache.metrics().misses.get();
+        let misses = || node.objects().cache.metrics().misses.get();
         let before = misses();
         let first = node.block(Root::Bare(root)).await.expect("it is held");
         assert_eq!(misses(), before + 1);
@@ -152,14 +152,14 @@ fn a_wrong_copy_is_neither_delivered_nor_kept() {
         // Given a store whose copy hashes to another name, with a checksum that fits.
         let (node, other) = (&nodes[0], &nodes[1]);
         let wrong = Bytes::from(vec![2; 100_000]);
-        let put = node.context().store.put(cid, wrong, OWNER, true).await;
+        let put = node.objects().store.put(cid, wrong, OWNER, true).await;
         put.expect("a store takes what it is given");
         // When it is all there is, nothing comes of it.
         read(node, Root::Bare(cid)).await.expect_err("there is no good copy");
-        let cache = &node.context().cache;
+        let cache = &node.objects().cache;
         assert_eq!((cache.contains(&cid), cache.metrics().held_bytes.get()), (false, 0));
         // When somebody has a good one, that one is delivered and kept.
-        other.context().store.put(cid, good.clone(), OWNER, true).await.expect("it is stored");
+        other.objects().store.put(cid, good.clone(), OWNER, true).await.expect("it is stored");
         for _ in 0..2 {
             assert_eq!(read(node, Root::Bare(cid)).await, Ok(good.to_vec()));
             assert_eq!(cache.get(&cid), Some(good.clone()));

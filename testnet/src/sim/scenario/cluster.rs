@@ -41,7 +41,6 @@ pub(super) struct Cluster {
     pub(super) world: World,
     pub(super) oracle: Oracle,
     pub(super) plan: Plan,
-    pub(super) planted: Planted,
     hosts: Mutex<Vec<Arc<Host>>>,
     /// Disks lost and bits rotten so far.
     pub(super) losses: AtomicU64,
@@ -57,13 +56,11 @@ impl Cluster {
         world: &World,
         oracle: &Oracle,
         plan: Plan,
-        planted: Planted,
         placements: Placements,
     ) -> Arc<Self> {
         let cluster = Self {
             world: world.clone(),
             oracle: oracle.clone(),
-            planted,
             hosts: Mutex::default(),
             losses: AtomicU64::new(0),
             placements,
@@ -96,7 +93,7 @@ impl Cluster {
             federation: self.plan.federates.then(federation),
             spread: self.plan.spread,
             placements: self.placements.clone(),
-            planted: self.planted,
+            planted: Planted::default(),
             meta: MetaProbe { observer: self.observer(), ..MetaProbe::default() },
         };
         let host = Arc::new(Host::new(number, machine, settings, self.oracle.clone()));

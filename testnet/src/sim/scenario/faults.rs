@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use node::Planted;
 use node::peers::Placements;
+use protocol::fault_injection::{Bug, inject};
 
 use super::cluster::Cluster;
 use super::plan::Plan;
@@ -30,6 +30,18 @@ pub enum Plant {
 }
 
 impl Plant {
+    /// Returns the bug to inject.
+    const fn bug(self) -> Bug {
+        match self {
+            Self::AckBeforeSync => Bug::AckBeforeSync,
+            Self::SkipHashCheck => Bug::SkipHashCheck,
+            Self::CountTwice => Bug::CountTwice,
+            Self::CollectUploads => Bug::CollectUploads,
+            Self::DropEarly => Bug::DropEarly,
+            Self::SkipPartitions => Bug::SkipPartitions,
+        }
+    }
+
     /// Returns the properties of which it breaks one at least. Whatever else breaks does not count as finding it.
     #[must_use]
     pub const fn breaks(self) -> &'static [Property] {
@@ -39,19 +51,6 @@ impl Plant {
             Self::AckBeforeSync | Self::CountTwice | Self::CollectUploads | Self::DropEarly => {
                 &[Property::Readable, Property::Synced, Property::Kept]
             }
-        }
-    }
-
-    /// Returns the defects of a daemon that has it.
-    fn planted(plant: Option<Self>) -> Planted {
-        Planted {
-            ack_before_sync: plant == Some(Self::AckBeforeSync),
-            skip_hash_check: plant == Some(Self::SkipHashCheck),
-            count_twice: plant == Some(Self::CountTwice),
-            collect_uploads: plant == Some(Self::CollectUploads),
-            drop_early: plant == Some(Self::DropEarly),
-            skip_partitions: plant == Some(Self::SkipPartitions),
-            believe_lagging: false,
         }
     }
 }
@@ -116,8 +115,8 @@ async fn play(world: World, seed: u64, options: &Options) -> Outcome {
     let mut prng = world.prng();
     let plan = Plan::draw(&mut prng, options.peers);
     let oracle = Oracle::new(&world);
-    let planted = Plant::planted(options.plant);
-    let cluster = Cluster::new(&world, &oracle, plan.clone(), planted, options.placements.clone());
+    let _bugs = inject(options.plant.map(Plant::bug));
+    let cluster = Cluster::new(&world, &oracle, plan.clone(), options.placements.clone());
     if !operator::form(&cluster).await {
         oracle.violated(Property::Heals, "the cluster did not form".to_owned());
     }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::Planted;
 use node::peers::Placements;
 
 use super::cluster::{Cluster, Host};
@@ -28,7 +27,7 @@ pub(super) fn on_cluster(
         let mut plan = Plan::draw(&mut world.prng(), Some(peers));
         change(&mut plan);
         let (oracle, placements) = (Oracle::new(&world), Placements::default());
-        let cluster = Cluster::new(&world, &oracle, plan, Planted::default(), placements);
+        let cluster = Cluster::new(&world, &oracle, plan, placements);
         assert!(operator::form(&cluster).await, "the cluster forms");
         test(&cluster).await;
     };

@@ -5,6 +5,8 @@ mod cache_test;
 pub mod catalogs;
 mod clients;
 mod cluster;
+#[cfg(test)]
+mod compat_test;
 mod faults;
 #[cfg(test)]
 mod faults_test;

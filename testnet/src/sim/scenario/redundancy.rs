@@ -91,7 +91,7 @@ async fn show(node: Node<SimEnv>) -> Result<(PeerId, BTreeSet<RowKey>, Arc<Place
     let (mut keys, mut after) = (BTreeSet::new(), None);
     loop {
         let wanted = RowsWanted { partitions: None, after, limit: ROWS };
-        let Rows { rows, next } = node.context().store.rows(wanted).await?;
+        let Rows { rows, next } = node.objects().store.rows(wanted).await?;
         keys.extend(rows.iter().map(protocol::repair::Row::key));
         after = next;
         if after.is_none() {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, stream};
 use node::env::Env as _;
-use node::flows::{Change, Description, EditAt};
 use node::meta::Freshness;
+use node::objects::{Change, Description, EditAt};
 use node::{Node, Root, UploadOptions};
 use protocol::dag::ByteRange;
 use protocol::metadata::{

@@ -37,10 +37,10 @@ fn brought(rule: SpreadRule) -> (u64, u64, u64) {
         for (node, before) in nodes.iter().zip(before) {
             assert_eq!(held(node) - before, OBJECT_BLOCKS, "copies at one of five");
         }
-        let metrics = &nodes[0].context().metrics;
+        let metrics = &nodes[0].objects().metrics;
         let queue = nodes[0].queue().await.expect("it runs");
         let taken: u64 = queue.given.iter().map(|moved| moved.jobs).sum();
-        seen = (metrics.copies_brought.get(), taken, queue.by_kind.values().sum());
+        seen = (metrics.copies_relayed.get(), taken, queue.by_kind.values().sum());
     });
     seen
 }

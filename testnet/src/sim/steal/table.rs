@@ -5,7 +5,8 @@
 use std::io::Write;
 use std::time::Duration;
 
-use protocol::work::{Input, JobKind, JobSpec, Planted, Priority, Subject};
+use protocol::fault_injection::{Bug, inject};
+use protocol::work::{Input, JobKind, JobSpec, Priority, Subject};
 use protocol::{Cid, Codec, Instant, PeerId, Prng, WallTime};
 
 use super::ways::{Start, Way};
@@ -93,12 +94,13 @@ fn size(prng: &mut Prng) -> f64 {
     reason = "sizes are positive, and no job has so many bytes"
 )]
 fn simulate(seed: u64, peers: usize, start: Start, delay: f64, way: Way) -> Figures {
+    // Pushing is modelled as grants that the receiver did not request.
+    let _bugs = inject((way == Way::Push).then_some(Bug::DuplicateGrantAccepted));
     let mut world = World::new(seed, peers, delay, &way.policy());
     let ids: Vec<PeerId> = (0..peers).map(peer_id).collect();
     for index in 0..peers {
         let others = ids.iter().copied().filter(|id| *id != ids[index]).collect();
         if way == Way::Push {
-            world.queues[index].plant(Planted { ask_not_checked: true, ..Planted::default() });
             world.later(Instant::ZERO, Event::Push { peer: index });
         }
         world.input(index, Input::Peers { peers: others });

@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use node::Planted;
 use node::peers::Placements;
 use protocol::Prng;
+use protocol::fault_injection::{Bug, inject};
 use protocol::topology::{ReplicaCount, Zone};
 
 use super::cluster::Cluster;
@@ -81,10 +81,10 @@ pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
 
 async fn play(world: World, seed: u64, options: &Options) -> Outcome {
     let mut prng = world.prng();
-    let planted = Planted { believe_lagging: options.believe_lagging, ..Planted::default() };
+    let _bugs = inject(options.believe_lagging.then_some(Bug::BelieveLagging));
     let peers: Vec<usize> =
         (0..2 + prng.below(2)).map(|_| [1, 3][prng.index(2).unwrap_or(0)]).collect();
-    let clusters = found(&world, &mut prng, &peers, planted).await;
+    let clusters = found(&world, &mut prng, &peers).await;
     let watch = watch::Watch::new(&clusters);
     world.spawn(watch.clone().look());
     let until = world.clock().nanos() + u64::try_from(STORM.as_nanos()).unwrap_or(u64::MAX);
@@ -114,19 +114,14 @@ async fn play(world: World, seed: u64, options: &Options) -> Outcome {
 }
 
 /// Starts clusters of so many peers each, in peace, and has them publish something.
-async fn found(
-    world: &World,
-    prng: &mut Prng,
-    peers: &[usize],
-    planted: Planted,
-) -> Vec<Arc<Cluster>> {
+async fn found(world: &World, prng: &mut Prng, peers: &[usize]) -> Vec<Arc<Cluster>> {
     let placements = Placements::default();
     let (mut clusters, mut first_machine) = (Vec::new(), 0);
     for peers in peers {
         let plan = plan(prng, *peers, first_machine);
         first_machine += u32::try_from(*peers).unwrap_or(0);
         let oracle = Oracle::new(world);
-        let cluster = Cluster::new(world, &oracle, plan, planted, placements.clone());
+        let cluster = Cluster::new(world, &oracle, plan, placements.clone());
         if !operator::form(&cluster).await {
             oracle.violated(Property::Heals, "the cluster did not form".to_owned());
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node::flows::{Change, Description};
+use node::objects::{Change, Description};
 use node::{Node, UploadOptions};
 use protocol::Prng;
 use protocol::metadata::{ObjectName, Op, Precondition};

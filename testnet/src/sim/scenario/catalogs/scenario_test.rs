@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::Planted;
 use protocol::catalog::{Known, Reach};
 
 use super::super::host::Host;
@@ -45,7 +44,7 @@ fn leader(hosts: &[Arc<Host>]) -> Arc<Host> {
 
 /// A change that is agreed on is news, also where the leader goes before it told of it.
 async fn told_by_the_next_leader(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[3, 1], Planted::default()).await;
+    let clusters = found(&world, &mut world.prng(), &[3, 1]).await;
     let [hosts, others] = [0, 1].map(|cluster: usize| clusters[cluster].hosts());
     world.clock().sleep(Duration::from_secs(40)).await;
     assert_eq!(known(&others[0]).map(|known| known.entries), Some(OBJECTS));
@@ -64,7 +63,7 @@ fn the_next_leader_tells_of_what_the_last_one_did_not() {
 }
 
 async fn falls_silent(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[1, 1], Planted::default()).await;
+    let clusters = found(&world, &mut world.prng(), &[1, 1]).await;
     let [here, gone] = [0, 1].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
     world.clock().sleep(Duration::from_secs(40)).await;
     assert_eq!(known(&here).map(|known| known.reach), Some(Reach::Reached));
@@ -80,7 +79,7 @@ fn the_only_other_cluster_is_seen_to_have_gone() {
 
 /// Heads are ordered by the clocks of those who sign them.
 async fn led_by_a_fast_clock(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[3, 1], Planted::default()).await;
+    let clusters = found(&world, &mut world.prng(), &[3, 1]).await;
     let [hosts, others] = [0, 1].map(|cluster: usize| clusters[cluster].hosts());
     let first = leader(&hosts);
     first.machine.jump_clock(300_000);
@@ -97,7 +96,7 @@ fn a_cluster_whose_leader_had_a_fast_clock_is_not_taken_for_silent() {
 
 /// Nobody believes what is said to be made in an hour, and its cluster is heard again once the clock is right.
 async fn hears_of_a_clock_that_was_put_right(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[1, 1], Planted::default()).await;
+    let clusters = found(&world, &mut world.prng(), &[1, 1]).await;
     let [own, other] = [0, 1].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
     own.machine.jump_clock(3_600_000);
     world.clock().sleep(Duration::from_secs(40)).await;
@@ -113,7 +112,7 @@ fn a_clock_that_was_far_ahead_silences_nobody_for_long() {
 
 /// Gossip goes from peer to peer here, and not beyond: who cannot be reached is heard of by asking others.
 async fn hears_by_asking(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[1, 1, 1], Planted::default()).await;
+    let clusters = found(&world, &mut world.prng(), &[1, 1, 1]).await;
     let [asks, _, changes] = [0, 1, 2].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
     let id = changes.node().unwrap().cluster();
     let entries = || {

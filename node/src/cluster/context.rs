@@ -1,0 +1,32 @@
+//! The services that membership management depends on.
+
+use protocol::metadata::voters::may_leave;
+
+use crate::env::Env;
+use crate::meta::Meta;
+use crate::peers::Peers;
+
+/// Service handles for membership management. Clones share the same services.
+#[derive(Clone, Debug)]
+pub(crate) struct ClusterContext<E: Env> {
+    pub(crate) env: E,
+    pub(crate) meta: Meta<E>,
+    pub(crate) peers: Peers,
+}
+
+impl<E: Env> ClusterContext<E> {
+    /// Says whether somebody who is there holds what this peer holds, or will once it has gone, and the others can agree without it.
+    pub(crate) fn can_be_spared(&self) -> bool {
+        let view = self.peers.view();
+        let topology = view.placement().topology();
+        let others = topology.peers().iter().filter(|peer| peer.id != view.own());
+        let mut holders = others.filter(|peer| peer.capacity_bytes > 0 && view.is_there(peer.id));
+        let status = self.meta.status();
+        let there = status.members.iter().filter(|seat| view.is_there(seat.peer));
+        let live = there.map(|seat| seat.raft_id.0).collect();
+        let voters = status.voters().iter().map(|voter| voter.0).collect();
+        topology.copies().get() > 1
+            && holders.next().is_some()
+            && may_leave(status.raft_id.0, &live, &voters)
+    }
+}

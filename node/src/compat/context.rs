@@ -1,0 +1,135 @@
+//! `flows::Context`, adapted to [`ObjectContext`].
+
+use std::sync::Arc;
+
+use protocol::transfer::SpreadRule;
+
+use super::flows::{FlowMetrics, Planted};
+use crate::cache::BlockCache;
+use crate::env::Env;
+use crate::meta::Meta;
+use crate::node::{Node, Subsystems};
+use crate::objects::{LockWaits, ObjectContext, TransferState};
+use crate::peers::Peers;
+use crate::rpc::Rpc;
+use crate::sessions::Sessions;
+use crate::store::Store;
+use crate::work::Work;
+
+/// The services of one peer. See [`ObjectContext`] for the fields.
+#[derive(Clone, Debug)]
+pub struct Context<E: Env> {
+    pub env: E,
+    pub store: Store<E>,
+    pub peers: Peers,
+    pub rpc: Rpc<E>,
+    pub cache: BlockCache,
+    pub meta: Meta<E>,
+    pub sessions: Sessions,
+    pub locks: LockWaits,
+    pub work: Work,
+    pub spread: SpreadRule,
+    pub metrics: FlowMetrics,
+    pub planted: Planted,
+    state: Arc<TransferState>,
+}
+
+impl<E: Env> Context<E> {
+    /// Creates a context with no block cache.
+    #[must_use]
+    pub fn new(
+        env: E,
+        store: Store<E>,
+        peers: Peers,
+        rpc: Rpc<E>,
+        meta: Meta<E>,
+        sessions: Sessions,
+        work: Work,
+    ) -> Self {
+        Self {
+            env,
+            store,
+            peers,
+            rpc,
+            cache: BlockCache::new(0),
+            meta,
+            sessions,
+            locks: LockWaits::default(),
+            work,
+            spread: SpreadRule::default(),
+            metrics: FlowMetrics::default(),
+            planted: Planted::default(),
+            state: Arc::default(),
+        }
+    }
+
+    /// Sets the block cache.
+    #[must_use]
+    pub fn with_cache(self, cache: BlockCache) -> Self {
+        Self { cache, ..self }
+    }
+
+    /// Sets the injected bugs.
+    #[must_use]
+    pub fn with_planted(self, planted: Planted) -> Self {
+        Self { planted, ..self }
+    }
+
+    /// Sets the rule for relaying replicas.
+    #[must_use]
+    pub fn with_spread(self, spread: SpreadRule) -> Self {
+        Self { spread, ..self }
+    }
+
+    /// Returns a view that shares the services, limits and counters of a running peer.
+    pub(crate) fn sharing(subsystems: &Subsystems<E>, planted: Planted) -> Self {
+        let Subsystems { objects, repair, search, federation, .. } = subsystems;
+        Self {
+            env: objects.env.clone(),
+            store: objects.store.clone(),
+            peers: objects.peers.clone(),
+            rpc: objects.rpc.clone(),
+            cache: objects.cache.clone(),
+            meta: objects.meta.clone(),
+            sessions: objects.sessions.clone(),
+            locks: objects.locks.clone(),
+            work: objects.work.clone(),
+            spread: objects.spread,
+            metrics: FlowMetrics::sharing(
+                &objects.metrics,
+                &repair.gc_metrics,
+                &search.metrics,
+                &federation.metrics,
+            ),
+            planted,
+            state: Arc::clone(&objects.state),
+        }
+    }
+
+    /// Converts on every call, because the caller may have replaced a public field.
+    pub(super) fn objects(&self) -> ObjectContext<E> {
+        ObjectContext {
+            env: self.env.clone(),
+            store: self.store.clone(),
+            peers: self.peers.clone(),
+            rpc: self.rpc.clone(),
+            cache: self.cache.clone(),
+            meta: self.meta.clone(),
+            sessions: self.sessions.clone(),
+            locks: self.locks.clone(),
+            work: self.work.clone(),
+            spread: self.spread,
+            metrics: self.metrics.objects(),
+            bugs: self.planted.bugs(),
+            state: Arc::clone(&self.state),
+        }
+    }
+}
+
+impl<E: Env> Node<E> {
+    /// Returns the argument for the functions in [`crate::flows`]. Prefer [`Self::objects`].
+    #[must_use]
+    pub fn context(&self) -> &Context<E> {
+        &self.compat
+    }
+}

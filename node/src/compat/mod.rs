@@ -1,0 +1,8 @@
+//! Re-exports and adapters that keep released public paths working. New code must not use them.
+
+mod context;
+pub mod flows;
+mod metrics;
+pub(crate) mod planted;
+#[cfg(test)]
+mod planted_test;

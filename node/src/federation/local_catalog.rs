@@ -1,0 +1,388 @@
+//! This cluster's own catalog: what is in it, and telling the overlay how it stands.
+//!
+//! Derived from what is agreed on, by any member alike; the leader is the one that tells. A cluster that never published anything
+//! tells nothing. Owns a list of the entries, made anew when it is out of date. Never: what is not public.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::catalog::{
+    ClusterKey, Entry, EntryId, Head, Items, Left, SIGNATURE_BYTES, SignedEntry, Standing, Tally,
+    next_issued, refresh_period,
+};
+use protocol::limits::{
+    CLUSTER_PEERS_MAX, LIST_ROWS_MAX, OVERLAY_ENTRIES_BYTES_MAX, OVERLAY_IDS_MAX,
+};
+use protocol::metadata::{Catalog, Effect, Source, SourceError, query};
+use protocol::{Fault, Instant, Kind, WallTime};
+use tokio::sync::Mutex as TurnMutex;
+use tracing::debug;
+
+use super::local_summary::OwnSummary;
+use super::{Catalogs, FederationContext};
+use crate::env::{Env, Net};
+use crate::meta::{Freshness, Told};
+
+/// How long changes gather before others are told: many are told of as one.
+const GATHER: Duration = Duration::from_secs(1);
+
+/// How often a peer looks whether it is for it to tell.
+const LEADS_LOOK: Duration = Duration::from_secs(1);
+
+/// How long a head that was signed answers questions.
+const HEAD_KEPT: Duration = Duration::from_secs(5);
+
+/// How often a list that changes while it is read is begun anew.
+const READS_MAX: usize = 5;
+
+/// The entries of this cluster's catalog. Memory: 120 bytes each.
+#[derive(Debug)]
+pub(super) struct Listed {
+    catalog: Catalog,
+    pub(super) items: Items,
+    /// By sequence.
+    entries: Vec<(u64, EntryId)>,
+    /// The versions of their objects, in the same order.
+    versions: Vec<u64>,
+    /// The ids and those versions, in order of the ids.
+    by_id: Vec<(EntryId, u64)>,
+}
+
+/// An entry and the version of its object.
+#[derive(Clone, Copy, Debug)]
+struct Row {
+    version: u64,
+    sequence: u64,
+    id: EntryId,
+}
+
+impl Listed {
+    fn of(catalog: Catalog, mut rows: Vec<Row>) -> Result<Self, Fault> {
+        rows.sort_unstable_by_key(|row| row.sequence);
+        let entries: Vec<_> = rows.iter().map(|row| (row.sequence, row.id)).collect();
+        let items = Items::of(entries.iter().copied());
+        let items = items.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
+        let versions = rows.iter().map(|row| row.version).collect();
+        let mut by_id: Vec<_> = rows.iter().map(|row| (row.id, row.version)).collect();
+        by_id.sort_unstable();
+        Ok(Self { catalog, items, entries, versions, by_id })
+    }
+
+    /// Returns at which standing of the catalog these are its entries, or those of a later one.
+    pub(super) const fn standing(&self) -> Standing {
+        standing(&self.catalog)
+    }
+
+    fn known(&self, version: u64, sequence: u64) -> Option<EntryId> {
+        let at = self.entries.binary_search_by_key(&sequence, |(sequence, _)| *sequence).ok()?;
+        let (_, id) = self.entries.get(at)?;
+        (self.versions.get(at) == Some(&version)).then_some(*id)
+    }
+
+    /// Returns what is left here of entries up to one that somebody `has`.
+    pub(super) fn left(&self, after: u64, has: Tally) -> Left {
+        Left::of(has, self.entries.get(..self.behind(after)).unwrap_or_default())
+    }
+
+    /// Returns how many entries there are up to a sequence.
+    fn behind(&self, sequence: u64) -> usize {
+        self.entries.partition_point(|(other, _)| *other <= sequence)
+    }
+
+    fn version_of(&self, id: &EntryId) -> Option<u64> {
+        let at = self.by_id.binary_search_by_key(id, |(id, _)| *id).ok()?;
+        self.by_id.get(at).map(|(_, version)| *version)
+    }
+}
+
+pub(super) const fn standing(catalog: &Catalog) -> Standing {
+    Standing { epoch: catalog.epoch, sequence: catalog.sequence }
+}
+
+/// A head that was signed, and when.
+type Signed = (Instant, Standing, Bytes);
+
+/// This cluster's catalog. Clones are handles to the same one.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Own {
+    listed: Arc<Mutex<Option<Arc<Listed>>>>,
+    head: Arc<Mutex<Option<Signed>>>,
+    /// When the latest head was made that is known, by the clock of the member that signed it.
+    issued: Arc<Mutex<WallTime>>,
+    /// One list is made at a time.
+    turn: Arc<TurnMutex<()>>,
+    pub(super) outline: OwnSummary,
+}
+
+impl Own {
+    /// Returns the entries as they are here now.
+    ///
+    /// # Errors
+    /// Why the metadata cannot be read.
+    pub(super) async fn listed<E: Env>(
+        &self,
+        context: &FederationContext<E>,
+    ) -> Result<Arc<Listed>, Fault> {
+        let _turn = self.turn.lock().await;
+        let mut catalog = context.meta.read(Freshness::Local, query::catalog).await?;
+        let known = self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some(known) = known.as_ref().filter(|known| known.catalog == catalog) {
+            return Ok(Arc::clone(known));
+        }
+        let mut entries = Vec::new();
+        for read in 0..READS_MAX {
+            entries = read_all(context, catalog.epoch, known.clone()).await?;
+            let now = context.meta.read(Freshness::Local, query::catalog).await?;
+            if now == catalog || read + 1 == READS_MAX {
+                // Of this standing at least: whoever asks next finds that it is out of date.
+                break;
+            }
+            catalog = now;
+        }
+        let listed = context.env.compute(move || Listed::of(catalog, entries)).await?;
+        let listed = Arc::new(listed);
+        *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&listed));
+        Ok(listed)
+    }
+
+    /// Returns the head, signed now or a moment ago; `None` while nothing was ever published, and in a cluster without a key.
+    ///
+    /// # Errors
+    /// Why the metadata cannot be read.
+    pub(super) async fn head<E: Env>(
+        &self,
+        context: &FederationContext<E>,
+    ) -> Result<Option<Bytes>, Fault> {
+        let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
+        let standing = standing(&catalog);
+        let now = context.env.now();
+        let is_fresh = |(at, of, _): &Signed| *of == standing && now.since(*at) < HEAD_KEPT;
+        let kept = self.head.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some((.., head)) = kept.filter(is_fresh) {
+            return Ok(Some(head));
+        }
+        let tells = context.meta.status().is_leader;
+        let issued = self.issue(context.env.wall(), tells);
+        let signed = sign(context, catalog, standing, issued).await?;
+        if let Some(head) = &signed {
+            let mut kept = self.head.lock().unwrap_or_else(PoisonError::into_inner);
+            *kept = Some((now, standing, head.clone()));
+        }
+        Ok(signed)
+    }
+
+    /// Notes that another member signed a head then.
+    pub(super) fn note_issued(&self, at: WallTime) {
+        let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
+        *issued = at.max(*issued);
+    }
+
+    /// Returns the time that a head says it is made at.
+    fn issue(&self, wall: WallTime, tells: bool) -> WallTime {
+        let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
+        *issued = next_issued(*issued, wall, tells);
+        *issued
+    }
+
+    /// Returns those of the entries that there are, signed: as many as fit an answer, one at least.
+    ///
+    /// # Errors
+    /// Why the metadata cannot be read.
+    pub(super) async fn entries<E: Env>(
+        &self,
+        context: &FederationContext<E>,
+        ids: Vec<EntryId>,
+    ) -> Result<Vec<SignedEntry>, Fault> {
+        let listed = self.listed(context).await?;
+        let versions = ids.iter().filter_map(|id| listed.version_of(id)).collect();
+        Ok(signed(context, listed.catalog.epoch, versions).await?.0)
+    }
+
+    /// Returns those of the entries behind a sequence that there are, signed, in their order and as many as fit, and behind which
+    /// to go on; `None` when these are the last.
+    ///
+    /// # Errors
+    /// Why the metadata cannot be read.
+    pub(super) async fn entries_after<E: Env>(
+        context: &FederationContext<E>,
+        listed: &Listed,
+        after: u64,
+    ) -> Result<(Vec<SignedEntry>, Option<u64>), Fault> {
+        let from = listed.behind(after);
+        let versions: Vec<u64> =
+            listed.versions.iter().skip(from).take(OVERLAY_IDS_MAX).copied().collect();
+        let (entries, looked_at) = signed(context, listed.catalog.epoch, versions).await?;
+        let end = from + looked_at;
+        let last = listed.entries.get(..end).and_then(<[_]>::last).map(|(sequence, _)| *sequence);
+        Ok((entries, last.filter(|_| end < listed.entries.len())))
+    }
+}
+
+/// Returns the entries of those versions of objects that are public still, signed, as many as fit an answer, one at least; and how
+/// many versions were looked at.
+pub(super) async fn signed<E: Env>(
+    context: &FederationContext<E>,
+    epoch: u64,
+    versions: Vec<u64>,
+) -> Result<(Vec<SignedEntry>, usize), Fault> {
+    let Some(key) = key_of(context).await? else { return Ok((Vec::new(), versions.len())) };
+    let read = context.meta.read(Freshness::Local, move |state| {
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        for (at, version) in versions.iter().enumerate() {
+            let Some(entry) = entry(state, epoch, *version)? else { continue };
+            bytes += entry.bytes().len() + SIGNATURE_BYTES;
+            if bytes > OVERLAY_ENTRIES_BYTES_MAX && !found.is_empty() {
+                return Ok((found, at));
+            }
+            found.push(entry);
+        }
+        Ok((found, versions.len()))
+    });
+    let (entries, looked_at): (Vec<Entry>, usize) = read.await?;
+    let sign = move || entries.into_iter().map(|entry| entry.signed(&key)).collect();
+    Ok((context.env.compute(sign).await, looked_at))
+}
+
+/// Returns the entry of a public object; `None` when there is none any more.
+pub(super) fn entry(
+    state: &dyn Source,
+    epoch: u64,
+    version: u64,
+) -> Result<Option<Entry>, SourceError> {
+    let found = query::published(state, version.checked_sub(1), 1)?.pop();
+    let Some((_, published)) = found.filter(|(found, _)| *found == version) else {
+        return Ok(None);
+    };
+    let object = query::object(state, &published.name.bucket, &published.name.key)?;
+    let object = object.filter(|object| object.version == version);
+    Ok(object.and_then(|object| Entry::of(epoch, &published, &object)))
+}
+
+/// Reads all entries. Those that were known are not looked at again: a version and its sequence stand for one entry.
+async fn read_all<E: Env>(
+    context: &FederationContext<E>,
+    epoch: u64,
+    known: Option<Arc<Listed>>,
+) -> Result<Vec<Row>, Fault> {
+    let known = known.filter(|known| known.catalog.epoch == epoch);
+    let (mut all, mut after) = (Vec::new(), None);
+    loop {
+        let known = known.clone();
+        let page = context.meta.read(Freshness::Local, move |state| {
+            let page = query::published(state, after, LIST_ROWS_MAX)?;
+            let last = page.last().map(|(version, _)| *version);
+            let mut entries = Vec::with_capacity(page.len());
+            for (version, published) in &page {
+                let (version, sequence) = (*version, published.sequence);
+                let id = match known.as_ref().and_then(|known| known.known(version, sequence)) {
+                    Some(id) => Some(id),
+                    None => entry(state, epoch, version)?.map(|entry| entry.id()),
+                };
+                entries.extend(id.map(|id| Row { version, sequence, id }));
+            }
+            Ok((entries, last, page.len() == LIST_ROWS_MAX))
+        });
+        let (page, last, is_more) = page.await?;
+        all.extend(page);
+        if !is_more {
+            return Ok(all);
+        }
+        after = last;
+    }
+}
+
+async fn key_of<E: Env>(context: &FederationContext<E>) -> Result<Option<ClusterKey>, Fault> {
+    let seed = context.meta.read(Freshness::Local, query::catalog_key).await?;
+    Ok(seed.map(ClusterKey::from_seed))
+}
+
+async fn sign<E: Env>(
+    context: &FederationContext<E>,
+    catalog: Catalog,
+    standing: Standing,
+    issued: WallTime,
+) -> Result<Option<Bytes>, Fault> {
+    let Some(key) = key_of(context).await?.filter(|_| catalog.sequence > 0) else {
+        return Ok(None);
+    };
+    let settings = context.meta.read(Freshness::Local, query::settings).await?;
+    let Some(settings) = settings else { return Ok(None) };
+    let own = context.peers.view().own();
+    let view = context.peers.view();
+    let mut infos: Vec<_> = view.peers().values().collect();
+    // This peer first: it is there. Then those that are, in an order of chance, so that not always the same ones are asked.
+    let mut prng = context.env.prng();
+    prng.shuffle(&mut infos);
+    infos.sort_by_key(|info| (info.id != own, !view.is_there(info.id)));
+    let peers = u32::try_from(infos.len().min(CLUSTER_PEERS_MAX)).unwrap_or(u32::MAX);
+    let infos: Vec<_> = infos.iter().map(|info| (info.id, info.addresses.as_slice())).collect();
+    let head = Head {
+        key: key.public(),
+        name: settings.name,
+        standing,
+        entries: catalog.entries,
+        peers,
+        contacts: Head::contacts_of(&infos),
+        issued,
+    };
+    let signed = context.env.compute(move || head.sign(&key)).await;
+    signed.map(Some).map_err(|error| Fault::new(Kind::Internal, error.to_string()))
+}
+
+/// Tells the overlay how this cluster's catalog stands, for as long as the peer runs: soon after a change, and now and then.
+pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, catalogs: Catalogs) {
+    let own = catalogs.own();
+    let concerns = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
+    let mut effects = context.meta.effects(concerns);
+    loop {
+        // Before it is told: whatever changes from here on is news.
+        let standing = context.meta.read(Freshness::Local, query::catalog).await.ok();
+        let is_leader = context.meta.status().is_leader;
+        if is_leader {
+            match own.head(&context).await {
+                Ok(Some(head)) => {
+                    context.env.net().gossip(head);
+                }
+                Ok(None) => {}
+                Err(err) => debug!(%err, "the overlay was not told of the catalog"),
+            }
+        }
+        let refresh = context.env.now().after(refresh_period(catalogs.clusters()));
+        // Whatever else changes is not the overlay's business.
+        loop {
+            tokio::select! {
+                biased; // news before the clock
+                change = effects.next() => match change {
+                    Some(Told::Effect(_) | Told::Missed) => {
+                        gather(&context, &mut effects).await;
+                        let now = context.meta.read(Freshness::Local, query::catalog).await.ok();
+                        if now != standing || context.env.now() >= refresh {
+                            break;
+                        }
+                    }
+                    None => return,
+                },
+                () = context.env.sleep_until(refresh.min(context.env.now().after(LEADS_LOOK))) => {
+                    // The one before may have gone with something to tell.
+                    let has_changed = context.meta.status().is_leader != is_leader;
+                    if has_changed || context.env.now() >= refresh {
+                        break;
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Listens for a while.
+async fn gather<E: Env>(context: &FederationContext<E>, effects: &mut crate::meta::Effects) {
+    let end = context.env.now().after(GATHER);
+    loop {
+        tokio::select! {
+            biased; // as above
+            change = effects.next() => if change.is_none() { return },
+            () = context.env.sleep_until(end) => return,
+        }
+    }
+}

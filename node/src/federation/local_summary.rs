@@ -1,0 +1,137 @@
+//! The summary of this cluster's catalog: for others who have no room for all of it, so that they know whether to ask.
+//!
+//! Made of what is public alone, when somebody asks, and kept for a while: it may be of an earlier standing, which it says. One that
+//! has words of what was withdrawn is kept for a shorter while. Never: of what is private; made twice at a time.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::catalog::{Answer, Entry};
+use protocol::limits::{LIST_ROWS_MAX, SUMMARY_NAMES_MAX, SUMMARY_PART_BYTES};
+use protocol::metadata::{Catalog, query};
+use protocol::search::Outline;
+use protocol::{Fault, Instant};
+use tokio::sync::Mutex as TurnMutex;
+use tracing::warn;
+
+use super::FederationContext;
+use super::local_catalog::{entry, standing};
+use super::server::BUSY_MS;
+use crate::env::Env;
+use crate::index::Words;
+use crate::meta::Freshness;
+
+/// How long a summary is given before one is made of what changed: this, or so many times as long as it took, which is fewer where
+/// something was withdrawn.
+const KEPT_MIN: Duration = Duration::from_secs(5);
+/// See [`KEPT_MIN`].
+const KEPT_TIMES: u32 = 100;
+/// See [`KEPT_MIN`].
+const KEPT_TIMES_WITHDRAWN: u32 = 10;
+
+/// Whoever has begun to fetch one goes on with it for so much longer.
+const FETCHED_WITHIN: Duration = Duration::from_secs(60);
+
+/// A summary that was made.
+#[derive(Clone, Debug)]
+struct Made {
+    /// As the catalog was.
+    of: Catalog,
+    /// None, where it would be longer than others take.
+    bytes: Bytes,
+    at: Instant,
+    /// How long it took.
+    took: Duration,
+}
+
+impl Made {
+    /// Says whether it may be given still. `catalog`: as it is now.
+    fn may_be_given(&self, now: Instant, catalog: &Catalog, is_begun: bool) -> bool {
+        // Each change adds an entry, or it took one away.
+        let changes = catalog.sequence.checked_sub(self.of.sequence);
+        let has_only_grown = catalog.epoch == self.of.epoch
+            && changes.is_some()
+            && changes == catalog.entries.checked_sub(self.of.entries);
+        let times = if has_only_grown { KEPT_TIMES } else { KEPT_TIMES_WITHDRAWN };
+        let more = if is_begun { FETCHED_WITHIN } else { Duration::ZERO };
+        now.since(self.at) < KEPT_MIN.max(self.took * times) + more
+    }
+}
+
+/// See the module. Clones are handles to the same one.
+#[derive(Clone, Debug, Default)]
+pub(super) struct OwnSummary {
+    made: Arc<Mutex<Option<Made>>>,
+    turn: Arc<TurnMutex<()>>,
+}
+
+impl OwnSummary {
+    /// Returns the answer to somebody who wants the part behind so many bytes.
+    ///
+    /// # Errors
+    /// Why the metadata cannot be read.
+    pub(super) async fn part<E: Env>(
+        &self,
+        context: &FederationContext<E>,
+        from: u64,
+    ) -> Result<Answer, Fault> {
+        let Ok(_turn) = self.turn.try_lock() else {
+            return Ok(Answer::Busy { retry_after_ms: BUSY_MS });
+        };
+        let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
+        if catalog.entries > SUMMARY_NAMES_MAX.into() {
+            return Ok(Answer::NotFound);
+        }
+        let now = context.env.now();
+        let made = self.made.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let made = match made.filter(|made| made.may_be_given(now, &catalog, from > 0)) {
+            Some(made) => made,
+            None => {
+                let made = make(context, catalog).await?;
+                *self.made.lock().unwrap_or_else(PoisonError::into_inner) = Some(made.clone());
+                made
+            }
+        };
+        if made.bytes.is_empty() {
+            return Ok(Answer::NotFound);
+        }
+        let length = made.bytes.len();
+        let from = usize::try_from(from).unwrap_or(length).min(length);
+        let part = made.bytes.slice(from..length.min(from + SUMMARY_PART_BYTES));
+        Ok(Answer::Summary { standing: standing(&made.of), length: length as u64, part })
+    }
+}
+
+async fn make<E: Env>(context: &FederationContext<E>, catalog: Catalog) -> Result<Made, Fault> {
+    let began = context.env.now();
+    let (mut outline, mut after) = (Outline::default(), None);
+    loop {
+        let epoch = catalog.epoch;
+        let page = context.meta.read(Freshness::Local, move |state| {
+            let page = query::published(state, after, LIST_ROWS_MAX)?;
+            let entries = page.iter().map(|(version, _)| entry(state, epoch, *version));
+            let entries = entries.collect::<Result<Vec<Option<Entry>>, _>>()?;
+            Ok((entries, page.last().map(|(version, _)| *version)))
+        });
+        let (entries, last) = page.await?;
+        let Some(last) = last else { break };
+        after = Some(last);
+        // In the order in which they came, names that are alike lie together.
+        let add = move || {
+            let mut words = Words::default();
+            for entry in entries.into_iter().flatten() {
+                let (name, rest) = words.summary_terms(&entry);
+                outline.add(name, rest);
+            }
+            outline
+        };
+        outline = context.env.compute(add).await;
+    }
+    let bytes = context.env.compute(move || outline.encode()).await.unwrap_or_else(|err| {
+        warn!(%err, "other clusters cannot search this one's catalog");
+        Bytes::new()
+    });
+    let at = context.env.now();
+    Ok(Made { of: catalog, bytes, at, took: at.since(began) })
+}

@@ -1,0 +1,252 @@
+//! Answering peers of other clusters: what is public, and nothing else.
+//!
+//! What is public is read from what is agreed on, each time: what was withdrawn is not served once this peer has applied that. A
+//! peer that has lost touch with its cluster or is far behind does not know, and says so. Never: says of a block that is not public whether it is there.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::catalog::{Answer, Head, Left, Question, SignedEntry, Tally};
+use protocol::dag::pb::Node as DagNode;
+use protocol::format::Blob;
+use protocol::limits::READ_LINKS_MAX;
+use protocol::metadata::query;
+use protocol::search::Query;
+use protocol::{Cid, Codec, Fault, Kind};
+use tokio::sync::{Semaphore, mpsc};
+use tracing::debug;
+
+use super::local_catalog::{Listed, Own, signed};
+use super::{Catalogs, FederationContext};
+use crate::env::{Env, GuestQuestion};
+use crate::meta::Freshness;
+use crate::objects::{Root, block};
+
+/// Questions that are answered at a time.
+const ANSWERING_MAX: usize = 16;
+
+/// How long a peer may have heard nothing of its leader and still say what is public.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+
+/// Entries of the log that a peer may not have applied yet and still say what is public.
+const BEHIND_MAX: u64 = 1_000;
+
+/// Comparisons of catalogs, and lookups of entries, at a time: each takes a processor, which uploads and downloads need to hash.
+const COMPARING_MAX: usize = 2;
+
+/// When to ask again after `busy`.
+pub(super) const BUSY_MS: u32 = 1_000;
+
+/// Searches this cluster's public objects. Implemented by `search`, which depends on this module.
+pub(crate) trait PublicSearch: Clone + Send + Sync + 'static {
+    /// Returns the object versions of the best `limit` matches.
+    fn search_public(
+        &self,
+        query: Query,
+        limit: usize,
+    ) -> impl Future<Output = Result<Vec<u64>, Fault>> + Send;
+}
+
+/// Answers for as long as the peer runs.
+pub(crate) async fn serve<E: Env>(
+    context: FederationContext<E>,
+    catalogs: Catalogs,
+    search: impl PublicSearch,
+    mut questions: mpsc::Receiver<GuestQuestion>,
+) {
+    let places = Arc::new(Semaphore::new(ANSWERING_MAX));
+    let comparing = Arc::new(Semaphore::new(COMPARING_MAX));
+    while let Some(GuestQuestion { from, question, answer }) = questions.recv().await {
+        let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
+            let busy = Answer::Busy { retry_after_ms: BUSY_MS };
+            // Whoever asked may have gone.
+            drop(busy.encode().map(|busy| answer.send(busy)));
+            continue;
+        };
+        let (context, catalogs, search) = (context.clone(), catalogs.clone(), search.clone());
+        let comparing = Arc::clone(&comparing);
+        context.env.clone().spawn("catalog.answer", async move {
+            context.metrics.requests.inc();
+            let told = match Question::decode(&question) {
+                Ok(question) => {
+                    let told = respond(&context, &catalogs, &search, &comparing, question);
+                    told.await
+                }
+                Err(err) => {
+                    debug!(peer = %from, %err, "a question of another cluster that cannot be read");
+                    return;
+                }
+            };
+            let told = told.unwrap_or_else(|err| {
+                debug!(peer = %from, %err, "a question of another cluster was not answered");
+                Answer::Busy { retry_after_ms: BUSY_MS }
+            });
+            if let Ok(bytes) = told.encode() {
+                context.metrics.response_bytes.inc_by(bytes.len() as u64);
+                drop(answer.send(bytes));
+            }
+            drop(place);
+        });
+    }
+}
+
+async fn respond<E: Env>(
+    context: &FederationContext<E>,
+    catalogs: &Catalogs,
+    search: &impl PublicSearch,
+    comparing: &Semaphore,
+    question: Question,
+) -> Result<Answer, Fault> {
+    // What it does not know of yet may have been withdrawn.
+    let status = context.meta.status();
+    let is_behind = status.last.unwrap_or(0) > status.applied.unwrap_or(0) + BEHIND_MAX;
+    let is_out_of_touch = !context.meta.is_in_touch() || context.meta.silent_for() > SILENCE_MAX;
+    if is_behind || is_out_of_touch {
+        return Ok(Answer::Busy { retry_after_ms: BUSY_MS });
+    }
+    if question.catalog().is_some_and(|cluster| cluster != context.meta.cluster()) {
+        return Ok(Answer::NotFound);
+    }
+    let own = catalogs.own();
+    match question {
+        Question::Heads => {
+            let mut heads: Vec<Bytes> = own.head(context).await?.into_iter().collect();
+            heads.extend(catalogs.heads());
+            Ok(Answer::Heads(heads.into_iter().map(Blob).collect()))
+        }
+        Question::HeadsOf { clusters } => {
+            let mut heads: Vec<Bytes> = own.head(context).await?.into_iter().collect();
+            heads.extend(catalogs.all_heads().map(|all| all.told(&clusters)).unwrap_or_default());
+            Ok(Answer::Heads(heads.into_iter().map(Blob).collect()))
+        }
+        Question::CompareHeads { message } => {
+            let _turn = comparing.acquire().await;
+            let Some(all) = catalogs.all_heads() else { return Ok(Answer::NotFound) };
+            let told = context.env.compute(move || all.answer(&message)).await;
+            told.map(Answer::Compared).map_err(|err| Fault::new(Kind::Invalid, err.to_string()))
+        }
+        Question::Reconcile { message, .. } => {
+            let _turn = comparing.acquire().await;
+            reconcile(context, own, message).await
+        }
+        Question::Entries { ids, .. } => {
+            let _turn = comparing.acquire().await;
+            Ok(Answer::Entries(own.entries(context, ids).await?))
+        }
+        Question::Block { root, path } => public_block(context, root, path).await,
+        Question::Changes { after, has, .. } => {
+            let _turn = comparing.acquire().await;
+            changes(context, own, after, has).await
+        }
+        Question::Summary { from, .. } => own.outline.part(context, from).await,
+        Question::Search { query, limit, .. } => {
+            let _turn = comparing.acquire().await;
+            Ok(Answer::Found(find(context, search, &query, limit).await?))
+        }
+    }
+}
+
+/// Returns a signed head and the entries of its standing or a later one; what to answer instead where there are none.
+async fn standing<E: Env>(
+    context: &FederationContext<E>,
+    own: &Own,
+) -> Result<Result<(Bytes, Arc<Listed>), Answer>, Fault> {
+    // In this order: the list is of this standing or a later one.
+    let Some(head) = own.head(context).await? else { return Ok(Err(Answer::NotFound)) };
+    let listed = own.listed(context).await?;
+    let told =
+        Head::checked(&head).map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
+    if listed.standing() < told.standing {
+        return Ok(Err(Answer::Busy { retry_after_ms: BUSY_MS }));
+    }
+    Ok(Ok((head, listed)))
+}
+
+async fn changes<E: Env>(
+    context: &FederationContext<E>,
+    own: &Own,
+    after: u64,
+    has: Option<Tally>,
+) -> Result<Answer, Fault> {
+    let (head, listed) = match standing(context, own).await? {
+        Ok(found) => found,
+        Err(answer) => return Ok(answer),
+    };
+    let left = match has {
+        Some(has) => {
+            let listed = Arc::clone(&listed);
+            context.env.compute(move || listed.left(after, has)).await
+        }
+        None => Left::All,
+    };
+    // Whoever has to compare finds what is new as well.
+    if left == Left::Unsaid {
+        return Ok(Answer::Changes { head, left, entries: Vec::new(), next: None });
+    }
+    let (entries, next) = Own::entries_after(context, &listed, after).await?;
+    Ok(Answer::Changes { head, left, entries, next })
+}
+
+/// Returns the public entries that fit a query best, signed.
+async fn find<E: Env>(
+    context: &FederationContext<E>,
+    search: &impl PublicSearch,
+    query: &str,
+    limit: u32,
+) -> Result<Vec<SignedEntry>, Fault> {
+    let parse = |text: &str| {
+        Query::parse(text).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))
+    };
+    // Who wrote what is nobody else's business.
+    let Some(query) = parse(query)?.for_others() else { return Ok(Vec::new()) };
+    let query = parse(&query)?;
+    let found = search.search_public(query, usize::try_from(limit).unwrap_or(1)).await?;
+    let epoch = context.meta.read(Freshness::Local, query::catalog).await?.epoch;
+    // The index may not know yet of what was withdrawn.
+    Ok(signed(context, epoch, found).await?.0)
+}
+
+async fn reconcile<E: Env>(
+    context: &FederationContext<E>,
+    own: &Own,
+    message: Bytes,
+) -> Result<Answer, Fault> {
+    let (head, listed) = match standing(context, own).await? {
+        Ok(found) => found,
+        Err(answer) => return Ok(answer),
+    };
+    let compare = move || listed.items.answer(&message);
+    let told = context.env.compute(compare).await;
+    let message = told.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    Ok(Answer::Reconcile { head, message })
+}
+
+/// Returns a block of a public object, if the way leads to it.
+async fn public_block<E: Env>(
+    context: &FederationContext<E>,
+    root: Cid,
+    path: Vec<Cid>,
+) -> Result<Answer, Fault> {
+    let is_public =
+        context.meta.read(Freshness::Local, move |state| query::is_public(state, &root));
+    if !is_public.await? {
+        return Ok(Answer::NotFound);
+    }
+    let mut at = root;
+    for next in path {
+        if at.codec() != Codec::DagPb {
+            return Ok(Answer::NotFound);
+        }
+        let parent = block(&context.objects, Root::Named(at)).await?;
+        let links = move || {
+            let node = DagNode::decode(&parent, READ_LINKS_MAX);
+            node.is_ok_and(|node| node.links.iter().any(|link| link.cid == next))
+        };
+        if !context.env.compute(links).await {
+            return Ok(Answer::NotFound);
+        }
+        at = next;
+    }
+    Ok(Answer::Block(block(&context.objects, Root::Named(at)).await?))
+}

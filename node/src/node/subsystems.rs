@@ -1,0 +1,57 @@
+//! Gives each subsystem the services it needs.
+
+use std::sync::Arc;
+
+use crate::cluster::ClusterContext;
+use crate::env::Env;
+use crate::federation::{FederationContext, FederationMetrics};
+use crate::objects::ObjectContext;
+use crate::repair::{GcMetrics, RepairContext};
+use crate::search::{SearchContext, SearchMetrics};
+
+/// The context of every subsystem on this peer.
+#[derive(Debug)]
+pub(crate) struct Subsystems<E: Env> {
+    pub(crate) objects: Arc<ObjectContext<E>>,
+    pub(crate) repair: RepairContext<E>,
+    pub(crate) cluster: ClusterContext<E>,
+    pub(crate) search: SearchContext<E>,
+    pub(crate) federation: FederationContext<E>,
+}
+
+impl<E: Env> Subsystems<E> {
+    /// Builds the other contexts over the same services as the data path.
+    pub(super) fn new(objects: ObjectContext<E>) -> Self {
+        let objects = Arc::new(objects);
+        let ObjectContext { env, store, peers, rpc, meta, work, bugs, .. } = &*objects;
+        Self {
+            repair: RepairContext {
+                env: env.clone(),
+                store: store.clone(),
+                peers: peers.clone(),
+                rpc: rpc.clone(),
+                meta: meta.clone(),
+                work: work.clone(),
+                objects: Arc::clone(&objects),
+                gc_metrics: GcMetrics::default(),
+                bugs: *bugs,
+                full: Arc::default(),
+            },
+            cluster: ClusterContext { env: env.clone(), meta: meta.clone(), peers: peers.clone() },
+            search: SearchContext {
+                env: env.clone(),
+                meta: meta.clone(),
+                metrics: SearchMetrics::default(),
+            },
+            federation: FederationContext {
+                env: env.clone(),
+                meta: meta.clone(),
+                peers: peers.clone(),
+                objects: Arc::clone(&objects),
+                metrics: FederationMetrics::default(),
+                bugs: *bugs,
+            },
+            objects,
+        }
+    }
+}

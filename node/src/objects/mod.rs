@@ -1,0 +1,32 @@
+//! The object data path: uploads, downloads, range edits and locks.
+//!
+//! These modules drive the state machines in `protocol::transfer`, which make the decisions.
+//! Request and response formats belong to the API front ends.
+
+mod context;
+mod download;
+mod edit;
+mod idempotency;
+mod locks;
+mod metrics;
+mod multipart;
+mod propose;
+mod release;
+pub(crate) mod replica;
+mod root;
+mod upload;
+mod write;
+
+pub use context::ObjectContext;
+pub use download::{Download, block, download};
+pub use edit::{EditAt, edit_object};
+pub use locks::{Acquire, LockWaits, acquire as acquire_lock, lock_name};
+pub use metrics::ObjectMetrics;
+pub use multipart::{begin_upload, end_upload, put_block, refer, upload_part};
+pub use root::Root;
+pub use upload::{UploadOptions, Uploaded};
+pub use write::{Change, Description, pin_content, put_object};
+
+pub(crate) use context::TransferState;
+pub(crate) use propose::{new_request, propose};
+pub(crate) use upload::{Claimed, Copy};

@@ -1,0 +1,310 @@
+//! One round: this peer compares itself with all others, concludes what is to be copied, and lets go of what others
+//! hold in its stead.
+//!
+//! Owns what it found. Never: copies.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::{self, StreamExt as _};
+use protocol::limits::{INVENTORY_PARTITIONS_MAX, REPAIR_ROWS_MAX, REPAIR_SURVEYED_MAX};
+use protocol::placement::Partition;
+use protocol::repair::{Agenda, Desired, Findings, Place, Remainder, Repair, RoundPatience, Scope};
+use protocol::{Fault, PeerId};
+use tracing::debug;
+
+use super::compare::Asking;
+use super::evict::{CorruptBefore, Departing, Outcome, Strays, incarnation};
+use super::inventory::{Age, Snapshot};
+use crate::env::Env;
+use crate::repair::RepairContext;
+use crate::store::Departed;
+
+/// Peers that a steward compares itself with at a time: whoever is slow holds up the others no longer than itself.
+const COMPARED_MAX: usize = 8;
+
+/// Whoever gave no answer for so long is not asked again in the same round. Others who refuse, being busy or at another topology,
+/// say so at once, and may have the next answer.
+const SILENT: Duration = Duration::from_secs(10);
+
+/// What a survey found to lack waits for no more than this until strays are handed over: others have their turn in a later round.
+const HAND_OVER_BESIDE: Duration = Duration::from_secs(5);
+
+/// What a round goes by.
+#[derive(Clone, Debug)]
+pub(super) struct Terms {
+    /// By what it goes.
+    pub(super) scope: Scope,
+    /// How long each other peer may take with each part of it: with saying where it differs, with what it has there, and as one that others
+    /// hand over to.
+    pub(super) patience: RoundPatience,
+    /// Where the last survey of this scope had found as much as is remembered, or somebody was not asked any more.
+    pub(super) from: Option<Place>,
+    /// Whether there is room for more by now.
+    pub(super) looks: bool,
+}
+
+/// How long each peer may take yet.
+struct TimeLeft<'a, E: Env> {
+    env: &'a E,
+    each: Duration,
+    taken: BTreeMap<PeerId, Duration>,
+}
+
+impl<'a, E: Env> TimeLeft<'a, E> {
+    const fn new(env: &'a E, each: Duration) -> Self {
+        Self { env, each, taken: BTreeMap::new() }
+    }
+
+    fn is_over(&self, peer: PeerId) -> bool {
+        self.taken.get(&peer).is_some_and(|taken| *taken >= self.each)
+    }
+
+    /// Waits for what a peer is asked, for as long as it may take yet. What it told before stays told.
+    async fn wait<T: Send>(
+        &mut self,
+        peer: PeerId,
+        asked: impl Future<Output = Result<T, Fault>> + Send,
+    ) -> Result<T, Fault> {
+        let begun = self.env.now();
+        let taken = self.taken.entry(peer).or_default();
+        let answer = self.env.in_time(self.each.saturating_sub(*taken), asked).await;
+        *taken += self.env.now().since(begun);
+        answer
+    }
+}
+
+/// What a round found.
+#[derive(Debug)]
+pub(super) struct Round {
+    /// By what it went.
+    pub(super) desired: Arc<Desired>,
+    /// What lacks where this peer is the steward.
+    pub(super) repairs: Vec<Repair>,
+    /// Partitions that this peer should not hold, in order, and what it has to hand over of them.
+    pub(super) strays: Vec<Partition>,
+    /// Those of them that others were asked about.
+    pub(super) asked_about: BTreeSet<Partition>,
+    /// See [`Self::strays`].
+    pub(super) hand_overs: Vec<Repair>,
+    /// Whether everybody who is there was compared with.
+    pub(super) is_complete: bool,
+    /// Who did not answer for [`SILENT`].
+    pub(super) silent: BTreeSet<PeerId>,
+    /// Whether there was more than is remembered.
+    pub(super) is_cut: bool,
+    /// What this peer is the steward of and did not look into as a whole.
+    pub(super) rest: Remainder,
+    /// How long the scan of the own store took: what the round cost, others' patience aside.
+    pub(super) scan: Duration,
+    /// What this peer let go of.
+    pub(super) departed: Departed,
+    /// Whether it may let go of more soon.
+    pub(super) is_open: bool,
+}
+
+/// Runs a round. Cost: a scan of the own store, and of each other one unless that was done a moment ago.
+///
+/// # Errors
+/// Whatever keeps the own store from being read.
+pub(super) async fn round<E: Env>(
+    context: RepairContext<E>,
+    departing: Departing,
+    Terms { scope, patience, from, looks }: Terms,
+) -> Result<Round, Fault> {
+    let corrupt_before = CorruptBefore(context.store.corrupt_found());
+    let begun = context.env.now();
+    let snapshot = departing.inventory.snapshot(scope, Age::Fresh).await?;
+    let scan = context.env.now().since(begun);
+    let patience = patience.beside(scan);
+    let mut round = Round {
+        desired: Arc::clone(&snapshot.desired),
+        repairs: Vec::new(),
+        strays: Vec::new(),
+        asked_about: BTreeSet::new(),
+        hand_overs: Vec::new(),
+        is_complete: true,
+        silent: BTreeSet::new(),
+        is_cut: false,
+        rest: if looks { Remainder::new(from) } else { Remainder::all(from) },
+        scan,
+        departed: Departed::default(),
+        is_open: false,
+    };
+    if looks {
+        survey(&context, &snapshot, (from, patience), &mut round).await;
+    }
+    round.is_cut = !round.rest.is_empty();
+    let patience = TimeLeft::new(&context.env, patience);
+    hand_over(&context, &snapshot, (&departing, corrupt_before), patience, &mut round).await;
+    Ok(round)
+}
+
+/// As a steward: compares with everybody who is there, and looks into what differs, the least redundant first.
+async fn survey<E: Env>(
+    context: &RepairContext<E>,
+    snapshot: &Snapshot,
+    (from, patience): (Option<Place>, Duration),
+    round: &mut Round,
+) {
+    let topology = snapshot.desired.placement().topology();
+    if topology.peer(snapshot.own).is_none() {
+        return;
+    }
+    let others = topology.peers().iter().map(|member| member.id);
+    let others = others.filter(|peer| *peer != snapshot.own && snapshot.desired.is_live(*peer));
+    let compare = |peer| -> BoxFuture<'_, _> {
+        Box::pin(async move {
+            let asked = context.env.now();
+            let asking = Asking { context, snapshot, peer };
+            let differing = context.env.in_time(patience, asking.differing()).await;
+            (peer, differing, context.env.now().since(asked))
+        })
+    };
+    let asked: Vec<_> = others.map(compare).collect();
+    let mut asked = stream::iter(asked).buffer_unordered(COMPARED_MAX);
+    let (mut agenda, mut compared) = (Agenda::default(), Vec::new());
+    while let Some((peer, differing, took)) = asked.next().await {
+        match differing {
+            Ok(differing) => {
+                agenda.differs(peer, &differing);
+                compared.push(peer);
+            }
+            Err(fault) => not_compared(round, peer, &fault, took),
+        }
+        if is_outdated(context, snapshot) {
+            round.is_complete = false;
+            return;
+        }
+    }
+    let mut patience = TimeLeft::new(&context.env, patience);
+    let before = context.peers.view().earlier().first().cloned();
+    let parts = agenda.parts(&snapshot.desired, before.as_deref(), from);
+    for part in parts {
+        if round.repairs.len() >= REPAIR_SURVEYED_MAX {
+            round.rest.pass_over(&part);
+            continue;
+        }
+        let mut findings = Findings::new(REPAIR_SURVEYED_MAX - round.repairs.len());
+        let mut refused = BTreeSet::new();
+        for peer in &compared {
+            if is_outdated(context, snapshot) {
+                round.is_complete = false;
+                return;
+            }
+            let differing = part.differing.get(peer).map_or(&[][..], Vec::as_slice);
+            let asking = Asking { context, snapshot, peer: *peer };
+            let asked = context.env.now();
+            let rows = patience.wait(*peer, asking.rows(differing, &mut findings)).await;
+            // Nobody waits for it again in this round.
+            refused.extend(rows.is_err().then_some(*peer));
+            note(round, &mut findings, *peer, rows.map(drop), context.env.now().since(asked));
+        }
+        compared.retain(|peer| !refused.contains(peer));
+        let is_covered = |partition| findings.covers(partition);
+        round.rest.look_into(&part, !refused.is_empty(), is_covered);
+        round.repairs.extend(findings.repairs(&snapshot.view(), before.as_deref()));
+    }
+}
+
+/// As one that should not hold something: asks those who should whether they have it, and lets go of what all of
+/// them have.
+async fn hand_over<E: Env>(
+    context: &RepairContext<E>,
+    snapshot: &Snapshot,
+    (departing, corrupt_before): (&Departing, CorruptBefore),
+    mut patience: TimeLeft<'_, E>,
+    round: &mut Round,
+) {
+    let desired = &snapshot.desired;
+    let held = snapshot.summary.partitions().map(|(partition, _)| partition);
+    let is_stray = |partition: &Partition| !desired.should_hold(*partition, snapshot.own);
+    let strays: Vec<Partition> = held.filter(is_stray).collect();
+    // Those that cannot be let go of now take the time of whoever is slow: others have their turn another time.
+    let mut parts: Vec<&[Partition]> = strays.chunks(INVENTORY_PARTITIONS_MAX).collect();
+    context.env.prng().shuffle(&mut parts);
+    let begun = context.env.now();
+    for part in parts {
+        if round.hand_overs.len() >= REPAIR_ROWS_MAX {
+            round.is_cut = true;
+            break;
+        }
+        let is_late = context.env.now().since(begun) >= HAND_OVER_BESIDE;
+        if is_late && !round.repairs.is_empty() {
+            round.is_open = true;
+            break;
+        }
+        if is_outdated(context, snapshot) {
+            round.is_complete = false;
+            break;
+        }
+        let holders = part.iter().flat_map(|partition| desired.live(*partition));
+        let holders: BTreeSet<PeerId> =
+            holders.filter(|peer| !round.silent.contains(peer)).collect();
+        let mut findings = Findings::default();
+        let mut said = Strays::new(snapshot, part, corrupt_before);
+        for peer in holders {
+            if patience.is_over(peer) {
+                round.is_complete = false;
+                continue;
+            }
+            let shared = part.iter().filter(|partition| desired.should_hold(**partition, peer));
+            let shared: Vec<Partition> = shared.copied().collect();
+            let asking = Asking { context, snapshot, peer };
+            let asked = context.env.now();
+            let incarnation = incarnation(&context.peers.view(), peer);
+            let compared = patience.wait(peer, async {
+                let differing = asking.checked(&shared).await?;
+                asking.rows(&differing, &mut findings).await
+            });
+            let compared = compared.await;
+            if let Ok(lacking) = &compared {
+                said.confirm(asked, (peer, incarnation), &shared, lacking);
+            }
+            note(round, &mut findings, peer, compared.map(drop), context.env.now().since(asked));
+        }
+        round.is_cut |= findings.is_cut();
+        round.hand_overs.extend(findings.hand_overs(&snapshot.view()));
+        round.asked_about.extend(part);
+        match said.depart(context, departing).await {
+            Ok(Outcome { departed, is_open }) => {
+                round.departed.partitions += departed.partitions;
+                round.departed.blocks += departed.blocks;
+                round.departed.bytes += departed.bytes;
+                round.is_open |= is_open;
+            }
+            Err(fault) => {
+                round.is_complete = false;
+                debug!(err = %fault, "partitions that others hold were not dropped");
+            }
+        }
+    }
+    round.strays = strays;
+}
+
+/// Says whether there is another topology by now. Nobody answers what is asked by this one any more, and waiting for
+/// those who are silent would only hold up the next round.
+fn is_outdated<E: Env>(context: &RepairContext<E>, snapshot: &Snapshot) -> bool {
+    context.peers.view().placement().topology().epoch() != snapshot.desired.epoch()
+}
+
+fn note(
+    round: &mut Round,
+    findings: &mut Findings,
+    peer: PeerId,
+    compared: Result<(), Fault>,
+    took: Duration,
+) {
+    match compared {
+        Ok(()) => findings.compared(peer),
+        Err(fault) => not_compared(round, peer, &fault, took),
+    }
+}
+
+fn not_compared(round: &mut Round, peer: PeerId, fault: &Fault, took: Duration) {
+    round.is_complete = false;
+    round.silent.extend((took >= SILENT).then_some(peer));
+    debug!(%peer, err = %fault, "inventories not compared");
+}

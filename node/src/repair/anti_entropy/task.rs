@@ -1,0 +1,294 @@
+//! The task that owns the plan: begins rounds when they are due, and puts repairs into the queue of work.
+//!
+//! Never: waits for another peer itself; rounds and jobs go on beside it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::future::{AbortHandle, Abortable, BoxFuture};
+use futures::stream::FuturesUnordered;
+use protocol::limits::REPAIR_ROWS_MAX;
+use protocol::placement::Partition;
+use protocol::repair::{
+    Desired, Meter, Place, Plan, RepairId, RepairStatus, Restore, RoundEnd, Rounds, Scope, Updated,
+    status,
+};
+use protocol::work::JobKind;
+use protocol::{Fault, Instant, Kind};
+use tracing::{debug, info};
+
+use super::evict::Departing;
+use super::inventory::Inventory;
+use super::liveness::Watch;
+use super::round::{Round, Terms, round};
+use super::server::Answers;
+use super::{HealInbox, HealMetrics, HealSettings, server};
+use crate::env::Env;
+use crate::repair::RepairContext;
+use crate::work::LetterWish;
+
+/// How often this peer looks who is there.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// Rounds in a row that may end since the index is damaged: one bad read may have been chance.
+const UNREADABLE_MAX: u32 = 3;
+
+/// The job of a repair, and how it ended; stopped when it is not wanted any more.
+type Job = Abortable<BoxFuture<'static, (RepairId, Result<(), Fault>)>>;
+
+struct Healer<E: Env> {
+    context: RepairContext<E>,
+    departing: Departing,
+    metrics: HealMetrics,
+    settle: Duration,
+    watch: Watch,
+    next: Rounds,
+    plan: Plan,
+    /// Partitions that this peer should not hold, in order.
+    strays: Vec<Partition>,
+    meter: Meter,
+    /// At most one.
+    rounds: FuturesUnordered<BoxFuture<'static, Result<Round, Fault>>>,
+    jobs: FuturesUnordered<Job>,
+    /// How to stop each of them that is wanted.
+    aborts: BTreeMap<RepairId, AbortHandle>,
+    /// Whether a round has to show that the repairs of the last one came to something.
+    is_to_confirm: bool,
+    is_cut: bool,
+    /// Rounds in a row that ended since this peer's index is damaged.
+    unreadable: u32,
+    /// Where the next survey goes on, while the same peers are there.
+    goes_on: Option<(Scope, Place)>,
+    /// Whether somebody came or went since the last one began: the next one begins with what is most urgent.
+    begins_anew: bool,
+}
+
+/// Heals for as long as the peer runs.
+pub(crate) async fn run_anti_entropy<E: Env>(
+    context: RepairContext<E>,
+    settings: HealSettings,
+    inbox: HealInbox,
+) {
+    let HealInbox { questions, mut looks, mut calls, metrics } = inbox;
+    let inventory = Inventory::start(&context, metrics.clone());
+    let now = context.env.now();
+    let answers = Answers::new();
+    let serving = server::serve(context.clone(), inventory.clone(), answers.clone(), questions);
+    context.env.spawn("heal.answers", serving);
+    let mut healer = Healer {
+        departing: Departing { inventory, answers, from: now },
+        metrics,
+        settle: settings.settle,
+        watch: Watch::new(settings.away),
+        next: Rounds::new(now, settings.interval),
+        plan: Plan::new(settings.settle, REPAIR_ROWS_MAX),
+        strays: Vec::new(),
+        meter: Meter::new(),
+        rounds: FuturesUnordered::new(),
+        jobs: FuturesUnordered::new(),
+        aborts: BTreeMap::new(),
+        is_to_confirm: false,
+        is_cut: false,
+        goes_on: None,
+        begins_anew: false,
+        unreadable: 0,
+        context,
+    };
+    let mut next_look = now;
+    loop {
+        let now = healer.context.env.now();
+        if now >= next_look {
+            healer.look(now);
+            next_look = now.after(LOOK);
+        }
+        healer.begin_round(now);
+        let wake = healer.begin_jobs(now).map_or(next_look, |at| at.min(next_look));
+        tokio::select! {
+            biased; // what is done makes room; clients who look are few; the clock last, since all of these set it
+            Some(ended) = healer.jobs.next(), if !healer.jobs.is_empty() => {
+                // One that was stopped is of no interest any more.
+                if let Ok((id, outcome)) = ended {
+                    healer.ended(id, outcome);
+                }
+            }
+            Some(outcome) = healer.rounds.next(), if !healer.rounds.is_empty() => {
+                healer.surveyed(outcome);
+            }
+            Some(look) = looks.recv() => {
+                // A client that has gone needs no answer.
+                drop(look.send(healer.status()));
+            }
+            Some(()) = calls.recv() => healer.next.call(healer.context.env.now()),
+            () = healer.context.env.sleep_until(wake) => {}
+        }
+    }
+}
+
+impl<E: Env> Healer<E> {
+    /// Looks who is there.
+    fn look(&mut self, now: Instant) {
+        let epoch = self.watch.scope().epoch;
+        if self.watch.look(now, &self.context.peers.view()) {
+            self.next.call(now);
+            self.begins_anew = true;
+        }
+        if self.watch.scope().epoch != epoch {
+            self.departing.from = now.after(self.settle);
+        }
+        if self.is_to_confirm && self.plan.wants_survey(self.goes_on.is_some()) {
+            self.is_to_confirm = false;
+            self.next.confirm(now);
+        }
+    }
+
+    fn begin_round(&mut self, now: Instant) {
+        if self.rounds.is_empty() && self.next.begin(now) {
+            let scope = self.watch.scope().clone();
+            if std::mem::take(&mut self.begins_anew) {
+                self.goes_on = None;
+            }
+            let from = self.goes_on.as_ref().filter(|(of, _)| *of == scope).map(|(_, at)| *at);
+            let looks = from.is_none() || self.plan.has_room();
+            let terms = Terms { scope, patience: self.next.patience(), from, looks };
+            self.rounds.push(Box::pin(round(self.context.clone(), self.departing.clone(), terms)));
+        }
+    }
+
+    fn surveyed(&mut self, outcome: Result<Round, Fault>) {
+        let now = self.context.env.now();
+        let round = match outcome {
+            Ok(round) => round,
+            Err(fault) => {
+                debug!(err = %fault, "inventory not compared");
+                self.metrics.rounds_incomplete.inc();
+                self.note_unreadable(&fault);
+                let scan = Duration::ZERO;
+                let end = RoundEnd { scan, has_advanced: false, is_unfinished: true };
+                return self.next.ended(now, end);
+            }
+        };
+        self.unreadable = 0;
+        let Round {
+            desired,
+            repairs,
+            strays,
+            asked_about,
+            hand_overs,
+            is_complete,
+            is_cut,
+            rest,
+            departed,
+            is_open,
+            scan,
+            silent: _,
+        } = round;
+        self.metrics.dropped_partitions.inc_by(departed.partitions);
+        self.metrics.dropped_blocks.inc_by(departed.blocks);
+        self.metrics.dropped_bytes.inc_by(departed.bytes);
+        let found = repairs.len() + hand_overs.len();
+        if found > 0 {
+            info!(
+                epoch = desired.epoch().0,
+                references = found,
+                "references found that peers lack"
+            );
+        }
+        let own = self.context.peers.view().own();
+        let is_own = |partition| desired.steward(partition) == Some(own);
+        // Where somebody could not be compared with, what was found to lack before may lack still.
+        let is_own = |partition| is_complete && is_own(partition) && !rest.contains(partition);
+        let lacking = self.plan.update(now, is_own, repairs);
+        let was_asked = |partition| is_complete && asked_about.contains(&partition);
+        let to_give = self.plan.update(now, was_asked, hand_overs);
+        let is_anothers = |partition| desired.is_up_to_another(partition, own);
+        let left = Updated { bytes_brought: 0, ..self.plan.update(now, is_anothers, Vec::new()) };
+        for Updated { stopped, bytes_brought } in [lacking, to_give, left] {
+            // Of a round that remembered only a part nobody knows what was brought.
+            self.meter.copied(now, if is_cut { 0 } else { bytes_brought });
+            for abort in stopped.iter().filter_map(|id| self.aborts.remove(id)) {
+                abort.abort();
+            }
+        }
+        self.strays = strays;
+        self.is_cut = is_cut;
+        self.goes_on = rest.goes_on().map(|place| (desired.scope().clone(), place));
+        let progress =
+            if is_complete { &self.metrics.rounds } else { &self.metrics.rounds_incomplete };
+        progress.inc();
+        // Until what was found is repaired, nobody knows whether it can be.
+        let has_advanced =
+            (is_complete && found == 0 && !is_cut && !is_open) || departed.partitions > 0;
+        let is_unfinished = !is_complete || is_open;
+        self.next.ended(now, RoundEnd { scan, has_advanced, is_unfinished });
+        self.is_to_confirm |= is_cut;
+        if is_complete {
+            self.leave_letters(desired);
+        }
+    }
+
+    /// Forgets the copies that this peer gave up and that others see to.
+    fn leave_letters(&self, desired: Arc<Desired>) {
+        let (work, own) = (self.context.work.clone(), self.context.peers.view().own());
+        self.context.env.spawn("heal.letters", async move {
+            // It may be shutting down.
+            let Ok((_, letters)) = work.look().await else { return };
+            for job in letters.iter().map(|letter| &letter.job) {
+                if Restore::is_left_to_another(&job.spec, &desired, own) {
+                    // Somebody may have settled it meanwhile.
+                    work.settle_letter(job.id.number, LetterWish::Forget).await.ok();
+                }
+            }
+        });
+    }
+
+    /// Ends this peer once its damaged index has kept it from seeing to its partitions for a while: others do so when it has gone.
+    fn note_unreadable(&mut self, fault: &Fault) {
+        self.unreadable = if fault.kind == Kind::Corrupt { self.unreadable + 1 } else { 0 };
+        if self.unreadable >= UNREADABLE_MAX && self.context.cluster().can_be_spared() {
+            self.context.store.give_up(format!("this peer cannot repair: {fault}"));
+        }
+    }
+
+    /// Puts as many repairs into the queue as it may, and returns when the next one may begin, if there is room for one.
+    fn begin_jobs(&mut self, now: Instant) -> Option<Instant> {
+        while let Some((_, repair)) = self.plan.take(now) {
+            let is_stray = self.strays.binary_search(&repair.row.partition()).is_ok();
+            let kind = if is_stray { JobKind::Rebalance } else { JobKind::Repair };
+            let (id, row) = (repair.id(), repair.row);
+            let spec = Restore::from(&repair).job(kind, row.cid, row.bytes, repair.copies);
+            let work = self.context.work.clone();
+            let job: BoxFuture<'static, _> = Box::pin(async move { (id, work.do_now(spec).await) });
+            let (job, abort) = futures::future::abortable(job);
+            self.jobs.push(job);
+            self.aborts.insert(id, abort);
+        }
+        self.plan.next_deadline()
+    }
+
+    fn ended(&mut self, id: RepairId, outcome: Result<(), Fault>) {
+        self.aborts.remove(&id);
+        let bytes = self.plan.ended(id);
+        match outcome {
+            Ok(()) => {
+                self.meter.copied(self.context.env.now(), bytes);
+                self.is_to_confirm = true;
+                self.next.repaired();
+            }
+            Err(fault) => {
+                let cid = id.row.cid;
+                debug!(peer = %id.target, %cid, err = %fault, "copy not restored");
+                self.next.repair_failed(self.context.env.now());
+            }
+        }
+    }
+
+    fn status(&self) -> RepairStatus {
+        let is_open = self.is_cut || self.next.is_due() || !self.rounds.is_empty();
+        let now = self.context.env.now();
+        let status =
+            status(&self.plan, self.meter.bytes_per_second(now), is_open || self.is_to_confirm);
+        RepairStatus { peers_away: self.watch.scope().absent.len() as u64, ..status }
+    }
+}

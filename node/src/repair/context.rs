@@ -1,0 +1,67 @@
+//! The services that repair depends on.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use protocol::fault_injection::Bugs;
+use protocol::repair::Foreground;
+use protocol::{Instant, PeerId};
+
+use super::GcMetrics;
+use crate::cluster::ClusterContext;
+use crate::env::Env;
+use crate::meta::Meta;
+use crate::objects::ObjectContext;
+use crate::peers::Peers;
+use crate::rpc::Rpc;
+use crate::store::Store;
+use crate::work::Work;
+
+/// For how long nothing in the background is sent to a peer that had no room: finding out costs it a block.
+const FULL_FOR: Duration = Duration::from_secs(120);
+
+/// Service handles for repair. Clones share the same services.
+#[derive(Clone, Debug)]
+pub(crate) struct RepairContext<E: Env> {
+    pub(crate) env: E,
+    pub(crate) store: Store<E>,
+    pub(crate) peers: Peers,
+    pub(crate) rpc: Rpc<E>,
+    pub(crate) meta: Meta<E>,
+    pub(crate) work: Work,
+    pub(crate) objects: Arc<ObjectContext<E>>,
+    pub(crate) gc_metrics: GcMetrics,
+    pub(crate) bugs: Bugs,
+    /// Peers that had no room, and until when that counts.
+    pub(crate) full: Arc<Mutex<BTreeMap<PeerId, Instant>>>,
+}
+
+impl<E: Env> RepairContext<E> {
+    pub(super) fn cluster(&self) -> ClusterContext<E> {
+        ClusterContext { env: self.env.clone(), meta: self.meta.clone(), peers: self.peers.clone() }
+    }
+
+    /// Notes that a peer had no room for a block.
+    pub(super) fn note_full(&self, peer: PeerId) {
+        let until = self.env.now().after(FULL_FOR);
+        // A panic elsewhere leaves it whole.
+        self.full.lock().unwrap_or_else(PoisonError::into_inner).insert(peer, until);
+    }
+
+    /// Says whether a peer had no room a while ago.
+    pub(super) fn is_full(&self, peer: PeerId) -> bool {
+        let full = self.full.lock().unwrap_or_else(PoisonError::into_inner);
+        full.get(&peer).is_some_and(|until| self.env.now() < *until)
+    }
+
+    /// Returns what clients have seen of this peer.
+    pub(super) fn foreground(&self) -> Foreground {
+        let (objects, rpc) = (&self.objects.metrics, self.rpc.metrics());
+        Foreground {
+            fetched: objects.block_responses.tally(),
+            read: rpc.reads_served.tally(),
+            written: rpc.writes_served.tally(),
+        }
+    }
+}

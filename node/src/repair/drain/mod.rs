@@ -1,0 +1,85 @@
+//! Giving one's blocks to others, so that this peer can be switched off for good.
+//!
+//! It refuses new blocks, and goes through those it has until a whole pass found nothing left to give. Then it says that it is drained.
+//! Never: removes a block here.
+
+mod pass;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use protocol::metadata::{Actor, MemberState, Op, query};
+use tracing::{debug, info};
+
+use self::pass::pass;
+use super::RepairContext;
+use crate::cluster::can_do_without;
+use crate::env::{Env, Net};
+use crate::meta::Freshness;
+
+/// How often this peer looks whether it is to be drained.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// How long uploads that chose this peer before it was left out may still send to it. Later ones are refused, and go elsewhere.
+const QUIET: Duration = Duration::from_secs(3);
+
+/// How long the cluster may take to note that a peer is drained.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Gives this peer's blocks away whenever it is to be drained, for as long as it runs.
+pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
+    let own = context.env.net().local_peer();
+    let raft_id = context.meta.raft_id().0;
+    let (mut is_open, mut pause) = (true, Duration::ZERO);
+    let mut full = BTreeSet::new();
+    loop {
+        context.env.sleep_until(context.env.now().after(pause)).await;
+        // What was left out before its last start was left by everybody then.
+        let has_started = std::mem::replace(&mut pause, LOOK).is_zero();
+        let state =
+            context.meta.read(Freshness::Local, move |state| query::member(state, raft_id)).await;
+        let Ok(Some(member)) = state else { continue };
+        // Once the topology goes without this peer, nobody sends it anything new.
+        let view = context.peers.view();
+        let placed = view.placement().topology().peer(own);
+        let is_left_out = placed.is_none_or(|peer| peer.capacity_bytes == 0);
+        let is_leaving = member.state != MemberState::Active && is_left_out;
+        if is_leaving == is_open {
+            if is_leaving && !has_started && member.state == MemberState::Draining {
+                context.env.sleep_until(context.env.now().after(QUIET)).await;
+            }
+            if let Err(err) = context.store.take_new(!is_leaving).await {
+                debug!(%err, "not drained yet");
+                continue;
+            }
+            is_open = !is_leaving;
+        }
+        if !is_leaving || member.state != MemberState::Draining {
+            full.clear();
+            continue;
+        }
+        match pass(&context, &mut full).await {
+            Ok(0) => {
+                // It is not safe to switch off whose vote the others need.
+                match can_do_without(&context.cluster(), raft_id).await {
+                    Ok(true) => {}
+                    Ok(false) => {
+                        info!("not drained yet: without this peer too few voters are there");
+                        continue;
+                    }
+                    Err(fault) => {
+                        debug!(err = %fault, "not drained yet");
+                        continue;
+                    }
+                }
+                let op = Op::Drained { raft_id };
+                match context.meta.propose(op, Actor::System, PATIENCE).await {
+                    Ok(_) => info!("this peer is drained: it can be switched off"),
+                    Err(fault) => debug!(err = %fault, "not noted as drained yet"),
+                }
+            }
+            Ok(given) => info!(copies = given, "blocks given to other peers"),
+            Err(fault) => info!(err = %fault, "not drained yet"),
+        }
+    }
+}

@@ -1,0 +1,317 @@
+//! One pass over the blocks of a peer that is to be drained.
+//!
+//! Goes through the owners of its blocks and sees to it that every peer of the replica set refers to each block on the owner's behalf, or
+//! whoever comes next where one of those is away or full. What one of them lacks is a job of the queue, so that others bring it who hold
+//! it too. Never: says that the peer is drained.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use protocol::limits::{BLOCK_REQUEST_TIMEOUT, HAS_CIDS_MAX, OWNERS_MAX, WORK_JOBS_MAX};
+use protocol::repair::Restore;
+use protocol::topology::Epoch;
+use protocol::wire::{Class, Reply, Request};
+use protocol::work::{JobKind, JobSpec};
+use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
+use tracing::warn;
+
+use crate::env::Env;
+use crate::objects::replica::{self, other_answer};
+use crate::repair::jobs::restore;
+use crate::repair::{RepairContext, gc};
+
+/// Copies whose jobs are in the queue at a time: a quarter of what it takes, so that there is room for others.
+const JOBS_MAX: usize = WORK_JOBS_MAX / 4;
+
+/// Questions to others on their way: a peer may hold a million blocks in as many names, and those who are asked together share syncs.
+const CLAIMS_MAX: usize = 64;
+
+/// How urgent they are: this peer holds one, and there is another by then in most cases.
+const COPIES: u8 = 2;
+
+/// Goes through all blocks once and returns how many copies others did not have. `full`: peers that had no room for what they should
+/// hold, as far as earlier passes found out; others stand in for them, as long as there are enough.
+pub(super) async fn pass<E: Env>(
+    context: &RepairContext<E>,
+    full: &mut BTreeSet<PeerId>,
+) -> Result<u64, Fault> {
+    // Whose blocks are is known by those who hold the other copies. Where there are none, some may be wanted that nobody refers to any more.
+    let is_only_copy = context.peers.view().placement().topology().copies().get() == 1;
+    if is_only_copy && !context.store.owned_after(OwnerId::REPAIR, None, 1).await?.is_empty() {
+        let detail = "this peer's index was made anew, and blocks have one copy: nobody can tell which of them are wanted. Download what is needed and upload it anew, then remove the peer by force";
+        return Err(Fault::new(Kind::Conflict, detail));
+    }
+    let mut giving = Giving {
+        context,
+        epoch: context.peers.view().placement().topology().epoch(),
+        full,
+        refused: BTreeSet::new(),
+        is_short: false,
+        claims: FuturesUnordered::new(),
+        lacking: Vec::new(),
+        jobs: FuturesUnordered::new(),
+        probes: FuturesUnordered::new(),
+        probed: BTreeSet::new(),
+        given: 0,
+        fault: None,
+    };
+    let mut after = None;
+    loop {
+        let owners = context.store.owners_after(after, OWNERS_MAX).await?;
+        let Some(last) = owners.last().copied() else { break };
+        // What nobody refers to any more, others have freed or are about to. A peer that lost its index keeps its blocks in a name
+        // that says nothing, beside those of their owners.
+        let dead = gc::dead_among(context, owners.clone()).await?;
+        let live = |owner: &OwnerId| *owner != OwnerId::REPAIR && !dead.contains(owner);
+        for owner in owners.into_iter().filter(live) {
+            giving.all_of(owner).await?;
+        }
+        after = Some(last);
+    }
+    while !giving.is_idle() {
+        giving.one_ended().await;
+    }
+    let Passed { refused, is_short, outcome } = giving.end();
+    if is_short {
+        // Some may have room by now.
+        full.clear();
+    }
+    full.extend(refused);
+    if outcome == Ok(0) {
+        ensure_no_last_copy(context).await?;
+    }
+    outcome
+}
+
+/// Fails where a block whose owners were lost with the index is held by nobody else, and those are gone who knew whether it is wanted.
+async fn ensure_no_last_copy<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
+    let mut after = None;
+    loop {
+        let cids = context.store.owned_after(OwnerId::REPAIR, after, HAS_CIDS_MAX).await?;
+        let Some(last) = cids.last().copied() else { return Ok(()) };
+        let view = context.peers.view();
+        // Two that leave must not each rely on the other.
+        let draining = view.peers().values().filter(|info| info.draining).map(|info| info.id);
+        let leaving: Vec<PeerId> = draining.chain([view.own()]).collect();
+        for cid in cids {
+            if !view.is_left_alone_with(&cid) {
+                continue;
+            }
+            let others = view.besides(&leaving);
+            if replica::find(&context.objects, cid, others, BLOCK_REQUEST_TIMEOUT).await.is_none() {
+                let detail = format!(
+                    "this peer's index was made anew, and it has the last copy of block {cid}: those who knew whether it is wanted are away. Bring them back, or download what is needed and upload it anew, then remove the peer by force"
+                );
+                return Err(Fault::new(Kind::Conflict, detail));
+            }
+        }
+        after = Some(last);
+    }
+}
+
+/// What came of something that was for a peer.
+type Ended<T> = (PeerId, Result<T, Fault>);
+
+/// A job of the queue that brings a peer a copy, and how it ended.
+struct Job {
+    peer: PeerId,
+    spec: JobSpec,
+    ended: Result<(), Fault>,
+}
+
+/// One pass: what others are asked, and the copies that are being given, as jobs of the queue, which others take who hold the same blocks.
+struct Giving<'a, E: Env> {
+    context: &'a RepairContext<E>,
+    epoch: Epoch,
+    full: &'a BTreeSet<PeerId>,
+    /// Those that had no room in this pass.
+    refused: BTreeSet<PeerId>,
+    /// Whether there were too few to take a block.
+    is_short: bool,
+    claims: FuturesUnordered<BoxFuture<'a, Ended<Vec<JobSpec>>>>,
+    /// Copies that wait for a place in the queue.
+    lacking: Vec<(PeerId, JobSpec)>,
+    jobs: FuturesUnordered<BoxFuture<'a, Job>>,
+    /// Copies that this peer brings itself to those that others did not bring one to: one to each.
+    probes: FuturesUnordered<BoxFuture<'a, Ended<()>>>,
+    probed: BTreeSet<PeerId>,
+    given: u64,
+    /// Why one of them was not given.
+    fault: Option<Fault>,
+}
+
+/// What a pass found out.
+struct Passed {
+    refused: BTreeSet<PeerId>,
+    is_short: bool,
+    outcome: Result<u64, Fault>,
+}
+
+impl<E: Env> Giving<'_, E> {
+    fn end(self) -> Passed {
+        let outcome = self.fault.map_or(Ok(self.given), Err);
+        Passed { refused: self.refused, is_short: self.is_short, outcome }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.claims.is_empty()
+            && self.lacking.is_empty()
+            && self.jobs.is_empty()
+            && self.probes.is_empty()
+    }
+
+    /// Gives the blocks of one owner away.
+    async fn all_of(&mut self, owner: OwnerId) -> Result<(), Fault> {
+        let mut after = None;
+        loop {
+            let cids = self.context.store.owned_after(owner, after, HAS_CIDS_MAX).await?;
+            let Some(last) = cids.last().copied() else { return Ok(()) };
+            let is_full = |peer| self.full.contains(&peer) || self.refused.contains(&peer);
+            let (targets, short) = targets(self.context, &cids, self.epoch, is_full)?;
+            self.is_short |= short.is_some();
+            self.fault = short.or(self.fault.take());
+            for (peer, cids) in targets {
+                while self.claims.len() >= CLAIMS_MAX || !self.lacking.is_empty() {
+                    self.one_ended().await;
+                }
+                let claim = claim(self.context, peer, owner, cids);
+                self.claims.push(Box::pin(async move { (peer, claim.await) }));
+            }
+            after = Some(last);
+        }
+    }
+
+    /// Waits until a question is answered or a copy given.
+    async fn one_ended(&mut self) {
+        while self.jobs.len() < JOBS_MAX
+            && let Some((peer, spec)) = self.lacking.pop()
+        {
+            let job = self.context.work.do_now(spec.clone());
+            self.jobs.push(Box::pin(async move { Job { peer, spec, ended: job.await } }));
+        }
+        tokio::select! {
+            biased; // what ends makes room for what the answers ask for
+            Some(Job { peer, spec, ended }) = self.jobs.next(), if !self.jobs.is_empty() => match ended {
+                Ok(()) => self.given += 1,
+                Err(fault) => self.not_given(peer, &spec, fault),
+            },
+            Some((peer, told)) = self.claims.next(), if !self.claims.is_empty() => match told {
+                Ok(lacking) => self.lacking.extend(lacking.into_iter().map(|spec| (peer, spec))),
+                Err(fault) => self.refused(peer, fault),
+            },
+            Some((peer, ended)) = self.probes.next(), if !self.probes.is_empty() => match ended {
+                Ok(()) => self.given += 1,
+                Err(fault) => self.refused(peer, fault),
+            },
+            else => {}
+        }
+    }
+
+    /// Notes that a job came to nothing. Whoever took it may have failed for reasons of its own: asked by this peer, once in a pass, the
+    /// target says whether it has room.
+    fn not_given(&mut self, peer: PeerId, spec: &JobSpec, mut fault: Fault) {
+        let context = self.context;
+        let job = Restore::of(spec);
+        if let Some((cid, job)) = &job
+            && !job.sources.contains(&context.peers.view().own())
+        {
+            let lost_files = context.store.lost_files();
+            if lost_files == 0 {
+                // What this peer has no whole copy of is not lost with it: nobody waits for a block that is lost everywhere.
+                warn!(%cid, %peer, err = %fault, "a block that is damaged here could not be given");
+                return;
+            }
+            // It may be on a disk that is not mounted.
+            fault.detail = format!(
+                "{}; {lost_files} segment files are missing here: mount their disk and start this peer anew, or remove it by force",
+                fault.detail
+            );
+        }
+        self.fault = Some(fault);
+        if self.probed.insert(peer)
+            && let Some((cid, job)) = job
+        {
+            let probe = async move { (peer, restore(context, cid, &job).await.map(drop)) };
+            self.probes.push(Box::pin(probe));
+        }
+    }
+
+    /// Notes that a peer did not take what it should.
+    fn refused(&mut self, peer: PeerId, fault: Fault) {
+        self.refused.extend((fault.kind == Kind::Full).then_some(peer));
+        self.fault = Some(fault);
+    }
+}
+
+/// Has a peer refer to these blocks on behalf of the owner, and returns the jobs that bring it those that it has not.
+async fn claim<E: Env>(
+    context: &RepairContext<E>,
+    peer: PeerId,
+    owner: OwnerId,
+    cids: Vec<Cid>,
+) -> Result<Vec<JobSpec>, Fault> {
+    let claim = Request::Claim { cids: cids.clone(), owner, root: false };
+    let call = context.rpc.call(peer, Class::Background, claim, BLOCK_REQUEST_TIMEOUT);
+    let Reply::Held { held, .. } = call.await? else { return Err(other_answer(peer)) };
+    if held.len() != cids.len() {
+        return Err(other_answer(peer));
+    }
+    let lacking = cids.into_iter().zip(held).filter(|(_, is_held)| !is_held);
+    let lacking: Vec<Cid> = lacking.map(|(cid, _)| cid).collect();
+    let lengths = context.store.lengths(lacking.clone()).await?;
+    let job = |(cid, length): (Cid, Option<u32>)| {
+        // What is corrupt here is given by those who have it.
+        let sources = sources(context, &cid, length.is_some());
+        let restore = Restore { owner, target: peer, sources };
+        restore.job(JobKind::Rebalance, cid, length.unwrap_or(0), COPIES)
+    };
+    Ok(lacking.into_iter().zip(lengths).map(job).collect())
+}
+
+/// Returns who may have a block: this peer, if it has, and those who should hold it beside it.
+fn sources<E: Env>(context: &RepairContext<E>, cid: &Cid, is_here: bool) -> Vec<PeerId> {
+    let view = context.peers.view();
+    let own = view.own();
+    let holders = view.holders(cid).into_iter().map(|holder| holder.peer);
+    is_here.then_some(own).into_iter().chain(holders.filter(|holder| *holder != own)).collect()
+}
+
+/// Who should hold which blocks.
+type Targets = BTreeMap<PeerId, Vec<Cid>>;
+
+/// Returns which peers should hold which of these blocks, without those that are full; and what is wrong where that leaves too few.
+fn targets<E: Env>(
+    context: &RepairContext<E>,
+    cids: &[Cid],
+    epoch: Epoch,
+    is_full: impl Fn(PeerId) -> bool,
+) -> Result<(Targets, Option<Fault>), Fault> {
+    let view = context.peers.view();
+    let topology = view.placement().topology();
+    if topology.epoch() != epoch {
+        return Err(Fault::new(Kind::Conflict, "the topology changed meanwhile; beginning anew"));
+    }
+    let copies = topology.copies();
+    let mut targets = Targets::new();
+    let mut short = None;
+    for cid in cids {
+        // Whoever is away or full cannot be given anything now; those who come next stand in.
+        let others = view.candidates(cid).into_iter().filter(|other| other.peer != view.own());
+        let there = others.filter(|other| other.usable && !is_full(other.peer));
+        let there: Vec<PeerId> = there.take(copies.get()).map(|candidate| candidate.peer).collect();
+        if there.len() < copies.write_quorum() {
+            let detail = format!(
+                "{} of the {} peers that should hold {cid} are there and have room: too few to be safe without this one",
+                there.len(),
+                copies.get()
+            );
+            short = Some(Fault::new(Kind::Unavailable, detail));
+        }
+        for peer in there {
+            targets.entry(peer).or_default().push(*cid);
+        }
+    }
+    Ok((targets, short))
+}

@@ -1,0 +1,172 @@
+//! Jobs, carried out, each in a task of its own: the queue says how many at a time.
+//!
+//! Those in the background begin when the budget of this peer allows. It is one for all of them, since clients notice the
+//! disk and the network, and not what for. Owns the budget. Never: decides which job is next, but for the few that
+//! have begun.
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use protocol::repair::{Budget, BudgetSettings, Restore};
+use protocol::transfer::Bring;
+use protocol::wire::Class;
+use protocol::work::{Collect, JobSpec, LeaseName, Outcome, Priority};
+use protocol::{Fault, Instant, Kind};
+use tokio::sync::mpsc;
+use tracing::debug;
+
+use super::restore::restore;
+use crate::env::Env;
+use crate::objects::{Copy, Root, block};
+use crate::repair::{HealMetrics, RepairContext, gc};
+use crate::work::Task;
+
+/// How long a job for one block may take: more than all who may be asked for it have patience. A disk that hangs would keep the
+/// job for ever, since its lease goes on for as long as this peer does.
+const BLOCK_WITHIN: Duration = Duration::from_secs(120);
+
+/// How often this peer looks how busy it is.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// Carries out jobs for as long as the peer runs.
+pub(crate) async fn run_executor<E: Env>(
+    context: RepairContext<E>,
+    settings: BudgetSettings,
+    metrics: HealMetrics,
+    mut tasks: mpsc::Receiver<Task>,
+) {
+    let env = context.env.clone();
+    let now = env.now();
+    let budget = Budget::new(now, settings);
+    let running = FuturesUnordered::new();
+    let mut background = Background { context, metrics, budget, waiting: Vec::new(), running };
+    let mut next_look = now;
+    loop {
+        let now = env.now();
+        if now >= next_look {
+            background.look(now);
+            next_look = now.after(LOOK);
+        }
+        let wake = background.begin(now).map_or(next_look, |at| at.min(next_look));
+        tokio::select! {
+            biased; // what is done says what it cost; what is new comes before the clock
+            Some((charged, moved)) = background.running.next(), if !background.running.is_empty() => {
+                background.budget.settle(env.now(), charged, moved);
+            }
+            task = tasks.recv() => match task {
+                Some(task) if task.job.spec.kind.is_background() => background.waiting.push(task),
+                Some(task) => {
+                    let context = background.context.clone();
+                    env.spawn("work.job", async move {
+                        let outcome = context.env.in_time(BLOCK_WITHIN, bring(&context, &task.job.spec)).await;
+                        end(&context, &task, outcome).await;
+                    });
+                }
+                None => return,
+            },
+            () = env.sleep_until(wake) => {}
+        }
+    }
+}
+
+/// The jobs in the background that have begun.
+struct Background<E: Env> {
+    context: RepairContext<E>,
+    metrics: HealMetrics,
+    budget: Budget,
+    /// Those that wait for the budget. No more than the queue begins at a time.
+    waiting: Vec<Task>,
+    /// Those on their way; each returns the bytes that it said before that it would move, and those that it did.
+    running: FuturesUnordered<BoxFuture<'static, (u64, u64)>>,
+}
+
+impl<E: Env> Background<E> {
+    fn look(&mut self, now: Instant) {
+        self.budget.foreground(now, &self.context.foreground());
+    }
+
+    /// Begins what may begin, the most urgent first, and returns when the next may, if there is one.
+    fn begin(&mut self, now: Instant) -> Option<Instant> {
+        loop {
+            let rank = |(at, task): &(usize, &Task)| (task.job.spec.priority, *at);
+            let (at, task) = self.waiting.iter().enumerate().min_by_key(rank)?;
+            let (bytes, is_urgent) = (task.job.spec.bytes, is_urgent(&task.job.spec));
+            if let Err(later) = self.budget.start(now, bytes, is_urgent) {
+                return Some(later);
+            }
+            let task = self.waiting.remove(at);
+            let (context, metrics) = (self.context.clone(), self.metrics.clone());
+            self.running.push(Box::pin(async move {
+                let (outcome, moved) = match upkeep(&context, &metrics, &task.job.spec).await {
+                    Ok(moved) => (Ok(()), moved),
+                    Err(fault) => {
+                        metrics.failures.inc();
+                        // Nobody knows how far it came.
+                        (Err(fault), bytes)
+                    }
+                };
+                end(&context, &task, outcome).await;
+                (bytes, moved)
+            }));
+        }
+    }
+}
+
+fn is_urgent(spec: &JobSpec) -> bool {
+    spec.priority == Priority::Urgent
+}
+
+/// Tells the queue how a job ended.
+async fn end<E: Env>(context: &RepairContext<E>, task: &Task, outcome: Result<(), Fault>) {
+    let Task { job, token } = task;
+    let outcome = match outcome {
+        Ok(()) => Outcome::Done,
+        Err(fault) => {
+            debug!(job = ?job.id, kind = job.spec.kind.name(), err = %fault, "job failed");
+            let reason = fault.to_string();
+            // Who has no room has none a second later.
+            if fault.kind == Kind::Full {
+                Outcome::Refused { reason }
+            } else {
+                Outcome::Failed { reason }
+            }
+        }
+    };
+    context.work.finished(LeaseName { job: job.id, token: *token }, outcome).await;
+}
+
+/// Does a job in the background, and returns the bytes that it moved.
+async fn upkeep<E: Env>(
+    context: &RepairContext<E>,
+    metrics: &HealMetrics,
+    spec: &JobSpec,
+) -> Result<u64, Fault> {
+    if Collect::of(spec).is_some() {
+        return gc::round(context).await.map(|_| 0);
+    }
+    let (cid, job) = Restore::of(spec).ok_or_else(|| unknown(spec))?;
+    let (restored, bytes) = context.env.in_time(BLOCK_WITHIN, restore(context, cid, &job)).await?;
+    metrics.note(restored, bytes);
+    Ok(bytes)
+}
+
+/// Does a job that somebody waits for.
+async fn bring<E: Env>(context: &RepairContext<E>, spec: &JobSpec) -> Result<(), Fault> {
+    let (cid, Bring { owner, target }) = Bring::of(spec).ok_or_else(|| unknown(spec))?;
+    let bytes = match context.store.get(cid).await? {
+        Some(bytes) => bytes,
+        // The upload was given up while this peer was away, and its blocks were freed.
+        None if !gc::dead_among(context, vec![owner]).await?.is_empty() => return Ok(()),
+        None => block(&context.objects, Root::Bare(cid)).await?,
+    };
+    let context = context.objects.as_ref().clone();
+    let copy = Copy { context, cid, bytes: Some(bytes), owner, class: Class::Bulk };
+    copy.place(target).await.map(drop)
+}
+
+fn unknown(spec: &JobSpec) -> Fault {
+    let kind = spec.kind.name();
+    Fault::new(Kind::Invalid, format!("this release knows no {kind} job of this form"))
+}

@@ -1,0 +1,175 @@
+//! One block that a peer lacks, or a reference to it, on its way there.
+//!
+//! Owns the bytes of one block. Never: sends bytes that were not hashed.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::limits::BLOCK_REQUEST_TIMEOUT;
+use protocol::repair::Restore;
+use protocol::transfer::Candidate;
+use protocol::wire::{BlockOutcome, Class, Reply, Request};
+use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
+use tracing::debug;
+
+use crate::env::Env;
+use crate::objects::replica::{self, other_answer};
+use crate::objects::{Claimed, Copy};
+use crate::repair::{RepairContext, gc};
+
+/// How long the last source that is there may take: several blocks at a time come through the same line to each who repairs, and one at
+/// home sends less than a block in some seconds.
+const LAST_SOURCE_PATIENCE: Duration = Duration::from_secs(30);
+
+/// What it came to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Restored {
+    /// The block was copied.
+    Block,
+    /// The block was there, and is referred to now.
+    Reference,
+    /// Nobody wants it any more, or it is whole already.
+    Unwanted,
+}
+
+/// Has the target hold a block. Returns also how many bytes were sent to it, in vain or not.
+///
+/// # Errors
+/// Nobody who should have the block gives it, or who lacks it does not take it; [`Kind::Full`] when it has no room: as far as there are
+/// others, they hold copies instead then.
+pub(crate) async fn restore<E: Env>(
+    context: &RepairContext<E>,
+    cid: Cid,
+    job: &Restore,
+) -> Result<(Restored, u64), Fault> {
+    let Restore { owner, target, sources } = job;
+    let copy = || {
+        let (context, class) = (context.objects.as_ref().clone(), Class::Background);
+        Copy { context, cid, bytes: None, owner: *owner, class }
+    };
+    let is_rewrite = *owner == OwnerId::REPAIR;
+    if is_rewrite {
+        if replica::has(&context.objects, cid, *target, Class::Background).await? {
+            return Ok((Restored::Unwanted, 0));
+        }
+    } else if !gc::dead_among(context, vec![*owner]).await?.is_empty() {
+        return Ok((Restored::Unwanted, 0));
+    } else {
+        match copy().claim(*target).await {
+            Ok(Claimed::Held { .. }) => return Ok((Restored::Reference, 0)),
+            Ok(Claimed::NotHeld) => {}
+            // Not even for a reference.
+            Err(fault) if fault.kind == Kind::Full => context.note_full(*target),
+            Err(fault) => return Err(fault),
+        }
+    }
+    if !context.is_full(*target) {
+        let bytes = fetch(context, cid, sources).await?;
+        let length = bytes.len() as u64;
+        match copy().send(*target, bytes).await {
+            Ok(BlockOutcome::Stored) => return Ok((Restored::Block, length)),
+            Ok(BlockOutcome::AlreadyHeld) if is_rewrite => return Ok((Restored::Unwanted, length)),
+            // It came meanwhile, for another owner.
+            Ok(BlockOutcome::AlreadyHeld) => return Ok((Restored::Reference, length)),
+            // Nobody refers to it there any more.
+            Err(fault) if is_rewrite && fault.kind == Kind::NotFound => {
+                return Ok((Restored::Unwanted, length));
+            }
+            Err(fault) if fault.kind == Kind::Full => context.note_full(*target),
+            Err(fault) => return Err(fault),
+        }
+    }
+    if !is_rewrite {
+        stand_in(context, &cid, copy).await;
+    }
+    Err(Fault::new(Kind::Full, format!("peer {target} has no room for its copy of block {cid}")))
+}
+
+/// Sees to it that there are as many copies as there should be at those who have room, as an upload does where somebody has none. They
+/// keep theirs until everybody holds the block who should. Where somebody does not take it, the next round finds out.
+async fn stand_in<E: Env>(context: &RepairContext<E>, cid: &Cid, copy: impl Fn() -> Copy<E>) {
+    let (candidates, copies) = {
+        let view = context.peers.view();
+        (view.candidates(cid), view.placement().topology().copies().get())
+    };
+    let mut held = 0;
+    for Candidate { peer, .. } in candidates.into_iter().filter(|candidate| candidate.usable) {
+        if held == copies {
+            break;
+        }
+        // Who is full may hold it all the same.
+        let placed = if context.is_full(peer) {
+            copy().claim(peer).await.map(|claimed| claimed != Claimed::NotHeld)
+        } else {
+            copy().place(peer).await.map(|_| true)
+        };
+        match placed {
+            Ok(is_held) => held += usize::from(is_held),
+            Err(fault) => {
+                if fault.kind == Kind::Full {
+                    context.note_full(peer);
+                }
+                debug!(%peer, %cid, err = %fault, "no copy in the place of a full peer's");
+            }
+        }
+    }
+}
+
+/// Returns a block from the first source that has it, hashed: from here, if this peer is one, and from those last that are
+/// away.
+///
+/// # Errors
+/// [`Kind::NotFound`] when there are no sources; why the last one did not give it.
+async fn fetch<E: Env>(
+    context: &RepairContext<E>,
+    cid: Cid,
+    sources: &[PeerId],
+) -> Result<Bytes, Fault> {
+    let nobody = || Fault::new(Kind::NotFound, format!("nobody who had block {cid} has it"));
+    let mut sources = sources.to_vec();
+    let last_there = {
+        let view = context.peers.view();
+        sources.sort_by_key(|source| (*source != view.own(), !view.is_there(*source)));
+        sources.iter().rfind(|source| view.is_there(**source)).copied()
+    };
+    let mut last = None;
+    for source in sources {
+        let is_last = Some(source) == last_there;
+        let patience = if is_last { LAST_SOURCE_PATIENCE } else { BLOCK_REQUEST_TIMEOUT };
+        match fetch_from(context, cid, source, patience).await {
+            Ok(bytes) => return Ok(bytes),
+            Err(fault) => {
+                debug!(peer = %source, %cid, err = %fault, "no copy to repair from");
+                last = Some(fault);
+            }
+        }
+    }
+    Err(last.unwrap_or_else(nobody))
+}
+
+async fn fetch_from<E: Env>(
+    context: &RepairContext<E>,
+    cid: Cid,
+    source: PeerId,
+    patience: Duration,
+) -> Result<Bytes, Fault> {
+    let is_own = source == context.peers.view().own();
+    let bytes = if is_own {
+        let missing = || Fault::new(Kind::NotFound, format!("block {cid} is not held here"));
+        context.store.get(cid).await?.ok_or_else(missing)?
+    } else {
+        let get = Request::GetBlock { cid };
+        let call = context.rpc.call(source, Class::Background, get, patience);
+        let Reply::Block(bytes) = call.await? else { return Err(other_answer(source)) };
+        bytes
+    };
+    let checked = bytes.clone();
+    if context.env.compute(move || cid.matches(&checked)).await {
+        return Ok(bytes);
+    }
+    context.objects.metrics.corrupt_blocks.inc();
+    if is_own {
+        context.store.mark_corrupt(cid).await;
+    }
+    Err(Fault::new(Kind::Corrupt, format!("the copy of block {cid} at peer {source} is corrupt")))
+}

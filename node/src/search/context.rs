@@ -1,0 +1,13 @@
+//! The services that search depends on.
+
+use super::SearchMetrics;
+use crate::env::Env;
+use crate::meta::Meta;
+
+/// Service handles for search. Clones share the same services.
+#[derive(Clone, Debug)]
+pub(crate) struct SearchContext<E: Env> {
+    pub(crate) env: E,
+    pub(crate) meta: Meta<E>,
+    pub(crate) metrics: SearchMetrics,
+}

@@ -1,0 +1,413 @@
+//! Searching: this cluster's objects and what other clusters publish, as this peer knows both.
+//!
+//! Answers come from this peer's own indexes, at once, and say how old each cluster's part is; where a catalog is too large to be
+//! kept here, its cluster is asked beside that ([`ask`]). Owns what is known of the age of this cluster's index. Never: says that
+//! something exists.
+
+mod context;
+mod highlight;
+mod indexer;
+mod metrics;
+mod remote;
+
+use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use lru::LruCache;
+use protocol::api::Mark;
+use protocol::catalog::{Known, Reach};
+use protocol::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
+use protocol::metadata::query;
+use protocol::search::{Clause, Query, Wanted};
+use protocol::{ClusterId, Fault, Instant, Kind, WallTime};
+use tokio::sync::Semaphore;
+use tracing::warn;
+
+use self::highlight::mark;
+use self::remote::Told;
+use crate::env::Env;
+use crate::federation::{Catalogs, PublicSearch};
+use crate::index::{Document, Found, Index, Page, guarded};
+use crate::meta::Freshness;
+
+pub(crate) use context::SearchContext;
+pub(crate) use indexer::run_indexer;
+pub(crate) use metrics::SearchMetrics;
+pub use remote::Asked;
+
+/// Searches that run at a time: each takes a processor, which uploads and downloads need to hash.
+const RUNNING_MAX: usize = 2;
+
+/// Searches that run or wait for their turn: beyond that another peer is quicker.
+const OPEN_MAX: usize = 64;
+
+/// Searches whose answers by other clusters are remembered, for so long: the pages of one search belong together, whoever is late.
+const ANSWERED_MAX: NonZeroUsize = NonZeroUsize::new(8).expect("8 is not zero");
+/// See [`ANSWERED_MAX`].
+const ANSWERED_FOR: Duration = Duration::from_secs(60);
+
+/// When to ask again after `busy`.
+const BUSY_PAUSE: Duration = Duration::from_millis(500);
+
+/// Searches of this peer's indexes. Clones are handles to the same ones.
+#[derive(Clone, Debug)]
+pub struct Search {
+    index: Option<Index>,
+    standing: Arc<Mutex<Standing>>,
+    running: Arc<Semaphore>,
+    open: Arc<Semaphore>,
+    answered: Arc<Mutex<LruCache<Asking, (Instant, Told)>>>,
+}
+
+/// What is asked, and which clusters may be.
+type Asking = (String, Vec<ClusterId>);
+
+/// How this cluster's index stands.
+#[derive(Clone, Copy, Debug, Default)]
+struct Standing {
+    /// Whether it ever reflected all that this peer knew.
+    is_built: bool,
+    /// Since when something waits that it does not reflect.
+    waits_since: Option<Instant>,
+}
+
+/// Which clusters a search is about, beside what its query says.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Scope {
+    /// All that are known.
+    #[default]
+    All,
+    /// This one.
+    Local,
+    /// Those of this name or id.
+    Cluster(String),
+}
+
+/// One that was found.
+#[derive(Clone, Debug, PartialEq)]
+pub struct FoundHit {
+    /// What is known of it.
+    pub document: Document,
+    /// How well it fits, beside others of the same search.
+    pub score: f64,
+    /// Its cluster's place in [`Searched::clusters`].
+    pub part: usize,
+    /// Which parts of it the query asked for.
+    pub marks: Vec<Mark>,
+}
+
+/// A cluster whose objects were searched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Part {
+    /// Which.
+    pub cluster: ClusterId,
+    /// Its name, for people.
+    pub name: String,
+    /// How long ago all that it has was known here; `None`: that was never so.
+    pub age: Option<Duration>,
+    /// How its peers can be reached; `None` for this cluster.
+    pub reach: Option<Reach>,
+    /// What came of asking it; `None` for those whose entries are kept here, and where nothing is known to choose by.
+    pub asked: Option<Asked>,
+}
+
+impl Part {
+    /// Returns the part of another cluster.
+    #[must_use]
+    pub fn of(known: Known, now: WallTime) -> Self {
+        Self {
+            cluster: known.cluster,
+            name: known.name.to_string(),
+            age: known.current_at.map(|at| now.since(at)),
+            reach: Some(known.reach),
+            asked: None,
+        }
+    }
+}
+
+/// What a search found.
+#[derive(Clone, Debug)]
+pub struct Searched {
+    /// The page, best first.
+    pub hits: Vec<FoundHit>,
+    /// How many there are on all pages.
+    pub total: u64,
+    /// Whose objects were searched: this cluster first.
+    pub clusters: Vec<Part>,
+}
+
+impl Search {
+    /// Returns searches over an index of this cluster's objects, or ones that fail where a peer has none.
+    pub(crate) fn over(index: Option<Index>) -> Self {
+        Self {
+            index,
+            standing: Arc::default(),
+            running: Arc::new(Semaphore::new(RUNNING_MAX)),
+            open: Arc::new(Semaphore::new(OPEN_MAX)),
+            answered: Arc::new(Mutex::new(LruCache::new(ANSWERED_MAX))),
+        }
+    }
+
+    fn standing(&self) -> MutexGuard<'_, Standing> {
+        // A panic elsewhere leaves it whole.
+        self.standing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Searches. Catalogs that had what was looked for count as used.
+    ///
+    /// # Errors
+    /// [`Kind::Invalid`] for a page beyond [`SEARCH_DEPTH_MAX`]; [`Kind::NotFound`] for a cluster that is not known;
+    /// [`Kind::Busy`] when too many are under way; [`Kind::Unavailable`] where a peer has no index; [`Kind::Internal`] when it
+    /// cannot be read.
+    pub(crate) async fn search<E: Env>(
+        &self,
+        context: &SearchContext<E>,
+        catalogs: &Catalogs,
+        query: Query,
+        scope: Scope,
+        page: Page,
+    ) -> Result<Searched, Fault> {
+        let own = self.index.clone().ok_or_else(no_index)?;
+        if page.after >= SEARCH_DEPTH_MAX || !(1..=SEARCH_HITS_MAX).contains(&page.limit) {
+            let detail = format!(
+                "a search shows its {SEARCH_DEPTH_MAX} best hits, {SEARCH_HITS_MAX} at a time: say more of what you look for"
+            );
+            return Err(Fault::new(Kind::Invalid, detail));
+        }
+        let known = catalogs.known();
+        let here = self.own_part(context).await?;
+        let wanted = wanted(&query, &scope, &here, &known)?;
+        let others = catalogs.index().filter(|_| !wanted.others.is_empty()).cloned();
+        let (now, wall) = (context.env.now(), context.env.wall());
+        let _open = self.open.try_acquire().map_err(|_| {
+            Fault::busy(format!("{OPEN_MAX} searches are under way at this peer"), BUSY_PAUSE)
+        })?;
+        // Of several sources, the page is among the best of each.
+        let is_alone = others.is_none();
+        let first = if is_alone { page } else { Page { after: 0, limit: page.after + page.limit } };
+        let beyond = remote::beyond(&wanted.others);
+        let asking = async {
+            match &others {
+                Some(index) if !beyond.is_empty() => {
+                    self.ask(context, catalogs, index, &query, beyond, page.after > 0).await
+                }
+                Some(_) | None => Ok(Told::default()),
+            }
+        };
+        let is_all = wanted.others.len() == known.len();
+        let ids: Vec<ClusterId> = wanted.others.iter().map(|known| known.cluster).collect();
+        let among = (!is_all).then_some(ids);
+        let own = wanted.own.then_some(own);
+        let indexes = (own, others.clone().map(|others| (others, among)));
+        let looking = self.look(context, indexes, query.clone(), first, wall);
+        let (found, told) = tokio::join!(looking, asking);
+        let Told { found: theirs, parts } = told.unwrap_or_else(|err| {
+            warn!(%err, "other clusters were asked in vain");
+            Told::default()
+        });
+        let found = found?.into_iter().chain([theirs]);
+        let found = merge(found, if is_alone { Page { after: 0, ..page } } else { page });
+        let took = context.env.now().since(now).as_micros();
+        context.metrics.searches.inc();
+        context.metrics.searches_micros.inc_by(u64::try_from(took).unwrap_or(u64::MAX));
+        let clusters: Vec<Part> = wanted
+            .own
+            .then_some(here)
+            .into_iter()
+            .chain(wanted.others.into_iter().map(|known| Part::of(known, wall)))
+            .map(|part| match parts.get(&part.cluster).copied() {
+                // What it answers is as it is now.
+                Some(Asked::Answered) => {
+                    Part { asked: Some(Asked::Answered), age: Some(Duration::ZERO), ..part }
+                }
+                asked => Part { asked, ..part },
+            })
+            .collect();
+        let (total, own) = (found.total, context.meta.cluster());
+        let hits = found.hits.into_iter().filter_map(|hit| {
+            let cluster = hit.document.listed.as_ref().map_or(own, |(cluster, _)| *cluster);
+            // One that was forgotten this moment has none.
+            let part = clusters.iter().position(|part| part.cluster == cluster)?;
+            Some(FoundHit { document: hit.document, score: hit.score, part, marks: Vec::new() })
+        });
+        let found = Searched { hits: hits.collect(), total, clusters };
+        // Who asks for everything says nothing of what is of use; and those who are asked could answer anything.
+        if !query.clauses.is_empty() {
+            let kept = |hit: &&FoundHit| {
+                found.clusters.get(hit.part).is_some_and(|part| part.asked.is_none())
+            };
+            let listed = found.hits.iter().filter(kept);
+            let listed = listed.filter_map(|hit| hit.document.listed.as_ref());
+            catalogs.note_used(listed.map(|(cluster, _)| *cluster));
+        }
+        Ok(mark(&context.env, query, found).await)
+    }
+
+    /// Asks those of these clusters that promise most. `goes_on`: what they said to the same question a moment ago will do.
+    async fn ask<E: Env>(
+        &self,
+        context: &SearchContext<E>,
+        catalogs: &Catalogs,
+        index: &Index,
+        query: &Query,
+        clusters: Vec<Known>,
+        goes_on: bool,
+    ) -> Result<Told, Fault> {
+        let Some(text) = query.for_others() else { return Ok(Told::default()) };
+        let asking = (text, clusters.iter().map(|known| known.cluster).collect());
+        // A panic elsewhere leaves it whole.
+        let answered = || self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = context.env.now();
+        if goes_on
+            && let Some((at, told)) = answered().get(&asking)
+            && now.since(*at) < ANSWERED_FOR
+        {
+            return Ok(told.clone());
+        }
+        let text = asking.0.clone();
+        let told =
+            remote::ask(context, catalogs, &self.running, index, (query, text), clusters).await?;
+        answered().put(asking, (now, told.clone()));
+        Ok(told)
+    }
+
+    /// Searches these indexes, when it is their turn. Returns what each has.
+    async fn look<E: Env>(
+        &self,
+        context: &SearchContext<E>,
+        (own, others): (Option<Index>, Option<Others>),
+        query: Query,
+        page: Page,
+        wall: WallTime,
+    ) -> Result<Vec<Found>, Fault> {
+        let turn = Arc::clone(&self.running).acquire_owned().await;
+        // Whoever asked may go; the search goes on to its end, and so does its turn.
+        let search = move || {
+            let found = guarded(|| match (own, others) {
+                (Some(own), Some((others, among))) => {
+                    let others = (&others, among.as_deref());
+                    own.search_both(others, &query, page, wall).map(Vec::from)
+                }
+                (Some(own), None) => Ok(vec![own.search(&query, page, wall)?]),
+                (None, Some((others, among))) => {
+                    Ok(vec![others.search_others(among.as_deref(), &query, page, wall)?])
+                }
+                (None, None) => Ok(Vec::new()),
+            });
+            drop(turn);
+            found
+        };
+        context.env.compute(search).await
+    }
+
+    /// Returns the versions of the public objects that fit best, for peers of other clusters.
+    ///
+    /// # Errors
+    /// [`Kind::Busy`] while this peer does not know all names; [`Kind::Unavailable`] where it has no index.
+    async fn search_public<E: Env>(
+        &self,
+        context: &SearchContext<E>,
+        query: Query,
+        limit: usize,
+    ) -> Result<Vec<u64>, Fault> {
+        let index = self.index.clone().ok_or_else(no_index)?;
+        if !self.standing().is_built {
+            return Err(Fault::busy("the index of names is being made", BUSY_PAUSE));
+        }
+        let (page, wall) = (Page { after: 0, limit }, context.env.wall());
+        let search = move || guarded(|| index.search_public(&query, page, wall));
+        let found = context.env.compute(search).await?;
+        Ok(found.hits.into_iter().map(|hit| hit.document.version).collect())
+    }
+
+    async fn own_part<E: Env>(&self, context: &SearchContext<E>) -> Result<Part, Fault> {
+        let settings = context.meta.read(Freshness::Local, |state| query::settings(state)).await?;
+        let name = settings.map(|settings| settings.name.to_string()).unwrap_or_default();
+        let Standing { is_built, waits_since } = *self.standing();
+        let silent = context.meta.silent_for();
+        let age = waits_since.map_or(Duration::ZERO, |since| context.env.now().since(since));
+        // Who has heard of no leader since it started does not know what it missed before.
+        let age = (is_built && context.meta.is_in_touch()).then(|| age.max(silent));
+        Ok(Part { cluster: context.meta.cluster(), name, age, reach: None, asked: None })
+    }
+}
+
+/// Serves the searches of remote clusters from the local index.
+#[derive(Clone, Debug)]
+pub(crate) struct PublicIndex<E: Env> {
+    pub(crate) context: SearchContext<E>,
+    pub(crate) search: Search,
+}
+
+impl<E: Env> PublicSearch for PublicIndex<E> {
+    async fn search_public(&self, query: Query, limit: usize) -> Result<Vec<u64>, Fault> {
+        self.search.search_public(&self.context, query, limit).await
+    }
+}
+
+fn no_index() -> Fault {
+    Fault::new(Kind::Unavailable, "this peer keeps no index of names")
+}
+
+/// The index of other clusters' entries, and in which of them to look; `None`: in all.
+type Others = (Index, Option<Vec<ClusterId>>);
+
+/// Returns one page of the best of all.
+fn merge(found: impl Iterator<Item = Found>, page: Page) -> Found {
+    let mut all = Found::default();
+    for found in found {
+        all.total += found.total;
+        all.hits.extend(found.hits);
+    }
+    all.hits.sort_by(|a, b| {
+        let rank = b.score.total_cmp(&a.score);
+        rank.then(b.document.modified_ms.cmp(&a.document.modified_ms))
+    });
+    all.hits = all.hits.into_iter().skip(page.after).take(page.limit).collect();
+    all
+}
+
+/// The clusters that a search is about.
+struct Clusters {
+    own: bool,
+    others: Vec<Known>,
+}
+
+/// Returns which clusters a search is about: by its scope, and by what its query says of clusters.
+fn wanted(query: &Query, scope: &Scope, here: &Part, known: &[Known]) -> Result<Clusters, Fault> {
+    let named = |text: &str| -> Result<BTreeSet<ClusterId>, Fault> {
+        let all = known.iter().map(|known| (known.cluster, known.name.as_str()));
+        let all = all.chain([(here.cluster, here.name.as_str())]);
+        let is_named =
+            |(cluster, name): &(ClusterId, &str)| *name == text || cluster.to_string() == text;
+        let named: BTreeSet<ClusterId> = all.filter(is_named).map(|(cluster, _)| cluster).collect();
+        if named.is_empty() {
+            let detail = format!(
+                "no cluster {text:?} is known here; `shoal catalog clusters` lists those that are, and this one is {:?}",
+                here.name
+            );
+            return Err(Fault::new(Kind::NotFound, detail));
+        }
+        Ok(named)
+    };
+    let mut all: BTreeSet<ClusterId> = known.iter().map(|known| known.cluster).collect();
+    all.insert(here.cluster);
+    match scope {
+        Scope::All => {}
+        Scope::Local => all.retain(|cluster| *cluster == here.cluster),
+        Scope::Cluster(text) => all = named(text)?,
+    }
+    for Clause { excludes, wanted } in &query.clauses {
+        let Wanted::Cluster(text) = wanted else { continue };
+        match (named(text), excludes) {
+            (Ok(named), excludes) => all.retain(|cluster| named.contains(cluster) != *excludes),
+            // There is nothing of it to leave out.
+            (Err(_), true) => {}
+            (Err(unknown), false) => return Err(unknown),
+        }
+    }
+    let others = known.iter().filter(|known| all.contains(&known.cluster));
+    Ok(Clusters { own: all.contains(&here.cluster), others: others.cloned().collect() })
+}

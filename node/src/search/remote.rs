@@ -1,0 +1,208 @@
+//! Asking clusters whose catalogs are too large to be kept here: those few that promise the best hits, for a second at most.
+//!
+//! Whom to ask is decided by summaries ([`protocol::search`]). What they answer counts if their cluster signed it and it fits the
+//! query here, by the measure of this peer's own index. Never: waits for who is late; takes a score from others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use protocol::catalog::{Answer, CatalogError, Entry, Known, Question, Reach, SignedEntry};
+use protocol::limits::{ROUTE_PATIENCE, SEARCH_HITS_MAX};
+use protocol::search::{Query, Wish, whom_to_ask};
+use protocol::{ClusterId, Fault};
+use tokio::sync::Semaphore;
+use tracing::debug;
+
+use super::SearchContext;
+use crate::env::Env;
+use crate::federation::{self, Catalogs};
+use crate::index::{Document, Found, Index, Words, guarded};
+
+/// Contacts of one cluster that are asked, each so much later than the one before: most answer at once, and some are gone.
+const CONTACTS_MAX: usize = 3;
+/// See [`CONTACTS_MAX`].
+const NEXT_AFTER: Duration = Duration::from_millis(250);
+
+/// How the part of a cluster stands that has more than is kept here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Asked {
+    /// It was asked, and answered.
+    Answered,
+    /// It did not answer in time; or not lately, so that nobody waited for it again.
+    Late,
+    /// It was not asked: its summary says that others have better hits, or that it has none.
+    PassedOver,
+}
+
+/// What came of asking.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Told {
+    pub(super) found: Found,
+    /// Clusters with a summary here.
+    pub(super) parts: BTreeMap<ClusterId, Asked>,
+}
+
+/// Returns the clusters that may have to be asked.
+pub(super) fn beyond(known: &[Known]) -> Vec<Known> {
+    known.iter().filter(|known| known.reach == Reach::TooLarge).cloned().collect()
+}
+
+/// Asks those of these clusters that promise most. Takes twice [`ROUTE_PATIENCE`] at most, and some milliseconds more than once in
+/// most cases. `running`: places of what takes a processor. `text`: the query as others are told it.
+pub(super) async fn ask<E: Env>(
+    context: &SearchContext<E>,
+    catalogs: &Catalogs,
+    running: &Arc<Semaphore>,
+    index: &Index,
+    (query, text): (&Query, String),
+    clusters: Vec<Known>,
+) -> Result<Told, Fault> {
+    let now = context.env.now();
+    let mut parts = BTreeMap::new();
+    let summed = clusters.into_iter().filter_map(|known| {
+        let summary = catalogs.summary(known.cluster, now)?;
+        let is_late = catalogs.is_late(known.cluster, now);
+        parts.insert(known.cluster, if is_late { Asked::Late } else { Asked::PassedOver });
+        (!is_late).then_some((known, summary))
+    });
+    let (clusters, summaries): (Vec<Known>, Vec<_>) = summed.unzip();
+    if clusters.is_empty() {
+        return Ok(Told { parts, ..Told::default() });
+    }
+    let looked_for = query.clone();
+    let choose = move || {
+        let mut words = Words::default();
+        let wish = Wish::with_parts(&looked_for, |text| words.split(text));
+        let whom = whom_to_ask(&wish, &summaries).into_iter();
+        let whom = whom.filter_map(|(at, promised)| Some((clusters.get(at)?.clone(), promised)));
+        whom.collect::<Vec<(Known, u32)>>()
+    };
+    let choosing = async {
+        let turn = Arc::clone(running).acquire_owned().await;
+        // It runs to its end, whoever waits for it.
+        let choose = move || (choose(), drop(turn)).0;
+        context.env.compute(choose).await
+    };
+    let chosen = tokio::select! {
+        biased; // what is known at the last moment
+        chosen = choosing => chosen,
+        () = context.env.sleep_until(now.after(ROUTE_PATIENCE)) => {
+            debug!(clusters = parts.len(), "there was no time to choose whom to ask");
+            return Ok(Told { parts, ..Told::default() });
+        }
+    };
+    // Those who are asked are not to blame for what came before.
+    let end = context.env.now().after(ROUTE_PATIENCE);
+    // Whatever page is shown: which hits come before it follows from all of them.
+    let limit = u32::try_from(SEARCH_HITS_MAX).unwrap_or(u32::MAX);
+    let asked_at = context.env.now();
+    let (mut asking, mut silent) = (FuturesUnordered::new(), BTreeSet::new());
+    for (known, promised) in chosen {
+        parts.insert(known.cluster, Asked::Late);
+        silent.insert(known.cluster);
+        let question = Question::Search { cluster: known.cluster, query: text.clone(), limit };
+        asking.push(async move {
+            let answer = ask_one(context, &known, &question).await;
+            let answered_at = context.env.now();
+            let told = match answer {
+                Some(entries) => Some(checked(context, &known, entries).await),
+                None => None,
+            };
+            (known.cluster, promised, answered_at, told)
+        });
+    }
+    let (mut documents, mut promises) = (Vec::new(), Vec::new());
+    loop {
+        let (cluster, promised, answered_at, told) = tokio::select! {
+            biased; // what came in time counts
+            answered = asking.next() => match answered {
+                Some(answered) => answered,
+                None => break,
+            },
+            () = context.env.sleep_until(end) => break,
+        };
+        // Whoever promises most and is slow, or never there, would have every search wait.
+        catalogs.waited(cluster, answered_at.since(asked_at), answered_at);
+        silent.remove(&cluster);
+        match told {
+            Some(Ok(told)) => {
+                parts.insert(cluster, Asked::Answered);
+                promises.push((cluster, promised));
+                documents.extend(told);
+            }
+            Some(Err(err)) => {
+                debug!(%cluster, %err, "a cluster answers with what it did not sign");
+                catalogs.judge(cluster, 0, false, now);
+            }
+            // Others had better be asked in its place.
+            None => catalogs.judge(cluster, 0, false, now),
+        }
+    }
+    let ended_at = context.env.now();
+    for cluster in silent {
+        catalogs.waited(cluster, ended_at.since(asked_at), ended_at);
+    }
+    let mut found = if documents.is_empty() {
+        Found::default()
+    } else {
+        let (index, query, wall) = (index.clone(), query.clone(), context.env.wall());
+        let rank = move || guarded(|| index.search_beside(documents, &query, wall));
+        context.env.compute(rank).await?
+    };
+    catalogs.remember(found.hits.iter().map(|hit| &hit.document));
+    for (cluster, promised) in promises {
+        let listed =
+            |document: &Document| document.listed.as_ref().is_some_and(|(of, _)| *of == cluster);
+        let had = found.hits.iter().filter(|hit| listed(&hit.document)).count();
+        // Its summary may be of a while ago.
+        catalogs.judge(cluster, had, had * 2 >= promised.min(limit) as usize, now);
+        if had >= limit as usize {
+            // Only the best were told; there are more.
+            found.total += u64::from(promised).saturating_sub(had as u64);
+        }
+    }
+    Ok(Told { found, parts })
+}
+
+/// Returns what a cluster told, if all of it is signed by it.
+async fn checked<E: Env>(
+    context: &SearchContext<E>,
+    known: &Known,
+    entries: Vec<SignedEntry>,
+) -> Result<Vec<Document>, CatalogError> {
+    let (cluster, key, wall) = (known.cluster, known.key, context.env.wall());
+    let check = move || {
+        let checked = entries.into_iter().map(|entry| entry.checked(&key));
+        let put = |(id, entry): (_, Entry)| Document::listed(cluster, id, entry.clipped(wall));
+        checked.map(|checked| checked.map(put)).collect()
+    };
+    context.env.compute(check).await
+}
+
+/// Asks the contacts of a cluster, one after the other but not waiting for any. Returns the first answer.
+async fn ask_one<E: Env>(
+    context: &SearchContext<E>,
+    known: &Known,
+    question: &Question,
+) -> Option<Vec<SignedEntry>> {
+    let mut contacts = known.contacts.clone();
+    context.env.prng().shuffle(&mut contacts);
+    let mut at = context.env.now();
+    let mut asking = FuturesUnordered::new();
+    for contact in contacts.into_iter().take(CONTACTS_MAX) {
+        let begins = at;
+        at = at.after(NEXT_AFTER);
+        asking.push(async move {
+            context.env.sleep_until(begins).await;
+            federation::ask(&context.env, vec![contact], question).await
+        });
+    }
+    while let Some(answer) = asking.next().await {
+        if let Some((_, Answer::Found(entries))) = answer {
+            return Some(entries);
+        }
+    }
+    None
+}

@@ -1,0 +1,89 @@
+//! Checks the source tree: imports point down, and production code injects no bugs.
+
+use std::fs;
+use std::path::Path;
+
+/// The upper modules, each with the modules that may import it. Services may import none of them.
+const IMPORTERS: &[(&str, &[&str])] = &[
+    ("api", &[]),
+    ("node", &["api", "compat"]),
+    ("serve", &["node"]),
+    ("search", &["api", "compat", "node"]),
+    ("repair", &["api", "compat", "node", "serve"]),
+    ("federation", &["api", "compat", "node", "search"]),
+    ("cluster", &["api", "entry", "node", "repair"]),
+    ("objects", &["api", "compat", "node", "federation", "repair"]),
+    ("flows", &[]),
+];
+
+/// Returns the relative path and the code of each source file, without comments and tests.
+fn sources(package: &str) -> Vec<(String, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(package).join("src");
+    let (mut pending, mut sources) = (vec![root.clone()], Vec::new());
+    while let Some(path) = pending.pop() {
+        let name = path.strip_prefix(&root).expect("below the root").display().to_string();
+        if path.is_dir() {
+            let entries = fs::read_dir(&path).expect("readable directory");
+            pending.extend(entries.map(|entry| entry.expect("readable entry").path()));
+        } else if name.ends_with(".rs") && !name.contains("_test") {
+            let text = fs::read_to_string(&path).expect("readable file");
+            let lines = text.lines().take_while(|line| *line != "mod tests {");
+            sources.push((name, lines.filter(|line| !line.trim().starts_with("//")).collect()));
+        }
+    }
+    assert!(!sources.is_empty());
+    sources
+}
+
+/// Returns the first segment of each path that starts at the crate root.
+fn root_imports<'a>(file: &str, code: &'a str) -> Vec<&'a str> {
+    let depth = file.trim_end_matches("/mod.rs").split('/').count();
+    let relative = "super::".repeat(depth);
+    let paths = code.split("crate::").skip(1).chain(code.split(&relative).skip(1));
+    let paths = paths.flat_map(|rest| match rest.strip_prefix('{') {
+        Some(group) => group.split(';').next().unwrap_or(group).split(',').collect(),
+        None => vec![rest],
+    });
+    paths
+        .filter_map(|path| path.trim().split(|c: char| !c.is_alphanumeric() && c != '_').next())
+        .collect()
+}
+
+#[test]
+fn absolute_grouped_and_relative_imports_are_recognised() {
+    let code = "use crate::a::X; use crate::{b, c::Y}; use super::sibling; super::super::d::f();";
+    assert_eq!(root_imports("objects/edit/mod.rs", code), ["a", "b", "c", "d"]);
+}
+
+#[test]
+fn imports_point_down() {
+    for (file, code) in sources("node") {
+        let module = file.split(['/', '.']).next().unwrap();
+        let imports = root_imports(&file, &code);
+        for (upper, importers) in IMPORTERS {
+            let allowed = module == *upper || importers.contains(&module);
+            assert!(allowed || !imports.contains(upper), "{file} must not import {upper}");
+        }
+    }
+}
+
+#[test]
+fn compat_is_used_only_to_export_released_paths() {
+    for (file, code) in sources("node") {
+        let exports = ["node.rs", "meta/mod.rs", "store/mod.rs"].contains(&file.as_str());
+        let uses =
+            root_imports(&file, &code).contains(&"compat") || code.contains("node.context()");
+        assert!(exports || !uses, "{file} must not use the compatibility adapters");
+    }
+}
+
+#[test]
+fn production_code_injects_no_bugs() {
+    for (file, code) in ["protocol", "node", "cli"].into_iter().flat_map(sources) {
+        if file != "fault_injection.rs" && !file.starts_with("compat") {
+            for enabler in ["inject(", ".with(Bug::", "Planted {", ".planted"] {
+                assert!(!code.contains(enabler), "{file} must not contain `{enabler}`");
+            }
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Deliberate bugs, used to prove that the tests and the simulator detect real ones.
+//!
+//! A test calls [`inject`] and then builds the component under test on the same thread. The
+//! component copies [`Bugs::injected`] once, so it behaves the same on whichever thread it later
+//! runs, and tests running in parallel do not affect each other.
+//!
+//! The daemon never calls [`inject`] and has no flag, environment variable or route that does.
+
+use std::cell::Cell;
+use std::marker::PhantomData;
+
+/// A bug that can be injected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Bug {
+    /// The store acknowledges a block before syncing it.
+    AckBeforeSync,
+    /// A download delivers blocks without verifying them.
+    SkipHashCheck,
+    /// An upload counts two responses from one peer as two replicas.
+    CountTwice,
+    /// Garbage collection frees the blocks of active uploads.
+    CollectUploads,
+    /// A peer deletes a surplus replica before the assigned peers confirm theirs.
+    DropEarly,
+    /// Inventory summaries omit every eighth partition.
+    SkipPartitions,
+    /// A catalog pull accepts a version older than one already seen.
+    BelieveLagging,
+    /// A Raft vote counts before it is synced.
+    VoteNotSynced,
+    /// A restarted leader resumes leadership in its old term.
+    LeaderRestoreOn,
+    /// A leader serves linearizable reads without contacting a quorum.
+    StaleRead,
+    /// A new leader expires inherited leases immediately.
+    LeaseCutShort,
+    /// A data directory restored from an older copy passes as a normal restart.
+    RollbackUndetected,
+    /// The work queue accepts a job result under any lease token.
+    JobLeaseUnchecked,
+    /// The work queue forgets a job when another peer steals it.
+    JobDroppedOnSteal,
+    /// The work queue accepts the same grant more than once.
+    DuplicateGrantAccepted,
+    /// The work queue reuses job numbers after a crash.
+    JobNumbersReused,
+}
+
+/// A set of bugs, empty by default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Bugs(u64);
+
+thread_local! {
+    static INJECTED: Cell<Bugs> = const { Cell::new(Bugs::NONE) };
+}
+
+impl Bugs {
+    /// The empty set.
+    pub const NONE: Self = Self(0);
+
+    /// Returns the bugs currently injected on this thread.
+    #[must_use]
+    pub fn injected() -> Self {
+        INJECTED.get()
+    }
+
+    /// Returns whether the set contains `bug`.
+    #[must_use]
+    pub const fn has(self, bug: Bug) -> bool {
+        self.0 & (1 << bug as u32) != 0
+    }
+
+    /// Returns the set with `bug` added if `enabled` is true.
+    #[must_use]
+    pub const fn with(self, bug: Bug, enabled: bool) -> Self {
+        Self(self.0 | ((enabled as u64) << bug as u32))
+    }
+}
+
+/// Injects `bugs` into components built on this thread until the guard is dropped.
+/// Nested guards must be dropped in reverse order.
+pub fn inject(bugs: impl IntoIterator<Item = Bug>) -> InjectionGuard {
+    let previous = Bugs::injected();
+    INJECTED.set(bugs.into_iter().fold(previous, |set, bug| set.with(bug, true)));
+    InjectionGuard { previous, _not_send: PhantomData }
+}
+
+/// Restores the thread's previous set of bugs when dropped.
+#[derive(Debug)]
+#[must_use = "the injection ends when the guard is dropped"]
+pub struct InjectionGuard {
+    previous: Bugs,
+    _not_send: PhantomData<*const ()>,
+}
+
+impl Drop for InjectionGuard {
+    fn drop(&mut self) {
+        INJECTED.set(self.previous);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Bug, Bugs, inject};
+
+    #[test]
+    fn injections_nest_and_end_with_their_guards() {
+        let outer = inject([Bug::StaleRead]);
+        let inner = inject([Bug::DropEarly]);
+        assert!(Bugs::injected().has(Bug::StaleRead) && Bugs::injected().has(Bug::DropEarly));
+        drop(inner);
+        assert!(Bugs::injected().has(Bug::StaleRead) && !Bugs::injected().has(Bug::DropEarly));
+        drop(outer);
+        assert_eq!(Bugs::injected(), Bugs::NONE);
+    }
+
+    #[test]
+    fn other_threads_are_unaffected() {
+        let _bugs = inject([Bug::StaleRead]);
+        let seen = std::thread::scope(|scope| scope.spawn(Bugs::injected).join().unwrap());
+        assert_eq!(seen, Bugs::NONE);
+    }
+}
