@@ -1,0 +1,30 @@
+//! Limits that peers must agree on or that bound a peer's resources, grouped by subsystem.
+//!
+//! Each constant gives its unit and the reason for its value. Compile-time assertions tie related
+//! constants together. Values that an operator can change appear here only as defaults.
+
+mod content;
+mod disk;
+mod federation;
+mod metadata;
+mod placement;
+mod raft;
+mod repair;
+mod search;
+mod store;
+mod transfer;
+mod wire;
+mod work;
+
+pub use content::*;
+pub use disk::*;
+pub use federation::*;
+pub use metadata::*;
+pub use placement::*;
+pub use raft::*;
+pub use repair::*;
+pub use search::*;
+pub use store::*;
+pub use transfer::*;
+pub use wire::*;
+pub use work::*;
