@@ -15,7 +15,8 @@ pub(crate) struct ClusterContext<E: Env> {
 }
 
 impl<E: Env> ClusterContext<E> {
-    /// Says whether somebody who is there holds what this peer holds, or will once it has gone, and the others can agree without it.
+    /// Returns whether this peer can stop safely: blocks are replicated, another storage peer is
+    /// online, and the remaining voters form a quorum.
     pub(crate) fn can_be_spared(&self) -> bool {
         let view = self.peers.view();
         let topology = view.placement().topology();

@@ -1,6 +1,6 @@
-//! How a peer comes into a cluster: asking with a ticket, and answering those who ask.
+//! Both sides of joining a cluster with a ticket.
 //!
-//! Never: decides whether a ticket is good; the cluster's metadata does, once for all peers.
+//! The metadata state machine validates the ticket, so all peers reach the same decision.
 
 use std::time::Duration;
 
@@ -16,18 +16,18 @@ use crate::env::{Env, GuestProtocol, GuestQuestion, Net};
 use crate::log_limiter::LogLimiter;
 use crate::meta::{Freshness, Meta};
 
-/// How long a newcomer's admission may take to be agreed on.
+/// Timeout for committing a new member.
 const ADMIT_PATIENCE: Duration = Duration::from_secs(8);
 
-/// How often a newcomer asks, and the pause between: a cluster may be between two leaders.
+/// Join attempts and the delay between them. The cluster may be electing a leader.
 const ASK_TRIES: u32 = 5;
 /// See [`ASK_TRIES`].
 const ASK_PAUSE: Duration = Duration::from_secs(2);
 
-/// Asks the peers of a ticket to be let in, and returns what they tell.
+/// Sends a join request to the peers in the ticket.
 ///
 /// # Errors
-/// The cluster's refusal, with its reason; or [`Kind::Unavailable`] when none of the ticket's peers answers.
+/// The cluster's rejection, or [`Kind::Unavailable`] if none of those peers responds.
 pub(crate) async fn request_join<E: Env>(
     env: &E,
     ticket: &Ticket,
@@ -58,7 +58,7 @@ pub(crate) async fn request_join<E: Env>(
     Err(last)
 }
 
-/// Answers newcomers, one at a time, until the network stops.
+/// Serves join requests one at a time until the network stops.
 pub(crate) async fn serve_joins<E: Env>(
     env: E,
     meta: Meta<E>,
@@ -70,13 +70,13 @@ pub(crate) async fn serve_joins<E: Env>(
         let outcome = admit(&meta, cluster, from, &question).await;
         match &outcome {
             Ok(_) => info!(peer = %from, "peer joined"),
-            // Anybody may ask, as often as the gate lets them.
+            // Non-members can trigger this message, so it is rate-limited.
             Err(fault) if limiter.may_log(from, env.now()) => {
                 warn!(peer = %from, err = %fault, "peer not let in");
             }
             Err(_) => {}
         }
-        // Whoever asked may have gone; it asks again, and is told the same.
+        // If the requester has disconnected, its retry gets the same response.
         drop(answer.send(encode_answer(&outcome)));
     }
 }

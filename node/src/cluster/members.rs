@@ -1,7 +1,7 @@
-//! What the agreed list of members means for this peer: whom it talks to, and where blocks belong.
+//! Applies the committed member list and topology to the network and the peer table.
 //!
-//! Follows the metadata: each change of the members or the topology is passed on to the network and the peer
-//! table. On the leader it also proposes the topology that the members call for. Never: who is alive.
+//! On the leader, this task also proposes a new topology when the members change. Liveness is
+//! tracked separately by the peer table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,34 +21,34 @@ use crate::env::{Env, Membership, Net};
 use crate::meta::{Freshness, Meta, RaftId};
 use crate::peers::Roster;
 
-/// How often the list is read although nothing was told: hints may get lost.
+/// Poll interval for the member list, in case a change event is lost.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// How long the leader may be silent before members are asked who else there is: longer than an election takes.
+/// Time without a leader before requesting other peers' member lists. It exceeds an election.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
-/// How many members are asked at a time, and how long they have.
+/// Peers queried per round, and the timeout for each.
 const ASKED_MAX: usize = 3;
 /// See [`ASKED_MAX`].
 const ASK_PATIENCE: Duration = Duration::from_secs(1);
 
-/// How long the cluster may take to agree on a topology.
+/// Timeout for committing a topology or an address change.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What the metadata says of members and topologies: nothing at first, where a peer joined and heard no more.
+/// Members and topologies in the local metadata. Empty on a peer that has only just joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Agreed {
     members: Vec<Member>,
     replicas: ReplicaCount,
     topology: Option<Topology>,
     earlier: Vec<Topology>,
-    /// Peers of the Raft group, by this peer's log or by what others say, that were not removed as far as this state
-    /// knows. It may be behind, and would stay behind if it kept those away that the log comes from.
+    /// Raft members from the local log or reported by other peers, excluding known removals. A
+    /// lagging peer must admit them, or it could lock out the leader and never catch up.
     seated: BTreeSet<PeerId>,
 }
 
 impl Agreed {
-    /// Returns with whom to talk: `first` too, as long as this peer has not read of its own admission.
+    /// Returns the peers to admit. These include `first` until this peer has applied its own join.
     fn admitted(&self, own: u64, first: &BTreeSet<PeerId>) -> BTreeSet<PeerId> {
         let is_behind = self.members.iter().all(|member| member.raft_id != own);
         let first = first.iter().filter(|_| is_behind);
@@ -69,7 +69,7 @@ async fn agreed<E: Env>(meta: &Meta<E>, told: &BTreeMap<RaftId, PeerId>) -> Resu
             }
         }
         let settings = query::settings(state)?;
-        // Latest first.
+        // Newest first.
         let mut topologies = query::topologies(state)?.into_iter();
         Ok(Agreed {
             members: all_members(state)?,
@@ -85,7 +85,7 @@ async fn agreed<E: Env>(meta: &Meta<E>, told: &BTreeMap<RaftId, PeerId>) -> Resu
 /// Returns every member.
 ///
 /// # Errors
-/// The state cannot be read.
+/// Fails if the metadata cannot be read.
 pub(crate) fn all_members(state: &dyn metadata::Source) -> Result<Vec<Member>, SourceError> {
     let mut members: Vec<Member> = Vec::new();
     while members.len() < CLUSTER_PEERS_MAX {
@@ -99,12 +99,12 @@ pub(crate) fn all_members(state: &dyn metadata::Source) -> Result<Vec<Member>, S
     Ok(members)
 }
 
-/// Says whether a change may be one of members, or of where they are.
+/// Returns whether an event may affect membership or placement.
 fn concerns(effect: &Effect) -> bool {
     matches!(effect, Effect::MembersChanged | Effect::TopologyChanged | Effect::SettingsChanged)
 }
 
-/// Follows the list for as long as the peer runs. `first`: the peers that it was told of when it joined.
+/// Tracks the member list until the peer stops. `first` holds the peers from the join response.
 pub(crate) async fn follow_members<E: Env>(
     context: ClusterContext<E>,
     cluster: ClusterId,
@@ -141,7 +141,7 @@ pub(crate) async fn follow_members<E: Env>(
         {
             keep_topology(&context, known).await;
         }
-        // The leader's seat must be in this peer's own log before hearsay is forgotten.
+        // Keep the reported members until the leader appears in the local log.
         let is_seated = matches!(context.meta.status().leader, Some((_, Some(_))));
         if context.meta.silent_for() < SILENCE_MAX {
             if is_seated {
@@ -153,15 +153,16 @@ pub(crate) async fn follow_members<E: Env>(
         }
         let until = context.env.now().after(LOOK);
         tokio::select! {
-            biased; // news first
+            biased; // prefer events to the timer
             told = effects.next() => if told.is_none() { return },
             () = context.env.sleep_until(until) => {}
         }
     }
 }
 
-/// Asks some members who else there is. A peer that was away while others came does not know who leads now, and would
-/// not let him in. `members`: those let in now, since a peer may have read of nobody yet.
+/// Requests the Raft member list from a few peers. A peer that was offline while the leader joined
+/// would otherwise reject its connections. `members` is the admitted set, because the local
+/// metadata may still be empty.
 async fn ask_members<E: Env>(
     context: &ClusterContext<E>,
     members: &BTreeSet<PeerId>,
@@ -204,7 +205,7 @@ async fn tell_peers<E: Env>(context: &ClusterContext<E>, agreed: &Agreed) {
     context.peers.set_members(roster).await;
 }
 
-/// Tells the cluster where this peer listens, when that is news.
+/// Commits this peer's addresses if they have changed.
 async fn tell_addresses<E: Env>(context: &ClusterContext<E>, agreed: &Agreed) {
     let raft_id = context.meta.raft_id().0;
     let view = context.peers.view();
@@ -219,7 +220,7 @@ async fn tell_addresses<E: Env>(context: &ClusterContext<E>, agreed: &Agreed) {
     }
 }
 
-/// Proposes the topology that the members call for, if it is another one.
+/// Proposes a new topology if the members require one.
 async fn keep_topology<E: Env>(context: &ClusterContext<E>, agreed: &Agreed) {
     let (members, replicas) = (agreed.members.clone(), agreed.replicas);
     let current = agreed.topology.clone();
@@ -233,7 +234,7 @@ async fn keep_topology<E: Env>(context: &ClusterContext<E>, agreed: &Agreed) {
     let epoch = topology.epoch().0;
     match context.meta.propose(Op::SetTopology { base, topology }, Actor::System, PATIENCE).await {
         Ok(_) => info!(epoch, "topology proposed"),
-        // Somebody else was faster, or leads now.
+        // Another proposal won, or leadership changed.
         Err(fault) => debug!(epoch, err = %fault, "topology not replaced"),
     }
 }

@@ -1,8 +1,9 @@
-//! Removing a peer from the cluster, when the others can do without it.
+//! Safety checks for removing a member.
 //!
-//! One that is there gives its blocks away first, or somebody says that they may be lost. A removed peer is cut off at once, and its vote is taken only after that. So this waits until those that are
-//! there are a majority without it: whoever is removed right after another one, or while others are away, would
-//! leave a cluster that can agree on nothing, for good. Never: takes a vote itself; the leader does.
+//! An online peer must be drained first, unless the operator accepts data loss. A removed peer is
+//! disconnected immediately, but the leader revokes its vote only afterwards. Removal therefore
+//! waits until the online voters form a quorum without it. Otherwise back-to-back removals, or a
+//! removal while voters are offline, could lose the quorum permanently.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,19 +18,18 @@ use super::members::all_members;
 use crate::env::Env;
 use crate::meta::Freshness;
 
-/// How long the leader may take to change the voters: several changes of one, each with a commit.
+/// Timeout for the leader to adjust the voters, which may take several single-member commits.
 const VOTERS_PATIENCE: Duration = Duration::from_secs(10);
 
-/// How often the voters are looked at.
+/// Poll interval for the voter set.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Returns the change that removes a member, once the others would still be a majority of the voters.
+/// Returns the command that removes a member, once the remaining voters form a quorum. `force`
+/// accepts the loss of blocks that only this member holds.
 ///
 /// # Errors
-/// [`Kind::Conflict`] when they would not, also after some seconds, or when it was not drained;
-/// [`Kind::Unavailable`] when there is no majority now.
-///
-/// `force`: whether what only it holds may be lost.
+/// [`Kind::Conflict`] if the member is online and not drained, or the quorum still needs it after
+/// the timeout. [`Kind::Unavailable`] if there is no quorum now.
 pub(crate) async fn removal<E: Env>(
     context: &ClusterContext<E>,
     member: &Member,
@@ -67,11 +67,11 @@ pub(crate) async fn removal<E: Env>(
     }
 }
 
-/// Says whether the others could still agree without a member, as far as this peer knows. Those that are to leave too
-/// count only where nobody else is left.
+/// Returns whether the cluster appears to keep its quorum without a member. Other departing members
+/// count only if no active member remains.
 ///
 /// # Errors
-/// [`Kind::Unavailable`] when there is no majority now.
+/// [`Kind::Unavailable`] if there is no quorum now.
 pub(crate) async fn can_do_without<E: Env>(
     context: &ClusterContext<E>,
     raft_id: u64,
@@ -84,7 +84,7 @@ pub(crate) async fn can_do_without<E: Env>(
     Ok(may_leave(raft_id, &live(context, &counted), &voters))
 }
 
-/// Returns who of the members is there, as far as this peer knows.
+/// Returns the Raft IDs of the members that appear online.
 fn live<E: Env>(context: &ClusterContext<E>, members: &[Member]) -> BTreeSet<u64> {
     let view = context.peers.view();
     let is_live = |member: &&Member| {

@@ -1,7 +1,8 @@
-//! Ending a peer whose disk hangs.
+//! Stops a peer whose disk hangs.
 //!
-//! It would go on saying that it lives, so that nobody would take its place as a holder or as a steward. Owns nothing. Never: touches the
-//! disk; ends a peer whose blocks nobody else holds, or whose vote is needed.
+//! Such a peer would still appear online, so it would never be replaced as a replica or repair
+//! coordinator. The watchdog does no disk I/O itself. It spares a peer that holds the only replicas
+//! or whose vote is needed.
 
 use std::time::Duration;
 
@@ -11,16 +12,17 @@ use super::ClusterContext;
 use crate::env::Env;
 use crate::store::Store;
 
-/// How often the store is looked at.
+/// How often the store's progress is checked.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// Watches the store until it gives it up.
+/// Runs until the store stalls, then marks it failed.
 pub(crate) async fn watchdog<E: Env>(context: ClusterContext<E>, store: Store<E>) {
     let (mut seen, mut stalled) = (None, Duration::ZERO);
     while stalled < STORE_STALL_MAX || !context.can_be_spared() {
         context.env.sleep_until(context.env.now().after(LOOK)).await;
         let step = store.step_under_way();
-        // Looks count, and not the clock: the disk is not to blame while the whole process stands.
+        // Count polls instead of elapsed time, so that a suspended process is not mistaken for a
+        // hung disk.
         stalled = if step.is_some() && step == seen { stalled + LOOK } else { Duration::ZERO };
         seen = step;
     }

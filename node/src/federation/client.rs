@@ -1,6 +1,4 @@
-//! Asking peers of other clusters, who owe nothing.
-//!
-//! Never: believes what it is told; whoever asked checks it.
+//! Sends requests to remote clusters. Responses are untrusted, and the caller must verify them.
 
 use std::time::Duration;
 
@@ -12,18 +10,19 @@ use protocol::catalog::{Answer, CatalogError, Question};
 use super::FederationContext;
 use crate::env::{Env, GuestProtocol, Net};
 
-/// How long somebody may take to say that he is there, before others are seen to: longer than one that is busy has others wait.
+/// Timeout for a liveness probe. It exceeds the time for which a busy peer holds a request.
 const THERE_PATIENCE: Duration = Duration::from_secs(6);
 
-/// Why there is no answer.
+/// Why a request produced no usable response.
 pub(super) enum Unanswered {
-    /// Nobody gave one.
+    /// No peer responded.
     Silent,
-    /// Somebody gave bytes that are none.
+    /// The response could not be decoded.
     Unreadable(CatalogError),
 }
 
-/// Asks the peers at these addresses in turn. Returns who answered, and what; `None` when nobody did, or not what can be read.
+/// Tries each address in turn and returns the responding peer and its response. Returns `None` if
+/// there is no valid response.
 pub(crate) async fn ask<E: Env>(
     env: &E,
     addresses: Vec<String>,
@@ -33,8 +32,8 @@ pub(crate) async fn ask<E: Env>(
     Some((peer, Answer::decode(&answer).ok()?))
 }
 
-/// Returns those of these addresses at which a peer answers at all, as they do. All are asked at the same time, for no more than the head
-/// of their own cluster: whoever is silent would otherwise be waited for one after the other.
+/// Yields the addresses that respond, fastest first. Each probe requests only the peer's own
+/// catalog head. Probes run concurrently so that timeouts do not add up.
 pub(super) fn who_answers<E: Env>(
     env: &E,
     addresses: Vec<String>,
@@ -50,16 +49,16 @@ pub(super) fn who_answers<E: Env>(
     asking.filter_map(std::future::ready)
 }
 
-/// Returns the first of these addresses at which a peer answers.
+/// Returns the first address that responds.
 pub(super) async fn first_there<E: Env>(env: &E, addresses: Vec<String>) -> Option<String> {
     let mut there = who_answers(env, addresses);
     env.within(THERE_PATIENCE, there.next()).await.flatten()
 }
 
-/// Asks the peer at one address for what a pull takes, whose bytes are counted.
+/// Sends one request of a catalog pull and counts its bytes.
 ///
 /// # Errors
-/// Why there is no answer: whoever gives bytes that are none may lie.
+/// Distinguishes no response from a malformed one, which counts as misbehaviour.
 pub(super) async fn ask_to_pull<E: Env>(
     context: &FederationContext<E>,
     address: String,

@@ -1,7 +1,8 @@
-//! Fetching another cluster's public content: a range of it, in order, from several of its peers, each block checked.
+//! Streams a range of a remote cluster's public content from several of its peers.
 //!
-//! Who lists the content is asked, and only where nobody of them gives all of it whoever else says that he does ([`super::seek`]). A peer that gives
-//! wrong bytes is not asked again for it. Owns one fetch. Never: passes on a byte that was not checked; holds more than its window.
+//! Clusters that list the content are tried first, and other providers only if they fail (see
+//! [`super::sources`]). Every block is verified before delivery, and a peer that sends a corrupt
+//! block is not used again for this content. Memory is bounded by the read-ahead window.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,23 +26,23 @@ use crate::env::Env;
 use crate::index::Document;
 use crate::objects::{Download, UploadOptions, put_block};
 
-/// Blocks that are asked for at a time.
+/// Concurrent block requests.
 const UNDER_WAY_MAX: usize = 4;
 
-/// Bytes that wait for the consumer or are on their way.
+/// Bytes buffered for the consumer or in flight.
 const WINDOW_BYTES: u64 = 16 << 20;
 
-/// How often a block is asked for, of one peer or another.
+/// Attempts per block, across all sources.
 const TRIES: u32 = 16;
 
-/// How often, where those who list it are silent, before others are looked for.
+/// Failed attempts on the listing clusters before other providers are looked up.
 const SILENT_TRIES: u32 = 3;
 
-/// Opens a range of content of another cluster. Returns when its size is known.
+/// Opens a range of remote content and returns once its size is known.
 ///
 /// # Errors
-/// [`Kind::NotFound`] when no cluster that is known has made it public; [`Kind::Invalid`] when it is no file or the range begins
-/// behind its end; [`Kind::Unavailable`] when its peers do not answer.
+/// [`Kind::NotFound`] if no known cluster publishes it, [`Kind::Invalid`] if it is not a file or
+/// the range starts past its end, and [`Kind::Unavailable`] if no source responds.
 pub(crate) async fn fetch<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
@@ -52,11 +53,11 @@ pub(crate) async fn fetch<E: Env>(
     open((context, catalogs), root, range, &listed, None).await
 }
 
-/// Brings all of another cluster's content into an upload of this one, block by block. Returns its size, and what its cluster says
-/// of it where that is known. What was brought is named by whoever began the upload, or freed when that is over.
+/// Copies remote content into a local upload, block by block. Returns its size and its catalog
+/// metadata, if any. The caller must commit the upload, or the blocks are freed when it ends.
 ///
 /// # Errors
-/// As [`fetch`], and as [`put_block`].
+/// See [`fetch`] and [`put_block`].
 pub(crate) async fn import<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
@@ -79,7 +80,8 @@ pub(crate) async fn import<E: Env>(
     Ok((pieces.size(), agreed(listed)))
 }
 
-/// Returns what all say of content who list it: anybody may list anybody's, and say of it what he likes.
+/// Returns the metadata common to all listings. Any cluster can list any CID with arbitrary
+/// metadata, so no single listing is trusted.
 fn agreed(listed: Vec<Document>) -> Option<Document> {
     listed.into_iter().reduce(|mut all, other| {
         if all.content_type != other.content_type {
@@ -90,7 +92,7 @@ fn agreed(listed: Vec<Document>) -> Option<Document> {
     })
 }
 
-/// The upload that keeps what is fetched, and whose it is.
+/// The upload that stores fetched blocks.
 #[derive(Clone, Debug)]
 pub(crate) struct Keep {
     pub(crate) actor: Actor,
@@ -131,11 +133,11 @@ async fn open<E: Env>(
     Ok(Download::of(size, pieces, end))
 }
 
-/// Returns one block of another cluster's public content, checked. `way`: the blocks from the root, which is the first, to the one
-/// that is wanted, each linked to by the one before.
+/// Fetches and verifies one remote block. `way` is the chain of links from the root to that block,
+/// inclusive.
 ///
 /// # Errors
-/// As [`fetch`].
+/// See [`fetch`].
 pub(crate) async fn fetch_block<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
@@ -154,7 +156,7 @@ pub(crate) async fn fetch_block<E: Env>(
     let _permit = context.objects.admit()?;
     let ends = (context.clone(), catalogs.clone());
     let bytes = get(ends, sources.clone(), *root, path.to_vec()).await;
-    // Where it was in vain, whoever lists it now is asked the next time.
+    // After a failure, forget the sources so that the next request looks them up again.
     catalogs.meet(*root, bytes.is_ok().then_some(sources));
     let bytes = bytes?;
     context.metrics.fetched_bytes.inc_by(bytes.len() as u64);
@@ -172,7 +174,7 @@ struct Flow<E: Env> {
     ways: Ways,
     under_way: FuturesUnordered<BoxFuture<'static, Brought>>,
     keep: Option<Keep>,
-    /// What is next for the consumer.
+    /// The next piece to deliver.
     ready: Option<Bytes>,
 }
 
@@ -188,7 +190,7 @@ impl<E: Env> Flow<E> {
         let Err(fault) = end else { return };
         self.context.metrics.fetches_failed.inc();
         debug!(root = %self.root, err = %fault, "fetch failed");
-        // A consumer that has gone needs no error.
+        // The consumer may have disconnected.
         match opened.take() {
             Some(opened) => drop(opened.send(Err(fault))),
             None => drop(failed.send(fault)),
@@ -217,7 +219,7 @@ impl<E: Env> Flow<E> {
             self.ask_ahead()?;
             let patience = unread_since.after(UNREAD_MAX);
             tokio::select! {
-                biased; // a consumer that left ends everything; bytes out free memory; then what came in
+                biased; // stop if the consumer left; deliver to free memory; then receive
                 () = out.closed(), if opened.is_none() => return Ok(()),
                 slot = out.reserve(), if self.ready.is_some() => {
                     let Ok(slot) = slot else { return Ok(()) };
@@ -238,7 +240,7 @@ impl<E: Env> Flow<E> {
         }
     }
 
-    /// Asks for the blocks that are due next.
+    /// Requests blocks until the read-ahead window is full.
     fn ask_ahead(&mut self) -> Result<(), Fault> {
         while self.under_way.len() < UNDER_WAY_MAX {
             let ahead =
@@ -270,7 +272,7 @@ impl<E: Env> Flow<E> {
     }
 }
 
-/// Brings one block, checked.
+/// Fetches and verifies one block.
 async fn get<E: Env>(
     (context, catalogs): (FederationContext<E>, Catalogs),
     sources: Shared,
@@ -283,8 +285,8 @@ async fn get<E: Env>(
     for attempt in 1..=TRIES {
         let next = sources.lock().next_contact();
         let is_first = next.as_ref().is_some_and(|contact| !asked.contains(contact));
-        // All who list it were asked in vain, or many of them. Who was silent once may answer the next time, and whoever else is asked learns
-        // what is looked for.
+        // Look for other providers only after all or many listed sources have failed. A timeout may
+        // be transient, and every extra provider learns which CID is wanted.
         let is_in_vain = !is_first && (is_missing || next.is_none() || attempt > SILENT_TRIES);
         if !has_sought && (is_in_vain || attempt > TRIES / 2) {
             has_sought = true;
@@ -294,7 +296,8 @@ async fn get<E: Env>(
             continue;
         }
         let Some(contact) = next else { break };
-        // What one has not, and nobody else gave who was asked, was withdrawn: those who are gone are not waited for again.
+        // One source lacks the block and no other delivered it. Treat it as withdrawn instead of
+        // waiting for offline sources again.
         if !is_first && is_missing {
             break;
         }
@@ -317,7 +320,7 @@ async fn get<E: Env>(
                 Answered::Missing
             }
             Some((_, Answer::Busy { retry_after_ms })) => {
-                // That says nothing of what it has.
+                // A busy peer may still have the block.
                 asked.remove(&contact);
                 Answered::Busy(Duration::from_millis(retry_after_ms.into()))
             }

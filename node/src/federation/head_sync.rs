@@ -1,6 +1,7 @@
-//! Asking one peer of another cluster for the heads that gossip did not bring.
+//! Requests the catalog heads that gossip did not deliver from one remote peer.
 //!
-//! Whoever knows nobody takes what is told; later only what differs is. Never: asks twice; somebody else is asked next time.
+//! A peer with no heads takes a full list, and later only differences. There are no retries,
+//! because the next sync picks another peer.
 
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use protocol::limits::CATALOG_CLUSTERS_TOLD_MAX;
 use super::client::ask;
 use crate::env::Env;
 
-/// How long that may take altogether: others want to be asked as well.
+/// Timeout for a whole sync, so that one peer cannot hold a slot.
 const TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Returns heads that the peer at this address knows. `known`: what this one does; `None`: nothing.
+/// Returns heads from the peer at `contact`. `known` holds the local heads, if there are any.
 pub(super) async fn greet<E: Env>(env: &E, contact: String, known: Option<Heads>) -> Vec<Blob> {
     env.within(TIME_MAX, told(env, contact, known)).await.unwrap_or_default()
 }
@@ -27,7 +28,7 @@ async fn told<E: Env>(env: &E, contact: String, known: Option<Heads>) -> Vec<Blo
                 Some(clusters) => clusters,
                 None => missed(env, &contact, known).await,
             };
-            // The head of its own cluster comes with any.
+            // Every response also includes the head of the responder's cluster.
             Question::HeadsOf { clusters }
         }
     };
@@ -37,7 +38,7 @@ async fn told<E: Env>(env: &E, contact: String, known: Option<Heads>) -> Vec<Blo
     }
 }
 
-/// Compares with what the peer knows. Returns of which clusters it has later heads.
+/// Reconciles heads with the peer and returns the clusters for which it has newer ones.
 async fn missed<E: Env>(env: &E, contact: &str, known: Heads) -> Vec<protocol::ClusterId> {
     let Ok((mut comparison, mut message)) = known.compare() else { return Vec::new() };
     loop {
@@ -54,7 +55,7 @@ async fn missed<E: Env>(env: &E, contact: &str, known: Heads) -> Vec<protocol::C
         (comparison, next) = env.compute(step).await;
         match next {
             Ok(Some(next)) => message = next,
-            // What is too much is asked for another time.
+            // A later sync picks up any excess.
             Ok(None) | Err(_) => return known.missed(&comparison.differs(), &mut env.prng()),
         }
     }

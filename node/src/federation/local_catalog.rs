@@ -1,7 +1,8 @@
-//! This cluster's own catalog: what is in it, and telling the overlay how it stands.
+//! The local catalog: its entries, its signed head, and announcing the head by gossip.
 //!
-//! Derived from what is agreed on, by any member alike; the leader is the one that tells. A cluster that never published anything
-//! tells nothing. Owns a list of the entries, made anew when it is out of date. Never: what is not public.
+//! Every member derives the same catalog from the public objects in the replicated metadata, but
+//! only the leader announces it. A cluster that has never published stays silent. The entry list is
+//! cached and rebuilt when stale.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -24,28 +25,28 @@ use super::{Catalogs, FederationContext};
 use crate::env::{Env, Net};
 use crate::meta::{Freshness, Told};
 
-/// How long changes gather before others are told: many are told of as one.
+/// How long changes are batched into one announcement.
 const GATHER: Duration = Duration::from_secs(1);
 
-/// How often a peer looks whether it is for it to tell.
+/// How often a peer checks whether it has become the leader.
 const LEADS_LOOK: Duration = Duration::from_secs(1);
 
-/// How long a head that was signed answers questions.
+/// How long a signed head is reused in responses.
 const HEAD_KEPT: Duration = Duration::from_secs(5);
 
-/// How often a list that changes while it is read is begun anew.
+/// Attempts to read the entry list without a concurrent change.
 const READS_MAX: usize = 5;
 
-/// The entries of this cluster's catalog. Memory: 120 bytes each.
+/// The entries of the local catalog, at 120 bytes of memory each.
 #[derive(Debug)]
 pub(super) struct Listed {
     catalog: Catalog,
     pub(super) items: Items,
-    /// By sequence.
+    /// Sorted by sequence number.
     entries: Vec<(u64, EntryId)>,
-    /// The versions of their objects, in the same order.
+    /// The object version of each entry, in the same order.
     versions: Vec<u64>,
-    /// The ids and those versions, in order of the ids.
+    /// Entry IDs and object versions, sorted by ID.
     by_id: Vec<(EntryId, u64)>,
 }
 
@@ -69,7 +70,7 @@ impl Listed {
         Ok(Self { catalog, items, entries, versions, by_id })
     }
 
-    /// Returns at which standing of the catalog these are its entries, or those of a later one.
+    /// Returns the catalog version. The entries are at least this recent.
     pub(super) const fn standing(&self) -> Standing {
         standing(&self.catalog)
     }
@@ -80,12 +81,12 @@ impl Listed {
         (self.versions.get(at) == Some(&version)).then_some(*id)
     }
 
-    /// Returns what is left here of entries up to one that somebody `has`.
+    /// Returns which of the requester's entries, up to sequence number `after`, still exist.
     pub(super) fn left(&self, after: u64, has: Tally) -> Left {
         Left::of(has, self.entries.get(..self.behind(after)).unwrap_or_default())
     }
 
-    /// Returns how many entries there are up to a sequence.
+    /// Counts the entries up to and including `sequence`.
     fn behind(&self, sequence: u64) -> usize {
         self.entries.partition_point(|(other, _)| *other <= sequence)
     }
@@ -100,26 +101,26 @@ pub(super) const fn standing(catalog: &Catalog) -> Standing {
     Standing { epoch: catalog.epoch, sequence: catalog.sequence }
 }
 
-/// A head that was signed, and when.
+/// Signing time, catalog version and the signed head.
 type Signed = (Instant, Standing, Bytes);
 
-/// This cluster's catalog. Clones are handles to the same one.
+/// A shared handle to the local catalog.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Own {
     listed: Arc<Mutex<Option<Arc<Listed>>>>,
     head: Arc<Mutex<Option<Signed>>>,
-    /// When the latest head was made that is known, by the clock of the member that signed it.
+    /// Timestamp of the newest known head, by its signer's clock.
     issued: Arc<Mutex<WallTime>>,
-    /// One list is made at a time.
+    /// Serialises rebuilds of the entry list.
     turn: Arc<TurnMutex<()>>,
     pub(super) outline: OwnSummary,
 }
 
 impl Own {
-    /// Returns the entries as they are here now.
+    /// Returns the current entry list.
     ///
     /// # Errors
-    /// Why the metadata cannot be read.
+    /// Fails if the metadata cannot be read.
     pub(super) async fn listed<E: Env>(
         &self,
         context: &FederationContext<E>,
@@ -135,7 +136,8 @@ impl Own {
             entries = read_all(context, catalog.epoch, known.clone()).await?;
             let now = context.meta.read(Freshness::Local, query::catalog).await?;
             if now == catalog || read + 1 == READS_MAX {
-                // Of this standing at least: whoever asks next finds that it is out of date.
+                // The list is at least as recent as `catalog`. If it is stale, the next call
+                // rebuilds it.
                 break;
             }
             catalog = now;
@@ -146,10 +148,10 @@ impl Own {
         Ok(listed)
     }
 
-    /// Returns the head, signed now or a moment ago; `None` while nothing was ever published, and in a cluster without a key.
+    /// Returns a recently signed head, or `None` if the cluster has no key or has never published.
     ///
     /// # Errors
-    /// Why the metadata cannot be read.
+    /// Fails if the metadata cannot be read.
     pub(super) async fn head<E: Env>(
         &self,
         context: &FederationContext<E>,
@@ -172,23 +174,24 @@ impl Own {
         Ok(signed)
     }
 
-    /// Notes that another member signed a head then.
+    /// Records the timestamp of a head signed by another member.
     pub(super) fn note_issued(&self, at: WallTime) {
         let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
         *issued = at.max(*issued);
     }
 
-    /// Returns the time that a head says it is made at.
+    /// Returns the timestamp for a new head.
     fn issue(&self, wall: WallTime, tells: bool) -> WallTime {
         let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
         *issued = next_issued(*issued, wall, tells);
         *issued
     }
 
-    /// Returns those of the entries that there are, signed: as many as fit an answer, one at least.
+    /// Signs the requested entries that still exist: as many as fit in a response, and at least
+    /// one.
     ///
     /// # Errors
-    /// Why the metadata cannot be read.
+    /// Fails if the metadata cannot be read.
     pub(super) async fn entries<E: Env>(
         &self,
         context: &FederationContext<E>,
@@ -199,11 +202,11 @@ impl Own {
         Ok(signed(context, listed.catalog.epoch, versions).await?.0)
     }
 
-    /// Returns those of the entries behind a sequence that there are, signed, in their order and as many as fit, and behind which
-    /// to go on; `None` when these are the last.
+    /// Returns one page of signed entries following sequence number `after`, in order, and the
+    /// cursor for the next page, if any.
     ///
     /// # Errors
-    /// Why the metadata cannot be read.
+    /// Fails if the metadata cannot be read.
     pub(super) async fn entries_after<E: Env>(
         context: &FederationContext<E>,
         listed: &Listed,
@@ -219,8 +222,8 @@ impl Own {
     }
 }
 
-/// Returns the entries of those versions of objects that are public still, signed, as many as fit an answer, one at least; and how
-/// many versions were looked at.
+/// Signs the entries of those `versions` that are still public: as many as fit in a response, and
+/// at least one. Also returns how many versions were consumed.
 pub(super) async fn signed<E: Env>(
     context: &FederationContext<E>,
     epoch: u64,
@@ -244,7 +247,7 @@ pub(super) async fn signed<E: Env>(
     Ok((context.env.compute(sign).await, looked_at))
 }
 
-/// Returns the entry of a public object; `None` when there is none any more.
+/// Returns the entry for an object version, or `None` if it is no longer public.
 pub(super) fn entry(
     state: &dyn Source,
     epoch: u64,
@@ -259,7 +262,8 @@ pub(super) fn entry(
     Ok(object.and_then(|object| Entry::of(epoch, &published, &object)))
 }
 
-/// Reads all entries. Those that were known are not looked at again: a version and its sequence stand for one entry.
+/// Reads all entries. IDs in `known` are reused, because a version and a sequence number identify
+/// an entry.
 async fn read_all<E: Env>(
     context: &FederationContext<E>,
     epoch: u64,
@@ -311,7 +315,7 @@ async fn sign<E: Env>(
     let own = context.peers.view().own();
     let view = context.peers.view();
     let mut infos: Vec<_> = view.peers().values().collect();
-    // This peer first: it is there. Then those that are, in an order of chance, so that not always the same ones are asked.
+    // List this peer first, then the other online peers in random order to spread the load.
     let mut prng = context.env.prng();
     prng.shuffle(&mut infos);
     infos.sort_by_key(|info| (info.id != own, !view.is_there(info.id)));
@@ -330,13 +334,13 @@ async fn sign<E: Env>(
     signed.map(Some).map_err(|error| Fault::new(Kind::Internal, error.to_string()))
 }
 
-/// Tells the overlay how this cluster's catalog stands, for as long as the peer runs: soon after a change, and now and then.
+/// Gossips the catalog head shortly after each change and periodically, until the peer stops.
 pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, catalogs: Catalogs) {
     let own = catalogs.own();
     let concerns = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
     let mut effects = context.meta.effects(concerns);
     loop {
-        // Before it is told: whatever changes from here on is news.
+        // Read before announcing, so that any later change triggers another announcement.
         let standing = context.meta.read(Freshness::Local, query::catalog).await.ok();
         let is_leader = context.meta.status().is_leader;
         if is_leader {
@@ -349,10 +353,10 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
             }
         }
         let refresh = context.env.now().after(refresh_period(catalogs.clusters()));
-        // Whatever else changes is not the overlay's business.
+        // Changes to private objects must not cause an announcement.
         loop {
             tokio::select! {
-                biased; // news before the clock
+                biased; // prefer events to the timer
                 change = effects.next() => match change {
                     Some(Told::Effect(_) | Told::Missed) => {
                         gather(&context, &mut effects).await;
@@ -364,7 +368,7 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
                     None => return,
                 },
                 () = context.env.sleep_until(refresh.min(context.env.now().after(LEADS_LOOK))) => {
-                    // The one before may have gone with something to tell.
+                    // The previous leader may have stopped before announcing a change.
                     let has_changed = context.meta.status().is_leader != is_leader;
                     if has_changed || context.env.now() >= refresh {
                         break;
@@ -375,12 +379,12 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
     }
 }
 
-/// Listens for a while.
+/// Consumes change events until the batching delay has passed.
 async fn gather<E: Env>(context: &FederationContext<E>, effects: &mut crate::meta::Effects) {
     let end = context.env.now().after(GATHER);
     loop {
         tokio::select! {
-            biased; // as above
+            biased; // prefer events to the deadline
             change = effects.next() => if change.is_none() { return },
             () = context.env.sleep_until(end) => return,
         }

@@ -1,7 +1,8 @@
-//! The summary of this cluster's catalog: for others who have no room for all of it, so that they know whether to ask.
+//! The summary of the local catalog, which remote peers use to route queries when they cannot store
+//! the full catalog.
 //!
-//! Made of what is public alone, when somebody asks, and kept for a while: it may be of an earlier standing, which it says. One that
-//! has words of what was withdrawn is kept for a shorter while. Never: of what is private; made twice at a time.
+//! It covers only public entries and is built on demand, one build at a time. A cached summary may
+//! be stale and states its catalog version. It expires sooner if it contains withdrawn terms.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -22,33 +23,32 @@ use crate::env::Env;
 use crate::index::Words;
 use crate::meta::Freshness;
 
-/// How long a summary is given before one is made of what changed: this, or so many times as long as it took, which is fewer where
-/// something was withdrawn.
+/// A summary is cached for at least this long, or for a multiple of its build time. The multiple is
+/// smaller after a withdrawal.
 const KEPT_MIN: Duration = Duration::from_secs(5);
 /// See [`KEPT_MIN`].
 const KEPT_TIMES: u32 = 100;
 /// See [`KEPT_MIN`].
 const KEPT_TIMES_WITHDRAWN: u32 = 10;
 
-/// Whoever has begun to fetch one goes on with it for so much longer.
+/// Extra lifetime for a summary whose download has already started.
 const FETCHED_WITHIN: Duration = Duration::from_secs(60);
 
-/// A summary that was made.
 #[derive(Clone, Debug)]
 struct Made {
-    /// As the catalog was.
+    /// The catalog state that it was built from.
     of: Catalog,
-    /// None, where it would be longer than others take.
+    /// Empty if the summary would exceed the size limit.
     bytes: Bytes,
     at: Instant,
-    /// How long it took.
+    /// Build time.
     took: Duration,
 }
 
 impl Made {
-    /// Says whether it may be given still. `catalog`: as it is now.
+    /// Returns whether the summary may still be served, given the current `catalog`.
     fn may_be_given(&self, now: Instant, catalog: &Catalog, is_begun: bool) -> bool {
-        // Each change adds an entry, or it took one away.
+        // Every change adds or removes one entry, so equal deltas mean that there were no removals.
         let changes = catalog.sequence.checked_sub(self.of.sequence);
         let has_only_grown = catalog.epoch == self.of.epoch
             && changes.is_some()
@@ -59,7 +59,7 @@ impl Made {
     }
 }
 
-/// See the module. Clones are handles to the same one.
+/// A shared handle to the cached summary.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OwnSummary {
     made: Arc<Mutex<Option<Made>>>,
@@ -67,10 +67,10 @@ pub(super) struct OwnSummary {
 }
 
 impl OwnSummary {
-    /// Returns the answer to somebody who wants the part behind so many bytes.
+    /// Returns the part of the summary that starts at byte `from`.
     ///
     /// # Errors
-    /// Why the metadata cannot be read.
+    /// Fails if the metadata cannot be read.
     pub(super) async fn part<E: Env>(
         &self,
         context: &FederationContext<E>,
@@ -117,7 +117,7 @@ async fn make<E: Env>(context: &FederationContext<E>, catalog: Catalog) -> Resul
         let (entries, last) = page.await?;
         let Some(last) = last else { break };
         after = Some(last);
-        // In the order in which they came, names that are alike lie together.
+        // Publication order keeps similar names adjacent.
         let add = move || {
             let mut words = Words::default();
             for entry in entries.into_iter().flatten() {

@@ -1,9 +1,11 @@
-//! Catalogs: telling other clusters what is public here, and knowing what is public there.
+//! Federation: publishing this cluster's catalog and reading those of other clusters.
 //!
-//! [`own`] has this cluster's entries and tells of them, [`outline`] sums them up for who has no room for them; [`keep`] knows of
-//! other clusters and pulls theirs, or has [`sum`] fetch their summary; [`answer`] answers peers of theirs, [`fetch`] brings their
-//! content from those whom [`seek`] finds, and [`provide`] tells those who keep no catalog of this cluster who gives its public roots. Owns what other flows may see
-//! of it. Never: whether something is public; that is agreed on.
+//! `local_catalog` signs and announces the public entries, `local_summary` condenses them for peers
+//! that cannot store them all, `provide` announces public roots, and `server` handles remote
+//! requests. Visibility itself is decided by the replicated metadata.
+//!
+//! `registry` tracks remote clusters and schedules a `pull` or a `remote_summary` for each. `fetch`
+//! downloads remote content from the peers that `sources` finds.
 
 mod client;
 mod context;
@@ -45,48 +47,48 @@ use crate::index::{Document, Index};
 use local_catalog::Own;
 use sources::{MEETINGS_MAX, Shared};
 
-/// Contents of which it is remembered who gives them: more than clients read at a time.
+/// Roots with cached sources: more than clients read concurrently.
 const MET_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
 
-/// How long a root that nobody gives is not looked for again.
+/// How long a failed provider lookup is cached.
 const MISSED_FOR: Duration = Duration::from_secs(3);
-/// Entries that are remembered of those who were asked, some 400 bytes each and 3 KiB at most: those of the last searches.
+/// Cached hits from recent remote searches, typically 400 bytes each and at most 3 KiB.
 const TOLD_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("10,000 is not zero");
 
-/// What is known of other clusters, and what this one tells them. Clones are handles to the same.
+/// A shared handle to the local catalog and the known remote catalogs.
 #[derive(Clone, Debug)]
 pub struct Catalogs {
     index: Option<Index>,
     seen: Arc<Mutex<Seen>>,
     own: Own,
-    /// Who gives content of which single blocks are asked for.
+    /// Sources for content that clients read block by block.
     met: Arc<Mutex<LruCache<Cid, Shared>>>,
-    /// Places of searches for who gives a root.
+    /// Limits concurrent provider lookups.
     seeking: Arc<Semaphore>,
-    /// Places for finding out who of several is there.
+    /// Limits concurrent probes of sources.
     meeting: Arc<Semaphore>,
-    /// Roots that nobody gave a moment ago.
+    /// Roots for which a recent lookup found no provider.
     missed: Arc<Mutex<LruCache<Cid, Instant>>>,
-    /// Clusters whose catalogs were of use since that was last looked at.
+    /// Clusters whose catalogs were used since the registry last checked.
     used: Arc<Mutex<BTreeSet<ClusterId>>>,
     summaries: Arc<Mutex<Summaries>>,
-    /// Entries that a search found by asking, by their roots: what was shown can be fetched.
+    /// Remote search hits by root CID, so that any displayed result can be fetched.
     told: Arc<Mutex<LruCache<String, Document>>>,
 }
 
-/// What the book says, for others to see.
+/// A snapshot of the registry for readers.
 #[derive(Debug, Default)]
 struct Seen {
     known: Arc<Vec<Known>>,
-    /// How many clusters there are, wanted or not.
+    /// Number of clusters in the overlay, including those not stored.
     clusters: usize,
     heads: Arc<Vec<Bytes>>,
-    /// All heads, to be compared with those of others; `None` before the first was heard.
+    /// All heads, for reconciliation. `None` until the first snapshot.
     all: Option<Arc<Heads>>,
 }
 
 impl Catalogs {
-    /// Returns what knows nobody yet. `index`: of other clusters' entries; `None`: this peer takes no part.
+    /// Creates an empty handle. `index` holds remote entries, and `None` disables federation.
     pub(crate) fn over(index: Option<Index>) -> Self {
         let met = Arc::new(Mutex::new(LruCache::new(MET_MAX)));
         let missed = Arc::new(Mutex::new(LruCache::new(MET_MAX)));
@@ -98,7 +100,7 @@ impl Catalogs {
         Self { index, seen, own, met, seeking, meeting, missed, used, summaries, told }
     }
 
-    /// Returns the index of other clusters' entries.
+    /// Returns the index of remote entries.
     pub(crate) fn index(&self) -> Option<&Index> {
         self.index.as_ref()
     }
@@ -107,30 +109,31 @@ impl Catalogs {
         &self.own
     }
 
-    /// Returns the other clusters that are known, in order of their ids.
+    /// Returns the known remote clusters, sorted by ID.
     #[must_use]
     pub fn known(&self) -> Arc<Vec<Known>> {
         Arc::clone(&self.seen().known)
     }
 
-    /// Says whether this peer takes part among other clusters.
+    /// Returns whether federation is enabled.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.index.is_some()
     }
 
-    /// Notes that nobody gives a root.
+    /// Records that a lookup found no provider for `root`.
     fn note_missed(&self, root: Cid, now: Instant) {
         self.missed.lock().unwrap_or_else(PoisonError::into_inner).put(root, now);
     }
 
-    /// Says whether nobody gave a root a moment ago: clients ask for its blocks one by one.
+    /// Returns whether a recent lookup failed. This avoids one lookup for each block a client
+    /// requests.
     fn was_missed(&self, root: &Cid, now: Instant) -> bool {
         let missed = self.missed.lock().unwrap_or_else(PoisonError::into_inner);
         missed.peek(root).is_some_and(|at| now.since(*at) < MISSED_FOR)
     }
 
-    /// Notes that what these clusters publish was of use to somebody here.
+    /// Records that a local user made use of these clusters' catalogs.
     pub(crate) fn note_used(&self, clusters: impl IntoIterator<Item = ClusterId>) {
         self.used.lock().unwrap_or_else(PoisonError::into_inner).extend(clusters);
     }
@@ -140,37 +143,38 @@ impl Catalogs {
     }
 
     fn summaries(&self) -> MutexGuard<'_, Summaries> {
-        // As above.
+        // A poisoned lock still holds consistent data.
         self.summaries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the summary of a catalog that is too large to be kept here, with how often its cluster had less than that promises.
+    /// Returns the summary of an oversized catalog, and how often the cluster returned fewer hits
+    /// than the summary predicted.
     pub(crate) fn summary(&self, cluster: ClusterId, now: Instant) -> Option<(Arc<Summary>, u32)> {
         self.summaries().get(cluster, now)
     }
 
-    /// Says whether a catalog is too large to be kept here, and its summary is.
+    /// Returns whether a summary is stored in place of this cluster's oversized catalog.
     #[must_use]
     pub fn is_summed(&self, cluster: ClusterId) -> bool {
         self.summaries().has(cluster)
     }
 
-    /// Says whether a cluster is not to be asked, since it held up searches for too long lately.
+    /// Returns whether searches should skip a cluster because it has recently been too slow.
     pub(crate) fn is_late(&self, cluster: ClusterId, now: Instant) -> bool {
         self.summaries().is_late(cluster, now)
     }
 
-    /// Notes that a search waited for a cluster for so long until now, whether it answered then or not.
+    /// Records how long a search waited for a cluster, whether or not it responded.
     pub(crate) fn waited(&self, cluster: ClusterId, time: Duration, now: Instant) {
         self.summaries().waited(cluster, time, now);
     }
 
-    /// Notes how many hits a cluster had that answered, and whether its summary had promised no more.
+    /// Records a cluster's hit count and whether it met its summary's prediction.
     pub(crate) fn judge(&self, cluster: ClusterId, had: usize, has_kept: bool, now: Instant) {
         self.summaries().judge(cluster, had, has_kept, now);
     }
 
-    /// Remembers entries of clusters that were asked.
+    /// Caches the hits of a remote search.
     pub(crate) fn remember<'a>(&self, documents: impl IntoIterator<Item = &'a Document>) {
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         for document in documents {
@@ -203,7 +207,7 @@ impl Catalogs {
         self.seen().all.clone()
     }
 
-    /// Returns how many clusters there are, as far as this peer has heard, its own among them.
+    /// Returns the number of known clusters, including this one.
     fn clusters(&self) -> usize {
         self.seen().clusters.max(1)
     }
@@ -214,7 +218,7 @@ impl Catalogs {
     }
 
     fn seen(&self) -> MutexGuard<'_, Seen> {
-        // A panic elsewhere leaves it whole.
+        // A poisoned lock still holds consistent data.
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,7 +1,7 @@
-//! Telling the overlay which public roots this peer gives: soon after they became public, and again before others forget it.
+//! Announces provider records for public roots, on publication and again before they expire.
 //!
-//! All roots of the cluster are gone through in their order, again and again, and each is announced by a few of its peers. What is public is read from
-//! what is agreed on, right before it is announced. Never: announces what is private; faster than [`provide_pause`] says.
+//! Each round walks all public roots in order, and a few peers of the cluster announce each one.
+//! Visibility is checked in the metadata just before announcing. [`provide_pause`] sets the pace.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,22 +20,22 @@ use super::FederationContext;
 use crate::env::{Env, Net};
 use crate::meta::{Freshness, Told};
 
-/// How often it is looked whether there is anybody to tell.
+/// Poll interval while no remote peer is known.
 const ALONE: Duration = Duration::from_secs(2);
 
-/// Roots that became public and wait for their turn: more are found by going through all.
+/// Newly published roots awaiting announcement. On overflow, a new round finds the rest.
 const FRESH_MAX: usize = META_EFFECTS_MAX;
 
-/// How often one is announced that nobody could be told of.
+/// Attempts for an announcement that reaches no peer.
 const TRIES: u32 = 3;
 
-/// What comes next in a round.
+/// The next step of a round.
 enum Next {
-    /// This root, which is this peer's to announce.
+    /// Announce this root.
     Root(Cid),
-    /// Another page.
+    /// Continue with the next page.
     Page,
-    /// Nothing before then.
+    /// Sleep until this time.
     Rest(Instant),
 }
 
@@ -43,15 +43,15 @@ enum Next {
 #[derive(Debug)]
 struct Round {
     begun: Instant,
-    /// The last root that was looked at.
+    /// The last root read.
     after: Option<Cid>,
-    /// Whether all were.
+    /// Whether all roots have been read.
     is_read: bool,
-    /// Roots that are this peer's to announce.
+    /// Roots assigned to this peer.
     waiting: VecDeque<Cid>,
-    /// Roots that it announced in this round.
+    /// Roots announced in this round.
     count: u64,
-    /// How long it rests after each.
+    /// Delay after each announcement.
     pause: Duration,
 }
 
@@ -93,22 +93,22 @@ impl Round {
     }
 }
 
-/// Announces for as long as the peer runs.
+/// Announces roots until the peer stops.
 pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
     let concerns = |effect: &Effect| matches!(effect, Effect::RootPublished { .. });
     let mut effects = context.meta.effects(concerns);
-    // Each with how often it may be tried.
+    // Each root has its remaining attempts.
     let mut fresh: VecDeque<(Cid, u32)> = VecDeque::new();
     let mut under_way: FuturesUnordered<BoxFuture<'static, ((Cid, u32), bool)>> =
         FuturesUnordered::new();
     let now = context.env.now();
     let mut round = Round::first(now);
-    // When something may be announced, and when the round goes on.
+    // The earliest times for the next announcement and for the round's next step.
     let (mut free_at, mut round_at) = (now, now);
     loop {
         let next = if fresh.is_empty() { free_at.max(round_at) } else { free_at };
         tokio::select! {
-            biased; // what ends makes room; then news; then the clock, which paces both
+            biased; // completions free slots; then events; then the pacing timer
             Some(((root, tries), is_told)) = under_way.next(), if !under_way.is_empty() => {
                 context.metrics.roots_announced.inc_by(u64::from(is_told));
                 if !is_told && tries > 1 && fresh.len() < FRESH_MAX {
@@ -117,7 +117,7 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
             }
             change = effects.next() => match change {
                 Some(Told::Effect(Effect::RootPublished { root })) if fresh.len() < FRESH_MAX => {
-                    // The next round is as long as it takes for these as well.
+                    // Include new roots when pacing the next round.
                     round.count += 1;
                     fresh.push_back((root, TRIES));
                 }
@@ -130,7 +130,7 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
             () = context.env.sleep_until(next), if under_way.len() < PROVIDING_MAX => {
                 let now = context.env.now();
                 if context.env.net().strangers().is_empty() {
-                    // Whoever comes is told of everything.
+                    // Start a full round once a remote peer appears.
                     fresh.clear();
                     (round, free_at, round_at) = (Round::first(now), now.after(ALONE), now);
                     continue;
@@ -164,7 +164,7 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
     }
 }
 
-/// Says whether a root is public, now, and this peer's to announce.
+/// Returns whether a root is currently public and assigned to this peer.
 async fn is_wanted<E: Env>(context: &FederationContext<E>, root: Cid) -> bool {
     let (own, there) = there(context);
     let is_public =
@@ -172,7 +172,7 @@ async fn is_wanted<E: Env>(context: &FederationContext<E>, root: Cid) -> bool {
     ProviderKey::of(&root).is_announced_by(own, &there) && is_public.await.unwrap_or(false)
 }
 
-/// Returns this peer, and those of its cluster that are there.
+/// Returns this peer's ID and the online members.
 fn there<E: Env>(context: &FederationContext<E>) -> (PeerId, Vec<PeerId>) {
     let view = context.peers.view();
     let there = view.peers().keys().copied().filter(|peer| view.is_there(*peer)).collect();

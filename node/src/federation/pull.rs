@@ -1,8 +1,9 @@
-//! Pulling another cluster's catalog: what changed since the last time, or where that does not come out, what differs, and then
-//! those entries.
+//! Pulls a remote catalog into the index, incrementally if possible and otherwise by set
+//! reconciliation.
 //!
-//! Every entry is checked against its cluster's key before the index has it. What was pulled before a failure stays: the next pull
-//! finds less that differs. Never: more than there is room for; more than one page in memory.
+//! Every entry is verified against its cluster's key before it is indexed. Progress survives a
+//! failure, so the next pull has less to do. A pull stays within its quota and holds one page of
+//! entries in memory.
 
 mod incremental;
 
@@ -28,52 +29,53 @@ use super::registry::Brought;
 use crate::env::Env;
 use crate::index::{Document, Id, Index, IndexChange, guarded};
 
-/// How often a question is asked again that was not answered, of another contact or of the same.
+/// Attempts per request, rotating through the contacts.
 const TRIES: u32 = 4;
-/// How long between two of them.
+/// Delay between attempts.
 const PAUSE: Duration = Duration::from_millis(400);
 
-/// How long a pull may take: with no entry, and for each that came, in microseconds. Who tells slowly takes the place of others.
+/// Base timeout of a pull, and the extension per received entry in microseconds. A slow cluster
+/// would otherwise hold a pull slot indefinitely.
 const TIME_MIN: Duration = Duration::from_secs(60);
 /// See [`TIME_MIN`].
 const TIME_OF_ENTRY: u32 = 2_000;
 
-/// Entries that gather before the index takes them: a commit costs some 15 ms, and an entry 16 KiB of memory at most.
+/// Entries per index commit. A commit takes about 15 ms, and an entry up to 16 KiB of memory.
 const GATHERED_MAX: usize = 512;
 
-/// What the index has of a catalog, in short, so that a pull costs what is new and not what there is.
+/// A digest of a catalog's indexed entries. It makes a pull's cost proportional to the changes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Followed {
-    /// The sequence of its last entry; 0: it has none.
+    /// Sequence number of the last entry, or 0 if there is none.
     last: u64,
     tally: Tally,
 }
 
-/// How a pull ended, with the head that it met.
+/// The result of a pull and the last head that it saw.
 pub(super) struct End {
     pub(super) cluster: ClusterId,
     pub(super) pulled: Pulled,
-    /// What the index has now, where that came out.
+    /// The new index state, if known.
     pub(super) followed: Option<Followed>,
-    /// Entries that are kept now, if that is known.
+    /// Entries now stored, if known.
     pub(super) held: Option<u64>,
-    /// Entries that came.
+    /// Entries received.
     pub(super) taken: u64,
     pub(super) head: Option<Bytes>,
 }
 
 impl End {
-    /// Returns the end of a pull from a cluster that does not answer.
+    /// Returns the result for a cluster that did not respond.
     pub(super) const fn silent(cluster: ClusterId) -> Self {
         let pulled = Pulled::Unreached;
         Self { cluster, pulled, followed: None, held: None, taken: 0, head: None }
     }
 }
 
-/// Why a pull goes no further.
+/// Why a pull stopped.
 enum Stop {
     Unreached,
-    /// It has more than room was set aside for: its head says now how much, and the next pull has that.
+    /// The catalog exceeds its reserved quota. The next pull reserves the size in the new head.
     Outgrown,
     Lied(String),
     Failed(Fault),
@@ -91,8 +93,8 @@ impl From<Fault> for Stop {
     }
 }
 
-/// Pulls a catalog into the index. `writing`: one page is written at a time, whoever pulls. `keeper`: has the book.
-/// `followed`: what the last pull left there; `None`: that is to be looked up.
+/// Pulls a catalog into the index. `writing` serialises index writes across pulls. `followed` is
+/// the state left by the previous pull, and is read from the index if absent.
 pub(super) async fn pull<E: Env>(
     context: FederationContext<E>,
     index: Index,
@@ -144,17 +146,17 @@ struct Puller<E: Env> {
     writing: Arc<Mutex<()>>,
     keeper: mpsc::Sender<Brought>,
     pull: Pull,
-    /// What the index had before, and has once all was taken.
+    /// The index state before the pull, replaced when the pull completes.
     followed: Option<Followed>,
-    /// Entries in the index, once that was counted.
+    /// Entries in the index, once counted.
     held: Option<u64>,
-    /// Entries that came.
+    /// Entries received.
     taken: u64,
-    /// Changes that the index is to take next.
+    /// Changes for the next index commit.
     gathered: Vec<IndexChange>,
-    /// After this nothing more is asked.
+    /// No request starts after this time.
     end_at: Instant,
-    /// The last head that it met.
+    /// The last head seen.
     met: Option<Bytes>,
 }
 
@@ -171,8 +173,9 @@ impl<E: Env> Puller<E> {
         Err(Stop::Unreached)
     }
 
-    /// Compares, and takes what differs. `None`: something was not given that was promised. It was withdrawn meanwhile, or whoever
-    /// was asked is behind the one that promised it; another comparison tells.
+    /// Reconciles and applies the differences. Returns `None` if an advertised entry was not
+    /// delivered. Either it was just withdrawn or the contact is lagging, and another pass will
+    /// tell.
     async fn level(&mut self) -> Result<Option<Standing>, Stop> {
         let held = self.held().await?;
         let (standing, differs) = self.compare(&held).await?;
@@ -203,8 +206,8 @@ impl<E: Env> Puller<E> {
         Ok((given == missing.len()).then_some(standing))
     }
 
-    /// Has the book know for good at which standing the catalog is: after a power cut, a contact that is behind would bring back
-    /// what is removed here.
+    /// Makes the catalog version durable in the registry. Otherwise, after a power cut, a lagging
+    /// contact could resurrect the entries that this pull removes.
     async fn remember(&self) -> Result<(), Stop> {
         let Some(head) = self.met.clone() else { return Ok(()) };
         let (kept, is_kept) = oneshot::channel();
@@ -215,7 +218,7 @@ impl<E: Env> Puller<E> {
         Ok(())
     }
 
-    /// Returns the entries of this cluster that the index has, by sequence.
+    /// Returns the cluster's indexed entries in sequence order.
     async fn held(&mut self) -> Result<Vec<(u64, EntryId)>, Stop> {
         let (mut all, (mut after, last)) = (Vec::new(), Id::range_of(self.pull.cluster));
         loop {
@@ -233,7 +236,7 @@ impl<E: Env> Puller<E> {
         Ok(all)
     }
 
-    /// Finds what differs. Returns at which standing of the catalog that is so.
+    /// Returns the differences and the catalog version that they apply to.
     async fn compare(&mut self, held: &[(u64, EntryId)]) -> Result<(Standing, Differs), Stop> {
         let items = Items::of(held.iter().copied())?;
         let (mut pulling, mut message) = Pulling::begin(items)?;
@@ -245,11 +248,11 @@ impl<E: Env> Puller<E> {
             let Answer::Reconcile { message: answer, .. } = answer else {
                 return Err(Stop::Unreached);
             };
-            // Contacts may be at different ones: what was told is of the earliest at least, and of none before the one that was
-            // heard of.
+            // Contacts may be at different versions. The result is at least as recent as the oldest
+            // of them, which is never older than the announced head.
             let standing = first.map_or(now, |first| first.min(now));
             first = Some(standing);
-            // Some may have been withdrawn since.
+            // Allow for entries that have since been withdrawn.
             let missing_max = self.pull.entries_max.saturating_mul(2);
             let missing_max = usize::try_from(missing_max).unwrap_or(usize::MAX);
             let step = move || pulling.step(&answer, missing_max).map(|next| (pulling, next));
@@ -262,7 +265,7 @@ impl<E: Env> Puller<E> {
         }
     }
 
-    /// Returns the answer of a contact that is not behind what was heard of, with the standing that it is said of.
+    /// Returns a response and its catalog version from a contact that is not behind the known head.
     async fn current(&mut self, question: &Question) -> Result<(Standing, Answer), Stop> {
         for _ in 0..=self.pull.contacts.len() {
             let answer = self.asked(question).await?;
@@ -274,7 +277,7 @@ impl<E: Env> Puller<E> {
                 return Err(Stop::Lied("it answers with another cluster's head".to_owned()));
             }
             if told.standing >= self.pull.standing || self.context.bugs.has(Bug::BelieveLagging) {
-                // Whoever is asked next must not be behind this one either.
+                // Later responses must be at least this recent.
                 self.pull.standing = self.pull.standing.max(told.standing);
                 self.met = Some(head.clone());
                 if told.entries > self.pull.entries_max {
@@ -282,14 +285,14 @@ impl<E: Env> Puller<E> {
                 }
                 return Ok((told.standing, answer));
             }
-            // It has not applied yet what others have: it would bring back what was withdrawn.
+            // This contact is lagging and could resurrect withdrawn entries.
             self.pull.contacts.rotate_left(1);
             self.context.env.sleep_until(self.context.env.now().after(PAUSE)).await;
         }
         Err(Stop::Unreached)
     }
 
-    /// Returns those of the entries that there are still, in the order in which they were asked for, checked.
+    /// Fetches and verifies those entries that still exist, in request order.
     async fn fetch(&mut self, ids: &[EntryId]) -> Result<Vec<(EntryId, Entry)>, Stop> {
         let question = Question::Entries { cluster: self.pull.cluster, ids: ids.to_vec() };
         let Answer::Entries(told) = self.asked(&question).await? else {
@@ -302,7 +305,7 @@ impl<E: Env> Puller<E> {
             let mut found = Vec::with_capacity(told.len());
             for entry in told {
                 let (id, entry) = SignedEntry::checked(entry, &key)?;
-                // Only what was asked for, and in its order: whatever is left out in between is gone.
+                // Require requested entries in request order, so that a gap means a withdrawal.
                 let at = asked.get(&id).copied();
                 if at.is_none() || at <= last {
                     return Err(Stop::Lied("it tells of entries that nobody asked for".to_owned()));
@@ -315,7 +318,7 @@ impl<E: Env> Puller<E> {
         self.context.env.compute(check).await
     }
 
-    /// Asks the contacts until one of them answers.
+    /// Tries the contacts until one responds.
     async fn asked(&mut self, question: &Question) -> Result<Answer, Stop> {
         for attempt in 0..TRIES {
             if self.context.env.now() > self.end_at {
@@ -333,13 +336,14 @@ impl<E: Env> Puller<E> {
                     self.pull.contacts.rotate_left(1);
                 }
                 Ok(answer) => return Ok(answer),
-                // Only a later build is not to blame for what cannot be read.
+                // Undecodable data is misbehaviour, unless it uses a newer format version.
                 Err(Unanswered::Unreadable(err))
                     if !matches!(err, CatalogError::Format(FormatError::Version { .. })) =>
                 {
                     return Err(err.into());
                 }
-                // Names cost nothing: whoever says that he is there, and then nothing, has others wait for as short as may be.
+                // Cluster identities are free to create, so give up early on one that passes the
+                // probe and then stalls.
                 Err(_) if self.pull.is_unproven && self.met.is_none() && was_last => break,
                 Err(Unanswered::Silent | Unanswered::Unreadable(_)) => {
                     self.pull.contacts.rotate_left(1);
@@ -349,7 +353,8 @@ impl<E: Env> Puller<E> {
         Err(Stop::Unreached)
     }
 
-    /// Has the index forget entries, together with what is taken next: what was changed is never missing in between.
+    /// Queues removals in the same commit as the next additions, so that an updated entry never
+    /// disappears in between.
     fn let_go<'a>(&mut self, gone: impl Iterator<Item = &'a (u64, EntryId)>) {
         let cluster = self.pull.cluster;
         let id = |(sequence, id): &(u64, EntryId)| Id::listed(cluster, *sequence, id);
@@ -360,7 +365,7 @@ impl<E: Env> Puller<E> {
         if self.gathered.len() >= GATHERED_MAX { self.flush().await } else { Ok(()) }
     }
 
-    /// Has the index take what was gathered.
+    /// Commits the pending changes.
     async fn flush(&mut self) -> Result<(), Stop> {
         let gathered = std::mem::take(&mut self.gathered);
         let less = gathered.iter().filter(|change| matches!(change, IndexChange::Remove(_)));
@@ -373,7 +378,7 @@ impl<E: Env> Puller<E> {
         Ok(())
     }
 
-    /// Has the index take a page of changes, durably.
+    /// Durably commits a batch of changes.
     async fn write(&self, changes: Vec<IndexChange>) -> Result<(), Stop> {
         if changes.is_empty() {
             return Ok(());
@@ -383,7 +388,7 @@ impl<E: Env> Puller<E> {
     }
 }
 
-/// Has the index of catalogs take changes, durably, when it is its turn.
+/// Durably commits changes to the catalog index under the write lock.
 pub(super) async fn write<E: Env>(
     context: &FederationContext<E>,
     index: &Index,
@@ -400,7 +405,7 @@ fn put(cluster: ClusterId, id: EntryId, entry: Entry, wall: WallTime) -> IndexCh
     IndexChange::Put(Box::new(Document::listed(cluster, id, entry.clipped(wall))))
 }
 
-/// Returns the clusters of which the index has entries, so that those of clusters that are forgotten can be removed.
+/// Returns the clusters that have indexed entries, so that orphaned entries can be removed.
 pub(super) async fn clusters_of<E: Env>(
     context: &FederationContext<E>,
     index: &Index,

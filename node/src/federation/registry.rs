@@ -1,7 +1,7 @@
-//! The task that owns the book of clusters: it hears of heads, pulls what is new, and keeps what must outlive a start.
+//! The registry of remote clusters: receives catalog heads, schedules pulls and persists its state.
 //!
-//! Heads come by gossip, and whoever is met is asked for those it knows, since gossip may be lost and is not repeated.
-//! Never: waits for another cluster; pulls are tasks of their own, a few at a time.
+//! Gossip is lossy and is not resent, so the registry also requests heads from known peers. It
+//! never waits on the network itself. Pulls run as separate tasks, a few at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -26,40 +26,40 @@ use super::{Catalogs, FederationContext};
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Gossip, Map, Net, Verdict};
 use crate::index::{Index, IndexChange};
 
-/// Catalogs that are pulled at a time.
+/// Concurrent catalog pulls.
 const PULLS_MAX: usize = 8;
 
-/// How often what changed is kept, and shown to others.
+/// Delay before changes are persisted and published to readers.
 const SETTLE: Duration = Duration::from_millis(500);
 
-/// Heads that one peer passes on in a second: more are not looked at.
+/// Heads accepted per second from one peer. Further ones are dropped unverified.
 const HEADS_OF_ONE: u32 = 100;
 
-/// Peers of which that is counted.
+/// Peers tracked by the gossip rate limit.
 const SENDERS_MAX: NonZeroUsize = NonZeroUsize::new(1_024).expect("1,024 is not zero");
 
-/// How often somebody is asked for heads while none are known.
+/// Head sync interval while no cluster is known.
 const GREET_FIRST: Duration = Duration::from_secs(1);
 
-/// Peers that are asked at a time.
+/// Peers contacted concurrently.
 const GREETINGS_MAX: usize = 5;
 
-/// What a task of the keeper's brought.
+/// A message from one of the registry's subtasks.
 pub(super) enum Brought {
     Pulled(End),
-    /// A member told of this standing of its catalog, which is to outlive a power cut before anything of it is taken in.
+    /// A pull saw this head. It must be durable before any entry of that version is indexed.
     Met {
         head: Bytes,
-        /// Told when that is so; dropped when it cannot be.
+        /// Signalled once the head is durable, or dropped on failure.
         kept: oneshot::Sender<()>,
     },
-    /// Entries of clusters that were forgotten are gone.
+    /// The entries of evicted clusters have been removed.
     Forgot,
-    /// What somebody who was asked knows.
+    /// The result of a head sync.
     Heads(Vec<Blob>),
 }
 
-/// Keeps the book for as long as the peer runs.
+/// Runs the registry until the peer stops.
 pub(crate) async fn run_registry<E: Env>(
     context: FederationContext<E>,
     catalogs: Catalogs,
@@ -69,7 +69,7 @@ pub(crate) async fn run_registry<E: Env>(
     let Some(index) = catalogs.index().cloned() else { return };
     let now = context.env.now();
     index.monitor(&context.env);
-    // Each task sends once, and those that pull wait for an answer before.
+    // Each subtask has at most one message outstanding: a pull waits for the reply to its head.
     let (bring, mut brought) = mpsc::channel(PULLS_MAX + GREETINGS_MAX + 1);
     let mut keeper = Keeper {
         book: Book::new(limits.clone()),
@@ -102,25 +102,24 @@ struct Keeper<E: Env> {
     book: Book,
     limits: BookLimits,
     writing: Arc<Mutex<()>>,
-    /// Where tasks say what they brought.
     bring: mpsc::Sender<Brought>,
     pulls: usize,
-    /// What the index has of clusters that were pulled since the start: no more than the book knows.
+    /// Index state of each cluster pulled since startup. Bounded by the size of the registry.
     followed: BTreeMap<ClusterId, Followed>,
     is_forgetting: bool,
     to_forget: Vec<ClusterId>,
     greetings: usize,
     greet_at: Instant,
-    /// When what changed is kept; `None`: nothing did.
+    /// When to persist pending changes, if there are any.
     settle_at: Option<Instant>,
-    /// Who waits until what changed outlives a power cut.
+    /// Pulls waiting for pending changes to become durable.
     to_be_kept: Vec<oneshot::Sender<()>>,
-    /// Who passed on how many heads, in the second that began then.
+    /// Per sender: the start of its one-second window and the heads received in it.
     senders: LruCache<PeerId, (Instant, u32)>,
 }
 
 impl<E: Env> Keeper<E> {
-    /// Takes in what was known before the start, and removes entries of clusters that are not known any more.
+    /// Loads the persisted registry and schedules the removal of entries from unknown clusters.
     async fn open(&mut self) -> Result<(), Fault> {
         let now = self.context.env.now();
         let there = clusters_of(&self.context, &self.index).await?;
@@ -135,7 +134,7 @@ impl<E: Env> Keeper<E> {
             for (key, row) in page {
                 let cluster = key[..].try_into().ok().map(ClusterId::from_bytes);
                 let kept = Kept::decode(&row).ok();
-                // It gave way to another, and the peer ended before its entries were gone.
+                // The catalog was evicted, but the peer stopped before removing its entries.
                 let has_given_way = kept.as_ref().is_some_and(|kept| kept.held == 0);
                 let is_there = cluster.is_some_and(|cluster| there.contains(&cluster));
                 if let Some((cluster, kept)) = cluster.zip(kept)
@@ -149,7 +148,8 @@ impl<E: Env> Keeper<E> {
         }
         self.context.env.disk().write(unwanted, Durability::Buffered).await.map_err(failed)?;
         self.to_forget = there.difference(&known).copied().collect();
-        // What is pulled anew must not be taken for what was there, should the power fail before all of it came.
+        // Sync first. After a power cut, a partial new pull must not pass for the complete old
+        // catalog.
         let changed = self.book.take_changed();
         self.write_kept(changed, Durability::Synced).await?;
         self.publish();
@@ -181,7 +181,7 @@ impl<E: Env> Keeper<E> {
             let deadlines = [Some(self.greet_at), pull_at, settle_at].into_iter().flatten();
             let deadline = deadlines.min().unwrap_or(self.greet_at);
             tokio::select! {
-                biased; // what ends makes room; then the clock, which a flood must not starve; then what others say
+                biased; // completions free slots; then timers, which a gossip flood must not starve
                 Some(brought) = brought.recv() => self.on_brought(brought),
                 () = self.context.env.sleep_until(deadline) => {
                     self.greet();
@@ -201,12 +201,12 @@ impl<E: Env> Keeper<E> {
         }
     }
 
-    /// Starts the pulls that are due, and has removed what is not to be kept any more.
+    /// Starts due pulls and pending evictions.
     fn start_pulls(&mut self) {
         let now = self.context.env.now();
         loop {
             self.start_forgetting();
-            // An entry that comes must not go with those that are forgotten.
+            // Do not pull during an eviction, which could remove the new entries.
             if self.pulls >= PULLS_MAX || self.is_forgetting || self.index.is_corrupt() {
                 return;
             }
@@ -225,7 +225,7 @@ impl<E: Env> Keeper<E> {
             let catalogs = self.catalogs.clone();
             self.spawn("catalog.pull", async move {
                 context.env.prng().shuffle(&mut next.contacts);
-                // Others wait for the place that a silent cluster would have.
+                // Probe first, so that an unresponsive cluster does not hold a pull slot for long.
                 if next.is_unproven {
                     let there = first_there(&context.env, next.contacts.clone()).await;
                     let Some(there) = there else {
@@ -246,7 +246,7 @@ impl<E: Env> Keeper<E> {
     fn spawn(&self, name: &'static str, task: impl Future<Output = Brought> + Send + 'static) {
         let bring = self.bring.clone();
         self.context.env.spawn(name, async move {
-            // The keeper may have ended.
+            // The registry may have stopped.
             let _has_gone = bring.send(task.await).await.is_err();
         });
     }
@@ -272,12 +272,13 @@ impl<E: Env> Keeper<E> {
 
     fn on_gossip(&mut self, Gossip { from, bytes, verdict }: Gossip) {
         let judged = if self.is_too_often(from) {
-            // Many heads may come to be passed on, but nobody passes on so many of a later version.
+            // An honest peer may forward a burst of heads, but not a burst in an unknown format
+            // version.
             if bytes.first() == Some(&FORMAT_VERSION) { Verdict::Keep } else { Verdict::Blame }
         } else {
             match self.hear(&bytes) {
                 Heard::New(_) => Verdict::Pass,
-                // Only a later build is not to blame for what cannot be read.
+                // Undecodable data is misbehaviour, unless it uses a newer format version.
                 Heard::Soon
                 | Heard::Old
                 | Heard::Refused(CatalogError::Format(FormatError::Version { .. })) => {
@@ -290,11 +291,11 @@ impl<E: Env> Keeper<E> {
                 }
             }
         };
-        // The mesh may have forgotten it.
+        // The gossip mesh may no longer be waiting for the verdict.
         let _has_gone = verdict.send(judged).is_err();
     }
 
-    /// Counts what a peer passes on, and says whether it is more than is looked at.
+    /// Counts a message from `from` and returns whether it exceeds the rate limit.
     fn is_too_often(&mut self, from: PeerId) -> bool {
         let now = self.context.env.now();
         let (since, count) = self.senders.get_or_insert_mut(from, || (now, 0));
@@ -305,15 +306,15 @@ impl<E: Env> Keeper<E> {
         *count > HEADS_OF_ONE
     }
 
-    /// Has entries of clusters that were forgotten removed, beside everything else. None of these is being pulled: the book lets go of
-    /// no such cluster.
+    /// Removes the entries of evicted clusters in the background. The registry never evicts a
+    /// cluster that is being pulled.
     fn start_forgetting(&mut self) {
         if self.is_forgetting || self.to_forget.is_empty() {
             return;
         }
         self.is_forgetting = true;
         let gone = std::mem::take(&mut self.to_forget);
-        // Also of those that gave way, which the book knows still.
+        // This includes clusters that lost their entries but remain registered.
         self.followed.retain(|cluster, _| !gone.contains(cluster));
         let (context, index) = (self.context.clone(), self.index.clone());
         let writing = Arc::clone(&self.writing);
@@ -335,7 +336,7 @@ impl<E: Env> Keeper<E> {
         heard
     }
 
-    /// Takes a head that this peer asked for.
+    /// Records a head that this peer requested.
     fn learn(&mut self, head: &Bytes) {
         self.book.learn(self.context.env.now(), self.context.env.wall(), head);
         self.took_head();
@@ -358,11 +359,11 @@ impl<E: Env> Keeper<E> {
         debug!(%cluster, ?pulled, "a catalog was pulled");
         let now = (self.context.env.now(), self.context.env.wall());
         self.book.pulled(now, cluster, pulled, (held, taken));
-        // At once: what the index has is of this standing now.
+        // Persist now, because the index already holds this version.
         self.settle_at = Some(self.context.env.now());
     }
 
-    /// Asks somebody for the heads it knows, when it is time.
+    /// Starts a head sync with a random peer if one is due.
     fn greet(&mut self) {
         let now = self.context.env.now();
         if now < self.greet_at {
@@ -376,7 +377,7 @@ impl<E: Env> Keeper<E> {
         self.catalogs.take_used().into_iter().for_each(|cluster| self.book.used(wall, cluster));
         self.book.expire(wall);
         self.settle_soon();
-        // Whoever fell silent says nothing that would show it.
+        // Republish periodically, because no event signals that a cluster has gone silent.
         self.publish();
         let mut whom = self.context.env.net().strangers();
         whom.extend(known.into_iter().flat_map(|known| known.contacts));
@@ -384,7 +385,7 @@ impl<E: Env> Keeper<E> {
         let Some(one) = prng.index(whom.len()).and_then(|at| whom.into_iter().nth(at)) else {
             return;
         };
-        // Whoever is gone keeps others from being asked for no longer than there are others.
+        // Several syncs may overlap, so that an offline peer does not block the next one.
         if self.greetings >= GREETINGS_MAX {
             return;
         }
@@ -393,26 +394,27 @@ impl<E: Env> Keeper<E> {
         self.spawn("catalog.greet", async move { Brought::Heads(greet(&env, one, heads).await) });
     }
 
-    /// Keeps what changed, and lets others see it.
+    /// Persists pending changes and publishes them to readers.
     async fn settle(&mut self) -> Result<(), Fault> {
         let waiting = std::mem::take(&mut self.to_be_kept);
         let changed = self.book.take_changed();
         if !changed.is_empty() {
             self.publish();
         }
-        // What a power cut loses is heard again; but for what somebody waits for. A sync covers what was written before.
+        // Heads lost in a power cut arrive again, so sync only when a pull is waiting. A sync also
+        // covers earlier buffered writes.
         let durability = if waiting.is_empty() { Durability::Buffered } else { Durability::Synced };
         if !changed.is_empty() || durability == Durability::Synced {
             self.write_kept(changed, durability).await?;
         }
-        // Whoever pulls may have run out of time.
+        // The pull may have timed out.
         for kept in waiting {
             let _has_gone = kept.send(()).is_err();
         }
         Ok(())
     }
 
-    /// Writes what is to be kept of clusters, and forgets the others.
+    /// Writes changed clusters and deletes evicted ones.
     async fn write_kept(
         &mut self,
         changed: Vec<(ClusterId, Option<Kept>)>,

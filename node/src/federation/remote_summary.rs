@@ -1,6 +1,6 @@
-//! Fetching the summaries of catalogs that are too large to be kept.
+//! Fetches the summaries of catalogs that are too large to store.
 //!
-//! They are in memory, and fetched anew after a start. Never: an entry.
+//! Summaries are held in memory and refetched after a restart.
 
 use std::time::Duration;
 
@@ -17,18 +17,19 @@ use super::pull::End;
 use super::{Catalogs, FederationContext};
 use crate::env::Env;
 
-/// Parts of one summary that may be answered in vain: what is made anew meanwhile begins again.
+/// Retries per summary. The download restarts if the remote peer rebuilds the summary.
 const TRIES: u32 = 8;
 
-/// How long that may take: with nothing, and for each KiB that came. A cluster that tells slowly takes the place of others.
+/// Base timeout and the extension per KiB received. A slow cluster would otherwise hold a pull slot
+/// indefinitely.
 const TIME_MIN: Duration = Duration::from_secs(60);
 /// See [`TIME_MIN`].
 const TIME_OF_KIB: Duration = Duration::from_millis(10);
 
-/// When a peer is asked again that is making its summary.
+/// Retry delay while the remote peer builds its summary.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Fetches the summary of a catalog, and keeps it.
+/// Fetches and caches a catalog's summary.
 pub(super) async fn sum<E: Env>(
     context: FederationContext<E>,
     catalogs: Catalogs,
@@ -46,7 +47,7 @@ pub(super) async fn sum<E: Env>(
     End { cluster, pulled, followed: None, held: None, taken: 0, head: None }
 }
 
-/// Fetches it from one contact; `None`: another one may have it.
+/// Fetches from one contact. Returns `None` if the next contact should be tried.
 async fn fetch<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
@@ -100,7 +101,7 @@ async fn fetch<E: Env>(
                     let summed = Pulled::Summed { standing, bytes: length };
                     Some(if is_kept { summed } else { Pulled::Crowded })
                 }
-                // Of a later build.
+                // A newer format is not misbehaviour.
                 Err(FormatError::Version { .. }) => Some(Pulled::Crowded),
                 Err(err) => {
                     warn!(%cluster, %err, "the summary of a catalog cannot be read");

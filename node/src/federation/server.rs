@@ -1,7 +1,8 @@
-//! Answering peers of other clusters: what is public, and nothing else.
+//! Serves this cluster's public data to remote clusters.
 //!
-//! What is public is read from what is agreed on, each time: what was withdrawn is not served once this peer has applied that. A
-//! peer that has lost touch with its cluster or is far behind does not know, and says so. Never: says of a block that is not public whether it is there.
+//! Every request checks visibility against the replicated metadata, so an object stops being served
+//! as soon as this peer applies its withdrawal. A disconnected or lagging peer responds `busy`.
+//! Responses never reveal whether a private block exists.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,19 +24,19 @@ use crate::env::{Env, GuestQuestion};
 use crate::meta::Freshness;
 use crate::objects::{Root, block};
 
-/// Questions that are answered at a time.
+/// Requests served concurrently.
 const ANSWERING_MAX: usize = 16;
 
-/// How long a peer may have heard nothing of its leader and still say what is public.
+/// How long a peer keeps serving without contact with its leader.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// Entries of the log that a peer may not have applied yet and still say what is public.
+/// Most unapplied log entries with which a peer keeps serving.
 const BEHIND_MAX: u64 = 1_000;
 
-/// Comparisons of catalogs, and lookups of entries, at a time: each takes a processor, which uploads and downloads need to hash.
+/// Concurrent reconciliations and entry lookups. Each takes a core away from transfer hashing.
 const COMPARING_MAX: usize = 2;
 
-/// When to ask again after `busy`.
+/// Retry delay sent with a `busy` response.
 pub(super) const BUSY_MS: u32 = 1_000;
 
 /// Searches this cluster's public objects. Implemented by `search`, which depends on this module.
@@ -48,7 +49,7 @@ pub(crate) trait PublicSearch: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Vec<u64>, Fault>> + Send;
 }
 
-/// Answers for as long as the peer runs.
+/// Serves requests until the peer stops.
 pub(crate) async fn serve<E: Env>(
     context: FederationContext<E>,
     catalogs: Catalogs,
@@ -60,7 +61,7 @@ pub(crate) async fn serve<E: Env>(
     while let Some(GuestQuestion { from, question, answer }) = questions.recv().await {
         let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
             let busy = Answer::Busy { retry_after_ms: BUSY_MS };
-            // Whoever asked may have gone.
+            // The requester may have disconnected.
             drop(busy.encode().map(|busy| answer.send(busy)));
             continue;
         };
@@ -98,7 +99,7 @@ async fn respond<E: Env>(
     comparing: &Semaphore,
     question: Question,
 ) -> Result<Answer, Fault> {
-    // What it does not know of yet may have been withdrawn.
+    // A stale peer could serve objects that have been withdrawn.
     let status = context.meta.status();
     let is_behind = status.last.unwrap_or(0) > status.applied.unwrap_or(0) + BEHIND_MAX;
     let is_out_of_touch = !context.meta.is_in_touch() || context.meta.silent_for() > SILENCE_MAX;
@@ -147,12 +148,13 @@ async fn respond<E: Env>(
     }
 }
 
-/// Returns a signed head and the entries of its standing or a later one; what to answer instead where there are none.
+/// Returns a signed head and an entry list at least as recent. If there is none, the inner error is
+/// the response to send.
 async fn standing<E: Env>(
     context: &FederationContext<E>,
     own: &Own,
 ) -> Result<Result<(Bytes, Arc<Listed>), Answer>, Fault> {
-    // In this order: the list is of this standing or a later one.
+    // Read the head first, so that the list is at least as recent.
     let Some(head) = own.head(context).await? else { return Ok(Err(Answer::NotFound)) };
     let listed = own.listed(context).await?;
     let told =
@@ -180,7 +182,7 @@ async fn changes<E: Env>(
         }
         None => Left::All,
     };
-    // Whoever has to compare finds what is new as well.
+    // The requester must reconcile anyway, which also finds the new entries.
     if left == Left::Unsaid {
         return Ok(Answer::Changes { head, left, entries: Vec::new(), next: None });
     }
@@ -188,7 +190,7 @@ async fn changes<E: Env>(
     Ok(Answer::Changes { head, left, entries, next })
 }
 
-/// Returns the public entries that fit a query best, signed.
+/// Returns the signed public entries that best match a query.
 async fn find<E: Env>(
     context: &FederationContext<E>,
     search: &impl PublicSearch,
@@ -198,12 +200,12 @@ async fn find<E: Env>(
     let parse = |text: &str| {
         Query::parse(text).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))
     };
-    // Who wrote what is nobody else's business.
+    // Object owners are private, so remote clusters cannot filter by them.
     let Some(query) = parse(query)?.for_others() else { return Ok(Vec::new()) };
     let query = parse(&query)?;
     let found = search.search_public(query, usize::try_from(limit).unwrap_or(1)).await?;
     let epoch = context.meta.read(Freshness::Local, query::catalog).await?.epoch;
-    // The index may not know yet of what was withdrawn.
+    // The index may lag behind a withdrawal. Signing checks each entry against the metadata.
     Ok(signed(context, epoch, found).await?.0)
 }
 
@@ -222,7 +224,7 @@ async fn reconcile<E: Env>(
     Ok(Answer::Reconcile { head, message })
 }
 
-/// Returns a block of a public object, if the way leads to it.
+/// Returns the last block of `path`, after verifying that it is reachable from a public root.
 async fn public_block<E: Env>(
     context: &FederationContext<E>,
     root: Cid,

@@ -1,8 +1,8 @@
-//! Who may give content of other clusters.
+//! Finds the peers that can serve remote content.
 //!
-//! Those who list it: what is looked for here is not everybody's business. Only where nobody does, or nobody of them gives all of it, is
-//! the overlay asked who does, under a name that tells nothing to those who only remember it; whoever says then that he gives it is asked
-//! by its CID. Never: fetches a block.
+//! To limit who learns what is being read, clusters that list the content come first. Providers are
+//! looked up only if none lists it or none delivers it in full. The lookup key hides the CID from
+//! the peers that store provider records, but the providers themselves see it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,29 +18,30 @@ use super::{Catalogs, FederationContext};
 use crate::env::{Env, Net};
 use crate::index::{Document, guarded};
 
-/// When to ask again while too many are looked for, and how often it is looked whether somebody waits for a search.
+/// Retry delay when too many lookups are running, and the interval for noticing an abandoned
+/// lookup.
 const SEEK_PAUSE: Duration = Duration::from_secs(1);
 
-/// Entries of a root that are looked at for who lists it.
+/// Catalog entries examined per root.
 const LISTED_MAX: usize = 64;
 
-/// Peers that are asked at the same time whether they are there.
+/// Sources probed concurrently.
 const MEET_MAX: usize = 16;
 
-/// How long the first of them may take, for whom somebody waits.
+/// Timeout for the first probe response, which a client is waiting for.
 const MEET_PATIENCE: Duration = Duration::from_secs(3);
 
-/// How much longer the others may take.
+/// How long to wait for further responses after the first.
 const MEET_LATER: Duration = Duration::from_millis(300);
 
-/// For how many downloads that is asked at a time: those that run need places for their own questions.
+/// Downloads that may probe concurrently. Running downloads need request slots too.
 pub(super) const MEETINGS_MAX: usize = 3;
 
-/// Peers that may have the content, for all that fetch some of it.
+/// Candidate sources, shared by all requests for one root.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shared {
     sources: Arc<Mutex<Sources>>,
-    /// Set once others were found than those who list it.
+    /// Set once a lookup has found additional providers.
     others: Arc<OnceCell<()>>,
 }
 
@@ -49,11 +50,12 @@ impl Shared {
         lock(&self.sources)
     }
 
-    /// Looks for others than those who list the content, unless there are some: anybody may list it and give a part, or nothing.
-    /// Returns once there is one.
+    /// Looks up additional providers, unless already done, and returns when one is found. A cluster
+    /// can list content and then serve only part of it, or nothing.
     ///
     /// # Errors
-    /// [`Kind::NotFound`] when there is none; [`Kind::Busy`] when too many are looked for.
+    /// [`Kind::NotFound`] if there is no provider, and [`Kind::Busy`] if too many lookups are
+    /// running.
     pub(super) async fn seek_others<E: Env>(
         &self,
         context: &FederationContext<E>,
@@ -66,11 +68,11 @@ impl Shared {
 }
 
 fn lock(sources: &Mutex<Sources>) -> MutexGuard<'_, Sources> {
-    // A panic elsewhere leaves it whole.
+    // A poisoned lock still holds consistent data.
     sources.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns what clusters say of content.
+/// Returns the catalog entries for `root`.
 pub(super) async fn entries_of<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
@@ -81,8 +83,8 @@ pub(super) async fn entries_of<E: Env>(
     Ok(found?.into_iter().chain(catalogs.told(&root)).collect())
 }
 
-/// Returns the peers that may have content: those of clusters that list it, and where there are none that answer, whoever told the
-/// overlay that he gives it. `listed`: what clusters say of it, see [`entries_of`].
+/// Returns candidate sources: peers of the clusters in `listed` (from [`entries_of`]), and
+/// announced providers if none of those is reachable.
 pub(super) async fn sources<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
@@ -95,11 +97,11 @@ pub(super) async fn sources<E: Env>(
     let may_ask = |known: &&Known| known.reach != Reach::CutOff;
     let lists = known.iter().filter(may_ask).filter(|known| listed.contains(&known.cluster));
     let mut lists: Vec<&Known> = lists.collect();
-    // Whoever founds clusters with low ids would be asked before all others.
+    // Shuffle, or an attacker could rank first by creating clusters with low IDs.
     context.env.prng().shuffle(&mut lists);
     lists.sort_by_key(|known| known.reach == Reach::Unreached);
     catalogs.note_used(lists.iter().map(|known| known.cluster));
-    // One of each cluster, then another one of each: none of them takes all places.
+    // Interleave the clusters so that no single one fills the list.
     for at in 0..CATALOG_CONTACTS_MAX {
         let contacts = lists.iter().filter_map(|known| known.contacts.get(at).cloned());
         contacts.for_each(|contact| sources.lock().add(contact));
@@ -116,8 +118,8 @@ pub(super) async fn sources<E: Env>(
     Ok(sources)
 }
 
-/// Finds out who of several is there, so that nobody waits for the silent, block after block. Returns once one has answered, or after
-/// [`MEET_PATIENCE`]; who answers soon after the first is noted as well.
+/// Probes the sources so that offline ones do not delay every block. Returns on the first response
+/// or after [`MEET_PATIENCE`]. Responses shortly after the first are recorded too.
 async fn meet<E: Env>(env: &E, catalogs: &Catalogs, sources: &Shared) {
     let mut contacts = sources.lock().contacts(CONTENT_SOURCES_MAX);
     if contacts.len() < 2 {
@@ -125,7 +127,7 @@ async fn meet<E: Env>(env: &E, catalogs: &Catalogs, sources: &Shared) {
     }
     let turn = Arc::clone(&catalogs.meeting).acquire_owned();
     let Some(place) = env.within(MEET_PATIENCE, turn).await else { return };
-    // First who is there, then who was not asked, then who has not answered.
+    // Rank responsive sources first, then unprobed ones, then unresponsive ones.
     for contact in contacts.iter().chain(contacts.iter().take(MEET_MAX)) {
         sources.lock().note(contact, Answered::Not, 1);
     }
@@ -138,28 +140,28 @@ async fn meet<E: Env>(env: &E, catalogs: &Catalogs, sources: &Shared) {
         let mut there = who_answers(&own, contacts);
         loop {
             tokio::select! {
-                biased; // who answers at the last moment
+                biased; // prefer a response to the deadline
                 contact = there.next() => {
                     let Some(contact) = contact else { break };
                     sources.lock().note(&contact, Answered::Right(Duration::ZERO), 1);
                     if let Some(found) = found.take() {
                         end = end.min(own.now().after(MEET_LATER));
-                        // Whoever waited may have gone on.
+                        // The caller may have stopped waiting.
                         found.send(()).ok();
                     }
                 }
-                // The questions end with it, and others have their places.
+                // This cancels the remaining probes and frees their request slots.
                 () = own.sleep_until(end) => break,
             }
         }
         drop(place);
     });
-    // Nobody was there, if it ends without a word.
+    // The channel closes without a message if no source responded.
     let _is_there = first.await.is_ok();
 }
 
-/// Looks for peers that told the overlay that they give a root; they are asked before those that are there. `is_needed`: returns only
-/// once there is one. Others are added as they are found.
+/// Looks up providers of `root` and ranks them above the existing sources. If `is_needed`, waits
+/// for the first. The rest are added in the background.
 async fn seek<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
@@ -173,7 +175,7 @@ async fn seek<E: Env>(
             format!("nobody here holds {root}, and nobody who can be found has made it public");
         Fault::new(Kind::NotFound, detail)
     };
-    // Where nobody else was ever met, there is nobody to look for.
+    // A lookup needs at least one known remote peer.
     let is_alone = context.env.net().strangers().is_empty();
     if is_needed && (is_alone || catalogs.was_missed(&root, now)) {
         return Err(not_found());
@@ -191,14 +193,14 @@ async fn seek<E: Env>(
         };
         sources.lock().prefer(first);
     }
-    // Nobody looks on for those who have gone, nor longer than for the first one: others wait for their turn.
+    // Free the lookup slot when the fetch is dropped or the timeout passes again.
     let sources = Arc::downgrade(&sources.sources);
     let env = context.env.clone();
     let end = env.now().after(PROVIDER_PATIENCE);
     context.env.spawn("catalog.seek", async move {
         while sources.strong_count() > 0 && env.now() < end {
             tokio::select! {
-                biased; // who is found, before looking whether anybody cares
+                biased; // record providers before checking for abandonment
                 contact = found.recv() => {
                     let Some((contact, sources)) = contact.zip(sources.upgrade()) else { break };
                     lock(&sources).prefer(contact);

@@ -1,4 +1,4 @@
-//! What every flow needs: the services of this peer, and what bounds all flows together.
+//! The services that the data path depends on, and the limits shared by all transfers.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,31 +24,31 @@ use crate::sessions::Sessions;
 use crate::store::Store;
 use crate::work::Work;
 
-/// How often a peer looks whether it has caught up.
+/// Poll interval while waiting for the current topology.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(10);
 
-/// The services of one peer, as flows use them. Clones are handles to the same ones.
+/// Service handles for the data path. Clones share the same services.
 #[derive(Clone, Debug)]
 pub struct ObjectContext<E: Env> {
-    /// The machine.
+    /// Clock, network, disk and task spawning.
     pub env: E,
-    /// Blocks of this peer.
+    /// The local block store.
     pub store: Store<E>,
-    /// The other peers.
+    /// The peer table.
     pub peers: Peers,
-    /// Asking them.
+    /// Requests to other members.
     pub rpc: Rpc<E>,
-    /// Blocks that were read before.
+    /// Recently read blocks.
     pub cache: BlockCache,
-    /// What the cluster agrees on.
+    /// The replicated metadata.
     pub meta: Meta<E>,
-    /// Under whose name uploads store blocks.
+    /// Allocates the owner IDs under which uploads store blocks.
     pub sessions: Sessions,
-    /// Clients that wait for locks.
+    /// Clients waiting for locks.
     pub locks: LockWaits,
-    /// Jobs for whoever has time.
+    /// The job queue.
     pub work: Work,
-    /// How copies of a long upload spread.
+    /// When large uploads relay replicas between peers.
     pub spread: SpreadRule,
     /// Counters.
     pub metrics: ObjectMetrics,
@@ -61,13 +61,13 @@ pub struct ObjectContext<E: Env> {
 pub(crate) struct TransferState {
     pub(super) renewed: Renewed,
     pub(super) turns: Turns,
-    /// How fast other peers answer, for all downloads.
+    /// Latency estimates for other peers, shared by all downloads.
     pace: Mutex<Pace>,
-    /// The latest session of uploads that this peer has caught up with; none before the first.
+    /// The newest upload session that this peer has caught up with, or 0.
     settled: AtomicU64,
     pub(super) memory: Arc<Semaphore>,
     pub(super) transfers: Arc<Semaphore>,
-    /// Places of uploads that were acknowledged and wait for late copies.
+    /// Slots for acknowledged uploads that wait for late replicas.
     pub(super) late: Arc<Semaphore>,
 }
 
@@ -86,12 +86,12 @@ impl Default for TransferState {
 }
 
 impl<E: Env> ObjectContext<E> {
-    /// Returns once this peer places blocks by a topology that is no older than its own start and the session of
-    /// `upload`. One that just joined reads through all the topologies that the cluster ever had, and the first of
-    /// them had one peer, so that one copy was enough. Cost: nothing but once per session.
+    /// Waits until placement uses a topology no older than this peer's startup and the session of
+    /// `upload`. A new peer replays every past topology, including the first, in which a single
+    /// replica was a quorum. Only the first call per session does any work.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when it does not catch up in time.
+    /// [`Kind::Unavailable`] on timeout.
     pub(super) async fn catch_up(&self, upload: OwnerId) -> Result<(), Fault> {
         let session = session_of(upload);
         let settled = self.state.settled.load(Ordering::Relaxed);
@@ -104,11 +104,11 @@ impl<E: Env> ObjectContext<E> {
         Ok(())
     }
 
-    /// Returns once this peer places blocks by the topology that the cluster agreed on, as fresh as asked. Says
-    /// whether it did by another one before. Cost: a read of the metadata.
+    /// Waits until placement uses the committed topology, read with the given freshness. Returns
+    /// whether the topology changed.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when it does not get there in time.
+    /// [`Kind::Unavailable`] on timeout.
     pub(super) async fn follow_topology(&self, freshness: Freshness) -> Result<bool, Fault> {
         let before = self.peers.view().placement().topology().epoch();
         let end = self.env.now().after(COMMIT_PATIENCE);
@@ -123,25 +123,25 @@ impl<E: Env> ObjectContext<E> {
                 let detail = "this peer has not caught up with its cluster yet: ask another one, or again soon";
                 return Err(Fault::new(Kind::Unavailable, detail));
             }
-            // What was read before is still there.
+            // After the first read, the local state is fresh enough.
             freshness = Freshness::Local;
             self.env.sleep_until(self.env.now().after(CATCH_UP_PAUSE)).await;
         }
     }
 
-    /// Returns what is known of how fast others answer.
+    /// Returns the latency estimates.
     pub(super) fn pace(&self) -> MutexGuard<'_, Pace> {
-        // A panic elsewhere leaves counts that are a little off: they fade.
+        // A panic can leave the estimates slightly off, but they decay.
         self.state.pace.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns how many transfers are under way for clients.
+    /// Returns the number of active client transfers.
     pub(super) fn transfers_under_way(&self) -> u32 {
         let free = u32::try_from(self.state.transfers.available_permits()).unwrap_or(TRANSFERS_MAX);
         TRANSFERS_MAX.saturating_sub(free)
     }
 
-    /// Returns a place among the transfers under way.
+    /// Acquires a transfer slot, or fails with `busy`.
     pub(crate) fn admit(&self) -> Result<tokio::sync::OwnedSemaphorePermit, Fault> {
         Arc::clone(&self.state.transfers).try_acquire_owned().map_err(|_| {
             Fault::busy(

@@ -1,8 +1,8 @@
-//! Download: a range of an object, in order, from whoever holds its blocks.
+//! Streams a range of an object from the replicas of its blocks.
 //!
-//! Owns one download: its requests under way. The machine [`protocol::transfer::Download`] chooses holders,
-//! hedges and orders; every block is hashed before the machine sees it, now or when it came into the cache. A
-//! corrupt copy that was met is written anew from a good one. Never: passes on a byte that was not checked.
+//! [`protocol::transfer::Download`] selects replicas, hedges and orders the output. Every block is
+//! verified before the state machine sees it, either on receipt or when it entered the cache.
+//! Corrupt replicas found on the way are rewritten from a good one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
@@ -26,10 +26,10 @@ use super::{ObjectContext, Root, replica};
 use crate::env::Env;
 use crate::meta::Freshness;
 
-/// Pieces waiting for the consumer, beside the one that it reads.
+/// Pieces buffered in addition to the one being consumed.
 const PIECES_MAX: usize = 1;
 
-/// Holders that one block's good bytes are written back to, at a time.
+/// Concurrent read repairs per download.
 const REPAIRS_MAX: usize = 8;
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -39,12 +39,12 @@ type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 pub struct Download {
     size: u64,
     pieces: mpsc::Receiver<Bytes>,
-    /// Why there is nothing behind the last piece, unless that was the end.
+    /// The error, if the stream ended early.
     end: oneshot::Receiver<Fault>,
 }
 
 impl Download {
-    /// Returns a download of which the pieces come from elsewhere.
+    /// Wraps a stream produced by another task.
     pub(crate) fn of(
         size: u64,
         pieces: mpsc::Receiver<Bytes>,
@@ -53,14 +53,14 @@ impl Download {
         Self { size, pieces, end }
     }
 
-    /// Returns the size of the whole object, in bytes, whatever range was asked for.
+    /// Returns the size of the whole object in bytes, regardless of the requested range.
     #[must_use]
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// Returns the next bytes of the range, `None` at its end. After an error there is nothing more.
-    /// Dropping the download ends its requests. Cancel-safe.
+    /// Returns the next bytes, or `None` at the end of the range or after an error. Dropping the
+    /// download cancels its requests. Cancel-safe.
     pub async fn next(&mut self) -> Option<Result<Bytes, Fault>> {
         match self.pieces.recv().await {
             Some(bytes) => Some(Ok(bytes)),
@@ -69,11 +69,11 @@ impl Download {
     }
 }
 
-/// Opens a range of an object. Returns when its size is known.
+/// Opens a range of an object and returns once its size is known.
 ///
 /// # Errors
-/// [`Kind::NotFound`] when nobody holds a bare root, [`Kind::Invalid`] when it is no file or the range begins
-/// behind its end, and whatever keeps its first block away.
+/// [`Kind::NotFound`] if no peer has a bare root, [`Kind::Invalid`] if it is not a file or the
+/// range starts past its end, or the error from reading the first block.
 pub async fn download<E: Env>(
     context: &ObjectContext<E>,
     root: Root,
@@ -83,21 +83,21 @@ pub async fn download<E: Env>(
     open(context, root.cid(), root, range).await
 }
 
-/// Returns one whole block, from here or from its holders, checked.
+/// Reads and verifies one block from a local or remote replica.
 ///
 /// # Errors
-/// [`Kind::NotFound`] when nobody holds a bare one, and whatever else keeps it away.
+/// [`Kind::NotFound`] if no peer has a bare CID, or the error from reading it.
 pub async fn block<E: Env>(context: &ObjectContext<E>, block: Root) -> Result<Bytes, Fault> {
-    // To the machine, any block is a file of one chunk whose bytes have the same hash.
+    // Present the block to the state machine as a single-chunk file with the same digest.
     let chunk = Cid::from_digest(Codec::Raw, *block.cid().digest());
     let mut download = open(context, chunk, block, ByteRange { start: 0, end: None }).await?;
     download.next().await.unwrap_or_else(|| Ok(Bytes::new()))
 }
 
-/// Returns when the size of an object is known. The machine knows the root as `root`, its holders as `stored`.
+/// Opens a download. The state machine knows the root as `root`, and the replicas as `stored`.
 ///
-/// A peer that is behind its cluster looks for blocks where they were: before it says that nobody has them, it
-/// makes sure that it looked where they belong now.
+/// A lagging peer looks for blocks at their old locations, so it refreshes the topology and retries
+/// before reporting a failure.
 async fn open<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,
@@ -109,7 +109,7 @@ async fn open<E: Env>(
             match context.follow_topology(Freshness::Latest).await {
                 Ok(true) => start(context, root, stored, range).await,
                 Ok(false) => Err(fault),
-                // Nobody knows whether it is there.
+                // Without the current topology, "not found" could be wrong.
                 Err(behind) if fault.kind == Kind::NotFound => Err(behind),
                 Err(_) => Err(fault),
             }
@@ -118,7 +118,7 @@ async fn open<E: Env>(
     }
 }
 
-/// Starts a machine and returns when the size of its object is known.
+/// Starts the download task and returns once the object's size is known.
 async fn start<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,
@@ -158,11 +158,12 @@ async fn start<E: Env>(
 struct Flow<E: Env> {
     context: ObjectContext<E>,
     machine: Machine,
-    // What the machine calls the root, and what its holders call it.
+    // The root's CID in the state machine and on the replicas.
     stored: (Cid, Cid),
-    /// Whether a name refers to it.
+    /// Whether committed metadata references the root.
     is_named: bool,
-    /// Whether the root may come from the cache, as all other blocks may: it leads to them.
+    /// Whether the root may be served from the cache. Other blocks always may, since the root
+    /// proves that they exist.
     is_root_known: bool,
     gets: FuturesUnordered<BoxFuture<Option<DownloadInput>>>,
     repairs: FuturesUnordered<BoxFuture<()>>,
@@ -170,15 +171,15 @@ struct Flow<E: Env> {
     ready: VecDeque<Bytes>,
     opened: Option<oneshot::Sender<Result<u64, Fault>>>,
     end: Option<Result<(), Fault>>,
-    /// Bytes that the consumer was given.
+    /// Bytes delivered.
     taken: u64,
-    /// When there was first something for it since it last took something.
+    /// Since when data has been waiting for the consumer.
     unread_since: Instant,
 }
 
 impl<E: Env> Drop for Flow<E> {
     fn drop(&mut self) {
-        // What it asked for counts as open until it says that nobody waits any more.
+        // Outstanding requests count in the latency estimates until they are abandoned.
         let (now, mut unheard) = (self.context.env.now(), Vec::new());
         self.machine.handle(now, DownloadInput::Abandon, &mut self.context.pace(), &mut unheard);
     }
@@ -194,7 +195,7 @@ impl<E: Env> Flow<E> {
                 if let Err(fault) = end {
                     self.context.metrics.downloads_failed.inc();
                     debug!(err = %fault, "download failed");
-                    // A consumer that has gone needs no error.
+                    // The consumer may have disconnected.
                     match self.opened.take() {
                         Some(opened) => drop(opened.send(Err(fault))),
                         None => drop(failed.send(fault)),
@@ -205,7 +206,7 @@ impl<E: Env> Flow<E> {
             let deadline = self.machine.next_deadline(&self.context.pace());
             let patience = self.unread_since.after(UNREAD_MAX);
             tokio::select! {
-                biased; // a consumer that left ends everything; bytes out free memory; then what came in
+                biased; // stop if the consumer left; deliver to free memory; then receive
                 () = out.closed(), if self.opened.is_none() => return,
                 slot = out.reserve(), if !self.ready.is_empty() => {
                     let Ok(slot) = slot else { return };
@@ -237,7 +238,7 @@ impl<E: Env> Flow<E> {
             }
         }
         drop(out);
-        // Copies met corrupt are written anew even when the consumer has all it wanted.
+        // Finish read repairs even after the consumer is done.
         while self.repairs.next().await.is_some() {}
     }
 
@@ -263,7 +264,7 @@ impl<E: Env> Flow<E> {
                     }
                     DownloadOutput::Opened { size } => {
                         if let Some(opened) = self.opened.take() {
-                            // A caller that has gone closes `out` too, which ends the loop.
+                            // If the caller is gone, `out` is closed too and the loop ends.
                             drop(opened.send(Ok(size)));
                         }
                     }
@@ -277,10 +278,11 @@ impl<E: Env> Flow<E> {
                     DownloadOutput::Done => self.end = Some(Ok(())),
                     DownloadOutput::FailedDownload { mut fault } => {
                         let (root, stored) = self.stored;
-                        // Told by the name under which it was asked for.
+                        // Report the CID that the caller requested.
                         fault.detail = fault.detail.replace(&root.to_string(), &stored.to_string());
                         if self.is_named && fault.kind == Kind::NotFound {
-                            // There is such an object. Whoever hears that there is none may delete its own copy.
+                            // The object exists. A client that sees "not found" might delete its
+                            // own copy.
                             fault.kind = Kind::Unavailable;
                         }
                         self.end = Some(Err(fault));
@@ -290,7 +292,7 @@ impl<E: Env> Flow<E> {
         }
     }
 
-    /// Returns a block, if this peer keeps it in memory, or else who may hold it.
+    /// Returns the block if it is cached, and otherwise its candidate replicas.
     fn locate(&self, cid: Cid) -> DownloadInput {
         let view = self.context.peers.view();
         let may_be_cached = self.is_root_known || cid != self.stored.0;
@@ -301,7 +303,8 @@ impl<E: Env> Flow<E> {
         }
     }
 
-    /// Asks the rest of the cluster: after more changes of the topology than are kept, a block that has not moved yet may be anywhere.
+    /// Queries the remaining peers. A block that has not moved since before the oldest retained
+    /// topology could be anywhere.
     fn locate_stray(&mut self, cid: Cid, asked: &[PeerId]) {
         let (context, stored) = (self.context.clone(), self.stored_as(cid));
         let others = context.peers.view().besides(asked);
@@ -326,7 +329,7 @@ impl<E: Env> Flow<E> {
     fn repair(&mut self, cid: Cid, peer: PeerId, bytes: Bytes) {
         let cid = self.stored_as(cid);
         if self.repairs.len() >= REPAIRS_MAX {
-            // The scrub finds what is left out here.
+            // Scrub will find the skipped replicas.
             return;
         }
         let context = self.context.clone();

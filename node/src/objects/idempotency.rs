@@ -1,7 +1,7 @@
-//! Requests that come again, since their answers were lost: they get the answer, and change nothing.
+//! Handles retried writes, which return their original result and change nothing.
 //!
-//! An answer is found under a request's id (see [`RequestId::to`]), which says nothing of the bytes that came with the
-//! request: those are compared with what it wrote. Never: holds more of them than two pieces.
+//! Results are keyed by request ID (see [`RequestId::to`]), which does not cover the body. The body
+//! of a retry is therefore compared with the stored content, two pieces at a time.
 
 use bytes::{Buf as _, Bytes};
 use futures::{Stream, StreamExt as _};
@@ -16,10 +16,10 @@ use super::{ObjectContext, Root, download};
 use crate::env::Env;
 use crate::meta::Freshness;
 
-/// Returns the id under which the cluster knows what is asked for.
+/// Derives the cluster-wide ID of a request.
 ///
 /// # Errors
-/// [`Kind::Invalid`] when it is more than a command can say.
+/// [`Kind::Invalid`] if the request is too large for a command.
 pub(super) fn request_of(
     request: RequestId,
     actor: &Actor,
@@ -28,7 +28,7 @@ pub(super) fn request_of(
     request.to(actor, asked).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))
 }
 
-/// Returns what was answered to a request that writes a version; `None` before the first answer.
+/// Returns the recorded result of a write, if there is one.
 pub(super) fn answered(
     state: &dyn Source,
     request: RequestId,
@@ -40,22 +40,22 @@ pub(super) fn answered(
     }))
 }
 
-/// Where the bytes of a request lie in what it wrote.
+/// The position of a request body in the version that it wrote.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Place {
-    /// They are all of it.
+    /// The whole object.
     Whole,
-    /// They begin here, and older ones may follow.
+    /// From this offset, possibly followed by older bytes.
     From(u64),
-    /// They follow those of the version before.
+    /// After the end of the previous version.
     End,
 }
 
-/// Says whether the bytes of a request that comes again are those that it wrote; `None` when that cannot be told any more, since
-/// the version was removed, or the one before it, behind which they lie.
+/// Returns whether a retry's body matches what the request wrote. Returns `None` if that version,
+/// or the base version of an append, has been removed.
 ///
 /// # Errors
-/// Those of `bytes`, and whatever keeps the written ones away.
+/// Fails if the body or the stored content cannot be read.
 pub(super) async fn is_same<E: Env>(
     context: &ObjectContext<E>,
     name: &ObjectName,
@@ -81,13 +81,13 @@ pub(super) async fn is_same<E: Env>(
     has_bytes(context, written.root, start..written.size, is_last, bytes).await.map(Some)
 }
 
-/// Returns the failure of a request that comes again with other bytes.
+/// Returns the error for a retry with a different body.
 pub(super) fn other_bytes() -> Fault {
     let detail = "this X-Shoal-Request was answered before, with other bytes: take a new one for each change";
     Fault::new(Kind::Conflict, detail)
 }
 
-/// Says whether a file has these bytes at the beginning of a range; with `is_last`, whether it has no more.
+/// Returns whether `range` of a file starts with `bytes`. With `is_last`, it must match exactly.
 async fn has_bytes<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,

@@ -1,7 +1,8 @@
-//! Waiting for a lock on behalf of a client.
+//! Waits for a lock on behalf of a client.
 //!
-//! The queue is the cluster's; this peer only keeps the place alive while its client waits, and tells it when
-//! its turn has come. A client that goes away loses its place with its lease. Never: decides who is next.
+//! The wait queue is in the replicated metadata, which decides the order. This peer renews the
+//! client's lease and wakes it on a grant. A client that disconnects loses its position when the
+//! lease expires.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,23 +17,23 @@ use super::propose::COMMIT_PATIENCE;
 use crate::env::Env;
 use crate::meta::{Meta, Told};
 
-/// Clients of this peer that wait for locks at once. Each holds a connection.
+/// Clients waiting for locks on this peer. Each holds a connection.
 const WAITS_MAX: usize = 1024;
 
-/// A lock and whoever wants it.
+/// A lock name and an owner name.
 type Want = (LockName, LockName);
 
-/// The clients of this peer that wait. Clones share them.
+/// The clients waiting on this peer. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct LockWaits(Arc<Mutex<BTreeMap<Want, Arc<Notify>>>>);
 
 impl LockWaits {
     fn wanted(&self) -> MutexGuard<'_, BTreeMap<Want, Arc<Notify>>> {
-        // A panic elsewhere leaves a valid map: nothing inside can be half done.
+        // No update spans a possible panic, so a poisoned map is still valid.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes clients whose turn has come, for as long as the peer runs.
+    /// Wakes clients when their locks are granted, until the peer stops.
     pub(crate) async fn follow<E: Env>(self, meta: Meta<E>) {
         let mut effects = meta.effects(|effect| matches!(effect, Effect::LockGranted { .. }));
         while let Some(told) = effects.next().await {
@@ -43,14 +44,14 @@ impl LockWaits {
                     }
                 }
                 Told::Effect(_) => {}
-                // Any of them may have been granted: all ask again.
+                // Any grant may have been missed, so all clients check again.
                 Told::Missed => self.wanted().values().for_each(|waiting| waiting.notify_waiters()),
             }
         }
     }
 }
 
-/// Takes the entry out of the list when the client is done, however that comes.
+/// Unregisters the waiter when dropped.
 struct Waiting<'a> {
     waits: &'a LockWaits,
     want: Want,
@@ -73,34 +74,34 @@ impl<'a> Waiting<'a> {
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         let mut wanted = self.waits.wanted();
-        // The list has one, this has one: nobody else waits for the same.
+        // Only the map and this waiter hold the entry.
         if Arc::strong_count(&self.granted) <= 2 {
             wanted.remove(&self.want);
         }
     }
 }
 
-/// A lock that is wanted.
+/// A request for a lock.
 #[derive(Clone, Debug)]
 pub struct Acquire {
-    /// The user who asks.
+    /// The requesting user.
     pub actor: Actor,
-    /// Which lock.
+    /// The lock's name.
     pub name: LockName,
-    /// Who wants it.
+    /// The name under which to hold it.
     pub owner: LockName,
-    /// How long it lasts without a renewal.
+    /// Lease duration.
     pub ttl: Duration,
-    /// How long to wait for it.
+    /// How long to wait for a grant.
     pub wait: Duration,
 }
 
-/// Takes a lock, or waits for it as long as the client wants, keeping its place.
+/// Acquires a lock, waiting in its queue for up to the requested time.
 ///
 /// Returns [`Outcome::Granted`] or [`Outcome::Queued`].
 ///
 /// # Errors
-/// The cluster's refusal, or [`Kind::Unavailable`] when it cannot agree.
+/// The cluster's rejection, or [`Kind::Unavailable`] without a quorum.
 pub async fn acquire<E: Env>(
     context: &ObjectContext<E>,
     wanted: Acquire,
@@ -109,7 +110,7 @@ pub async fn acquire<E: Env>(
     let until = env.now().after(wanted.wait);
     let waiting = Waiting::new(&context.locks, (wanted.name.clone(), wanted.owner.clone()))?;
     loop {
-        // Listened for before the question, so that a grant in between is not missed.
+        // Subscribe before proposing, so that a grant in between is not missed.
         let granted = waiting.granted.notified();
         let op = Op::LockAcquire {
             name: wanted.name.clone(),
@@ -120,20 +121,20 @@ pub async fn acquire<E: Env>(
         if !matches!(outcome, Outcome::Queued { .. }) || env.now() >= until {
             return Ok(outcome);
         }
-        // Asking again renews the lease of the place.
+        // Repeating the request renews the waiter's lease.
         let again = env.now().after(wanted.ttl / 3).min(until);
         tokio::select! {
-            biased; // a grant is what is waited for
+            biased; // prefer a grant to a renewal
             () = granted => {}
             () = env.sleep_until(again) => {}
         }
     }
 }
 
-/// Returns a name of a lock or of its owner.
+/// Parses the name of a lock or lock owner.
 ///
 /// # Errors
-/// [`Kind::Invalid`] when it breaks the rules.
+/// [`Kind::Invalid`] if the name is not valid.
 pub fn lock_name(text: &str) -> Result<LockName, Fault> {
     LockName::new(text).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))
 }

@@ -1,8 +1,8 @@
-//! An upload over several requests: blocks and files that get their name together, at the end.
+//! Uploads that span several requests and are committed together at the end.
 //!
-//! It is a lease of its own, which every request that names it renews; whoever goes away leaves nothing behind
-//! for long. It is the user's who began it, and nobody else adds to it or names what it has. Never: believes what a client says of
-//! what it uploaded.
+//! Each upload has a lease that its requests renew, so abandoned uploads expire. Only the user who
+//! began an upload can add to it or commit it. The client's claims about the content are verified
+//! before the commit.
 
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,23 +25,23 @@ use super::{ObjectContext, write};
 use crate::env::Env;
 use crate::meta::Freshness;
 
-/// How long an upload outlives its last request: longer than a client takes to read and hash what comes next.
+/// Idle lifetime of an upload. It exceeds the time a client needs to read and hash the next part.
 const UPLOAD_TTL: Duration = Duration::from_secs(300);
 
-/// How often an upload is renewed while a request of it is under way: a few times before it would be over.
+/// Renewal interval during a request: several times per lease.
 const RENEW_EVERY: Duration = Duration::from_secs(60);
 
-/// How long a renewal is good for, before the next request of the upload renews it again.
+/// How long after a renewal further requests skip renewing.
 const RENEW_AFTER: Duration = Duration::from_secs(30);
 
-/// Uploads whose last renewal is remembered: more than clients work on at a time.
+/// Cached renewal times: more than the uploads that clients run concurrently.
 const RENEWED_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("it is not zero");
 
-/// When this peer renewed uploads, for whom. Clones share it.
+/// When this peer last renewed each upload. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct Renewed(Arc<Mutex<LruCache<Renewal, Instant>>>);
 
-/// Which upload, and for whom; none: a peer.
+/// An upload and its user, or `None` for the system.
 type Renewal = (OwnerId, Option<UserName>);
 
 impl Default for Renewed {
@@ -60,10 +60,10 @@ impl Renewed {
     }
 }
 
-/// Begins an upload, and returns its id and how long it lasts without a request.
+/// Begins an upload and returns its ID and idle lifetime.
 ///
 /// # Errors
-/// [`protocol::Kind::Unavailable`] when the cluster cannot agree now.
+/// [`Kind::Unavailable`] without a quorum.
 pub async fn begin_upload<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
@@ -75,10 +75,10 @@ pub async fn begin_upload<E: Env>(
     Ok((upload, UPLOAD_TTL))
 }
 
-/// Ends an upload: what of it got no name is freed.
+/// Ends an upload. Its uncommitted blocks are freed.
 ///
 /// # Errors
-/// [`protocol::Kind::Unavailable`] when the cluster cannot agree now.
+/// [`Kind::Unavailable`] without a quorum.
 pub async fn end_upload<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
@@ -90,7 +90,8 @@ pub async fn end_upload<E: Env>(
 /// Stores bytes as part of an upload.
 ///
 /// # Errors
-/// [`Kind::Conflict`] when the upload is over, [`Kind::Denied`] when it is somebody else's, and whatever keeps the bytes from being stored.
+/// [`Kind::Conflict`] if the upload has ended, [`Kind::Denied`] if it belongs to another user, or
+/// the error from storing the bytes.
 pub async fn upload_part<E: Env>(
     context: &ObjectContext<E>,
     actor: &Actor,
@@ -103,10 +104,10 @@ pub async fn upload_part<E: Env>(
     while_renewed(context, actor, upload, storing).await
 }
 
-/// Stores one block that a client made, as part of an upload.
+/// Stores one client-built block as part of an upload.
 ///
 /// # Errors
-/// [`protocol::Kind::Invalid`] when the bytes do not hash to `cid`, and as [`upload_part`].
+/// [`Kind::Invalid`] if the bytes do not match `cid`. See also [`upload_part`].
 pub async fn put_block<E: Env>(
     context: &ObjectContext<E>,
     actor: &Actor,
@@ -118,12 +119,12 @@ pub async fn put_block<E: Env>(
     upload_block(context, cid, bytes, upload, options).await
 }
 
-/// Names or pins content that was uploaded in parts: `op` says which upload has it, and is believed once every block of it is
-/// kept on behalf of that upload.
+/// Commits or pins multipart content, after verifying that the upload in `op` references every
+/// block.
 ///
 /// # Errors
-/// Those of naming; [`Kind::Conflict`] when a block lies nowhere, [`Kind::Invalid`] when the content is not what `op` says, and as
-/// [`upload_part`].
+/// [`Kind::Conflict`] if a block is missing, [`Kind::Invalid`] if the content does not match `op`,
+/// or the commit's error. See also [`upload_part`].
 pub async fn refer<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
@@ -132,7 +133,7 @@ pub async fn refer<E: Env>(
 ) -> Result<Outcome, Fault> {
     let request = request_of(request, &actor, &Asked::Change(&op))?;
     let was_answered = move |state: &dyn Source| Ok(recall(state, request)?.is_some());
-    // One that comes again gets its answer, also after its upload has ended.
+    // A retry gets its original result, even after the upload has ended.
     if !context.meta.read(Freshness::Latest, was_answered).await? {
         let reference = Reference::of(&op)
             .ok_or_else(|| Fault::new(Kind::Internal, "this change refers to no upload"))?;
@@ -145,7 +146,7 @@ pub async fn refer<E: Env>(
     submit(&context.meta, request, op, actor).await
 }
 
-/// Does something for an upload, which is renewed for as long as that takes.
+/// Runs `task` while keeping the upload's lease alive.
 async fn while_renewed<E: Env, T>(
     context: &ObjectContext<E>,
     actor: &Actor,
@@ -156,19 +157,19 @@ async fn while_renewed<E: Env, T>(
     let mut task = std::pin::pin!(task);
     loop {
         tokio::select! {
-            biased; // what is done needs no renewal
+            biased; // a finished task needs no renewal
             done = &mut task => return done,
             () = context.env.sleep_until(context.env.now().after(RENEW_EVERY)) => {}
         }
         match renew(context, actor, upload).await {
-            // There is time to try again.
+            // Only a rejection is fatal. The lease leaves time to retry other failures.
             Err(fault) if was_refused(&fault) => return Err(fault),
             Ok(()) | Err(_) => {}
         }
     }
 }
 
-/// Renews an upload on behalf of whoever began it, unless this peer did so a short time ago.
+/// Renews an upload for its user, unless this peer did so recently.
 async fn renew<E: Env>(
     context: &ObjectContext<E>,
     actor: &Actor,
@@ -177,7 +178,8 @@ async fn renew<E: Env>(
     let now = context.env.now();
     let renewal = (upload, actor.user().cloned());
     if context.state.renewed.when(&renewal).is_some_and(|at| now.since(at) < RENEW_AFTER) {
-        // Its user may have ended it, or the token may be revoked: the command says which.
+        // The upload may have ended or the token been revoked. If so, the proposal below reports
+        // which.
         let asker = actor.clone();
         let read = move |state: &dyn Source| {
             Ok(query::is_valid(state, &asker)? && query::is_upload_of(state, upload, &asker)?)

@@ -1,4 +1,4 @@
-//! Changes of the metadata on behalf of clients, which may ask twice.
+//! Idempotent metadata proposals on behalf of clients.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use super::idempotency::request_of;
 use crate::env::Env;
 use crate::meta::Meta;
 
-/// How long the cluster may take to agree: through a change of leader, and some more.
+/// Commit timeout. It covers a leader election with some margin.
 pub(crate) const COMMIT_PATIENCE: Duration = Duration::from_secs(15);
 
-/// Proposes what a client asks for under its own id: asked again, it gets the same answer.
+/// Proposes a change under the client's request ID. A retry returns the same result.
 ///
 /// # Errors
-/// The refusal, or [`protocol::Kind::Unavailable`] when the cluster cannot agree in time: the outcome may be
-/// unknown then, and asking again under the same id is safe.
+/// The cluster's rejection, or [`Kind::Unavailable`] on timeout. The outcome may then be unknown,
+/// and retrying with the same ID is safe.
 pub(crate) async fn propose<E: Env>(
     meta: &Meta<E>,
     request: RequestId,
@@ -27,26 +27,27 @@ pub(crate) async fn propose<E: Env>(
     submit(meta, request, op, actor).await
 }
 
-/// Proposes a change under the cluster's id of the request.
+/// Proposes a change under a cluster-wide request ID.
 ///
 /// # Errors
-/// As [`propose`].
+/// See [`propose`].
 pub(super) async fn submit<E: Env>(
     meta: &Meta<E>,
     request: RequestId,
     op: Op,
     actor: Actor,
 ) -> Result<Outcome, Fault> {
-    // The leader says when.
+    // The leader sets the timestamp.
     meta.submit(Command { request, at: WallTime::default(), actor, op }, COMMIT_PATIENCE).await
 }
 
-/// Says whether a change that failed was refused, so that nothing of it was done, nor ever will be. Any other failure leaves that open.
+/// Returns whether a failed change was definitely rejected. After any other failure it may still be
+/// applied.
 pub(super) const fn was_refused(fault: &Fault) -> bool {
     !matches!(fault.kind, Kind::Unavailable | Kind::Internal | Kind::Busy)
 }
 
-/// Returns a request id that nobody else has.
+/// Returns a random request ID.
 pub(crate) fn new_request<E: Env>(env: &E) -> RequestId {
     let mut bytes = [0; 16];
     env.fill_secret(&mut bytes);

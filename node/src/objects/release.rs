@@ -1,7 +1,7 @@
-//! Taking back: an upload that failed gives up its references, and blocks that nobody else refers to are freed.
+//! Releases the block references of a failed upload.
 //!
-//! Best effort: a peer that is away keeps what it holds until it finds out by itself (see `collect`). Never: removes a block itself; each
-//! peer's store does, when the last reference is gone.
+//! Each store frees a block when its last reference goes. This is best effort: offline peers rely
+//! on garbage collection.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,19 +15,19 @@ use tracing::debug;
 use super::ObjectContext;
 use crate::env::Env;
 
-/// How long one peer may take to release an owner: it walks its references.
+/// Timeout per peer, which must walk all of the owner's references.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What was freed, over all peers that answered.
+/// Totals across the peers that responded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Freed {
-    /// Copies of blocks.
+    /// Block replicas freed.
     pub(super) blocks: u64,
-    /// Their bytes.
+    /// Bytes in those blocks.
     pub(super) bytes: u64,
 }
 
-/// Releases an owner at these peers, as far as they can be reached.
+/// Releases an owner on those of `peers` that are reachable.
 pub(super) async fn release<E: Env>(
     context: &ObjectContext<E>,
     owner: OwnerId,

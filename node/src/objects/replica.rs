@@ -1,7 +1,6 @@
-//! One block from one holder, checked.
+//! Reads one block from a replica that the caller chose.
 //!
-//! What was checked goes into the cache. Never: chooses the holder; passes on bytes that do not hash to the
-//! block's name.
+//! The bytes are verified against the CID before they are cached or returned.
 
 use std::time::Duration;
 
@@ -18,11 +17,11 @@ use super::ObjectContext;
 use crate::cache::VerifiedBlock;
 use crate::env::Env;
 
-/// Peers that are asked at a time whether they have one block: a cluster of a hundred in a few round trips.
+/// Concurrent presence checks for one block. This covers 100 peers in a few round trips.
 const ASKED_MAX: usize = 16;
 
-/// Asks one holder for one block, and returns what to tell the machine, which knows it as `cid`, and its holders as
-/// `stored`.
+/// Reads a block from `peer` and returns the input for the download state machine. The machine
+/// knows the block as `cid`, and the replica as `stored`.
 pub(super) async fn ask<E: Env>(
     context: ObjectContext<E>,
     cid: Cid,
@@ -42,7 +41,7 @@ pub(super) async fn ask<E: Env>(
             DownloadInput::Corrupt { cid, peer }
         }
         Err(fault) => DownloadInput::Failed { cid, peer, kind: fault.kind },
-        // Not into the cache, which has no place for what was not checked.
+        // Unverified bytes never enter the cache.
         Ok(Some(bytes)) if context.bugs.has(Bug::SkipHashCheck) => {
             DownloadInput::Got { cid, peer, bytes }
         }
@@ -61,10 +60,10 @@ pub(super) async fn ask<E: Env>(
     }
 }
 
-/// Says whether a peer has a whole copy of a block, as far as it knows.
+/// Returns whether a peer has a replica that is not known to be corrupt.
 ///
 /// # Errors
-/// What keeps it from answering.
+/// Fails if the peer cannot respond.
 pub(crate) async fn has<E: Env>(
     context: &ObjectContext<E>,
     cid: Cid,
@@ -82,8 +81,8 @@ pub(crate) async fn has<E: Env>(
     Ok(held == [true])
 }
 
-/// Returns who of `candidates` says first that it has a block. They are asked in order, and each has `patience`.
-/// Cost: a short question to each, where nobody has it.
+/// Returns the first candidate to report that it has the block. Requests start in order, each with
+/// its own timeout. In the worst case every candidate gets one small request.
 pub(crate) async fn find<E: Env>(
     context: &ObjectContext<E>,
     cid: Cid,
@@ -102,7 +101,7 @@ pub(crate) async fn find<E: Env>(
     }
 }
 
-/// Returns what a holder has under this name, unchecked.
+/// Returns a replica's bytes without verifying them.
 async fn get<E: Env>(
     context: &ObjectContext<E>,
     stored: Cid,
@@ -124,7 +123,7 @@ async fn get<E: Env>(
     }
 }
 
-/// Returns the fault of a peer that answered something else than it was asked.
+/// Returns the error for a response of the wrong type.
 pub(crate) fn other_answer(peer: PeerId) -> Fault {
     Fault::new(Kind::Internal, format!("peer {peer} gave an answer of another kind"))
 }

@@ -1,7 +1,7 @@
-//! The root of a download, and how it is known that there is such content.
+//! The root of a download, and whether it is known to exist.
 //!
-//! A cache keeps what was let go of for as long as it likes. So it may serve what else is known to exist, and
-//! must not be why a root is found. Never: reads a block.
+//! The cache can hold deleted blocks indefinitely. It may serve content that is known to exist, but
+//! must never be the only evidence for a root.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use protocol::wire::Class;
 use super::{ObjectContext, replica};
 use crate::env::Env;
 
-/// Holders that are asked whether they hold a block before all are asked for it, and for how long.
+/// Replicas checked for a cached root before falling back to a full read, and the timeout for each.
 const ASKED_MAX: usize = 2;
 /// See [`ASKED_MAX`].
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// The root of a download, or a block that is read alone.
+/// The root of a download, or a single block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Root {
-    /// What is agreed on refers to it: it exists.
+    /// Referenced by committed metadata, so it exists.
     Named(Cid),
-    /// Somebody asks for this CID: it exists as long as a peer holds it.
+    /// Requested by CID alone. It exists only while a peer stores it.
     Bare(Cid),
 }
 
@@ -34,14 +34,15 @@ impl Root {
         }
     }
 
-    /// Says whether it may come from the cache: whether it is known to exist. Cost: for a bare one that is cached, a look into the
-    /// index of the store, or else a question to one holder or two, which costs less than the block.
+    /// Returns whether the root is known to exist and may be served from the cache. For a cached
+    /// bare CID this costs an index lookup or up to two requests, which is cheaper than reading the
+    /// block.
     pub(super) async fn is_known<E: Env>(self, context: &ObjectContext<E>) -> bool {
         match self {
             Self::Named(_) => true,
             Self::Bare(cid) if context.cache.contains(&cid) => is_held(context, cid).await,
             Self::Bare(cid) => {
-                // The cache hears of it: what is wanted often is kept.
+                // Record the miss, because the cache admits blocks by frequency.
                 drop(context.cache.get(&cid));
                 false
             }
@@ -49,7 +50,7 @@ impl Root {
     }
 }
 
-/// Says whether somebody is known to hold a block: this peer, or one of two that answer soon.
+/// Returns whether this peer or one of two responsive replicas stores the block.
 async fn is_held<E: Env>(context: &ObjectContext<E>, cid: Cid) -> bool {
     let (own, others) = {
         let view = context.peers.view();
@@ -57,7 +58,7 @@ async fn is_held<E: Env>(context: &ObjectContext<E>, cid: Cid) -> bool {
         let others = others.filter(|holder| holder.peer != view.own() && holder.usable);
         (view.own(), others.take(ASKED_MAX).collect())
     };
-    // A disk that fails says so to whoever reads the block.
+    // Ignore disk errors here. The read that follows reports them.
     if replica::has(context, cid, own, Class::Control).await == Ok(true) {
         return true;
     }

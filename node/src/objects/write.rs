@@ -1,7 +1,7 @@
-//! Objects by name: content that is stored first, and then committed under its name.
+//! Writes objects and pins: stores the content, then commits the metadata.
 //!
-//! The order is what keeps promises: every block is durable on its write quorum before the name is proposed,
-//! and a name that is refused takes its blocks with it. Never: decides who wins; the metadata does.
+//! Every block is durable on a write quorum before the commit is proposed. If the commit is
+//! rejected, the blocks are released. The metadata decides between concurrent writes.
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
@@ -19,35 +19,35 @@ use super::{ObjectContext, release};
 use crate::env::Env;
 use crate::meta::Freshness;
 
-/// Who changes what, and on which condition.
+/// The target, author and precondition of a write.
 #[derive(Clone, Debug)]
 pub struct Change {
     /// The user.
     pub actor: Actor,
-    /// Makes a repetition harmless.
+    /// Makes retries idempotent.
     pub request: RequestId,
     /// The object.
     pub name: ObjectName,
-    /// What must hold of the object now.
+    /// The condition that the current version must meet.
     pub precondition: Precondition,
 }
 
-/// What a new object is beside its bytes.
+/// The metadata of a new object.
 #[derive(Clone, Debug, Default)]
 pub struct Description {
     /// Its media type.
     pub content_type: ContentType,
     /// Its tags.
     pub tags: Tags,
-    /// Whether others than members may find and read it.
+    /// Whether non-members may find and read it.
     pub public: bool,
 }
 
-/// Stores bytes and names them.
+/// Stores content and commits it as an object.
 ///
 /// # Errors
-/// Why the bytes could not be stored, or the name was refused: nothing of it stays then. With
-/// [`Kind::Unavailable`] the name may have been committed all the same, and its blocks are kept.
+/// If storing fails or the commit is rejected, the blocks are released. After [`Kind::Unavailable`]
+/// the commit may still have succeeded, so they are kept.
 pub async fn put_object<E: Env>(
     context: &ObjectContext<E>,
     change: Change,
@@ -69,7 +69,7 @@ pub async fn put_object<E: Env>(
         match is_same(context, &change.name, written, Place::Whole, &mut source).await? {
             Some(true) => return Ok(written),
             Some(false) => return Err(other_bytes()),
-            // Its root is what is left to compare.
+            // The stored bytes are gone, so compare root CIDs after uploading.
             None => {}
         }
     }
@@ -78,13 +78,13 @@ pub async fn put_object<E: Env>(
     let uploaded =
         upload_pieces(context, upload.owner(), source, options, OnFailure::Release).await?;
     let committed = commit(context, change, description, uploaded, upload.owner()).await;
-    // Another time that it was asked for was faster.
+    // A duplicate of this request may have committed first.
     let committed = committed.and_then(|written| match written.root == uploaded.root.cid {
         true => Ok(written),
         false => Err(other_bytes()),
     });
     let is_refused = committed.as_ref().is_err_and(was_refused);
-    // The answer of before may be forgotten by now: then this is what was written.
+    // If the earlier result has expired in the meantime, this upload is the one that was committed.
     let was_there = answer.is_some() && committed.as_ref().ok() == answer.as_ref();
     if is_refused || was_there {
         take_back(context, upload.owner()).await;
@@ -92,8 +92,8 @@ pub async fn put_object<E: Env>(
     committed
 }
 
-/// Refuses what would be refused in the end, before its bytes are sent: a hint only. Returns what was written, where the
-/// same request wrote it before.
+/// Rejects a doomed write before its body is read. The commit checks again. Returns the earlier
+/// result if this request is a retry.
 async fn refuse_early<E: Env>(
     context: &ObjectContext<E>,
     change: &Change,
@@ -117,7 +117,7 @@ async fn refuse_early<E: Env>(
         if may && holds.is_ok() {
             return Ok(None);
         }
-        // What this peer knows may be old.
+        // Local state may be stale, so reject only after a linearizable read.
         if freshness == Freshness::Latest {
             if !may {
                 return Err(denied(&change.actor, &change.name));
@@ -128,10 +128,10 @@ async fn refuse_early<E: Env>(
     Ok(None)
 }
 
-/// Names what was uploaded, under the cluster's id of the request. What fails is left to the caller to take back.
+/// Commits an upload under the cluster-wide request ID. On failure, the caller rolls it back.
 ///
 /// # Errors
-/// As [`put_object`].
+/// See [`put_object`].
 pub(super) async fn commit<E: Env>(
     context: &ObjectContext<E>,
     change: Change,
@@ -150,8 +150,9 @@ pub(super) async fn commit<E: Env>(
     Ok(written)
 }
 
-/// Frees the blocks of an upload that was not committed, as far as peers can be reached; the rest is freed
-/// when its session is over. One that a name refers to stays: a change may have been carried out before the answer that refuses it.
+/// Frees an uncommitted upload's blocks on reachable peers. Garbage collection frees the rest when
+/// the session ends. A referenced upload is kept, because a write can be applied even though its
+/// retry is rejected.
 pub(super) async fn take_back<E: Env>(context: &ObjectContext<E>, upload: OwnerId) {
     let read = move |state: &dyn Source| query::upload_state(state, upload);
     match context.meta.read(Freshness::Latest, read).await {
@@ -163,10 +164,10 @@ pub(super) async fn take_back<E: Env>(context: &ObjectContext<E>, upload: OwnerI
     debug!(%upload, blocks = freed.blocks, "blocks of an upload without a name taken back");
 }
 
-/// Stores bytes without a name, to be found by their CID until somebody unpins them.
+/// Stores content without a key. It stays readable by CID until it is unpinned.
 ///
 /// # Errors
-/// As [`put_object`].
+/// See [`put_object`].
 pub async fn pin_content<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
@@ -192,12 +193,12 @@ pub async fn pin_content<E: Env>(
     }
 }
 
-/// Returns the failure of an answer that belongs to another question.
+/// Returns the error for a command result of the wrong type.
 pub(super) fn other_answer() -> Fault {
     Fault::new(Kind::Internal, "the cluster gave an answer of another kind")
 }
 
-/// Returns the failure of a change by somebody who may not make it.
+/// Returns the error for a write without permission.
 pub(super) fn denied(actor: &Actor, name: &ObjectName) -> Fault {
     let who = actor.user().map_or("this peer".to_owned(), |user| format!("user {user}"));
     Fault::new(Kind::Denied, format!("{who} may not write in bucket {}", name.bucket))

@@ -18,7 +18,7 @@ use crate::rpc::Rpc;
 use crate::store::Store;
 use crate::work::Work;
 
-/// For how long nothing in the background is sent to a peer that had no room: finding out costs it a block.
+/// How long repair skips a peer that reported a full disk. Each check costs a block transfer.
 const FULL_FOR: Duration = Duration::from_secs(120);
 
 /// Service handles for repair. Clones share the same services.
@@ -33,7 +33,7 @@ pub(crate) struct RepairContext<E: Env> {
     pub(crate) objects: Arc<ObjectContext<E>>,
     pub(crate) gc_metrics: GcMetrics,
     pub(crate) bugs: Bugs,
-    /// Peers that had no room, and until when that counts.
+    /// Peers that reported a full disk, and when each report expires.
     pub(crate) full: Arc<Mutex<BTreeMap<PeerId, Instant>>>,
 }
 
@@ -42,20 +42,20 @@ impl<E: Env> RepairContext<E> {
         ClusterContext { env: self.env.clone(), meta: self.meta.clone(), peers: self.peers.clone() }
     }
 
-    /// Notes that a peer had no room for a block.
+    /// Records that a peer rejected a block for lack of space.
     pub(super) fn note_full(&self, peer: PeerId) {
         let until = self.env.now().after(FULL_FOR);
-        // A panic elsewhere leaves it whole.
+        // A poisoned lock still holds consistent data.
         self.full.lock().unwrap_or_else(PoisonError::into_inner).insert(peer, until);
     }
 
-    /// Says whether a peer had no room a while ago.
+    /// Returns whether a peer recently reported a full disk.
     pub(super) fn is_full(&self, peer: PeerId) -> bool {
         let full = self.full.lock().unwrap_or_else(PoisonError::into_inner);
         full.get(&peer).is_some_and(|until| self.env.now() < *until)
     }
 
-    /// Returns what clients have seen of this peer.
+    /// Returns the client load and latency on this peer.
     pub(super) fn foreground(&self) -> Foreground {
         let (objects, rpc) = (&self.objects.metrics, self.rpc.metrics());
         Foreground {

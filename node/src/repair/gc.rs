@@ -1,8 +1,8 @@
-//! Freeing: blocks that no committed object and no upload in progress refers to any more.
+//! Garbage collection of blocks that no committed object or active upload references.
 //!
-//! Every peer looks through the owners of its own blocks and asks its own copy of the metadata about each. An
-//! owner that is dead there stays dead, however old that copy is (see `protocol::metadata`), so that no peer
-//! has to be asked, and a crash at any moment leaves only work to be done again. Never: frees by age alone.
+//! Each peer checks the owners of its blocks against its local metadata. A dead owner never comes
+//! back to life (see `protocol::metadata`), so stale metadata is safe and no coordination is
+//! needed. A crash only repeats work. Age alone never frees a block.
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ use super::RepairContext;
 use crate::env::Env;
 use crate::meta::Freshness;
 
-/// How often the owners are looked through at least: many cost a scan of the index.
+/// Longest interval between rounds. With many owners, a round scans the index.
 const ROUND_MAX: Duration = Duration::from_secs(600);
 
-/// And at most, however short the grace period is.
+/// Shortest interval between rounds, however short the grace period.
 const ROUND_MIN: Duration = Duration::from_secs(1);
 
 /// Garbage collection counters. Clones share the same values.
@@ -48,7 +48,7 @@ impl GcMetrics {
     }
 }
 
-/// Looks through the owners of this peer's blocks for as long as the peer runs.
+/// Collects garbage until the peer stops.
 pub(crate) async fn run_gc<E: Env>(context: RepairContext<E>) {
     loop {
         let pause = match round(&context).await {
@@ -62,10 +62,10 @@ pub(crate) async fn run_gc<E: Env>(context: RepairContext<E>) {
     }
 }
 
-/// Frees what is dead now, and returns the grace period.
+/// Frees the blocks of dead owners and returns the grace period.
 ///
 /// # Errors
-/// The store or the metadata cannot be read.
+/// Fails if the store or the metadata cannot be read.
 pub(super) async fn round<E: Env>(context: &RepairContext<E>) -> Result<Duration, Fault> {
     let mut after = None;
     loop {
@@ -82,11 +82,11 @@ pub(super) async fn round<E: Env>(context: &RepairContext<E>) -> Result<Duration
         after = Some(last);
     }
     let settings = context.meta.read(Freshness::Local, |state| query::settings(state)).await?;
-    // Before the cluster is known there is nothing to free, and nobody knows how soon there will be.
+    // The grace period is unknown until the cluster settings arrive, so check again soon.
     Ok(settings.map_or(ROUND_MIN, |settings| Duration::from_millis(settings.grace_ms)))
 }
 
-/// Returns which of these owners are dead, by this peer's copy of the metadata.
+/// Returns the owners that are dead according to the local metadata.
 pub(super) async fn dead_among<E: Env>(
     context: &RepairContext<E>,
     owners: Vec<OwnerId>,

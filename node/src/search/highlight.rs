@@ -1,6 +1,6 @@
-//! Saying which parts of the hits a query asked for.
+//! Highlights the parts of each hit that match the query.
 //!
-//! It is found out from the hits themselves, wherever they came from. Never: leaves a hit out.
+//! Highlights are computed from the hits themselves, whatever their source. No hit is dropped.
 
 use protocol::search::Query;
 
@@ -8,7 +8,7 @@ use super::Searched;
 use crate::env::Env;
 use crate::index::marks;
 
-/// Marks the hits of a search for this query.
+/// Adds highlights to the hits.
 pub(super) async fn mark<E: Env>(env: &E, query: Query, mut found: Searched) -> Searched {
     env.compute(move || {
         let all = marks(&query, found.hits.iter().map(|hit| &hit.document));

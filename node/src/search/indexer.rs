@@ -1,7 +1,7 @@
-//! The index that follows what the cluster agrees on.
+//! Keeps the search index in step with the replicated metadata, without ever delaying a write.
 //!
-//! One task follows. It looks again at what changed, and at everything after a start and after it missed something; each commit
-//! says up to which place of the log all is reflected. Owns what waits for the index. Never: holds up a write.
+//! The indexer rereads changed objects, and compares everything after startup or missed events.
+//! Each commit records the log position that the index reflects.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -21,16 +21,17 @@ use crate::env::Env;
 use crate::index::{Document, Id, Index, IndexChange, guarded};
 use crate::meta::{Effects, Freshness, Told};
 
-/// How long changes gather before the index takes them: a commit of it costs some 15 ms and a few files.
+/// How long changes are batched. An index commit takes about 15 ms and creates several files.
 const GATHER: Duration = Duration::from_secs(1);
 
-/// How long after a failure the same is tried again.
+/// Retry delay after a failed update.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// Changes of an index that is made anew between two commits: what a crash has done again, and what is not found meanwhile.
+/// Changes per commit during a rebuild. This bounds the work lost in a crash and the number of
+/// objects not yet searchable.
 const COMMIT_EVERY: usize = 50_000;
 
-/// Has the index follow for as long as the peer runs.
+/// Runs the indexer until the peer stops.
 pub(crate) async fn run_indexer<E: Env>(context: SearchContext<E>, search: Search) {
     let Some(index) = search.index.clone() else { return };
     index.monitor(&context.env);
@@ -50,12 +51,12 @@ struct Follower<E: Env> {
     search: Search,
     effects: Effects,
     backlog: Backlog,
-    /// Whether it wrote before: the first time there is nothing to wait for.
+    /// False until the first update, which skips the batching delay.
     has_begun: bool,
 }
 
 impl<E: Env> Follower<E> {
-    /// Waits for changes, and has the index reflect them.
+    /// Waits for changes and indexes them.
     async fn step(&mut self) -> ControlFlow<()> {
         if self.backlog.is_empty() {
             tokio::select! {
@@ -73,7 +74,7 @@ impl<E: Env> Follower<E> {
             self.gather(GATHER).await?;
         }
         self.has_begun = true;
-        // In this order: all that is below this place has been told by now.
+        // Read the position before draining events, so that all events below it are included.
         let position = self.context.meta.applied();
         while let Some(told) = self.effects.try_next() {
             self.note(Some(told))?;
@@ -85,7 +86,7 @@ impl<E: Env> Follower<E> {
             let mut write = pin!(write);
             loop {
                 tokio::select! {
-                    biased; // what changes meanwhile waits in a queue that others fill
+                    biased; // keep draining events so that their queue does not overflow
                     told = self.effects.next() => self.note(told)?,
                     outcome = &mut write => break outcome,
                 }
@@ -107,12 +108,12 @@ impl<E: Env> Follower<E> {
         }
     }
 
-    /// Listens for a while.
+    /// Consumes change events until the batching delay has passed.
     async fn gather(&mut self, time: Duration) -> ControlFlow<()> {
         let end = self.context.env.now().after(time);
         loop {
             tokio::select! {
-                biased; // as above
+                biased; // prefer events to the deadline
                 told = self.effects.next() => self.note(told)?,
                 () = self.context.env.sleep_until(end) => return ControlFlow::Continue(()),
             }
@@ -132,7 +133,7 @@ impl<E: Env> Follower<E> {
     }
 }
 
-/// Has the index reflect how these objects are now, and all that lies below a place of the log.
+/// Indexes the backlog and commits at log `position`.
 async fn write<E: Env>(
     context: SearchContext<E>,
     index: Index,
@@ -178,7 +179,7 @@ impl<E: Env> Writer<E> {
         self.on_index(move |index| index.commit(position)).await
     }
 
-    /// Has the index reflect how these objects are now.
+    /// Indexes the current state of these objects.
     async fn look_at(&self, names: Vec<ObjectName>) -> Result<(), Fault> {
         if names.is_empty() {
             return Ok(());
@@ -195,8 +196,8 @@ impl<E: Env> Writer<E> {
         self.change(changes).await
     }
 
-    /// Has the index reflect how everything is now: what it has in another version or not at all is put, and what only it has is
-    /// looked at again. Cost: a read of all names, and of all ids of the index.
+    /// Compares the whole index with the metadata. Missing and outdated documents are written, and
+    /// surplus ones are rechecked. This reads every key and every index ID.
     async fn look_at_all(&self) -> Result<(), Fault> {
         let position = self.on_index(Index::position).await?;
         let mut written = 0;
@@ -239,7 +240,8 @@ impl<E: Env> Writer<E> {
         self.compare(before, None, BTreeMap::new()).await.map(drop)
     }
 
-    /// Has the index reflect what there is behind one id and up to another. Returns how many of its documents were touched.
+    /// Synchronises the IDs after `after`, up to and including `last`. Returns the number of
+    /// documents touched.
     async fn compare(
         &self,
         mut after: Option<Id>,
@@ -263,7 +265,7 @@ impl<E: Env> Writer<E> {
                         let (bucket, key) = id.parts();
                         match (BucketName::new(bucket), ObjectKey::new(key)) {
                             (Ok(bucket), Ok(key)) => names.push(ObjectName { bucket, key }),
-                            // Not ours.
+                            // Not a valid object name.
                             (Err(_), _) | (_, Err(_)) => changes.push(IndexChange::Remove(id)),
                         }
                     }

@@ -1,8 +1,8 @@
-//! Searching: this cluster's objects and what other clusters publish, as this peer knows both.
+//! Search across this cluster's objects and the public objects of other clusters.
 //!
-//! Answers come from this peer's own indexes, at once, and say how old each cluster's part is; where a catalog is too large to be
-//! kept here, its cluster is asked beside that ([`ask`]). Owns what is known of the age of this cluster's index. Never: says that
-//! something exists.
+//! Results come from local indexes and report the age of each cluster's data, so a hit does not
+//! prove that an object still exists. Clusters whose catalogs are too large to store are queried in
+//! parallel (see `remote`).
 
 mod context;
 mod highlight;
@@ -37,21 +37,22 @@ pub(crate) use indexer::run_indexer;
 pub(crate) use metrics::SearchMetrics;
 pub use remote::Asked;
 
-/// Searches that run at a time: each takes a processor, which uploads and downloads need to hash.
+/// Concurrent searches. Each takes a core away from transfer hashing.
 const RUNNING_MAX: usize = 2;
 
-/// Searches that run or wait for their turn: beyond that another peer is quicker.
+/// Running and queued searches. Beyond this, another peer would respond sooner.
 const OPEN_MAX: usize = 64;
 
-/// Searches whose answers by other clusters are remembered, for so long: the pages of one search belong together, whoever is late.
+/// Size and lifetime of the remote result cache. It keeps the pages of a search consistent even if
+/// different clusters time out.
 const ANSWERED_MAX: NonZeroUsize = NonZeroUsize::new(8).expect("8 is not zero");
 /// See [`ANSWERED_MAX`].
 const ANSWERED_FOR: Duration = Duration::from_secs(60);
 
-/// When to ask again after `busy`.
+/// Retry delay sent with a `busy` response.
 const BUSY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Searches of this peer's indexes. Clones are handles to the same ones.
+/// A shared handle for searching this peer's indexes.
 #[derive(Clone, Debug)]
 pub struct Search {
     index: Option<Index>,
@@ -61,60 +62,61 @@ pub struct Search {
     answered: Arc<Mutex<LruCache<Asking, (Instant, Told)>>>,
 }
 
-/// What is asked, and which clusters may be.
+/// The query text and the candidate clusters.
 type Asking = (String, Vec<ClusterId>);
 
-/// How this cluster's index stands.
+/// The freshness of the local index.
 #[derive(Clone, Copy, Debug, Default)]
 struct Standing {
-    /// Whether it ever reflected all that this peer knew.
+    /// Whether the initial build has finished.
     is_built: bool,
-    /// Since when something waits that it does not reflect.
+    /// When the oldest unindexed change arrived.
     waits_since: Option<Instant>,
 }
 
-/// Which clusters a search is about, beside what its query says.
+/// The clusters to search. The query can narrow this further.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Scope {
-    /// All that are known.
+    /// All known clusters.
     #[default]
     All,
-    /// This one.
+    /// This cluster.
     Local,
-    /// Those of this name or id.
+    /// Clusters with this name or ID.
     Cluster(String),
 }
 
-/// One that was found.
+/// A search hit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FoundHit {
-    /// What is known of it.
+    /// The indexed metadata.
     pub document: Document,
-    /// How well it fits, beside others of the same search.
+    /// Relevance, comparable only within one search.
     pub score: f64,
-    /// Its cluster's place in [`Searched::clusters`].
+    /// Index of its cluster in [`Searched::clusters`].
     pub part: usize,
-    /// Which parts of it the query asked for.
+    /// The parts that match the query.
     pub marks: Vec<Mark>,
 }
 
 /// A cluster whose objects were searched.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// Which.
+    /// The cluster's ID.
     pub cluster: ClusterId,
-    /// Its name, for people.
+    /// Its display name.
     pub name: String,
-    /// How long ago all that it has was known here; `None`: that was never so.
+    /// Time since the local data was last known to be complete, or `None` if it never was.
     pub age: Option<Duration>,
-    /// How its peers can be reached; `None` for this cluster.
+    /// Its reachability, or `None` for the local cluster.
     pub reach: Option<Reach>,
-    /// What came of asking it; `None` for those whose entries are kept here, and where nothing is known to choose by.
+    /// The outcome of the remote query. `None` if its entries are stored locally or it has no
+    /// summary.
     pub asked: Option<Asked>,
 }
 
 impl Part {
-    /// Returns the part of another cluster.
+    /// Describes a remote cluster.
     #[must_use]
     pub fn of(known: Known, now: WallTime) -> Self {
         Self {
@@ -127,19 +129,19 @@ impl Part {
     }
 }
 
-/// What a search found.
+/// One page of search results.
 #[derive(Clone, Debug)]
 pub struct Searched {
-    /// The page, best first.
+    /// The hits, best first.
     pub hits: Vec<FoundHit>,
-    /// How many there are on all pages.
+    /// Hits across all pages.
     pub total: u64,
-    /// Whose objects were searched: this cluster first.
+    /// The clusters searched, starting with the local one.
     pub clusters: Vec<Part>,
 }
 
 impl Search {
-    /// Returns searches over an index of this cluster's objects, or ones that fail where a peer has none.
+    /// Creates a handle over the local index. Without an index, every search fails.
     pub(crate) fn over(index: Option<Index>) -> Self {
         Self {
             index,
@@ -151,16 +153,16 @@ impl Search {
     }
 
     fn standing(&self) -> MutexGuard<'_, Standing> {
-        // A panic elsewhere leaves it whole.
+        // A poisoned lock still holds consistent data.
         self.standing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Searches. Catalogs that had what was looked for count as used.
+    /// Runs a search and marks the catalogs that produced hits as used.
     ///
     /// # Errors
-    /// [`Kind::Invalid`] for a page beyond [`SEARCH_DEPTH_MAX`]; [`Kind::NotFound`] for a cluster that is not known;
-    /// [`Kind::Busy`] when too many are under way; [`Kind::Unavailable`] where a peer has no index; [`Kind::Internal`] when it
-    /// cannot be read.
+    /// [`Kind::Invalid`] for a page beyond [`SEARCH_DEPTH_MAX`], [`Kind::NotFound`] for an unknown
+    /// cluster, [`Kind::Busy`] if too many searches are running, [`Kind::Unavailable`] without an
+    /// index, and [`Kind::Internal`] if the index cannot be read.
     pub(crate) async fn search<E: Env>(
         &self,
         context: &SearchContext<E>,
@@ -184,7 +186,7 @@ impl Search {
         let _open = self.open.try_acquire().map_err(|_| {
             Fault::busy(format!("{OPEN_MAX} searches are under way at this peer"), BUSY_PAUSE)
         })?;
-        // Of several sources, the page is among the best of each.
+        // To merge several sources, fetch each one's top hits up to the end of the page.
         let is_alone = others.is_none();
         let first = if is_alone { page } else { Page { after: 0, limit: page.after + page.limit } };
         let beyond = remote::beyond(&wanted.others);
@@ -218,7 +220,7 @@ impl Search {
             .into_iter()
             .chain(wanted.others.into_iter().map(|known| Part::of(known, wall)))
             .map(|part| match parts.get(&part.cluster).copied() {
-                // What it answers is as it is now.
+                // A live response is current.
                 Some(Asked::Answered) => {
                     Part { asked: Some(Asked::Answered), age: Some(Duration::ZERO), ..part }
                 }
@@ -228,12 +230,13 @@ impl Search {
         let (total, own) = (found.total, context.meta.cluster());
         let hits = found.hits.into_iter().filter_map(|hit| {
             let cluster = hit.document.listed.as_ref().map_or(own, |(cluster, _)| *cluster);
-            // One that was forgotten this moment has none.
+            // Skip hits from a cluster that was just evicted.
             let part = clusters.iter().position(|part| part.cluster == cluster)?;
             Some(FoundHit { document: hit.document, score: hit.score, part, marks: Vec::new() })
         });
         let found = Searched { hits: hits.collect(), total, clusters };
-        // Who asks for everything says nothing of what is of use; and those who are asked could answer anything.
+        // Match-all queries do not show that a catalog is useful. Neither do live responses, which
+        // a cluster can tailor to the query.
         if !query.clauses.is_empty() {
             let kept = |hit: &&FoundHit| {
                 found.clusters.get(hit.part).is_some_and(|part| part.asked.is_none())
@@ -245,7 +248,7 @@ impl Search {
         Ok(mark(&context.env, query, found).await)
     }
 
-    /// Asks those of these clusters that promise most. `goes_on`: what they said to the same question a moment ago will do.
+    /// Queries remote clusters. With `goes_on`, recent results for the same query are reused.
     async fn ask<E: Env>(
         &self,
         context: &SearchContext<E>,
@@ -257,7 +260,7 @@ impl Search {
     ) -> Result<Told, Fault> {
         let Some(text) = query.for_others() else { return Ok(Told::default()) };
         let asking = (text, clusters.iter().map(|known| known.cluster).collect());
-        // A panic elsewhere leaves it whole.
+        // A poisoned lock still holds consistent data.
         let answered = || self.answered.lock().unwrap_or_else(PoisonError::into_inner);
         let now = context.env.now();
         if goes_on
@@ -273,7 +276,7 @@ impl Search {
         Ok(told)
     }
 
-    /// Searches these indexes, when it is their turn. Returns what each has.
+    /// Searches the local indexes under the concurrency limit and returns each one's results.
     async fn look<E: Env>(
         &self,
         context: &SearchContext<E>,
@@ -283,7 +286,7 @@ impl Search {
         wall: WallTime,
     ) -> Result<Vec<Found>, Fault> {
         let turn = Arc::clone(&self.running).acquire_owned().await;
-        // Whoever asked may go; the search goes on to its end, and so does its turn.
+        // Hold the permit until the search ends, even if the client disconnects.
         let search = move || {
             let found = guarded(|| match (own, others) {
                 (Some(own), Some((others, among))) => {
@@ -302,10 +305,10 @@ impl Search {
         context.env.compute(search).await
     }
 
-    /// Returns the versions of the public objects that fit best, for peers of other clusters.
+    /// Returns the versions of the best-matching public objects, for a remote cluster.
     ///
     /// # Errors
-    /// [`Kind::Busy`] while this peer does not know all names; [`Kind::Unavailable`] where it has no index.
+    /// [`Kind::Busy`] while the index is being built, and [`Kind::Unavailable`] without an index.
     async fn search_public<E: Env>(
         &self,
         context: &SearchContext<E>,
@@ -328,7 +331,7 @@ impl Search {
         let Standing { is_built, waits_since } = *self.standing();
         let silent = context.meta.silent_for();
         let age = waits_since.map_or(Duration::ZERO, |since| context.env.now().since(since));
-        // Who has heard of no leader since it started does not know what it missed before.
+        // A peer that has not reached a leader since startup cannot know how stale it is.
         let age = (is_built && context.meta.is_in_touch()).then(|| age.max(silent));
         Ok(Part { cluster: context.meta.cluster(), name, age, reach: None, asked: None })
     }
@@ -351,10 +354,10 @@ fn no_index() -> Fault {
     Fault::new(Kind::Unavailable, "this peer keeps no index of names")
 }
 
-/// The index of other clusters' entries, and in which of them to look; `None`: in all.
+/// The catalog index and the clusters to search in it, or `None` for all.
 type Others = (Index, Option<Vec<ClusterId>>);
 
-/// Returns one page of the best of all.
+/// Merges ranked results and returns one page.
 fn merge(found: impl Iterator<Item = Found>, page: Page) -> Found {
     let mut all = Found::default();
     for found in found {
@@ -369,13 +372,13 @@ fn merge(found: impl Iterator<Item = Found>, page: Page) -> Found {
     all
 }
 
-/// The clusters that a search is about.
+/// The clusters selected for a search.
 struct Clusters {
     own: bool,
     others: Vec<Known>,
 }
 
-/// Returns which clusters a search is about: by its scope, and by what its query says of clusters.
+/// Selects clusters by the scope and the query's cluster filters.
 fn wanted(query: &Query, scope: &Scope, here: &Part, known: &[Known]) -> Result<Clusters, Fault> {
     let named = |text: &str| -> Result<BTreeSet<ClusterId>, Fault> {
         let all = known.iter().map(|known| (known.cluster, known.name.as_str()));
@@ -403,7 +406,7 @@ fn wanted(query: &Query, scope: &Scope, here: &Part, known: &[Known]) -> Result<
         let Wanted::Cluster(text) = wanted else { continue };
         match (named(text), excludes) {
             (Ok(named), excludes) => all.retain(|cluster| named.contains(cluster) != *excludes),
-            // There is nothing of it to leave out.
+            // Excluding an unknown cluster has no effect.
             (Err(_), true) => {}
             (Err(unknown), false) => return Err(unknown),
         }

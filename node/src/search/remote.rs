@@ -1,7 +1,8 @@
-//! Asking clusters whose catalogs are too large to be kept here: those few that promise the best hits, for a second at most.
+//! Sends a query to clusters whose catalogs are too large to store locally.
 //!
-//! Whom to ask is decided by summaries ([`protocol::search`]). What they answer counts if their cluster signed it and it fits the
-//! query here, by the measure of this peer's own index. Never: waits for who is late; takes a score from others.
+//! Summaries select the few most promising clusters (see [`protocol::search`]), which have one
+//! second to respond. A hit counts only if its cluster signed it and it matches the query locally.
+//! Scores always come from the local index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,37 +21,39 @@ use crate::env::Env;
 use crate::federation::{self, Catalogs};
 use crate::index::{Document, Found, Index, Words, guarded};
 
-/// Contacts of one cluster that are asked, each so much later than the one before: most answer at once, and some are gone.
+/// Contacts tried per cluster, and the stagger between them. Most respond at once, but some are
+/// offline.
 const CONTACTS_MAX: usize = 3;
 /// See [`CONTACTS_MAX`].
 const NEXT_AFTER: Duration = Duration::from_millis(250);
 
-/// How the part of a cluster stands that has more than is kept here.
+/// How a search treated a cluster whose catalog is not stored locally.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asked {
-    /// It was asked, and answered.
+    /// It was queried and responded.
     Answered,
-    /// It did not answer in time; or not lately, so that nobody waited for it again.
+    /// It timed out, or was skipped because of recent timeouts.
     Late,
-    /// It was not asked: its summary says that others have better hits, or that it has none.
+    /// It was skipped because its summary predicts no hits, or worse hits than other clusters.
     PassedOver,
 }
 
-/// What came of asking.
+/// The combined results from remote clusters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Told {
     pub(super) found: Found,
-    /// Clusters with a summary here.
+    /// The outcome for each cluster that has a summary.
     pub(super) parts: BTreeMap<ClusterId, Asked>,
 }
 
-/// Returns the clusters that may have to be asked.
+/// Returns the clusters whose catalogs are too large to store.
 pub(super) fn beyond(known: &[Known]) -> Vec<Known> {
     known.iter().filter(|known| known.reach == Reach::TooLarge).cloned().collect()
 }
 
-/// Asks those of these clusters that promise most. Takes twice [`ROUTE_PATIENCE`] at most, and some milliseconds more than once in
-/// most cases. `running`: places of what takes a processor. `text`: the query as others are told it.
+/// Queries the most promising clusters. Selection and the requests may each take up to
+/// [`ROUTE_PATIENCE`], though selection usually takes milliseconds. `running` limits CPU use, and
+/// `text` is the query as sent to remote clusters.
 pub(super) async fn ask<E: Env>(
     context: &SearchContext<E>,
     catalogs: &Catalogs,
@@ -81,21 +84,21 @@ pub(super) async fn ask<E: Env>(
     };
     let choosing = async {
         let turn = Arc::clone(running).acquire_owned().await;
-        // It runs to its end, whoever waits for it.
+        // Hold the permit until the computation ends, even if the caller times out.
         let choose = move || (choose(), drop(turn)).0;
         context.env.compute(choose).await
     };
     let chosen = tokio::select! {
-        biased; // what is known at the last moment
+        biased; // prefer a result to the deadline
         chosen = choosing => chosen,
         () = context.env.sleep_until(now.after(ROUTE_PATIENCE)) => {
             debug!(clusters = parts.len(), "there was no time to choose whom to ask");
             return Ok(Told { parts, ..Told::default() });
         }
     };
-    // Those who are asked are not to blame for what came before.
+    // Time spent on selection does not count against the remote clusters.
     let end = context.env.now().after(ROUTE_PATIENCE);
-    // Whatever page is shown: which hits come before it follows from all of them.
+    // Request the same hits for every page, because a page's position depends on all of them.
     let limit = u32::try_from(SEARCH_HITS_MAX).unwrap_or(u32::MAX);
     let asked_at = context.env.now();
     let (mut asking, mut silent) = (FuturesUnordered::new(), BTreeSet::new());
@@ -116,14 +119,14 @@ pub(super) async fn ask<E: Env>(
     let (mut documents, mut promises) = (Vec::new(), Vec::new());
     loop {
         let (cluster, promised, answered_at, told) = tokio::select! {
-            biased; // what came in time counts
+            biased; // accept responses that arrived before the deadline
             answered = asking.next() => match answered {
                 Some(answered) => answered,
                 None => break,
             },
             () = context.env.sleep_until(end) => break,
         };
-        // Whoever promises most and is slow, or never there, would have every search wait.
+        // Track latency, or a promising but slow cluster would delay every search.
         catalogs.waited(cluster, answered_at.since(asked_at), answered_at);
         silent.remove(&cluster);
         match told {
@@ -136,7 +139,7 @@ pub(super) async fn ask<E: Env>(
                 debug!(%cluster, %err, "a cluster answers with what it did not sign");
                 catalogs.judge(cluster, 0, false, now);
             }
-            // Others had better be asked in its place.
+            // Prefer other clusters next time.
             None => catalogs.judge(cluster, 0, false, now),
         }
     }
@@ -156,17 +159,17 @@ pub(super) async fn ask<E: Env>(
         let listed =
             |document: &Document| document.listed.as_ref().is_some_and(|(of, _)| *of == cluster);
         let had = found.hits.iter().filter(|hit| listed(&hit.document)).count();
-        // Its summary may be of a while ago.
+        // Allow for a stale summary.
         catalogs.judge(cluster, had, had * 2 >= promised.min(limit) as usize, now);
         if had >= limit as usize {
-            // Only the best were told; there are more.
+            // The response was truncated, so estimate the rest from the summary.
             found.total += u64::from(promised).saturating_sub(had as u64);
         }
     }
     Ok(Told { found, parts })
 }
 
-/// Returns what a cluster told, if all of it is signed by it.
+/// Converts a cluster's entries to documents. Fails if any signature is invalid.
 async fn checked<E: Env>(
     context: &SearchContext<E>,
     known: &Known,
@@ -181,7 +184,7 @@ async fn checked<E: Env>(
     context.env.compute(check).await
 }
 
-/// Asks the contacts of a cluster, one after the other but not waiting for any. Returns the first answer.
+/// Sends staggered requests to a cluster's contacts and returns the first response.
 async fn ask_one<E: Env>(
     context: &SearchContext<E>,
     known: &Known,

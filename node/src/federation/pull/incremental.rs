@@ -1,7 +1,8 @@
-//! What changed in a catalog since this peer had all of it: one question, and more while not all that is new fits an answer.
+//! Incremental pull: requests the changes since the last complete pull, one page at a time.
 //!
-//! Entries are taken in the order of their sequences, so that after a pull that ended early the next one goes on behind what is
-//! there. Never: guesses; where the other side cannot tell what is gone, or it does not come out, catalogs are compared.
+//! Entries are applied in sequence order, so an interrupted pull resumes where it stopped. If the
+//! remote peer cannot list the removals or the digests disagree, the pull falls back to
+//! reconciliation.
 
 use protocol::catalog::{Answer, Entry, EntryId, Left, Question, SignedEntry, Standing, Tally};
 use tracing::debug;
@@ -16,11 +17,11 @@ impl Followed {
 }
 
 impl<E: Env> Puller<E> {
-    /// Takes what changed since this peer had what it has. Returns at which standing of the catalog it has all; `None` when that
-    /// takes a comparison.
+    /// Applies the changes and returns the catalog version reached, or `None` if reconciliation is
+    /// needed.
     pub(super) async fn follow(&mut self) -> Result<Option<Standing>, Stop> {
         let cluster = self.pull.cluster;
-        // Until all was taken nobody knows in short what is there.
+        // The cursor is invalid until the pull completes.
         let Followed { last: mut after, mut tally } = match self.followed.take() {
             Some(followed) => followed,
             None => Followed::of(&self.held().await?),
@@ -38,7 +39,8 @@ impl<E: Env> Puller<E> {
                 let Some(stays) = self.leave(&left, tally).await? else { return Ok(None) };
                 tally = stays;
             }
-            // Contacts may be at different ones: what was told is of the earliest at least.
+            // Contacts may be at different versions. The result is at least as recent as the
+            // oldest.
             let standing = first.map_or(told, |first| first.min(told));
             first = Some(standing);
             let entries = self.check(entries, after).await?;
@@ -65,7 +67,8 @@ impl<E: Env> Puller<E> {
         Ok(first)
     }
 
-    /// Lets go of what is gone, and returns what stays; `None` when that takes a comparison.
+    /// Removes withdrawn entries and returns the digest of the rest, or `None` if reconciliation is
+    /// needed.
     async fn leave(&mut self, left: &Left, had: Tally) -> Result<Option<Tally>, Stop> {
         match left {
             Left::All => Ok(Some(had)),
@@ -80,7 +83,7 @@ impl<E: Env> Puller<E> {
         }
     }
 
-    /// Returns the entries of an answer, which are its cluster's and in order behind the last one that was known.
+    /// Verifies that the entries are signed by the cluster and follow `after` in order.
     async fn check(
         &self,
         told: Vec<SignedEntry>,

@@ -1,8 +1,8 @@
-//! Changes of a range of an object, or of its end: new versions that share every unchanged leaf.
+//! Range writes and appends. The new version shares all unchanged leaves with the old one.
 //!
-//! A change is built on the version that is current when it begins, and holds only while that one still is. One that was
-//! overtaken is built again on the version that came between, if the client's condition holds of that too: its bytes are
-//! stored by then. Never: loses a change, or makes one twice; decides who was first; the metadata do.
+//! An edit is built on the current version and commits only if that version is still current. After
+//! a conflict it is rebuilt from its already stored bytes, provided that the client's precondition
+//! still holds. The metadata orders concurrent edits, and each applies exactly once.
 
 mod pieces;
 mod queue;
@@ -32,21 +32,20 @@ use crate::sessions::Upload;
 
 pub(super) use queue::Turns;
 
-/// How often a change is built before its client is told to come again. Of as many peers that change one object without
-/// a pause, one gets through at a time.
+/// Attempts before the client must retry. Under contention, one peer succeeds per round.
 const ATTEMPTS_MAX: u32 = 64;
 
-/// Where the bytes of an edit go.
+/// Where an edit writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EditAt {
-    /// From this byte on, over what is there.
+    /// Overwrite from this byte offset.
     Offset(u64),
-    /// Behind the last byte.
+    /// Append.
     End,
 }
 
 impl EditAt {
-    /// Returns where the bytes lie in what was written.
+    /// Returns the position of the request body in the new version.
     const fn place(self) -> Place {
         match self {
             Self::Offset(offset) => Place::From(offset),
@@ -55,15 +54,15 @@ impl EditAt {
     }
 }
 
-/// Bytes of a client.
+/// A request body.
 type Body = BoxStream<'static, Result<Bytes, Fault>>;
 
-/// Changes a range of an object, or its end: a new version that shares every unchanged leaf. Changes that race come one
-/// after the other, as far as the conditions of their clients hold.
+/// Overwrites a range of an object or appends to it, creating a new version. Concurrent edits apply
+/// one after another as long as their preconditions hold.
 ///
 /// # Errors
-/// As [`super::put_object`]; [`Kind::NotFound`] when there is no such object, [`Kind::Conflict`] when others were faster
-/// each time.
+/// See [`super::put_object`]. Also [`Kind::NotFound`] if the object does not exist, and
+/// [`Kind::Conflict`] if every attempt lost a race.
 pub async fn edit_object<E: Env>(
     context: &ObjectContext<E>,
     change: Change,
@@ -72,7 +71,7 @@ pub async fn edit_object<E: Env>(
     options: UploadOptions,
 ) -> Result<Written, Fault> {
     let attempts = attempts_of(&change, at)?;
-    // Not before its bytes are stored: a client that sends them slowly keeps nobody waiting.
+    // Join the queue only after the body is stored, so that a slow client blocks no other.
     let mut turn = None;
     let mut body: Body = Box::pin(source);
     let mut kept: Option<Overtaken> = None;
@@ -101,7 +100,7 @@ pub async fn edit_object<E: Env>(
     result
 }
 
-/// Returns the ids of the attempts that a change may have, the same ones when it is repeated.
+/// Returns the request ID of each possible attempt. A retried request gets the same IDs.
 fn attempts_of(change: &Change, at: EditAt) -> Result<Vec<RequestId>, Fault> {
     let Change { actor, request, name, precondition } = change;
     let offset = match at {
@@ -120,7 +119,7 @@ enum Attempt {
     Overtaken(Overtaken),
 }
 
-/// A change that somebody else was faster than. Its bytes lie in a file that got no name.
+/// An attempt that lost a race. Its bytes remain in an uncommitted file.
 struct Overtaken {
     upload: Upload,
     root: Cid,
@@ -129,7 +128,7 @@ struct Overtaken {
 }
 
 impl Overtaken {
-    /// Returns the bytes that the client sent.
+    /// Reads back the request body.
     async fn bytes<E: Env>(&self, context: &ObjectContext<E>) -> Result<Body, Fault> {
         if self.start == self.end {
             return Ok(Box::pin(stream::empty()));
@@ -142,7 +141,7 @@ impl Overtaken {
     }
 }
 
-/// Builds a change on the version that is current now, and has it committed if that one still is.
+/// Builds the edit on the current version and commits it if that version is still current.
 async fn attempt<E: Env>(
     context: &ObjectContext<E>,
     change: &Change,
@@ -212,7 +211,8 @@ async fn attempt<E: Env>(
     let ours = Overtaken { upload, root: uploaded.root.cid, start: offset, end };
     match committed {
         Ok(written) if written.root == ours.root => Ok(Attempt::Done(written)),
-        // Another time that it was asked for was faster, on another version or with other bytes.
+        // A duplicate of this request committed first, on another base version or with another
+        // body.
         Ok(written) => {
             let same = match ours.bytes(context).await {
                 Ok(body) => is_same(context, &name, written, at.place(), body).await,
@@ -234,19 +234,19 @@ async fn attempt<E: Env>(
     }
 }
 
-/// What is to be done about a change.
+/// The progress of an edit across its attempts.
 enum Next {
-    /// This attempt was not made yet.
+    /// This attempt has not been made yet.
     Attempt(RequestId),
-    /// One of them wrote this.
+    /// An attempt committed this version.
     Answered(Written),
-    /// One of them was refused for good.
+    /// An attempt failed permanently.
     Refused(Fault),
-    /// All of them were overtaken.
+    /// Every attempt lost a race.
     None,
 }
 
-/// Finds out how far a change has come, through whichever peers it was asked for.
+/// Looks up the progress of an edit, including attempts made through other peers.
 fn next_of(state: &dyn Source, attempts: &[RequestId]) -> Result<Next, SourceError> {
     for request in attempts {
         match answered(state, *request)? {

@@ -1,9 +1,7 @@
-//! A new version of a file that shares every unchanged leaf with the old one.
+//! Streams the pieces of an edited file to an upload, one at a time.
 //!
-//! Turns old leaves and new bytes into the pieces of an upload, as a stream: leaves before the change are
-//! kept by name, those it touches are cut anew from old bytes and new ones, the rest is kept again. Where the
-//! old file was cut every MiB, the new one has the CID of a fresh upload of the same bytes.
-//! Never: places a block; holds more than a piece.
+//! Untouched leaves are reused by CID. Touched leaves are rechunked from old and new bytes. If the
+//! old file used fixed 1 MiB chunks, the result has the same CID as a fresh upload.
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -17,25 +15,24 @@ use crate::env::Env;
 use crate::objects::upload::Piece;
 use crate::objects::{ObjectContext, Root, block, download};
 
-/// Pieces that wait for the upload: one it takes, one ready.
+/// Pieces buffered for the upload: one in use and one ready.
 const PIECES_MAX: usize = 2;
 
-/// What is changed: bytes from `offset` on are replaced by those that come, and the file grows where they
-/// go beyond its end.
+/// An overwrite starting at `offset`. The file grows if the new bytes extend past its end.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Edit {
     /// The old file.
     pub(super) root: Cid,
-    /// Its bytes.
+    /// Size in bytes.
     pub(super) size: u64,
-    /// Where the new bytes go; its size to append.
+    /// Start of the new bytes. Equal to `size` for an append.
     pub(super) offset: u64,
 }
 
 /// Returns the pieces of the new version.
 ///
 /// # Errors
-/// [`Kind::Invalid`] when the offset lies beyond the end.
+/// [`Kind::Invalid`] if the offset is past the end.
 pub(super) fn pieces<E: Env>(
     context: &ObjectContext<E>,
     edit: Edit,
@@ -60,7 +57,7 @@ pub(super) fn pieces<E: Env>(
     })))
 }
 
-/// The upload has gone: nobody wants the rest.
+/// The upload stopped reading.
 struct Unwanted;
 
 /// Why an edit ends early.
@@ -91,7 +88,7 @@ struct Editor<E: Env> {
 impl<E: Env> Editor<E> {
     async fn run(mut self, body: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin) {
         if let Err(End::Fault(fault)) = self.edit(body).await {
-            // An upload that has gone needs no reason.
+            // The upload may have stopped reading.
             drop(self.out.send(Err(fault)).await);
         }
     }
@@ -151,7 +148,7 @@ impl<E: Env> Editor<E> {
         }
     }
 
-    /// Passes on bytes of the old file.
+    /// Forwards a range of the old file.
     async fn copy(&self, start: u64, end: u64) -> Result<(), End> {
         if start >= end {
             return Ok(());

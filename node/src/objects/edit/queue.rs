@@ -1,7 +1,7 @@
-//! Turns: changes of one object that were overtaken go one after the other.
+//! Serialises the retries of conflicting edits to one object.
 //!
-//! Each peer has a line of its own for each object; between peers, the metadata decide. Never: keeps anybody waiting
-//! for longer than [`PATIENCE`]; whoever is tired goes without a turn.
+//! Each peer has its own queue per object, and the metadata arbitrates between peers. An edit that
+//! waits longer than [`PATIENCE`] proceeds without the lock.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,22 +12,22 @@ use tokio::sync::OwnedMutexGuard;
 
 use crate::env::Env;
 
-/// How long a change waits for those before it.
+/// How long an edit waits for those ahead of it.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 type Line = Arc<tokio::sync::Mutex<()>>;
 
-/// The lines of this peer: as many as changes under way at most. Clones share them.
+/// The per-object queues, at most one per active edit. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Turns(Arc<Mutex<BTreeMap<ObjectName, Line>>>);
 
 impl Turns {
     fn lines(&self) -> MutexGuard<'_, BTreeMap<ObjectName, Line>> {
-        // A panic elsewhere leaves a valid map: nothing inside can be half done.
+        // No update spans a possible panic, so a poisoned map is still valid.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a turn; none when it took too long.
+    /// Waits for the object's lock. Returns `None` on timeout.
     pub(super) async fn take<E: Env>(&self, env: &E, name: &ObjectName) -> Option<Turn> {
         let line = Arc::clone(self.lines().entry(name.clone()).or_default());
         let place = Place { turns: self.clone(), name: name.clone(), line: Arc::clone(&line) };
@@ -36,7 +36,7 @@ impl Turns {
     }
 }
 
-/// A place in a line. The last one to leave takes the line away.
+/// Membership in a queue. The last member to leave removes the queue.
 #[derive(Debug)]
 struct Place {
     turns: Turns,
@@ -47,14 +47,14 @@ struct Place {
 impl Drop for Place {
     fn drop(&mut self) {
         let mut lines = self.turns.lines();
-        // The map has one, this has one: nobody else is in line.
+        // Only the map and this entry hold the queue.
         if Arc::strong_count(&self.line) <= 2 {
             lines.remove(&self.name);
         }
     }
 }
 
-/// The right to change an object, among those of this peer that ask for it. Fields go in this order.
+/// The local lock on an object. Field order matters: the guard must drop first.
 #[derive(Debug)]
 pub(super) struct Turn {
     _guard: OwnedMutexGuard<()>,

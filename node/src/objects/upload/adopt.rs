@@ -1,9 +1,9 @@
-//! Content that the cluster holds already, kept on behalf of one more upload: every block of it is referred to by that
-//! upload on its write quorum.
+//! Adds an upload's references to content that the cluster already stores, on a write quorum for
+//! every block.
 //!
-//! What a client says of content it sent before is not believed: the blocks are looked for, from the root down, and are kept and
-//! what they say, or it is not. [`Audit`] says which are next and what they come to. Never: takes back what was referred to
-//! before; reads a leaf that its holders know the length of.
+//! The client's claims are not trusted: [`Audit`] walks the DAG from the root and checks every
+//! block. Leaves are read only if no replica reports their length. A failure leaves existing
+//! references in place.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -20,12 +20,12 @@ use crate::objects::{ObjectContext, Root, download};
 /// A block that was read.
 type Read = Result<(Cid, Bytes), Fault>;
 
-/// Keeps all blocks below `root`, itself included, on behalf of `owner`, and returns what they come to. Cost: a question to
-/// each holder for each block, and the bytes of every node that is no leaf.
+/// References `root` and all its descendants for `owner`, and returns the audited totals. This
+/// sends one request per block and replica, and reads every interior node.
 ///
 /// # Errors
-/// [`Kind::Conflict`] when a block lies nowhere, [`Kind::Invalid`] when it is not what it says or has too many nodes, and
-/// whatever keeps blocks from being kept on their write quorum.
+/// [`Kind::Conflict`] if a block is missing, [`Kind::Invalid`] if the DAG is inconsistent or too
+/// large, or the error that prevented a write quorum.
 pub(crate) async fn adopt<E: Env>(
     context: &ObjectContext<E>,
     owner: OwnerId,
@@ -62,7 +62,8 @@ impl<E: Env> Flow<E> {
             {
                 let (AuditStep::Read(cid) | AuditStep::Measure(cid)) = step;
                 self.offer(cid, CHUNK_BYTES, Held { bytes: None, _permit: None });
-                // A leaf that was placed a moment ago is not placed again, so that nobody says how long it is.
+                // A recently placed leaf is not claimed again, so no replica will report its
+                // length.
                 if matches!(step, AuditStep::Read(_)) || !self.is_under_way(&cid) {
                     reads.push(read(&self.context, cid));
                 }
@@ -70,9 +71,9 @@ impl<E: Env> Flow<E> {
             }
             let deadline = self.deadline();
             tokio::select! {
-                biased; // copies that are there, then deadlines, then what lies further down
+                biased; // finished writes, then deadlines, then DAG reads
                 Some(put) = self.puts.next(), if !self.puts.is_empty() => {
-                    // Every holder was asked for its bytes before that is said.
+                    // `NotFound` here means that no replica could supply the bytes.
                     if let Some(Put { input: UploadInput::Failed { cid, kind: Kind::NotFound, .. }, .. }) = put {
                         return Err(nowhere(cid));
                     }
@@ -81,7 +82,7 @@ impl<E: Env> Flow<E> {
                     {
                         match bytes_len {
                             Some(bytes) => audit.leaf(*cid, (*bytes).into()).map_err(false_word)?,
-                            // A peer of an earlier build.
+                            // Older builds do not report lengths.
                             None => reads.push(read(&self.context, *cid)),
                         }
                     }
@@ -105,7 +106,7 @@ impl<E: Env> Flow<E> {
         }
     }
 
-    /// Says whether a copy of a block is on its way.
+    /// Returns whether a write of this block is in flight.
     fn is_under_way(&self, cid: &Cid) -> bool {
         self.aborts.keys().any(|(other, _)| other == cid)
     }

@@ -1,6 +1,6 @@
-//! One copy of one block on its way to one peer.
+//! Writes one replica to a peer that the caller chose.
 //!
-//! A block is offered by name before its bytes are sent, where that may save something. Never: chooses the peer.
+//! Large blocks are first claimed by CID, which avoids sending bytes that the peer already has.
 
 use bytes::Bytes;
 use protocol::limits::BLOCK_REQUEST_TIMEOUT;
@@ -11,43 +11,43 @@ use crate::env::Env;
 use crate::objects::replica::other_answer;
 use crate::objects::{ObjectContext, Root, download};
 
-/// Blocks of this size and more are offered by name before they are sent: a question costs a message, and
-/// may save the bytes.
+/// Smallest block for which a claim is worth the extra round trip.
 const CLAIM_BYTES_MIN: usize = 64 << 10;
 
-/// What became of a claim.
+/// The result of a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Claimed {
-    /// The peer holds the block, which is referred to now.
+    /// The peer has the block and added the reference.
     Held {
-        /// How many bytes it has, by a peer that says so.
+        /// The block's size, if reported.
         bytes: Option<u32>,
     },
-    /// It does not.
+    /// The peer does not have the block.
     NotHeld,
 }
 
-/// A copy that is placed.
+/// A completed replica write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Placed {
     pub(crate) outcome: BlockOutcome,
-    /// How many bytes the block has, unless the peer that held it did not say.
+    /// The block's size, unless the peer already had it and did not report one.
     pub(crate) bytes_len: Option<u32>,
 }
 
-/// A copy to be placed.
+/// A replica to write.
 pub(crate) struct Copy<E: Env> {
     pub(crate) context: ObjectContext<E>,
     pub(crate) cid: Cid,
-    /// The bytes; `None` when the cluster holds the block, and they are fetched only where they are missing.
+    /// `None` if the cluster already stores the block. It is then fetched only if the target lacks
+    /// it.
     pub(crate) bytes: Option<Bytes>,
     pub(crate) owner: OwnerId,
-    /// Among which traffic it travels.
+    /// The traffic class.
     pub(crate) class: Class,
 }
 
 impl<E: Env> Copy<E> {
-    /// Has a peer hold the block.
+    /// Ensures that `peer` stores and references the block.
     pub(crate) async fn place(self, peer: PeerId) -> Result<Placed, Fault> {
         let worth_asking = self.bytes.as_ref().is_none_or(|bytes| bytes.len() >= CLAIM_BYTES_MIN);
         if worth_asking && let Claimed::Held { bytes } = self.claim(peer).await? {
@@ -61,7 +61,7 @@ impl<E: Env> Copy<E> {
         Ok(Placed { outcome: self.send(peer, bytes).await?, bytes_len })
     }
 
-    /// Gives a peer the bytes, which hash to the block's name, and returns when they are durable there.
+    /// Sends verified bytes to `peer` and returns once they are durable there.
     pub(crate) async fn send(&self, peer: PeerId, bytes: Bytes) -> Result<BlockOutcome, Fault> {
         let Self { context, cid, owner, class, .. } = self;
         if peer == context.peers.view().own() {
@@ -73,11 +73,11 @@ impl<E: Env> Copy<E> {
         Ok(outcome)
     }
 
-    /// Refers to the block on behalf of the owner if the peer holds it, and says whether it does.
+    /// Adds the owner's reference if `peer` already has the block.
     pub(crate) async fn claim(&self, peer: PeerId) -> Result<Claimed, Fault> {
         let Self { context, cid, owner, class, .. } = self;
         if peer == context.peers.view().own() {
-            // With its bytes at hand a put does the same in one step.
+            // With the bytes available, a local put does both steps at once.
             if self.bytes.is_some() {
                 return Ok(Claimed::NotHeld);
             }

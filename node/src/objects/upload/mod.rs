@@ -1,8 +1,8 @@
-//! Upload: a stream of bytes becomes blocks, and every block its copies.
+//! Splits a byte stream into blocks and replicates them.
 //!
-//! Owns one upload: its chunks being hashed, its blocks on their way. The machine
-//! [`protocol::transfer::Upload`] chooses targets and says when to acknowledge; the late copies go on after
-//! that. What a failed upload stored is released again. Never: holds more of the object than its window.
+//! [`protocol::transfer::Upload`] chooses the targets and decides when to acknowledge. Late
+//! replicas continue afterwards. A failed upload releases its blocks. Memory is bounded by the
+//! upload window.
 
 mod adopt;
 mod copy;
@@ -36,80 +36,80 @@ pub(super) use adopt::adopt;
 pub(crate) use copy::{Claimed, Copy, Placed};
 use relay::{Spread, Way};
 
-/// Chunks of one upload that are hashed at a time: more than there are cores to hash them on.
+/// Chunks hashed concurrently per upload: enough to keep the cores busy.
 const HASHING_MAX: usize = 4;
 
-/// What an uploader may choose.
+/// Options for an upload.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UploadOptions {
-    /// Copies of every block; the cluster's number when absent.
+    /// The replication factor, or `None` for the cluster's default.
     pub replicas: Option<ReplicaCount>,
-    /// How bytes are cut into chunks.
+    /// The chunking algorithm.
     pub chunker: Chunker,
 }
 
 /// An acknowledged upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Uploaded {
-    /// Its name.
+    /// Identifies the content.
     pub root: Root,
-    /// Distinct blocks it consists of.
+    /// Number of distinct blocks.
     pub blocks: u64,
 }
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// A part of what is uploaded, in its order.
+/// One element of an upload's input.
 #[derive(Clone, Debug)]
 pub(super) enum Piece {
-    /// The next bytes, cut as the chunker says.
+    /// Bytes to be chunked.
     Bytes(Bytes),
-    /// A leaf that the cluster holds already, cut where it was.
+    /// A leaf that the cluster already stores. Its boundaries are kept.
     Leaf {
-        /// Its name.
+        /// Identifies the content.
         cid: Cid,
-        /// Its bytes.
+        /// Size in bytes.
         bytes_len: u32,
     },
 }
 
-/// A leaf that has its name now: its bytes and the memory they are entitled to, or neither when the cluster
-/// holds it already.
+/// A hashed leaf. It carries its bytes and their memory permit, unless the cluster already stores
+/// it.
 struct Named {
     cid: Cid,
     bytes_len: u32,
     bytes: Option<(Bytes, OwnedSemaphorePermit)>,
 }
 
-/// A block until all its copies are placed.
+/// A block retained until all its replicas are written.
 struct Held {
     bytes: Option<Bytes>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-/// The end of a copy's way.
+/// The result of a replica write.
 struct Put {
     input: UploadInput,
-    /// How many bytes the block has, where that was told.
+    /// The block's size, if reported.
     bytes_len: Option<u32>,
 }
 
-/// What becomes of what its owner has when an upload fails.
+/// What happens to the owner's blocks when an upload fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnFailure {
-    /// It is released: the owner has nothing else.
+    /// Release them. The owner has no other content.
     Release,
-    /// It stays, with the parts that were acknowledged before, until the owner's lease ends.
+    /// Keep them, along with earlier parts, until the owner's lease ends.
     Keep,
 }
 
-/// Stores what `source` yields, on behalf of `owner`, and returns when it is acknowledged: every block durable on
-/// its write quorum, and on all its holders unless some are late. A dropped call leaves the upload to end by
-/// itself: with an error when its source ends so, else unacknowledged but whole.
+/// Stores `source` for `owner`. Returns once every block is durable on a write quorum, and on all
+/// replicas unless some are late. If the call is dropped, the upload continues until its source
+/// ends or fails.
 ///
 /// # Errors
-/// The source's own, or why a block could not be placed. What becomes of the rest says `on_failure`, as far as its
-/// holders can be reached.
+/// The source's error, or the reason a block could not be stored. `on_failure` then applies on the
+/// reachable peers.
 pub(super) async fn upload_pieces<E: Env>(
     context: &ObjectContext<E>,
     owner: OwnerId,
@@ -127,10 +127,10 @@ pub(super) async fn upload_pieces<E: Env>(
         .unwrap_or_else(|_| Err(Fault::new(Kind::Unavailable, "this peer is shutting down")))
 }
 
-/// Stores one block that a client made, as part of what `owner` uploads.
+/// Stores one client-built block for `owner`.
 ///
 /// # Errors
-/// [`Kind::Invalid`] when the bytes do not hash to `cid`, or why it could not be placed.
+/// [`Kind::Invalid`] if the bytes do not match `cid`, or the reason the block could not be stored.
 pub(super) async fn upload_block<E: Env>(
     context: &ObjectContext<E>,
     cid: Cid,
@@ -160,7 +160,7 @@ pub(super) async fn upload_block<E: Env>(
 
 struct Flow<E: Env> {
     context: ObjectContext<E>,
-    /// Among the transfers under way, or among those that wait for late copies.
+    /// A transfer slot, or a late-replica slot after acknowledgement.
     place: OwnedSemaphorePermit,
     owner: OwnerId,
     on_failure: OnFailure,
@@ -220,7 +220,7 @@ impl<E: Env> Flow<E> {
             let takes = self.machine.wants_more();
             let deadline = self.deadline();
             tokio::select! {
-                biased; // copies that arrived free memory; then deadlines; then chunks; new bytes last
+                biased; // finished writes free memory; then deadlines, hashed chunks and new input
                 Some(put) = self.puts.next(), if !self.puts.is_empty() => self.placed(put),
                 () = self.context.env.sleep_until(deadline.unwrap_or_default()), if deadline.is_some() => {
                     self.step(UploadInput::Tick);
@@ -270,7 +270,7 @@ impl<E: Env> Flow<E> {
         self.run_to_end(root, acknowledge).await;
     }
 
-    /// Waits for the acknowledgement, gives it, and stays until the last copy is placed or given up.
+    /// Acknowledges the upload when it is durable, then runs until every replica write has ended.
     async fn run_to_end(
         mut self,
         root: Root,
@@ -292,7 +292,7 @@ impl<E: Env> Flow<E> {
                 metrics.uploads.inc();
                 metrics.upload_bytes.inc_by(root.size);
                 debug!(cid = %root.cid, bytes = root.size, blocks = self.blocks, "upload acknowledged");
-                // A client that has gone needs no answer; what it uploaded stays.
+                // The blocks stay even if the client has disconnected.
                 drop(acknowledge.send(Ok(Uploaded { root, blocks: self.blocks })));
                 self.make_place();
             }
@@ -301,20 +301,20 @@ impl<E: Env> Flow<E> {
             }
             let deadline = self.deadline();
             tokio::select! {
-                biased; // copies that arrived, then deadlines
+                biased; // finished writes, then deadlines
                 Some(put) = self.puts.next(), if !self.puts.is_empty() => self.placed(put),
                 () = self.context.env.sleep_until(deadline.unwrap_or_default()), if deadline.is_some() => {
                     self.step(UploadInput::Tick);
                 }
                 else => {
-                    // Nothing under way and nothing to wait for: the machine has ended.
+                    // No writes and no deadline remain, so the state machine is done.
                     return;
                 }
             }
         }
     }
 
-    /// Leaves its place among the transfers to others, if it holds little for the copies that are late.
+    /// Frees the transfer slot if the late replicas need only a little memory.
     fn make_place(&mut self) {
         let bytes = self.held.values().filter_map(|held| Some(held.bytes.as_ref()?.len()));
         if bytes.sum::<usize>() <= TRANSFER_LATE_BYTES_MAX
@@ -328,7 +328,7 @@ impl<E: Env> Flow<E> {
         self.machine.next_deadline()
     }
 
-    /// Begins the hashing of a chunk, once there is memory for it.
+    /// Hashes a chunk once memory is available for it.
     fn hash(&self, bytes: Bytes) -> BoxFuture<Named> {
         let env = self.context.env.clone();
         let memory: Arc<Semaphore> = Arc::clone(&self.context.state.memory);
@@ -345,8 +345,8 @@ impl<E: Env> Flow<E> {
     fn leaf(&mut self, leaf: Named, builder: &mut FileBuilder) {
         let mut blocks = Vec::new();
         builder.leaf(leaf.cid, leaf.bytes_len, &mut blocks);
-        // At once: an upload that kept a chunk back, and its memory, while it waits for memory for the next one would
-        // stop all others that do the same.
+        // Offer the chunk immediately. Uploads that held one back while waiting for more memory
+        // could deadlock each other.
         let (bytes, permit) = leaf.bytes.unzip();
         self.offer(leaf.cid, leaf.bytes_len, Held { bytes, _permit: permit });
         self.interior(blocks);
@@ -359,7 +359,7 @@ impl<E: Env> Flow<E> {
         }
     }
 
-    /// Gives the machine a block to place.
+    /// Passes a block to the state machine for placement.
     fn offer(&mut self, cid: Cid, bytes_len: u32, held: Held) {
         let candidates = self.context.peers.view().candidates(&cid);
         self.blocks += 1;
@@ -370,7 +370,7 @@ impl<E: Env> Flow<E> {
         self.step(UploadInput::Block { cid, bytes_len, candidates });
     }
 
-    /// Takes the end of a put; a cancelled one has none.
+    /// Handles a finished write. `None` means that it was cancelled.
     fn placed(&mut self, put: Option<Put>) {
         if let Some(Put { input, .. }) = put {
             if let UploadInput::Stored { cid, peer } | UploadInput::Failed { cid, peer, .. } =
@@ -383,7 +383,7 @@ impl<E: Env> Flow<E> {
                     self.spread.stored(self.context.env.now(), cid, *peer);
                 }
             }
-            // The planted mistake is the one that a repeated answer provokes where answers are counted.
+            // The injected bug shows only when a response is duplicated.
             if self.context.bugs.has(Bug::CountTwice) && matches!(input, UploadInput::Stored { .. })
             {
                 self.step(input.clone());
@@ -418,8 +418,8 @@ impl<E: Env> Flow<E> {
         }
     }
 
-    /// Leaves the copies that a block lacks to the queue of work, where those who should have them are there but too busy. Who
-    /// is away gets its own once it is back, by comparison; so does one for which there is no room in the queue.
+    /// Queues repair jobs for assigned peers that are online but were too busy. Anti-entropy covers
+    /// offline peers, and jobs that do not fit in the queue.
     fn bring_later(&self, cid: Cid, bytes_len: u32, stored: Vec<PeerId>) {
         let view = self.context.peers.view();
         let holders = view.placement().replica_set(Partition::of(&cid));
@@ -431,7 +431,7 @@ impl<E: Env> Flow<E> {
         }
     }
 
-    /// Begins to place a copy.
+    /// Starts a replica write.
     fn put(&mut self, cid: Cid, peer: PeerId) {
         let Some(held) = self.held.get(&cid) else { return };
         self.touched.insert(peer);
@@ -472,16 +472,16 @@ impl<E: Env> Flow<E> {
         }));
     }
 
-    /// Takes back what was stored so far, where it is nobody else's, and says why.
+    /// Fails the upload and applies its [`OnFailure`] policy.
     async fn abandon(self, fault: Fault, acknowledge: oneshot::Sender<Result<Uploaded, Fault>>) {
         if fault.kind == Kind::Invalid {
-            // The client's doing: whoever sends nonsense must not fill the log.
+            // Bad client input must not flood the log.
             debug!(owner = %self.owner, err = %fault, "upload failed");
         } else {
             info!(owner = %self.owner, err = %fault, "upload failed");
         }
         self.context.metrics.uploads_failed.inc();
-        // Puts under way must end before the release, or their blocks would outlive it.
+        // Wait for writes in flight, or they could add references after the release.
         let mut puts = self.puts;
         while puts.next().await.is_some() {}
         if self.on_failure == OnFailure::Release {

@@ -1,7 +1,8 @@
-//! Who sends which copy of a block: the gateway the first one, whoever holds it the others, by jobs of the queue.
+//! Relays replicas between peers. The gateway sends the first replica of a block, and a peer that
+//! has it forwards the others as queue jobs.
 //!
-//! A copy whose way is not that of a job in time is sent by the gateway after all, so that nothing waits for a holder that is
-//! slow or gone. Never: chooses holders.
+//! If a relay times out, the gateway sends the replica itself, so a slow or offline peer cannot
+//! stall the upload. The upload state machine still chooses the targets.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +16,7 @@ use tracing::debug;
 use super::copy::{Copy, Placed};
 use crate::env::Env;
 
-/// What one upload knows of who holds its blocks besides this peer.
+/// Tracks which other peers hold each block of an upload.
 #[derive(Debug)]
 pub(super) struct Spread {
     rule: SpreadRule,
@@ -24,7 +25,7 @@ pub(super) struct Spread {
     seen: Seen,
 }
 
-/// What the copies of one upload that are on their way have seen of its holders.
+/// Latency observations shared by the replica writes of one upload.
 #[derive(Clone, Debug)]
 pub(super) struct Seen(Arc<Mutex<Patience>>);
 
@@ -34,24 +35,24 @@ impl Seen {
     }
 }
 
-/// A block that spreads from holder to holder.
+/// A block that is being relayed.
 #[derive(Debug, Default)]
 struct Spreading {
     bytes_len: u32,
-    /// Who gets it from the gateway.
+    /// The peer that receives it from the gateway.
     first: Option<PeerId>,
-    /// Who holds it and may bring it to others.
+    /// A peer that has it and can forward it.
     holder: Option<PeerId>,
-    /// Copies that wait for the first one.
+    /// Writes waiting for the first replica.
     waiting: Vec<oneshot::Sender<PeerId>>,
 }
 
-/// How one copy gets to its holder.
+/// How a replica reaches its target.
 #[derive(Debug)]
 pub(super) enum Way {
     /// The gateway sends it.
     Sent,
-    /// As soon as somebody holds the block, he brings it: `first`, if all goes well.
+    /// The first peer to store the block forwards it. Normally that is `first`.
     Brought { bytes_len: u32, first: PeerId, holder: oneshot::Receiver<PeerId> },
 }
 
@@ -61,7 +62,7 @@ impl Spread {
         Self { rule, offered_bytes: 0, blocks: BTreeMap::new(), seen }
     }
 
-    /// Notes a block of the upload.
+    /// Registers a block of the upload.
     pub(super) fn offered(&mut self, cid: Cid, bytes_len: u32) {
         if self.rule.applies(self.offered_bytes, bytes_len) {
             self.blocks.entry(cid).or_insert(Spreading { bytes_len, ..Spreading::default() });
@@ -69,7 +70,7 @@ impl Spread {
         self.offered_bytes = self.offered_bytes.saturating_add(bytes_len.into());
     }
 
-    /// Returns how the copy for another peer gets there.
+    /// Chooses the route to a remote peer.
     pub(super) fn way(&mut self, now: Instant, cid: &Cid, peer: PeerId) -> Way {
         let Some(block) = self.blocks.get_mut(cid) else { return Way::Sent };
         if block.holder.is_none() && self.seen.lock().is_slow(now, peer) {
@@ -81,25 +82,25 @@ impl Spread {
         }
         let (told, holder) = oneshot::channel();
         match block.holder {
-            // Whoever waits is there.
+            // The receiver is still in scope, so this cannot fail.
             Some(known) => _ = told.send(known),
             None => block.waiting.push(told),
         }
         Way::Brought { bytes_len: block.bytes_len, first, holder }
     }
 
-    /// Notes that another peer holds a block.
+    /// Records that a remote peer stored a block.
     pub(super) fn stored(&mut self, now: Instant, cid: &Cid, peer: PeerId) {
         let Some(block) = self.blocks.get_mut(cid) else { return };
         if self.seen.lock().is_slow(now, peer) {
             return;
         }
         block.holder.get_or_insert(peer);
-        // Whoever waited may have gone.
+        // A waiting write may have been cancelled.
         block.waiting.drain(..).for_each(|told| _ = told.send(peer));
     }
 
-    /// Notes that a peer did not take a block: whoever waits for it is sent the block instead.
+    /// Records a failed write. Writes that depended on it fall back to direct sends.
     pub(super) fn failed(&mut self, cid: &Cid, peer: PeerId) {
         if let Some(block) = self.blocks.get_mut(cid).filter(|block| block.first == Some(peer)) {
             block.first = None;
@@ -107,18 +108,18 @@ impl Spread {
         }
     }
 
-    /// Notes that nothing more is asked for a block.
+    /// Forgets a finished block.
     pub(super) fn done(&mut self, cid: &Cid) {
         self.blocks.remove(cid);
     }
 
-    /// Returns where a copy on its way notes and looks up what was seen.
+    /// Returns the shared latency observations.
     pub(super) fn seen(&self) -> Seen {
         self.seen.clone()
     }
 }
 
-/// Sends a copy to `peer`.
+/// Sends a replica directly to `peer`.
 pub(super) async fn send<E: Env>(
     copy: Copy<E>,
     peer: PeerId,
@@ -133,7 +134,7 @@ pub(super) async fn send<E: Env>(
     Ok(placed)
 }
 
-/// Has a copy brought to `peer` by whoever holds the block, or sends it.
+/// Relays a replica to `peer`, falling back to a direct send.
 pub(super) async fn bring<E: Env>(
     copy: Copy<E>,
     peer: PeerId,
@@ -144,7 +145,7 @@ pub(super) async fn bring<E: Env>(
     let env = copy.context.env.clone();
     let end = env.now().after(seen.lock().for_first());
     let holder = tokio::select! {
-        biased; // a holder beats a deadline that has just passed
+        biased; // prefer a stored replica to a deadline that has just passed
         holder = holder => holder.ok(),
         () = env.sleep_until(end) => {
             seen.lock().ran_out(env.now(), first);
@@ -156,7 +157,7 @@ pub(super) async fn bring<E: Env>(
     let begun = env.now();
     let end = begun.after(seen.lock().for_brought());
     let brought = tokio::select! {
-        biased; // as above
+        biased; // prefer events to the deadline
         brought = copy.context.work.do_now(job) => brought,
         () = env.sleep_until(end) => {
             seen.lock().ran_out(env.now(), holder);
@@ -191,7 +192,7 @@ mod tests {
         PeerId::from_public_key([number; 32])
     }
 
-    /// An upload whose every block spreads.
+    /// An upload that relays every block.
     fn spread() -> Spread {
         let rule = SpreadRule { after_bytes: 0, block_bytes_min: 0, ..SpreadRule::default() };
         Spread::new(rule)

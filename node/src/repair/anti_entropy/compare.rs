@@ -1,7 +1,6 @@
-//! Asking one other peer: in which partitions, and then in which rows, its inventory differs from this one's.
+//! Compares the local inventory with one peer's: first by partition, then by row.
 //!
-//! Rows of owners that are dead by this peer's metadata are passed over: they are about to be freed.
-//! Owns one comparison. Never: plans.
+//! Rows whose owners are dead in the local metadata are ignored, since they are about to be freed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,11 +18,11 @@ use super::inventory::{Snapshot, page};
 use crate::env::Env;
 use crate::repair::{RepairContext, gc};
 
-/// How long another peer may take with an answer: it may have to scan its store first. After a longer scan
-/// the next round finds it ready.
+/// Request timeout. The peer may need to scan its store first. If that takes longer, the result is
+/// ready for the next round.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Another peer, and what this one compares itself by.
+/// A peer and the local snapshot to compare it with.
 #[derive(Clone, Copy)]
 pub(super) struct Asking<'a, E: Env> {
     pub(super) context: &'a RepairContext<E>,
@@ -32,10 +31,10 @@ pub(super) struct Asking<'a, E: Env> {
 }
 
 impl<E: Env> Asking<'_, E> {
-    /// Returns the partitions that differ, of those that this peer is the steward of.
+    /// Returns the differing partitions among those that this peer coordinates.
     ///
     /// # Errors
-    /// [`Kind::Conflict`] when the other peer is at another epoch; whatever keeps it from answering.
+    /// [`Kind::Conflict`] if the other peer is at a different epoch, or the request's error.
     pub(super) async fn differing(&self) -> Result<Vec<Partition>, Fault> {
         let peer = self.peer;
         let (snapshot, env) = (self.snapshot.clone(), &self.context.env);
@@ -59,10 +58,10 @@ impl<E: Env> Asking<'_, E> {
         }
     }
 
-    /// Returns which of these partitions, at most [`INVENTORY_PARTITIONS_MAX`], differ.
+    /// Returns which of `partitions` (at most [`INVENTORY_PARTITIONS_MAX`]) differ.
     ///
     /// # Errors
-    /// As [`Self::differing`].
+    /// See [`Self::differing`].
     pub(super) async fn checked(&self, partitions: &[Partition]) -> Result<Vec<Partition>, Fault> {
         let question = check(&self.snapshot.view(), partitions);
         match self.ask(question).await? {
@@ -80,11 +79,11 @@ impl<E: Env> Asking<'_, E> {
         }
     }
 
-    /// Compares the rows of some partitions, and tells `findings` what is missing. Returns in which of them
-    /// the other peer lacks something that this one has.
+    /// Compares rows and records missing ones in `findings`. Returns the partitions in which the
+    /// other peer lacks a local row.
     ///
     /// # Errors
-    /// As [`Self::differing`]; what was found before is told.
+    /// See [`Self::differing`]. Findings recorded before the error remain.
     pub(super) async fn rows(
         &self,
         partitions: &[Partition],
@@ -126,7 +125,7 @@ impl<E: Env> Asking<'_, E> {
         Ok(lacking)
     }
 
-    /// Returns what is missing without the rows of dead owners.
+    /// Filters out the rows of dead owners.
     async fn wanted(&self, mut missing: Vec<Missing>) -> Result<Vec<Missing>, Fault> {
         let owners: BTreeSet<OwnerId> = missing.iter().map(|found| found.row.owner).collect();
         let owners: Vec<OwnerId> = owners.into_iter().collect();

@@ -1,8 +1,7 @@
-//! Letting go of partitions that others hold.
+//! Deletes surplus replicas once the assigned peers confirm that they hold them.
 //!
-//! What `protocol::repair::may_drop` allows is removed by the store, which compares each partition once more
-//! with what the others confirmed. Owns the confirmations of one round. Never: lets go of a part of a partition;
-//! relies on what was said at another epoch.
+//! `protocol::repair::may_drop` decides, and the store checks each partition again against the
+//! confirmed digest. Partitions are deleted whole. Confirmations last for one round and one epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,45 +20,42 @@ use crate::peers::View;
 use crate::repair::RepairContext;
 use crate::store::{Departed, Proviso};
 
-/// How this peer may let go of something.
 #[derive(Clone, Debug)]
 pub(super) struct Departing {
     pub(super) inventory: Inventory,
     pub(super) answers: Answers,
-    /// Not before: those who place blocks by an earlier topology still look for them here.
+    /// Evict no earlier than this, because peers on the previous topology still read from here.
     pub(super) from: Instant,
 }
 
-/// How many blocks this peer had found corrupt before its inventory was taken. The references to one more are in
-/// no inventory until it is written anew, so that nobody is asked for them meanwhile.
+/// The store's corruption count before the inventory was taken. A block found corrupt later is
+/// missing from inventories until it is rewritten, so no peer has confirmed its references.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CorruptBefore(pub(super) u64);
 
-/// What was said of some partitions that this peer should not hold.
+/// Confirmations for partitions that are no longer assigned to this peer.
 #[derive(Debug)]
 pub(super) struct Strays<'a> {
     pub(super) snapshot: &'a Snapshot,
-    /// Which, in order.
+    /// Sorted.
     pub(super) partitions: &'a [Partition],
     corrupt_before: CorruptBefore,
     confirmations: Confirmations,
-    /// Which start of each peer said so.
+    /// The incarnation in which each peer confirmed.
     incarnations: BTreeMap<PeerId, u64>,
 }
 
-/// What came of it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Outcome {
     pub(super) departed: Departed,
-    /// Whether some may go later, when others hold them or time has passed.
+    /// Whether more can be evicted after further confirmations or a delay.
     pub(super) is_open: bool,
 }
 
-/// A partition that may go, and what it held when others were asked.
+/// An evictable partition and its digest at the time of confirmation.
 type Going = (Partition, Bucket);
 
 impl<'a> Strays<'a> {
-    /// Returns that nobody said anything yet.
     pub(super) fn new(
         snapshot: &'a Snapshot,
         partitions: &'a [Partition],
@@ -69,7 +65,8 @@ impl<'a> Strays<'a> {
         Self { snapshot, partitions, corrupt_before, confirmations, incarnations }
     }
 
-    /// Notes that `peer`, asked at the time `asked` in the incarnation that was known then, holds all of those that it should, but `lacking`.
+    /// Records that `peer` holds all `shared` partitions except `lacking`. The time and the
+    /// incarnation are those at the start of the request.
     pub(super) fn confirm(
         &mut self,
         asked: Instant,
@@ -85,10 +82,10 @@ impl<'a> Strays<'a> {
         }
     }
 
-    /// Lets go of what may go.
+    /// Deletes the confirmed partitions.
     ///
     /// # Errors
-    /// Whatever keeps the store from removing it; some may be gone.
+    /// Returns the store's error. Some partitions may already be deleted.
     pub(super) async fn depart<E: Env>(
         &self,
         context: &RepairContext<E>,
@@ -102,18 +99,18 @@ impl<'a> Strays<'a> {
         if context.env.now() < departing.from || !self.is_agreed(context).await? {
             return Ok(Outcome { is_open: true, ..outcome });
         }
-        // An answer that was begun before a new topology is known here, and ends after this, would tell of what is
-        // gone by then, and others would let go in reliance on it.
+        // A response that started under the old topology and finished after the eviction would
+        // report deleted replicas, and other peers might then delete theirs.
         let Some(silence) = departing.answers.silence().await else { return Ok(outcome) };
         let (going, evidence) = self.going(context.env.now(), &mut outcome);
         let count = going.len() as u64;
         let proviso = proviso(context, evidence, self.corrupt_before, self.incarnations.clone());
         let departed = context.store.depart(going, proviso).await;
-        // Also after an error, which says little about what is gone.
+        // Invalidate after an error too, since it does not say what was deleted.
         departing.inventory.forget();
         drop(silence);
         outcome.departed = departed?;
-        // Those that are too large to go at once stay, however often somebody looks.
+        // Retrying does not help partitions that are too large to delete in one write.
         outcome.is_open |= outcome.departed.partitions + outcome.departed.too_large < count;
         debug!(
             epoch = self.snapshot.desired.epoch().0,
@@ -124,15 +121,15 @@ impl<'a> Strays<'a> {
         Ok(outcome)
     }
 
-    /// Says whether the cluster agreed on the topology that this goes by, and on none since. Until a peer has read
-    /// what was agreed on it places blocks by what it can see, one copy of each; it must drop none for that.
+    /// Returns whether the snapshot uses the latest committed topology. Until a peer has read it,
+    /// placement is provisional with one replica per block, which must never cause an eviction.
     async fn is_agreed<E: Env>(&self, context: &RepairContext<E>) -> Result<bool, Fault> {
         let agreed = context.meta.read(Freshness::Latest, |state| query::topologies(state)).await?;
         let latest = agreed.first().map(Topology::epoch);
         Ok(latest == Some(self.snapshot.desired.epoch()))
     }
 
-    /// Returns what may go, and why.
+    /// Returns the evictable partitions and the evidence for each.
     fn going(&self, now: Instant, outcome: &mut Outcome) -> (Vec<Going>, Vec<Evidence>) {
         let view = self.snapshot.view();
         let (mut going, mut reasons) = (Vec::new(), Vec::new());
@@ -143,7 +140,8 @@ impl<'a> Strays<'a> {
                     reasons.push(evidence);
                 }
                 Err(Keep::Unconfirmed(_)) => outcome.is_open = true,
-                // A change of who is there calls for a round of its own.
+                // These depend on membership and liveness, and a change there triggers its own
+                // round.
                 Err(Keep::Member | Keep::StandsIn | Keep::TooFew) => {}
             }
         }
@@ -151,13 +149,14 @@ impl<'a> Strays<'a> {
     }
 }
 
-/// Returns the start of a peer that is running, as far as is known.
+/// Returns a peer's last known incarnation.
 pub(super) fn incarnation(view: &View, peer: PeerId) -> Option<u64> {
     view.peers().get(&peer).map(|info| info.incarnation)
 }
 
-/// Returns what all of this evidence asks for in the moment of removal: the same topology, the same peers there, none of which is known
-/// to have been started anew since, that it is not too old, and that all references were there to be asked for.
+/// Builds the condition that the store checks at the moment of deletion: the topology is unchanged,
+/// the confirming peers are online and have not restarted, the evidence has not expired, and no new
+/// corruption has hidden a reference.
 fn proviso<E: Env>(
     context: &RepairContext<E>,
     evidence: Vec<Evidence>,

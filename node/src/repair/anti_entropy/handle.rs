@@ -1,4 +1,4 @@
-//! What the rest of the program holds of healing.
+//! The handle to the anti-entropy task.
 
 use std::time::Duration;
 
@@ -9,16 +9,16 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::HealMetrics;
 
-/// Questions of other peers that wait to be answered: one from each peer of a large cluster.
+/// Queued inventory requests: one per peer in a large cluster.
 const QUESTIONS_MAX: usize = 256;
 
-/// Clients that wait to hear how repair stands.
+/// Queued status requests.
 const LOOKS_MAX: usize = 16;
 
-/// When to ask again after `busy`.
+/// Retry delay sent with a `busy` response.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// A question of another peer about this one's inventory.
+/// An inventory request from another peer.
 #[derive(Debug)]
 pub(super) struct Asked {
     pub(super) from: PeerId,
@@ -26,7 +26,7 @@ pub(super) struct Asked {
     pub(super) reply: oneshot::Sender<Result<Bytes, Fault>>,
 }
 
-/// Healing at this peer. Clones are handles to the same one.
+/// A shared handle to anti-entropy on this peer.
 #[derive(Clone, Debug)]
 pub struct Heal {
     questions: mpsc::Sender<Asked>,
@@ -35,7 +35,7 @@ pub struct Heal {
     metrics: HealMetrics,
 }
 
-/// What the handles were told, and the tasks take up once they run.
+/// The receiving ends of the handle's channels.
 #[derive(Debug)]
 pub(crate) struct HealInbox {
     pub(super) questions: mpsc::Receiver<Asked>,
@@ -45,7 +45,7 @@ pub(crate) struct HealInbox {
 }
 
 impl Heal {
-    /// Returns a handle before there is anything behind it: others may ask a peer that is not ready yet.
+    /// Creates the handle before the task starts, because requests can arrive during startup.
     pub(crate) fn new() -> (Self, HealInbox) {
         let (questions, asked) = mpsc::channel(QUESTIONS_MAX);
         let (looks, looked) = mpsc::channel(LOOKS_MAX);
@@ -56,10 +56,12 @@ impl Heal {
         (Self { questions, looks, calls, metrics }, inbox)
     }
 
-    /// Answers a question of another peer: bytes of [`protocol::repair::Question`] and [`protocol::repair::Answer`].
+    /// Takes an encoded [`protocol::repair::Question`] and returns an encoded
+    /// [`protocol::repair::Answer`].
     ///
     /// # Errors
-    /// [`Kind::Busy`] when too many wait; [`Kind::Invalid`] when it is no question; what keeps the store from being read.
+    /// [`Kind::Busy`] if the queue is full, [`Kind::Invalid`] if the request is malformed, or the
+    /// store's error.
     pub async fn answer(&self, from: PeerId, body: Bytes) -> Result<Bytes, Fault> {
         let (reply, answer) = oneshot::channel();
         self.questions.try_send(Asked { from, body, reply }).map_err(|error| match error {
@@ -71,23 +73,23 @@ impl Heal {
         answer.await.map_err(|_| stopping())?
     }
 
-    /// Has this peer compare itself with the others soon.
+    /// Requests an anti-entropy round soon.
     pub fn call(&self) {
-        // A call that waits already is as good as another one.
+        // One pending trigger is enough.
         self.calls.try_send(()).ok();
     }
 
-    /// Returns how repair stands in the partitions that this peer sees to.
+    /// Returns the repair status of the partitions that this peer coordinates.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::Unavailable`] during shutdown.
     pub async fn status(&self) -> Result<RepairStatus, Fault> {
         let (reply, status) = oneshot::channel();
         self.looks.send(reply).await.map_err(|_| stopping())?;
         status.await.map_err(|_| stopping())
     }
 
-    /// Returns what is counted, to be registered.
+    /// Returns the metrics.
     #[must_use]
     pub fn metrics(&self) -> &HealMetrics {
         &self.metrics

@@ -1,6 +1,6 @@
-//! This peer's inventory in short, and who should hold what: made when somebody needs it.
+//! Computes the local inventory summary and the desired placement on demand.
 //!
-//! One task owns both, so that there is one scan of the store at a time, whoever waits for it. Never: asks another peer.
+//! One task owns both, so at most one scan of the store runs at a time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,23 +20,23 @@ use crate::env::Env;
 use crate::repair::RepairContext;
 use crate::store::{Rows, RowsWanted, Store};
 
-/// How old a summary may be that answers others: an asker's few questions come within that time.
+/// Maximum age of a summary used in responses. One comparison's requests arrive within this time.
 const AGE_MAX: Duration = Duration::from_secs(5);
 
-/// How many times longer than its scan took a summary is good for: scans take a tenth of the time at most.
+/// A summary also stays valid for this multiple of its scan time, which caps scanning at 10%.
 const AGE_SCANS: u32 = 10;
 
 /// Rows added to a summary at a time.
 const SCAN_ROWS: usize = 4096;
 
-/// Answers to who should hold what that are remembered, each as large as a placement at most. Askers
-/// see mostly the same ones away.
+/// Cached desired placements, each at most the size of a placement table. Few are needed, because
+/// peers mostly agree on which are offline.
 const DESIRED_MAX: usize = 3;
 
-/// Those who wait for a summary.
+/// Queued snapshot requests.
 const WAITING_MAX: usize = 64;
 
-/// What this peer held, and who should hold what.
+/// The local inventory and the desired placement at one point in time.
 #[derive(Clone, Debug)]
 pub(super) struct Snapshot {
     pub(super) own: PeerId,
@@ -45,18 +45,18 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Returns it as the machines want it.
+    /// Borrows the snapshot for `protocol::repair`.
     pub(super) fn view(&self) -> View<'_> {
         View { own: self.own, desired: &self.desired, summary: &self.summary }
     }
 }
 
-/// How new a summary has to be.
+/// How recent a summary must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Age {
-    /// Made from now on.
+    /// Scanned after the request.
     Fresh,
-    /// A few seconds do not matter.
+    /// May be a few seconds old.
     Recent,
 }
 
@@ -67,11 +67,11 @@ struct Wanted {
     reply: oneshot::Sender<Result<Snapshot, Fault>>,
 }
 
-/// A handle to the task. Clones are handles to the same one.
+/// A shared handle to the inventory task.
 #[derive(Clone, Debug)]
 pub(super) struct Inventory {
     wanted: mpsc::Sender<Wanted>,
-    /// How often something was let go of.
+    /// Number of evictions so far.
     departures: Arc<AtomicU64>,
 }
 
@@ -92,15 +92,15 @@ impl Inventory {
         Self { wanted, departures }
     }
 
-    /// Forgets what was seen before: this peer let go of something, and must not say that it has it.
+    /// Invalidates the cached summary after an eviction, so that deleted replicas are not reported.
     pub(super) fn forget(&self) {
         self.departures.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Returns what this peer holds, and who should hold what in that scope.
+    /// Returns the local inventory and the desired placement for `scope`.
     ///
     /// # Errors
-    /// [`Kind::Conflict`] when this peer is at another epoch; whatever keeps the store from being read.
+    /// [`Kind::Conflict`] if this peer is at a different epoch, or the store's error.
     pub(super) async fn snapshot(&self, scope: Scope, age: Age) -> Result<Snapshot, Fault> {
         let (reply, snapshot) = oneshot::channel();
         self.wanted.send(Wanted { scope, age, reply }).await.map_err(|_| stopping())?;
@@ -111,11 +111,11 @@ impl Inventory {
 struct Keeper<E: Env> {
     context: RepairContext<E>,
     metrics: HealMetrics,
-    /// The latest summary, when its scan began, and after how many departures.
+    /// The latest summary, with the time and eviction count at the start of its scan.
     latest: Option<(Instant, u64, Arc<Summary>)>,
     departures: Arc<AtomicU64>,
     age_max: Duration,
-    /// The latest last.
+    /// Oldest first.
     desired: VecDeque<Arc<Desired>>,
 }
 
@@ -123,7 +123,7 @@ impl<E: Env> Keeper<E> {
     async fn run(mut self, mut inbox: mpsc::Receiver<Wanted>) {
         while let Some(Wanted { scope, age, reply }) = inbox.recv().await {
             let snapshot = self.snapshot(scope, age).await;
-            // Whoever asked may have given up.
+            // The requester may have timed out.
             drop(reply.send(snapshot));
         }
     }
@@ -145,7 +145,7 @@ impl<E: Env> Keeper<E> {
             return Err(Fault::new(Kind::Conflict, detail));
         }
         let made = self.context.env.compute(move || Arc::new(Desired::new(placement, scope))).await;
-        // What was of an earlier epoch is not asked for any more.
+        // Earlier epochs are no longer requested.
         self.desired.retain(|desired| desired.epoch() == epoch);
         if self.desired.len() >= DESIRED_MAX {
             self.desired.pop_front();
@@ -178,7 +178,7 @@ impl<E: Env> Keeper<E> {
     }
 }
 
-/// Returns the summary of all that is held.
+/// Scans the store into a summary.
 async fn scan<E: Env>(context: &RepairContext<E>) -> Result<Summary, Fault> {
     let (mut summary, mut after) = (Summary::with_bugs(context.bugs), None);
     loop {
@@ -196,7 +196,7 @@ async fn scan<E: Env>(context: &RepairContext<E>) -> Result<Summary, Fault> {
     }
 }
 
-/// Returns a page of this peer's rows of some partitions.
+/// Returns a page of local rows from the given partitions.
 pub(super) async fn page<E: Env>(
     store: &Store<E>,
     partitions: Vec<Partition>,
@@ -204,7 +204,7 @@ pub(super) async fn page<E: Env>(
 ) -> Result<Page, Fault> {
     let partitions: Arc<[Partition]> = partitions.into();
     let mut found = Vec::new();
-    // One more than fit tells that there are more.
+    // Read one extra row to detect whether more follow.
     while found.len() <= INVENTORY_ROWS_MAX {
         let limit = INVENTORY_ROWS_MAX + 1 - found.len();
         let wanted = RowsWanted { partitions: Some(Arc::clone(&partitions)), after, limit };

@@ -1,6 +1,4 @@
-//! Who is away, as this peer sees it, and whether that calls for a round.
-//!
-//! Owns since when they are. Never: says who is a member.
+//! Tracks how long peers have been offline and decides when that requires a round.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,12 +10,12 @@ use protocol::{Instant, PeerId};
 
 use crate::peers::View;
 
-/// Follows the peers of the topology.
+/// Tracks the liveness of the peers in the topology.
 #[derive(Debug)]
 pub(super) struct Watch {
     absences: Absences,
     seen: Seen,
-    /// As [`Seen::present`], also of those who have gone away since.
+    /// Like [`Seen::present`], but includes peers that have since gone offline.
     starts: BTreeMap<PeerId, u64>,
     scope: Scope,
 }
@@ -26,32 +24,32 @@ pub(super) struct Watch {
 #[derive(Clone, Debug, Default)]
 struct Seen {
     epoch: Epoch,
-    /// Those who are there, each with what tells one of its starts from others.
+    /// Online peers and their incarnations.
     present: BTreeMap<PeerId, u64>,
     absent: BTreeSet<PeerId>,
 }
 
 impl Seen {
-    /// Returns who was away and is no more.
+    /// Returns the peers that are no longer offline in `now`.
     fn back<'a>(&'a self, now: &'a Self) -> impl Iterator<Item = &'a PeerId> {
         self.absent.difference(&now.absent)
     }
 }
 
 impl Watch {
-    /// Returns that nothing was seen yet; who is away for longer than `away` is replaced.
+    /// Creates a tracker that replaces peers offline for longer than `away`.
     pub(super) fn new(away: Duration) -> Self {
         let absences = Absences::new(away);
         Self { absences, seen: Seen::default(), starts: BTreeMap::new(), scope: Scope::default() }
     }
 
-    /// Returns what to compare by now.
+    /// Returns the scope for the next comparison.
     pub(super) fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// Takes what is known of the peers, and says whether inventories are to be compared: blocks belong elsewhere, or
-    /// somebody came back, who may lack something.
+    /// Updates from the peer table. Returns whether a round is needed, because placement changed or
+    /// a returning peer may have missed writes.
     pub(super) fn look(&mut self, now: Instant, view: &View) -> bool {
         let topology = view.placement().topology();
         let mut seen = Seen { epoch: topology.epoch(), ..Seen::default() };
@@ -68,7 +66,7 @@ impl Watch {
     }
 
     fn take(&mut self, now: Instant, seen: Seen) -> bool {
-        // Who is no member any more is not waited for either.
+        // This also clears peers that left the cluster.
         for peer in self.seen.back(&seen) {
             self.absences.seen(now, *peer);
         }
@@ -78,7 +76,7 @@ impl Watch {
         let mut has_returned = self.seen.back(&seen).next().is_some();
         self.starts.retain(|peer, _| seen.present.contains_key(peer) || seen.absent.contains(peer));
         for (peer, start) in &seen.present {
-            // It may have been away too short for anybody to see.
+            // A restart may be too quick for failure detection to notice.
             if self.starts.insert(*peer, *start).is_some_and(|before| before != *start) {
                 self.absences.restarted(now, *peer);
                 has_returned = true;
@@ -107,7 +105,7 @@ mod tests {
 
     use super::{Seen, Watch, replaced};
 
-    /// Sees peers that are there, each with its start, and peers that are not.
+    /// Feeds the tracker online peers with their incarnations, and offline peers.
     fn look(
         watch: &mut Watch,
         seconds: u64,
@@ -125,7 +123,7 @@ mod tests {
     #[test]
     fn who_starts_again_and_again_is_replaced_until_it_stays() {
         let watch = &mut Watch::new(Duration::from_secs(600));
-        // One ends a minute after each start; the other is started again every six minutes.
+        // Peer 7 crashes a minute after each start. Peer 8 restarts every six minutes.
         for seconds in (0..=1_200).step_by(60) {
             let rarely = (8, seconds / 360);
             look(watch, seconds, &[(7, seconds), rarely], &[], 1);

@@ -1,37 +1,37 @@
-//! What repair counts.
+//! Repair metrics.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
 use crate::repair::jobs::Restored;
 
-/// Counters of one peer: what it copied, as the one that does the job, and what it compared. Clones count together.
+/// Counters for the copies and comparisons that this peer performed. Clones share the same values.
 #[derive(Clone, Debug, Default)]
 pub struct HealMetrics {
-    /// Blocks that a peer got, this one or another, by this one's doing.
+    /// Blocks that this peer copied, to itself or to another peer.
     pub blocks: Counter,
-    /// Their bytes.
+    /// Bytes in those blocks.
     pub bytes: Counter,
-    /// References that a peer got to blocks that it held.
+    /// References restored on peers that already had the block.
     pub references: Counter,
-    /// Jobs in the background that failed.
+    /// Failed background jobs.
     pub failures: Counter,
-    /// Comparisons with all other peers that came to their end.
+    /// Completed anti-entropy rounds.
     pub rounds: Counter,
-    /// Those in which somebody could not be compared with.
+    /// Rounds that did not reach every peer.
     pub rounds_incomplete: Counter,
-    /// Scans of the inventory.
+    /// Inventory scans.
     pub scans: Counter,
-    /// Partitions that this peer let go of, since others hold them.
+    /// Surplus partitions deleted.
     pub dropped_partitions: Counter,
-    /// Blocks that it does not hold any more for that.
+    /// Blocks deleted with those partitions.
     pub dropped_blocks: Counter,
-    /// Their bytes.
+    /// Bytes in those blocks.
     pub dropped_bytes: Counter,
 }
 
 impl HealMetrics {
-    /// Counts what a job came to that sent so many bytes.
+    /// Records the result of a job that sent `bytes`.
     pub(crate) fn note(&self, restored: Restored, bytes: u64) {
         match restored {
             Restored::Block => {

@@ -1,12 +1,15 @@
-//! Healing: lost copies come back without anyone asking.
+//! Anti-entropy: finds and restores missing replicas automatically.
 //!
-//! One task per peer (`task`) looks who is away (`watch`), and after every change that matters, and every ten
-//! minutes ([`HealSettings`]), runs a `round`: it compares its `inventory` with those of the others (`ask`; they
-//! `answer`), plans, and puts what is to be copied into the queue of work, from which whoever has time does it. What differs,
-//! what is copied first and how fast is decided by `protocol::repair`. Owns the plan and the summary of the inventory, which is not kept up to date as blocks come and
-//! go: whoever needs one scans the store, at a cost of O(references), a few seconds old at most for answers. A peer
-//! that should not hold something any more gives it to those who lack it, and drops it once all who should hold
-//! it do (`depart`). Never: removes a block that fewer others hold than should.
+//! One `task` per peer tracks `liveness` and runs a `round` after each relevant change and every
+//! ten minutes (see [`HealSettings`]). A round compares the local `inventory` with the other peers'
+//! (`compare`, `server`) and queues copy jobs, which any idle peer may run. `protocol::repair`
+//! decides what differs, and the order and rate of copying.
+//!
+//! The inventory summary is not maintained incrementally. It comes from a scan of the store, which
+//! is linear in the number of references, and responses reuse it for a few seconds.
+//!
+//! A peer hands off surplus replicas and deletes them only after every assigned peer confirms that
+//! it has the block (`evict`).
 
 mod compare;
 mod evict;

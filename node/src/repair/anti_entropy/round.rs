@@ -1,7 +1,5 @@
-//! One round: this peer compares itself with all others, concludes what is to be copied, and lets go of what others
-//! hold in its stead.
-//!
-//! Owns what it found. Never: copies.
+//! One anti-entropy round: compares inventories with all peers, lists the replicas to copy, and
+//! evicts confirmed surplus replicas. The copying happens elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,31 +20,29 @@ use crate::env::Env;
 use crate::repair::RepairContext;
 use crate::store::Departed;
 
-/// Peers that a steward compares itself with at a time: whoever is slow holds up the others no longer than itself.
+/// Peers compared concurrently, so that a slow one does not delay the rest.
 const COMPARED_MAX: usize = 8;
 
-/// Whoever gave no answer for so long is not asked again in the same round. Others who refuse, being busy or at another topology,
-/// say so at once, and may have the next answer.
+/// A peer that fails after this long is skipped for the rest of the round. A quick rejection (busy,
+/// or a different epoch) may not recur, so that peer is tried again.
 const SILENT: Duration = Duration::from_secs(10);
 
-/// What a survey found to lack waits for no more than this until strays are handed over: others have their turn in a later round.
+/// How long handoffs may delay the repairs that a survey found. The rest wait for a later round.
 const HAND_OVER_BESIDE: Duration = Duration::from_secs(5);
 
-/// What a round goes by.
 #[derive(Clone, Debug)]
 pub(super) struct Terms {
-    /// By what it goes.
+    /// The epoch and the offline peers.
     pub(super) scope: Scope,
-    /// How long each other peer may take with each part of it: with saying where it differs, with what it has there, and as one that others
-    /// hand over to.
+    /// Time allowed per peer for each phase: partition comparison, row comparison and handoff.
     pub(super) patience: RoundPatience,
-    /// Where the last survey of this scope had found as much as is remembered, or somebody was not asked any more.
+    /// Where the previous survey of this scope stopped, at its row limit or after a peer failed.
     pub(super) from: Option<Place>,
-    /// Whether there is room for more by now.
+    /// Whether to survey. False while the plan has no room for more repairs.
     pub(super) looks: bool,
 }
 
-/// How long each peer may take yet.
+/// The remaining time allowed for each peer.
 struct TimeLeft<'a, E: Env> {
     env: &'a E,
     each: Duration,
@@ -62,7 +58,8 @@ impl<'a, E: Env> TimeLeft<'a, E> {
         self.taken.get(&peer).is_some_and(|taken| *taken >= self.each)
     }
 
-    /// Waits for what a peer is asked, for as long as it may take yet. What it told before stays told.
+    /// Awaits a request within the peer's remaining time. Findings recorded before a timeout
+    /// remain.
     async fn wait<T: Send>(
         &mut self,
         peer: PeerId,
@@ -76,39 +73,39 @@ impl<'a, E: Env> TimeLeft<'a, E> {
     }
 }
 
-/// What a round found.
+/// The result of a round.
 #[derive(Debug)]
 pub(super) struct Round {
-    /// By what it went.
+    /// The placement that the round used.
     pub(super) desired: Arc<Desired>,
-    /// What lacks where this peer is the steward.
+    /// Missing replicas in the partitions that this peer coordinates.
     pub(super) repairs: Vec<Repair>,
-    /// Partitions that this peer should not hold, in order, and what it has to hand over of them.
+    /// Partitions stored here but assigned elsewhere, sorted.
     pub(super) strays: Vec<Partition>,
-    /// Those of them that others were asked about.
+    /// The surplus partitions that were compared.
     pub(super) asked_about: BTreeSet<Partition>,
-    /// See [`Self::strays`].
+    /// Replicas to copy out of the surplus partitions.
     pub(super) hand_overs: Vec<Repair>,
-    /// Whether everybody who is there was compared with.
+    /// Whether every online peer was compared.
     pub(super) is_complete: bool,
-    /// Who did not answer for [`SILENT`].
+    /// Peers that did not respond for [`SILENT`].
     pub(super) silent: BTreeSet<PeerId>,
-    /// Whether there was more than is remembered.
+    /// Whether the findings exceeded the row limit.
     pub(super) is_cut: bool,
-    /// What this peer is the steward of and did not look into as a whole.
+    /// Coordinated partitions that were not fully examined.
     pub(super) rest: Remainder,
-    /// How long the scan of the own store took: what the round cost, others' patience aside.
+    /// Duration of the local scan: the round's cost, excluding time spent waiting for peers.
     pub(super) scan: Duration,
-    /// What this peer let go of.
+    /// What was evicted.
     pub(super) departed: Departed,
-    /// Whether it may let go of more soon.
+    /// Whether more may be evicted soon.
     pub(super) is_open: bool,
 }
 
-/// Runs a round. Cost: a scan of the own store, and of each other one unless that was done a moment ago.
+/// Runs a round. This scans the local store, and each other peer scans unless it just did.
 ///
 /// # Errors
-/// Whatever keeps the own store from being read.
+/// Fails if the local store cannot be read.
 pub(super) async fn round<E: Env>(
     context: RepairContext<E>,
     departing: Departing,
@@ -142,7 +139,8 @@ pub(super) async fn round<E: Env>(
     Ok(round)
 }
 
-/// As a steward: compares with everybody who is there, and looks into what differs, the least redundant first.
+/// Compares the coordinated partitions with every online peer and examines the differences, least
+/// redundant first.
 async fn survey<E: Env>(
     context: &RepairContext<E>,
     snapshot: &Snapshot,
@@ -198,7 +196,7 @@ async fn survey<E: Env>(
             let asking = Asking { context, snapshot, peer: *peer };
             let asked = context.env.now();
             let rows = patience.wait(*peer, asking.rows(differing, &mut findings)).await;
-            // Nobody waits for it again in this round.
+            // Skip a failed peer for the rest of the survey.
             refused.extend(rows.is_err().then_some(*peer));
             note(round, &mut findings, *peer, rows.map(drop), context.env.now().since(asked));
         }
@@ -209,8 +207,7 @@ async fn survey<E: Env>(
     }
 }
 
-/// As one that should not hold something: asks those who should whether they have it, and lets go of what all of
-/// them have.
+/// Checks surplus partitions with their assigned peers and evicts those that all of them hold.
 async fn hand_over<E: Env>(
     context: &RepairContext<E>,
     snapshot: &Snapshot,
@@ -222,7 +219,7 @@ async fn hand_over<E: Env>(
     let held = snapshot.summary.partitions().map(|(partition, _)| partition);
     let is_stray = |partition: &Partition| !desired.should_hold(*partition, snapshot.own);
     let strays: Vec<Partition> = held.filter(is_stray).collect();
-    // Those that cannot be let go of now take the time of whoever is slow: others have their turn another time.
+    // Shuffle, so that partitions stuck on a slow peer do not use up the time in every round.
     let mut parts: Vec<&[Partition]> = strays.chunks(INVENTORY_PARTITIONS_MAX).collect();
     context.env.prng().shuffle(&mut parts);
     let begun = context.env.now();
@@ -284,8 +281,8 @@ async fn hand_over<E: Env>(
     round.strays = strays;
 }
 
-/// Says whether there is another topology by now. Nobody answers what is asked by this one any more, and waiting for
-/// those who are silent would only hold up the next round.
+/// Returns whether the topology has changed. Peers reject requests for the old epoch, and waiting
+/// for unresponsive ones would only delay the next round.
 fn is_outdated<E: Env>(context: &RepairContext<E>, snapshot: &Snapshot) -> bool {
     context.peers.view().placement().topology().epoch() != snapshot.desired.epoch()
 }

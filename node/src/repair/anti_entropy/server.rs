@@ -1,7 +1,7 @@
-//! Answering what other peers ask about this one's inventory.
+//! Serves inventory requests from other peers.
 //!
-//! While this peer lets go of something, nothing is answered: no answer tells of what goes in the same moment.
-//! Never: believes anything that they say; an answer tells what is here.
+//! Responses pause during an eviction, so none reports a replica that is being deleted. A request
+//! never changes local state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,26 +16,26 @@ use super::inventory::{Age, Inventory, Snapshot, page};
 use crate::env::Env;
 use crate::repair::RepairContext;
 
-/// Questions answered at a time: each reads the index or computes for some milliseconds.
+/// Requests served concurrently. Each reads the index or computes for a few milliseconds.
 const ANSWERS_MAX: u32 = 8;
 
-/// The places of those who are answered. Clones are handles to the same ones.
+/// Limits concurrent responses and lets an eviction pause them. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct Answers(Arc<Semaphore>);
 
 impl Answers {
-    /// Returns that nobody is being answered.
     pub(super) fn new() -> Self {
         Self(Arc::new(Semaphore::new(ANSWERS_MAX as usize)))
     }
 
-    /// Returns once nobody is being answered; nobody is until the result is dropped. `None` when this peer stops.
+    /// Waits for responses in progress and blocks new ones until the permit is dropped. Returns
+    /// `None` on shutdown.
     pub(super) async fn silence(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.0).acquire_many_owned(ANSWERS_MAX).await.ok()
     }
 }
 
-/// Answers for as long as the peer runs.
+/// Serves requests until the peer stops.
 pub(super) async fn serve<E: Env>(
     context: RepairContext<E>,
     inventory: Inventory,
@@ -46,7 +46,7 @@ pub(super) async fn serve<E: Env>(
         let Ok(place) = Arc::clone(&answers.0).acquire_owned().await else { return };
         let (context, inventory) = (context.clone(), inventory.clone());
         context.env.clone().spawn("heal.answer", async move {
-            // Whoever asked may have given up.
+            // The requester may have timed out.
             drop(reply.send(answer(&context, &inventory, from, &body).await));
             drop(place);
         });
@@ -69,10 +69,10 @@ async fn answer<E: Env>(
     let plain = Scope { epoch, absent: BTreeMap::new() };
     let scope = question.scope().cloned().unwrap_or_else(|| plain.clone());
     let is_bare = match &question {
-        // Rows are read from the store itself.
+        // Rows come directly from the store.
         Question::Rows { .. } => true,
         Question::All { .. } | Question::Groups { .. } | Question::Check { .. } => {
-            // At another epoch there is nothing to tell but that.
+            // On an epoch mismatch, the response contains only the epoch.
             scope.epoch != epoch
         }
     };

@@ -1,23 +1,22 @@
-//! When a peer repairs.
+//! Anti-entropy settings.
 
 use std::time::Duration;
 
 use protocol::limits::{REPAIR_AWAY, REPAIR_INTERVAL, REPAIR_SETTLE};
 
-/// How patient a peer is with differences.
+/// Delays and intervals for anti-entropy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HealSettings {
-    /// How long a peer has to be away before others take its place.
+    /// How long a peer must be offline before its blocks are re-replicated.
     pub away: Duration,
-    /// How long a difference has to last before it is repaired.
+    /// How long a difference must persist before it is repaired.
     pub settle: Duration,
-    /// Time between two comparisons that nothing calls for.
+    /// Interval between rounds when no event triggers one.
     pub interval: Duration,
 }
 
 impl HealSettings {
-    /// Returns the settings of a peer for which others are lost after `away`: who waits for less than the usual time
-    /// until a peer counts as lost does not wait for longer until a difference counts as one.
+    /// Returns the defaults with the given offline timeout, which also caps the settling time.
     #[must_use]
     pub fn with_away(away: Duration) -> Self {
         Self { away, settle: REPAIR_SETTLE.min(away), interval: REPAIR_INTERVAL }

@@ -1,6 +1,6 @@
-//! How repair stands: at this peer, and in its cluster.
+//! Repair status of this peer and of the cluster.
 //!
-//! Each partition is seen to by one peer, so that the sum over all of them is the cluster's. Owns nothing. Never: repairs.
+//! Each partition has one repair coordinator, so the cluster's status is the sum over its peers.
 
 use std::time::Duration;
 
@@ -16,16 +16,16 @@ use crate::objects::replica::other_answer;
 use crate::repair::{RepairContext, Scrub};
 use crate::work::Work;
 
-/// How long another peer may take to say how it stands: a client waits.
+/// Timeout for a peer's status. It is short because a client is waiting.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Peers that are asked at a time.
+/// Peers contacted concurrently.
 const ASKED_MAX: usize = 64;
 
-/// Returns how repair stands in the partitions that this peer sees to, and how its scrub stands.
+/// Returns this peer's scrub progress and the repair status of the partitions that it coordinates.
 ///
 /// # Errors
-/// [`Kind::Unavailable`] when the peer shuts down.
+/// [`Kind::Unavailable`] during shutdown.
 pub async fn repair_status(heal: &Heal, scrub: &Scrub, work: &Work) -> Result<RepairStatus, Fault> {
     let status = heal.status().await?;
     let (_, letters) = work.look().await?;
@@ -34,8 +34,8 @@ pub async fn repair_status(heal: &Heal, scrub: &Scrub, work: &Work) -> Result<Re
     Ok(RepairStatus { scrub: scrub.progress().await?, copies_given_up, ..status })
 }
 
-/// Adds to what this peer says what all others say that are there. Who gives no answer is missing in the sum, which says then that
-/// there may be more.
+/// Adds the status of all other online peers to the local one. If a peer does not respond, the sum
+/// is marked as incomplete.
 pub(crate) async fn cluster_repair_status<E: Env>(
     context: &RepairContext<E>,
     mut together: RepairStatus,

@@ -1,6 +1,6 @@
-//! The task that owns the plan: begins rounds when they are due, and puts repairs into the queue of work.
+//! The anti-entropy task: owns the repair plan, starts rounds and queues repair jobs.
 //!
-//! Never: waits for another peer itself; rounds and jobs go on beside it.
+//! Rounds and jobs run concurrently with its loop, so it never blocks on another peer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,13 +29,13 @@ use crate::env::Env;
 use crate::repair::RepairContext;
 use crate::work::LetterWish;
 
-/// How often this peer looks who is there.
+/// How often peer liveness is checked.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// Rounds in a row that may end since the index is damaged: one bad read may have been chance.
+/// Consecutive rounds that may fail on a corrupt index. A single bad read may be transient.
 const UNREADABLE_MAX: u32 = 3;
 
-/// The job of a repair, and how it ended; stopped when it is not wanted any more.
+/// A repair job, aborted if it is no longer needed.
 type Job = Abortable<BoxFuture<'static, (RepairId, Result<(), Fault>)>>;
 
 struct Healer<E: Env> {
@@ -46,26 +46,27 @@ struct Healer<E: Env> {
     watch: Watch,
     next: Rounds,
     plan: Plan,
-    /// Partitions that this peer should not hold, in order.
+    /// Partitions stored here but assigned elsewhere, sorted.
     strays: Vec<Partition>,
     meter: Meter,
     /// At most one.
     rounds: FuturesUnordered<BoxFuture<'static, Result<Round, Fault>>>,
     jobs: FuturesUnordered<Job>,
-    /// How to stop each of them that is wanted.
+    /// Abort handles of the jobs that are still needed.
     aborts: BTreeMap<RepairId, AbortHandle>,
-    /// Whether a round has to show that the repairs of the last one came to something.
+    /// Whether another round must verify the last round's repairs.
     is_to_confirm: bool,
     is_cut: bool,
-    /// Rounds in a row that ended since this peer's index is damaged.
+    /// Consecutive rounds that failed on a corrupt index.
     unreadable: u32,
-    /// Where the next survey goes on, while the same peers are there.
+    /// Where the next survey resumes if the scope is unchanged.
     goes_on: Option<(Scope, Place)>,
-    /// Whether somebody came or went since the last one began: the next one begins with what is most urgent.
+    /// Whether liveness changed since the last round began. If so, the next survey restarts with
+    /// the most urgent partitions.
     begins_anew: bool,
 }
 
-/// Heals for as long as the peer runs.
+/// Runs anti-entropy until the peer stops.
 pub(crate) async fn run_anti_entropy<E: Env>(
     context: RepairContext<E>,
     settings: HealSettings,
@@ -106,9 +107,9 @@ pub(crate) async fn run_anti_entropy<E: Env>(
         healer.begin_round(now);
         let wake = healer.begin_jobs(now).map_or(next_look, |at| at.min(next_look));
         tokio::select! {
-            biased; // what is done makes room; clients who look are few; the clock last, since all of these set it
+            biased; // completions free slots; status requests are rare; all of them can move the timer
             Some(ended) = healer.jobs.next(), if !healer.jobs.is_empty() => {
-                // One that was stopped is of no interest any more.
+                // Ignore aborted jobs.
                 if let Ok((id, outcome)) = ended {
                     healer.ended(id, outcome);
                 }
@@ -117,7 +118,7 @@ pub(crate) async fn run_anti_entropy<E: Env>(
                 healer.surveyed(outcome);
             }
             Some(look) = looks.recv() => {
-                // A client that has gone needs no answer.
+                // The client may have disconnected.
                 drop(look.send(healer.status()));
             }
             Some(()) = calls.recv() => healer.next.call(healer.context.env.now()),
@@ -127,7 +128,7 @@ pub(crate) async fn run_anti_entropy<E: Env>(
 }
 
 impl<E: Env> Healer<E> {
-    /// Looks who is there.
+    /// Checks liveness and the topology, and schedules a round if needed.
     fn look(&mut self, now: Instant) {
         let epoch = self.watch.scope().epoch;
         if self.watch.look(now, &self.context.peers.view()) {
@@ -197,7 +198,7 @@ impl<E: Env> Healer<E> {
         }
         let own = self.context.peers.view().own();
         let is_own = |partition| desired.steward(partition) == Some(own);
-        // Where somebody could not be compared with, what was found to lack before may lack still.
+        // After an incomplete round, earlier findings may still be valid.
         let is_own = |partition| is_complete && is_own(partition) && !rest.contains(partition);
         let lacking = self.plan.update(now, is_own, repairs);
         let was_asked = |partition| is_complete && asked_about.contains(&partition);
@@ -205,7 +206,7 @@ impl<E: Env> Healer<E> {
         let is_anothers = |partition| desired.is_up_to_another(partition, own);
         let left = Updated { bytes_brought: 0, ..self.plan.update(now, is_anothers, Vec::new()) };
         for Updated { stopped, bytes_brought } in [lacking, to_give, left] {
-            // Of a round that remembered only a part nobody knows what was brought.
+            // After a truncated round, a repair missing from the findings may not have completed.
             self.meter.copied(now, if is_cut { 0 } else { bytes_brought });
             for abort in stopped.iter().filter_map(|id| self.aborts.remove(id)) {
                 abort.abort();
@@ -217,7 +218,7 @@ impl<E: Env> Healer<E> {
         let progress =
             if is_complete { &self.metrics.rounds } else { &self.metrics.rounds_incomplete };
         progress.inc();
-        // Until what was found is repaired, nobody knows whether it can be.
+        // Finding repairs is not progress, because they may turn out to be impossible.
         let has_advanced =
             (is_complete && found == 0 && !is_cut && !is_open) || departed.partitions > 0;
         let is_unfinished = !is_complete || is_open;
@@ -228,22 +229,23 @@ impl<E: Env> Healer<E> {
         }
     }
 
-    /// Forgets the copies that this peer gave up and that others see to.
+    /// Discards dead-letter copy jobs that another peer now coordinates.
     fn leave_letters(&self, desired: Arc<Desired>) {
         let (work, own) = (self.context.work.clone(), self.context.peers.view().own());
         self.context.env.spawn("heal.letters", async move {
-            // It may be shutting down.
+            // The peer may be shutting down.
             let Ok((_, letters)) = work.look().await else { return };
             for job in letters.iter().map(|letter| &letter.job) {
                 if Restore::is_left_to_another(&job.spec, &desired, own) {
-                    // Somebody may have settled it meanwhile.
+                    // The job may already have been retried or discarded.
                     work.settle_letter(job.id.number, LetterWish::Forget).await.ok();
                 }
             }
         });
     }
 
-    /// Ends this peer once its damaged index has kept it from seeing to its partitions for a while: others do so when it has gone.
+    /// Stops this peer if a corrupt index keeps blocking repair, so that other peers take over its
+    /// partitions.
     fn note_unreadable(&mut self, fault: &Fault) {
         self.unreadable = if fault.kind == Kind::Corrupt { self.unreadable + 1 } else { 0 };
         if self.unreadable >= UNREADABLE_MAX && self.context.cluster().can_be_spared() {
@@ -251,7 +253,7 @@ impl<E: Env> Healer<E> {
         }
     }
 
-    /// Puts as many repairs into the queue as it may, and returns when the next one may begin, if there is room for one.
+    /// Queues the repairs that are due. Returns when the next is due, if there is room for it.
     fn begin_jobs(&mut self, now: Instant) -> Option<Instant> {
         while let Some((_, repair)) = self.plan.take(now) {
             let is_stray = self.strays.binary_search(&repair.row.partition()).is_ok();

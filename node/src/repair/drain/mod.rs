@@ -1,7 +1,7 @@
-//! Giving one's blocks to others, so that this peer can be switched off for good.
+//! Drain: copies this peer's blocks to other peers so that it can be decommissioned.
 //!
-//! It refuses new blocks, and goes through those it has until a whole pass found nothing left to give. Then it says that it is drained.
-//! Never: removes a block here.
+//! The peer rejects new blocks and repeats passes until one finds nothing left to copy. It then
+//! marks itself drained. Draining deletes no local blocks.
 
 mod pass;
 
@@ -17,16 +17,17 @@ use crate::cluster::can_do_without;
 use crate::env::{Env, Net};
 use crate::meta::Freshness;
 
-/// How often this peer looks whether it is to be drained.
+/// How often a peer checks whether it should drain.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// How long uploads that chose this peer before it was left out may still send to it. Later ones are refused, and go elsewhere.
+/// Grace period for uploads that chose this peer under the previous topology. Later writes are
+/// rejected and go to other peers.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// How long the cluster may take to note that a peer is drained.
+/// Timeout for committing the drained state.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Gives this peer's blocks away whenever it is to be drained, for as long as it runs.
+/// Drains this peer whenever its member state requires it, until the peer stops.
 pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
     let own = context.env.net().local_peer();
     let raft_id = context.meta.raft_id().0;
@@ -34,12 +35,12 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
     let mut full = BTreeSet::new();
     loop {
         context.env.sleep_until(context.env.now().after(pause)).await;
-        // What was left out before its last start was left by everybody then.
+        // A peer excluded before it started has no uploads in flight and needs no grace period.
         let has_started = std::mem::replace(&mut pause, LOOK).is_zero();
         let state =
             context.meta.read(Freshness::Local, move |state| query::member(state, raft_id)).await;
         let Ok(Some(member)) = state else { continue };
-        // Once the topology goes without this peer, nobody sends it anything new.
+        // Once the topology excludes this peer, it receives no new blocks.
         let view = context.peers.view();
         let placed = view.placement().topology().peer(own);
         let is_left_out = placed.is_none_or(|peer| peer.capacity_bytes == 0);
@@ -60,7 +61,7 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
         }
         match pass(&context, &mut full).await {
             Ok(0) => {
-                // It is not safe to switch off whose vote the others need.
+                // Shutting down is unsafe while the quorum depends on this peer's vote.
                 match can_do_without(&context.cluster(), raft_id).await {
                     Ok(true) => {}
                     Ok(false) => {

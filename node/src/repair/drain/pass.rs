@@ -1,8 +1,8 @@
-//! One pass over the blocks of a peer that is to be drained.
+//! One pass over the blocks of a draining peer.
 //!
-//! Goes through the owners of its blocks and sees to it that every peer of the replica set refers to each block on the owner's behalf, or
-//! whoever comes next where one of those is away or full. What one of them lacks is a job of the queue, so that others bring it who hold
-//! it too. Never: says that the peer is drained.
+//! For each owner, the pass ensures that every assigned peer references each block, using fallback
+//! peers where one is offline or full. Missing replicas become queue jobs, so that other holders
+//! share the copying. The caller decides when the peer is drained.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,22 +22,24 @@ use crate::objects::replica::{self, other_answer};
 use crate::repair::jobs::restore;
 use crate::repair::{RepairContext, gc};
 
-/// Copies whose jobs are in the queue at a time: a quarter of what it takes, so that there is room for others.
+/// Queued copy jobs: a quarter of the queue, leaving room for other work.
 const JOBS_MAX: usize = WORK_JOBS_MAX / 4;
 
-/// Questions to others on their way: a peer may hold a million blocks in as many names, and those who are asked together share syncs.
+/// Concurrent claim requests. A peer may have a million blocks with as many owners, and concurrent
+/// claims share syncs.
 const CLAIMS_MAX: usize = 64;
 
-/// How urgent they are: this peer holds one, and there is another by then in most cases.
+/// Assumed replica count, which sets job priority: this peer's, and usually one more.
 const COPIES: u8 = 2;
 
-/// Goes through all blocks once and returns how many copies others did not have. `full`: peers that had no room for what they should
-/// hold, as far as earlier passes found out; others stand in for them, as long as there are enough.
+/// Runs one pass and returns the number of replicas that were missing. `full` holds the peers that
+/// earlier passes found full. Fallback peers replace them while enough remain.
 pub(super) async fn pass<E: Env>(
     context: &RepairContext<E>,
     full: &mut BTreeSet<PeerId>,
 ) -> Result<u64, Fault> {
-    // Whose blocks are is known by those who hold the other copies. Where there are none, some may be wanted that nobody refers to any more.
+    // After an index rebuild, only other replicas know a block's owners. With no other replica, an
+    // ownerless block may still be needed.
     let is_only_copy = context.peers.view().placement().topology().copies().get() == 1;
     if is_only_copy && !context.store.owned_after(OwnerId::REPAIR, None, 1).await?.is_empty() {
         let detail = "this peer's index was made anew, and blocks have one copy: nobody can tell which of them are wanted. Download what is needed and upload it anew, then remove the peer by force";
@@ -61,8 +63,8 @@ pub(super) async fn pass<E: Env>(
     loop {
         let owners = context.store.owners_after(after, OWNERS_MAX).await?;
         let Some(last) = owners.last().copied() else { break };
-        // What nobody refers to any more, others have freed or are about to. A peer that lost its index keeps its blocks in a name
-        // that says nothing, beside those of their owners.
+        // Skip dead owners, whose blocks are being freed elsewhere, and the placeholder owner that
+        // an index rebuild adds to every block.
         let dead = gc::dead_among(context, owners.clone()).await?;
         let live = |owner: &OwnerId| *owner != OwnerId::REPAIR && !dead.contains(owner);
         for owner in owners.into_iter().filter(live) {
@@ -75,7 +77,7 @@ pub(super) async fn pass<E: Env>(
     }
     let Passed { refused, is_short, outcome } = giving.end();
     if is_short {
-        // Some may have room by now.
+        // Some peers may have freed space since.
         full.clear();
     }
     full.extend(refused);
@@ -85,14 +87,15 @@ pub(super) async fn pass<E: Env>(
     outcome
 }
 
-/// Fails where a block whose owners were lost with the index is held by nobody else, and those are gone who knew whether it is wanted.
+/// Fails if this peer has the last replica of a block whose owners were lost with the index, and
+/// the peers that knew the owners are offline.
 async fn ensure_no_last_copy<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
     let mut after = None;
     loop {
         let cids = context.store.owned_after(OwnerId::REPAIR, after, HAS_CIDS_MAX).await?;
         let Some(last) = cids.last().copied() else { return Ok(()) };
         let view = context.peers.view();
-        // Two that leave must not each rely on the other.
+        // Two draining peers must not rely on each other.
         let draining = view.peers().values().filter(|info| info.draining).map(|info| info.id);
         let leaving: Vec<PeerId> = draining.chain([view.own()]).collect();
         for cid in cids {
@@ -111,38 +114,37 @@ async fn ensure_no_last_copy<E: Env>(context: &RepairContext<E>) -> Result<(), F
     }
 }
 
-/// What came of something that was for a peer.
+/// The result of an operation on a target peer.
 type Ended<T> = (PeerId, Result<T, Fault>);
 
-/// A job of the queue that brings a peer a copy, and how it ended.
+/// A finished copy job.
 struct Job {
     peer: PeerId,
     spec: JobSpec,
     ended: Result<(), Fault>,
 }
 
-/// One pass: what others are asked, and the copies that are being given, as jobs of the queue, which others take who hold the same blocks.
+/// The state of one pass: outstanding claims, and copy jobs that any holder may run.
 struct Giving<'a, E: Env> {
     context: &'a RepairContext<E>,
     epoch: Epoch,
     full: &'a BTreeSet<PeerId>,
-    /// Those that had no room in this pass.
+    /// Peers found full during this pass.
     refused: BTreeSet<PeerId>,
-    /// Whether there were too few to take a block.
+    /// Whether some block had too few available targets.
     is_short: bool,
     claims: FuturesUnordered<BoxFuture<'a, Ended<Vec<JobSpec>>>>,
-    /// Copies that wait for a place in the queue.
+    /// Copy jobs waiting for room in the queue.
     lacking: Vec<(PeerId, JobSpec)>,
     jobs: FuturesUnordered<BoxFuture<'a, Job>>,
-    /// Copies that this peer brings itself to those that others did not bring one to: one to each.
+    /// Direct retries of failed jobs, at most one per target.
     probes: FuturesUnordered<BoxFuture<'a, Ended<()>>>,
     probed: BTreeSet<PeerId>,
     given: u64,
-    /// Why one of them was not given.
+    /// The most recent failure.
     fault: Option<Fault>,
 }
 
-/// What a pass found out.
 struct Passed {
     refused: BTreeSet<PeerId>,
     is_short: bool,
@@ -162,7 +164,7 @@ impl<E: Env> Giving<'_, E> {
             && self.probes.is_empty()
     }
 
-    /// Gives the blocks of one owner away.
+    /// Hands off the blocks of one owner.
     async fn all_of(&mut self, owner: OwnerId) -> Result<(), Fault> {
         let mut after = None;
         loop {
@@ -183,7 +185,7 @@ impl<E: Env> Giving<'_, E> {
         }
     }
 
-    /// Waits until a question is answered or a copy given.
+    /// Waits for one claim or copy to finish.
     async fn one_ended(&mut self) {
         while self.jobs.len() < JOBS_MAX
             && let Some((peer, spec)) = self.lacking.pop()
@@ -192,7 +194,7 @@ impl<E: Env> Giving<'_, E> {
             self.jobs.push(Box::pin(async move { Job { peer, spec, ended: job.await } }));
         }
         tokio::select! {
-            biased; // what ends makes room for what the answers ask for
+            biased; // finished jobs make room for those that claims create
             Some(Job { peer, spec, ended }) = self.jobs.next(), if !self.jobs.is_empty() => match ended {
                 Ok(()) => self.given += 1,
                 Err(fault) => self.not_given(peer, &spec, fault),
@@ -209,8 +211,8 @@ impl<E: Env> Giving<'_, E> {
         }
     }
 
-    /// Notes that a job came to nothing. Whoever took it may have failed for reasons of its own: asked by this peer, once in a pass, the
-    /// target says whether it has room.
+    /// Records a failed job. The peer that ran it may be at fault, so this peer retries directly,
+    /// once per target and pass, to learn whether the target is full.
     fn not_given(&mut self, peer: PeerId, spec: &JobSpec, mut fault: Fault) {
         let context = self.context;
         let job = Restore::of(spec);
@@ -219,11 +221,12 @@ impl<E: Env> Giving<'_, E> {
         {
             let lost_files = context.store.lost_files();
             if lost_files == 0 {
-                // What this peer has no whole copy of is not lost with it: nobody waits for a block that is lost everywhere.
+                // The local replica is corrupt, so removing this peer loses nothing. Do not wait
+                // for a block that may be lost everywhere.
                 warn!(%cid, %peer, err = %fault, "a block that is damaged here could not be given");
                 return;
             }
-            // It may be on a disk that is not mounted.
+            // The block may be on an unmounted disk.
             fault.detail = format!(
                 "{}; {lost_files} segment files are missing here: mount their disk and start this peer anew, or remove it by force",
                 fault.detail
@@ -238,14 +241,14 @@ impl<E: Env> Giving<'_, E> {
         }
     }
 
-    /// Notes that a peer did not take what it should.
+    /// Records that a target rejected a request.
     fn refused(&mut self, peer: PeerId, fault: Fault) {
         self.refused.extend((fault.kind == Kind::Full).then_some(peer));
         self.fault = Some(fault);
     }
 }
 
-/// Has a peer refer to these blocks on behalf of the owner, and returns the jobs that bring it those that it has not.
+/// Adds the owner's references on `peer` and returns copy jobs for the blocks that it lacks.
 async fn claim<E: Env>(
     context: &RepairContext<E>,
     peer: PeerId,
@@ -262,7 +265,7 @@ async fn claim<E: Env>(
     let lacking: Vec<Cid> = lacking.map(|(cid, _)| cid).collect();
     let lengths = context.store.lengths(lacking.clone()).await?;
     let job = |(cid, length): (Cid, Option<u32>)| {
-        // What is corrupt here is given by those who have it.
+        // If the local replica is corrupt, other holders supply the block.
         let sources = sources(context, &cid, length.is_some());
         let restore = Restore { owner, target: peer, sources };
         restore.job(JobKind::Rebalance, cid, length.unwrap_or(0), COPIES)
@@ -270,7 +273,7 @@ async fn claim<E: Env>(
     Ok(lacking.into_iter().zip(lengths).map(job).collect())
 }
 
-/// Returns who may have a block: this peer, if it has, and those who should hold it beside it.
+/// Returns the sources for a block: this peer if it has a good replica, then the other holders.
 fn sources<E: Env>(context: &RepairContext<E>, cid: &Cid, is_here: bool) -> Vec<PeerId> {
     let view = context.peers.view();
     let own = view.own();
@@ -278,10 +281,10 @@ fn sources<E: Env>(context: &RepairContext<E>, cid: &Cid, is_here: bool) -> Vec<
     is_here.then_some(own).into_iter().chain(holders.filter(|holder| *holder != own)).collect()
 }
 
-/// Who should hold which blocks.
+/// The blocks assigned to each peer.
 type Targets = BTreeMap<PeerId, Vec<Cid>>;
 
-/// Returns which peers should hold which of these blocks, without those that are full; and what is wrong where that leaves too few.
+/// Assigns blocks to peers that are not full. Also returns an error if some block has too few.
 fn targets<E: Env>(
     context: &RepairContext<E>,
     cids: &[Cid],
@@ -297,7 +300,7 @@ fn targets<E: Env>(
     let mut targets = Targets::new();
     let mut short = None;
     for cid in cids {
-        // Whoever is away or full cannot be given anything now; those who come next stand in.
+        // Replace offline and full peers with the next candidates.
         let others = view.candidates(cid).into_iter().filter(|other| other.peer != view.own());
         let there = others.filter(|other| other.usable && !is_full(other.peer));
         let there: Vec<PeerId> = there.take(copies.get()).map(|candidate| candidate.peer).collect();

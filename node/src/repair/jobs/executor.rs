@@ -1,8 +1,7 @@
-//! Jobs, carried out, each in a task of its own: the queue says how many at a time.
+//! Runs the jobs that the queue starts. The queue sets their order and concurrency.
 //!
-//! Those in the background begin when the budget of this peer allows. It is one for all of them, since clients notice the
-//! disk and the network, and not what for. Owns the budget. Never: decides which job is next, but for the few that
-//! have begun.
+//! Background jobs wait for one shared I/O budget, because clients notice disk and network load
+//! whatever its cause. Among the waiting jobs, the most urgent runs first.
 
 use std::time::Duration;
 
@@ -23,14 +22,14 @@ use crate::objects::{Copy, Root, block};
 use crate::repair::{HealMetrics, RepairContext, gc};
 use crate::work::Task;
 
-/// How long a job for one block may take: more than all who may be asked for it have patience. A disk that hangs would keep the
-/// job for ever, since its lease goes on for as long as this peer does.
+/// Timeout for a single-block job, longer than the timeouts of all its sources. Without it, a hung
+/// disk would hold the job forever, because the lease is renewed while this peer runs.
 const BLOCK_WITHIN: Duration = Duration::from_secs(120);
 
-/// How often this peer looks how busy it is.
+/// How often client load is sampled.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// Carries out jobs for as long as the peer runs.
+/// Runs jobs until the peer stops.
 pub(crate) async fn run_executor<E: Env>(
     context: RepairContext<E>,
     settings: BudgetSettings,
@@ -51,7 +50,7 @@ pub(crate) async fn run_executor<E: Env>(
         }
         let wake = background.begin(now).map_or(next_look, |at| at.min(next_look));
         tokio::select! {
-            biased; // what is done says what it cost; what is new comes before the clock
+            biased; // settle finished jobs, then accept new ones, then the timer
             Some((charged, moved)) = background.running.next(), if !background.running.is_empty() => {
                 background.budget.settle(env.now(), charged, moved);
             }
@@ -71,14 +70,14 @@ pub(crate) async fn run_executor<E: Env>(
     }
 }
 
-/// The jobs in the background that have begun.
+/// The background jobs that the queue has started.
 struct Background<E: Env> {
     context: RepairContext<E>,
     metrics: HealMetrics,
     budget: Budget,
-    /// Those that wait for the budget. No more than the queue begins at a time.
+    /// Jobs waiting for budget, bounded by the queue's concurrency limit.
     waiting: Vec<Task>,
-    /// Those on their way; each returns the bytes that it said before that it would move, and those that it did.
+    /// Running jobs. Each yields its estimated and actual bytes.
     running: FuturesUnordered<BoxFuture<'static, (u64, u64)>>,
 }
 
@@ -87,7 +86,8 @@ impl<E: Env> Background<E> {
         self.budget.foreground(now, &self.context.foreground());
     }
 
-    /// Begins what may begin, the most urgent first, and returns when the next may, if there is one.
+    /// Starts jobs by priority while the budget allows. Returns when the next waiting job may
+    /// start.
     fn begin(&mut self, now: Instant) -> Option<Instant> {
         loop {
             let rank = |(at, task): &(usize, &Task)| (task.job.spec.priority, *at);
@@ -103,7 +103,7 @@ impl<E: Env> Background<E> {
                     Ok(moved) => (Ok(()), moved),
                     Err(fault) => {
                         metrics.failures.inc();
-                        // Nobody knows how far it came.
+                        // The actual cost is unknown, so charge the estimate.
                         (Err(fault), bytes)
                     }
                 };
@@ -118,7 +118,7 @@ fn is_urgent(spec: &JobSpec) -> bool {
     spec.priority == Priority::Urgent
 }
 
-/// Tells the queue how a job ended.
+/// Reports a job's result to the queue.
 async fn end<E: Env>(context: &RepairContext<E>, task: &Task, outcome: Result<(), Fault>) {
     let Task { job, token } = task;
     let outcome = match outcome {
@@ -126,7 +126,7 @@ async fn end<E: Env>(context: &RepairContext<E>, task: &Task, outcome: Result<()
         Err(fault) => {
             debug!(job = ?job.id, kind = job.spec.kind.name(), err = %fault, "job failed");
             let reason = fault.to_string();
-            // Who has no room has none a second later.
+            // A quick retry will not help a full disk.
             if fault.kind == Kind::Full {
                 Outcome::Refused { reason }
             } else {
@@ -137,7 +137,7 @@ async fn end<E: Env>(context: &RepairContext<E>, task: &Task, outcome: Result<()
     context.work.finished(LeaseName { job: job.id, token: *token }, outcome).await;
 }
 
-/// Does a job in the background, and returns the bytes that it moved.
+/// Runs a background job and returns the bytes moved.
 async fn upkeep<E: Env>(
     context: &RepairContext<E>,
     metrics: &HealMetrics,
@@ -152,12 +152,12 @@ async fn upkeep<E: Env>(
     Ok(bytes)
 }
 
-/// Does a job that somebody waits for.
+/// Runs a relay job, which an upload is waiting for.
 async fn bring<E: Env>(context: &RepairContext<E>, spec: &JobSpec) -> Result<(), Fault> {
     let (cid, Bring { owner, target }) = Bring::of(spec).ok_or_else(|| unknown(spec))?;
     let bytes = match context.store.get(cid).await? {
         Some(bytes) => bytes,
-        // The upload was given up while this peer was away, and its blocks were freed.
+        // The upload was abandoned and its blocks freed while this peer was offline.
         None if !gc::dead_among(context, vec![owner]).await?.is_empty() => return Ok(()),
         None => block(&context.objects, Root::Bare(cid)).await?,
     };

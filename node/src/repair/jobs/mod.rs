@@ -1,7 +1,7 @@
-//! The queue of work at this peer: who is there, whom a job suits, and the jobs themselves, carried out (`carry`), be they
-//! this peer's own or taken from others. What has a peer hold a block is in `restore`.
+//! Connects the job queue to the rest of the peer: liveness, job affinity and execution.
 //!
-//! Never: decides which job is next.
+//! `executor` runs local and stolen jobs, and `restore` copies one replica. Scheduling decisions
+//! are in `protocol::work`.
 
 mod executor;
 mod restore;
@@ -22,20 +22,19 @@ use crate::work::{Inbox, Suiting, run};
 pub(crate) use executor::run_executor;
 pub(super) use restore::{Restored, restore};
 
-/// Jobs that a peer works on at a time, of those that somebody waits for: they wait for the network and for disks, and hold a
-/// block each.
+/// Concurrent foreground jobs. They are I/O-bound and hold one block each.
 const SLOTS: usize = 8;
-/// The same in the background: enough to keep a link busy, and half of what holds up those who are served.
+/// Concurrent background jobs: enough to saturate a link, and half the number that slows clients.
 const BACKGROUND_SLOTS: usize = 4;
-/// How often the queue is told who is there.
+/// How often the queue's peer list is updated.
 const ROUND: Duration = Duration::from_millis(250);
 
-/// How a peer works off queues.
+/// Job execution settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WorkSettings {
-    /// What jobs in the background may take.
+    /// The I/O budget for background jobs.
     pub budget: BudgetSettings,
-    /// Whether it takes work from others that is not meant for it alone.
+    /// Whether this peer steals jobs, beyond those that only it can run.
     pub steals: bool,
 }
 
@@ -45,7 +44,7 @@ impl Default for WorkSettings {
     }
 }
 
-/// Runs the queue of this peer. One that does not steal comes only for what is meant for it alone.
+/// Runs the job queue. Without `steals`, it takes only those remote jobs that are addressed to it.
 pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, steals: bool) {
     let peers = context.peers.clone();
     let suiting: Suiting = Arc::new(move |peer, spec| suits(&peers, peer, spec));
@@ -56,10 +55,11 @@ pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, s
     }
     match run(context.env.clone(), policy, inbox, suiting).await {
         Ok(()) => {}
-        // Nothing would be repaired that this peer sees to, and others would go on to rely on it.
+        // This peer can no longer repair its partitions, but other peers would keep relying on it.
         Err(err @ DiskError::Corrupt { .. }) => {
             error!(%err, "the queue of work ends");
-            // Alone it serves what it can. At its start it knows of nobody yet.
+            // Keep serving until it is safe to stop. Just after startup, no other peer is known
+            // yet.
             while !context.cluster().can_be_spared() {
                 context.env.sleep_until(context.env.now().after(ROUND)).await;
             }
@@ -83,9 +83,10 @@ fn suits(peers: &crate::peers::Peers, peer: PeerId, spec: &JobSpec) -> Suits {
     }
 }
 
-/// Tells the queue who may be asked for work, and who has lost what it was lent, for as long as this peer runs.
+/// Reports online peers to the queue, and those that lost stolen jobs by restarting or going
+/// offline, until the peer stops.
 pub(crate) async fn follow_peers<E: Env>(context: RepairContext<E>) {
-    // Each with what tells one of its starts from others.
+    // The incarnation of each peer.
     let mut told: BTreeMap<PeerId, u64> = BTreeMap::new();
     loop {
         let there: BTreeMap<PeerId, u64> = {

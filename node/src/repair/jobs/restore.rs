@@ -1,6 +1,5 @@
-//! One block that a peer lacks, or a reference to it, on its way there.
-//!
-//! Owns the bytes of one block. Never: sends bytes that were not hashed.
+//! Restores one missing replica or reference on a target peer. Bytes are verified before they are
+//! sent.
 
 use std::time::Duration;
 
@@ -17,26 +16,27 @@ use crate::objects::replica::{self, other_answer};
 use crate::objects::{Claimed, Copy};
 use crate::repair::{RepairContext, gc};
 
-/// How long the last source that is there may take: several blocks at a time come through the same line to each who repairs, and one at
-/// home sends less than a block in some seconds.
+/// Timeout for the last online source. Several repairs share its uplink, and a home connection can
+/// take seconds per block.
 const LAST_SOURCE_PATIENCE: Duration = Duration::from_secs(30);
 
-/// What it came to.
+/// The result of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Restored {
     /// The block was copied.
     Block,
-    /// The block was there, and is referred to now.
+    /// The target had the block and added the reference.
     Reference,
-    /// Nobody wants it any more, or it is whole already.
+    /// The block is no longer needed or is already intact.
     Unwanted,
 }
 
-/// Has the target hold a block. Returns also how many bytes were sent to it, in vain or not.
+/// Ensures that the target stores the block. Also returns the bytes sent, even if they were
+/// redundant.
 ///
 /// # Errors
-/// Nobody who should have the block gives it, or who lacks it does not take it; [`Kind::Full`] when it has no room: as far as there are
-/// others, they hold copies instead then.
+/// Fails if no source supplies the block or the target rejects it. On [`Kind::Full`], fallback
+/// peers store extra replicas where possible.
 pub(crate) async fn restore<E: Env>(
     context: &RepairContext<E>,
     cid: Cid,
@@ -58,7 +58,7 @@ pub(crate) async fn restore<E: Env>(
         match copy().claim(*target).await {
             Ok(Claimed::Held { .. }) => return Ok((Restored::Reference, 0)),
             Ok(Claimed::NotHeld) => {}
-            // Not even for a reference.
+            // There is not even room for a reference.
             Err(fault) if fault.kind == Kind::Full => context.note_full(*target),
             Err(fault) => return Err(fault),
         }
@@ -69,9 +69,9 @@ pub(crate) async fn restore<E: Env>(
         match copy().send(*target, bytes).await {
             Ok(BlockOutcome::Stored) => return Ok((Restored::Block, length)),
             Ok(BlockOutcome::AlreadyHeld) if is_rewrite => return Ok((Restored::Unwanted, length)),
-            // It came meanwhile, for another owner.
+            // The block arrived in the meantime for another owner.
             Ok(BlockOutcome::AlreadyHeld) => return Ok((Restored::Reference, length)),
-            // Nobody refers to it there any more.
+            // The target no longer references the block.
             Err(fault) if is_rewrite && fault.kind == Kind::NotFound => {
                 return Ok((Restored::Unwanted, length));
             }
@@ -85,8 +85,8 @@ pub(crate) async fn restore<E: Env>(
     Err(Fault::new(Kind::Full, format!("peer {target} has no room for its copy of block {cid}")))
 }
 
-/// Sees to it that there are as many copies as there should be at those who have room, as an upload does where somebody has none. They
-/// keep theirs until everybody holds the block who should. Where somebody does not take it, the next round finds out.
+/// Reaches the replication factor on peers with free space, as an upload would. They keep their
+/// replicas until all assigned peers have the block. The next round detects any failure here.
 async fn stand_in<E: Env>(context: &RepairContext<E>, cid: &Cid, copy: impl Fn() -> Copy<E>) {
     let (candidates, copies) = {
         let view = context.peers.view();
@@ -97,7 +97,7 @@ async fn stand_in<E: Env>(context: &RepairContext<E>, cid: &Cid, copy: impl Fn()
         if held == copies {
             break;
         }
-        // Who is full may hold it all the same.
+        // A full peer may already have the block.
         let placed = if context.is_full(peer) {
             copy().claim(peer).await.map(|claimed| claimed != Claimed::NotHeld)
         } else {
@@ -115,11 +115,11 @@ async fn stand_in<E: Env>(context: &RepairContext<E>, cid: &Cid, copy: impl Fn()
     }
 }
 
-/// Returns a block from the first source that has it, hashed: from here, if this peer is one, and from those last that are
-/// away.
+/// Returns the verified block from the first source that has it. This peer is tried first and
+/// offline peers last.
 ///
 /// # Errors
-/// [`Kind::NotFound`] when there are no sources; why the last one did not give it.
+/// [`Kind::NotFound`] if there are no sources, or the last source's error.
 async fn fetch<E: Env>(
     context: &RepairContext<E>,
     cid: Cid,

@@ -1,4 +1,4 @@
-//! What the rest of the program holds of scrubbing.
+//! The handle to the scrub task.
 
 use protocol::repair::ScrubProgress;
 use protocol::{Fault, Kind};
@@ -6,26 +6,26 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::ScrubMetrics;
 
-/// Clients that wait to hear how it stands, or that a pass began.
+/// Queued client requests.
 const ASKED_MAX: usize = 16;
 
-/// What clients want of the task.
+/// A request to the scrub task.
 #[derive(Debug)]
 pub(super) enum Asked {
-    /// How it stands.
+    /// Report progress.
     Progress(oneshot::Sender<ScrubProgress>),
-    /// A pass, now.
+    /// Start a pass now.
     Pass(oneshot::Sender<()>),
 }
 
-/// Scrubbing at this peer. Clones are handles to the same one.
+/// A shared handle to the scrub on this peer.
 #[derive(Clone, Debug)]
 pub struct Scrub {
     asks: mpsc::Sender<Asked>,
     metrics: ScrubMetrics,
 }
 
-/// What the handles were told, and the task takes up once it runs.
+/// The receiving end of the handle's channel.
 #[derive(Debug)]
 pub(crate) struct ScrubInbox {
     pub(super) asked: mpsc::Receiver<Asked>,
@@ -33,7 +33,7 @@ pub(crate) struct ScrubInbox {
 }
 
 impl Scrub {
-    /// Returns a handle before there is anything behind it.
+    /// Creates the handle before the task starts.
     pub(crate) fn new() -> (Self, ScrubInbox) {
         let (asks, asked) = mpsc::channel(ASKED_MAX);
         let metrics = ScrubMetrics::default();
@@ -41,27 +41,27 @@ impl Scrub {
         (Self { asks, metrics }, inbox)
     }
 
-    /// Returns how it stands.
+    /// Returns the scrub's progress.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::Unavailable`] during shutdown.
     pub async fn progress(&self) -> Result<ScrubProgress, Fault> {
         let (reply, progress) = oneshot::channel();
         self.asks.send(Asked::Progress(reply)).await.map_err(|_| stopping())?;
         progress.await.map_err(|_| stopping())
     }
 
-    /// Begins a pass now, at the highest speed; one that goes on begins anew.
+    /// Starts a pass at the maximum rate, restarting any pass in progress.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::Unavailable`] during shutdown.
     pub async fn begin_pass(&self) -> Result<(), Fault> {
         let (reply, begun) = oneshot::channel();
         self.asks.send(Asked::Pass(reply)).await.map_err(|_| stopping())?;
         begun.await.map_err(|_| stopping())
     }
 
-    /// Returns what is counted, to be registered.
+    /// Returns the metrics.
     #[must_use]
     pub fn metrics(&self) -> &ScrubMetrics {
         &self.metrics

@@ -1,22 +1,22 @@
-//! What scrubbing counts.
+//! Scrub metrics.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
-/// Counters of one peer's scrub. Clones count together.
+/// Scrub counters. Clones share the same values.
 #[derive(Clone, Debug, Default)]
 pub struct ScrubMetrics {
-    /// Blocks read again.
+    /// Blocks verified.
     pub blocks: Counter,
-    /// Their bytes.
+    /// Bytes in those blocks.
     pub bytes: Counter,
-    /// Those of them that were corrupt.
+    /// Blocks found corrupt.
     pub corrupt_blocks: Counter,
-    /// Passes over everything.
+    /// Completed passes.
     pub passes: Counter,
-    /// Corrupt copies written anew, whoever found them.
+    /// Corrupt replicas rewritten, however they were detected.
     pub repaired_blocks: Counter,
-    /// Corrupt copies that could not be written anew when they were found.
+    /// Corrupt replicas that could not be rewritten immediately.
     pub repair_failures: Counter,
 }
 

@@ -1,11 +1,9 @@
-//! Scrubbing: everything that a peer holds is read again from time to time, so that what rots is found before it is
-//! needed.
+//! Scrub: periodically verifies every stored block to find corruption before a read does.
 //!
-//! One task per peer (`task`) reads and hashes blocks in the order and at the speed that `protocol::repair::Scrub`
-//! says, slower while clients are served. A second one (`rewrite`) writes anew what the store found corrupt, be it
-//! by a scrub, a read or the moving of segments: from another holder, at once, since the peer that has the
-//! place knows best what it lacks. Where that fails, healing is told to look. Owns the place of the scrub. Never:
-//! removes a block; keeps bytes that were not hashed.
+//! `task` hashes blocks in the order and at the rate set by `protocol::repair::Scrub`, slowing down
+//! under client load. `rewrite` replaces replicas found corrupt by a scrub, a read or compaction
+//! with verified bytes from another peer. It acts at once, because this peer already knows what is
+//! missing, and falls back to anti-entropy on failure. Scrub never deletes a block.
 
 mod handle;
 mod metrics;

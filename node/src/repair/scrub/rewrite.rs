@@ -1,8 +1,8 @@
-//! Having corrupt copies written anew, as soon as the store finds them.
+//! Rewrites corrupt replicas as soon as the store reports them.
 //!
-//! The references to a corrupt copy stand, so that bytes put in its place make it what it was. Each is a job of the queue: this
-//! peer fetches the bytes, or another holder that has time sends them. Never: adds a reference; waits for a copy that
-//! nobody has.
+//! A corrupt replica keeps its references, so only the bytes need replacing. Each rewrite is a
+//! queue job: this peer fetches the block, or an idle holder sends it. A block with no reachable
+//! replica is left to anti-entropy.
 
 use std::collections::BTreeSet;
 
@@ -19,11 +19,10 @@ use super::ScrubMetrics;
 use crate::env::Env;
 use crate::repair::{Heal, RepairContext};
 
-/// Corrupt copies whose jobs are in the queue at a time: a quarter of what it takes, so that a disk that is all wrong leaves
-/// room for others.
+/// Queued rewrites: a quarter of the queue, so that a failing disk leaves room for other work.
 const JOBS_MAX: usize = WORK_JOBS_MAX / 4;
 
-/// Has written anew what is found, for as long as the peer runs.
+/// Rewrites reported blocks until the peer stops.
 pub(crate) async fn rewrite<E: Env>(
     context: RepairContext<E>,
     heal: Heal,
@@ -34,7 +33,7 @@ pub(crate) async fn rewrite<E: Env>(
     let mut jobs = FuturesUnordered::new();
     loop {
         tokio::select! {
-            biased; // what has ended makes room
+            biased; // completions free slots
             Some((cid, outcome)) = jobs.next(), if !jobs.is_empty() => {
                 under_way.remove(&cid);
                 match outcome {
@@ -42,12 +41,13 @@ pub(crate) async fn rewrite<E: Env>(
                         metrics.repaired_blocks.inc();
                         debug!(%cid, "corrupt copy written anew");
                     }
-                    // Nobody refers to it any more.
+                    // The block is no longer referenced.
                     Ok(false) => {}
                     Err(fault) => {
                         metrics.repair_failures.inc();
                         debug!(%cid, err = %fault, "corrupt copy not written anew");
-                        // Comparing finds holders that nobody expects, and comes back until there is one.
+                        // Anti-entropy also finds misplaced replicas, and retries until one
+                        // appears.
                         heal.call();
                     }
                 }
@@ -63,12 +63,12 @@ pub(crate) async fn rewrite<E: Env>(
     }
 }
 
-/// Has one written anew, and says whether it is.
+/// Runs one rewrite and returns whether the local replica is now intact.
 async fn rewrite_one<E: Env>(context: &RepairContext<E>, cid: Cid) -> Result<bool, Fault> {
     let (own, copies, sources) = {
         let view = context.peers.view();
         let own = view.own();
-        // Whoever is away may be back when the job is done.
+        // Include offline holders, which may return before the job runs.
         let holders = view.holders(&cid).into_iter().map(|holder| holder.peer);
         (
             own,
@@ -78,7 +78,7 @@ async fn rewrite_one<E: Env>(context: &RepairContext<E>, cid: Cid) -> Result<boo
     };
     let copies = u8::try_from(copies).unwrap_or(u8::MAX);
     let restore = Restore { owner: OwnerId::REPAIR, target: own, sources };
-    // How long it was is not known; what it costs is charged afterwards.
+    // The block's size is unknown, so the budget is charged afterwards.
     context.work.do_now(restore.job(JobKind::Scrub, cid, 0, copies)).await?;
     Ok(context.store.has(vec![cid]).await? == [true])
 }

@@ -1,6 +1,5 @@
-//! The task that owns the place of the scrub: reads what comes next, when it may.
-//!
-//! Never: waits for another peer.
+//! The scrub task: owns the cursor and verifies blocks as the budget allows. It never waits for
+//! another peer.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,20 +14,20 @@ use crate::env::Env;
 use crate::repair::RepairContext;
 use crate::store::{Indexed, StoreError};
 
-/// How often this peer looks how busy it is.
+/// How often client load is sampled.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// How often the place is kept: after a crash, so much is read twice.
+/// How often the cursor is saved. A crash repeats at most this much work.
 const KEEP: Duration = Duration::from_secs(60);
 
-/// Blocks whose names are read ahead: a page of the index. What is stored between them meanwhile waits for the next
-/// pass; it was hashed a moment ago.
+/// CIDs read ahead: one index page. A block written into that range meanwhile waits for the next
+/// pass, which is fine because it was verified on write.
 const AHEAD_MAX: usize = 256;
 
-/// How long the task waits after the store could not be read.
+/// Retry delay after a store error.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// Scrubs for as long as the peer runs.
+/// Scrubs until the peer stops.
 pub(crate) async fn scrub<E: Env>(
     context: RepairContext<E>,
     settings: ScrubSettings,
@@ -38,7 +37,7 @@ pub(crate) async fn scrub<E: Env>(
     let now = context.env.now();
     let machine = match context.store.scrub_place().await {
         Ok(Some(place)) => Machine::resume(now, settings, &place),
-        // A place can always be found again.
+        // Losing the cursor only restarts the pass.
         Ok(None) | Err(_) => Machine::new(now, settings),
     };
     let (env, most) = (context.env.clone(), settings.bytes_per_second_max);
@@ -61,7 +60,7 @@ pub(crate) async fn scrub<E: Env>(
         }
         let due = scrubber.due();
         tokio::select! {
-            biased; // clients who ask are few; the clock comes again
+            biased; // client requests are rare and cannot starve the timer
             Some(asked) = asked.recv() => scrubber.answer(asked),
             () = env.sleep_until(due.min(next_look)) => {
                 if env.now() >= due {
@@ -77,9 +76,9 @@ struct Scrubber<E: Env> {
     machine: Machine,
     budget: Budget,
     metrics: ScrubMetrics,
-    /// What comes next, as far as it was looked up.
+    /// The next blocks to verify.
     ahead: VecDeque<Indexed>,
-    /// Until when nothing is read, since the store could not be.
+    /// End of the pause after a store error.
     pause: Instant,
     keep_at: Instant,
 }
@@ -89,7 +88,7 @@ impl<E: Env> Scrubber<E> {
         self.machine.next_deadline().max(self.budget.next_deadline()).max(self.pause)
     }
 
-    /// Looks how busy this peer is, and keeps the place now and then.
+    /// Samples client load and periodically saves the cursor.
     async fn look(&mut self, now: Instant) {
         self.budget.foreground(now, &self.context.foreground());
         if now >= self.keep_at {
@@ -105,7 +104,7 @@ impl<E: Env> Scrubber<E> {
     }
 
     fn answer(&mut self, asked: Asked) {
-        // A client that has gone needs no answer.
+        // The client may have disconnected.
         match asked {
             Asked::Progress(reply) => drop(reply.send(self.progress())),
             Asked::Pass(reply) => {
@@ -117,7 +116,7 @@ impl<E: Env> Scrubber<E> {
         }
     }
 
-    /// Reads the next block, or ends the pass.
+    /// Verifies the next block or ends the pass.
     async fn step(&mut self) {
         if let Err(error) = self.read_next().await {
             let fault = Fault::from(error);
@@ -138,7 +137,7 @@ impl<E: Env> Scrubber<E> {
         let now = self.context.env.now();
         let bytes = next.bytes.unwrap_or(0);
         if self.budget.start(now, bytes, false).is_err() {
-            // Somebody is served; the budget says when.
+            // Throttled. The budget sets the next deadline.
             return Ok(());
         }
         let is_sound = self.is_sound(next).await?;
@@ -151,12 +150,12 @@ impl<E: Env> Scrubber<E> {
         Ok(())
     }
 
-    /// Reads a block and says whether its bytes are still those that it is named after. If not, the store knows by
-    /// then. One that was freed meanwhile has none that could be wrong.
+    /// Returns whether a block matches its CID, and marks it corrupt if not. A block freed in the
+    /// meantime passes.
     async fn is_sound(&self, next: Indexed) -> Result<bool, StoreError> {
         let (store, cid) = (&self.context.store, next.cid);
         if next.bytes.is_none() {
-            // Found before, and not written anew since: time to try again.
+            // Already known to be corrupt. Retry the rewrite.
             store.tell_corrupt(cid).await?;
             return Ok(true);
         }
