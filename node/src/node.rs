@@ -326,7 +326,7 @@ impl<E: Env> Node<E> {
         upload: OwnerId,
         options: UploadOptions,
     ) -> Result<(u64, Option<Document>), Fault> {
-        let keep = federation::Keep { actor, upload, options };
+        let keep = federation::ImportTarget { actor, upload, options };
         federation::import(&self.subsystems.federation, &self.catalogs, root, keep).await
     }
 

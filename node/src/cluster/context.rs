@@ -17,14 +17,14 @@ pub(crate) struct ClusterContext<E: Env> {
 impl<E: Env> ClusterContext<E> {
     /// Returns whether this peer can stop safely: blocks are replicated, another storage peer is
     /// online, and the remaining voters form a quorum.
-    pub(crate) fn can_be_spared(&self) -> bool {
+    pub(crate) fn can_stop_safely(&self) -> bool {
         let view = self.peers.view();
         let topology = view.placement().topology();
         let others = topology.peers().iter().filter(|peer| peer.id != view.own());
         let mut holders = others.filter(|peer| peer.capacity_bytes > 0 && view.is_there(peer.id));
         let status = self.meta.status();
-        let there = status.members.iter().filter(|seat| view.is_there(seat.peer));
-        let live = there.map(|seat| seat.raft_id.0).collect();
+        let online = status.members.iter().filter(|member| view.is_there(member.peer));
+        let live = online.map(|member| member.raft_id.0).collect();
         let voters = status.voters().iter().map(|voter| voter.0).collect();
         topology.copies().get() > 1
             && holders.next().is_some()

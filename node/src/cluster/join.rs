@@ -17,12 +17,12 @@ use crate::log_limiter::LogLimiter;
 use crate::meta::{Freshness, Meta};
 
 /// Timeout for committing a new member.
-const ADMIT_PATIENCE: Duration = Duration::from_secs(8);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Join attempts and the delay between them. The cluster may be electing a leader.
-const ASK_TRIES: u32 = 5;
-/// See [`ASK_TRIES`].
-const ASK_PAUSE: Duration = Duration::from_secs(2);
+const JOIN_ATTEMPTS: u32 = 5;
+/// See [`JOIN_ATTEMPTS`].
+const JOIN_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Sends a join request to the peers in the ticket.
 ///
@@ -35,9 +35,9 @@ pub(crate) async fn request_join<E: Env>(
 ) -> Result<Welcome, Fault> {
     let question = request.encode();
     let mut last = Fault::new(Kind::Unavailable, "no peer of the ticket was asked");
-    for attempt in 0..ASK_TRIES {
+    for attempt in 0..JOIN_ATTEMPTS {
         if attempt > 0 {
-            env.sleep_until(env.now().after(ASK_PAUSE)).await;
+            env.sleep_until(env.now().after(JOIN_RETRY_DELAY)).await;
         }
         match env
             .net()
@@ -63,10 +63,10 @@ pub(crate) async fn serve_joins<E: Env>(
     env: E,
     meta: Meta<E>,
     cluster: ClusterId,
-    mut guests: mpsc::Receiver<GuestQuestion>,
+    mut requests: mpsc::Receiver<GuestQuestion>,
 ) {
     let mut limiter = LogLimiter::new();
-    while let Some(GuestQuestion { from, question, answer }) = guests.recv().await {
+    while let Some(GuestQuestion { from, question, answer }) = requests.recv().await {
         let outcome = admit(&meta, cluster, from, &question).await;
         match &outcome {
             Ok(_) => info!(peer = %from, "peer joined"),
@@ -110,7 +110,7 @@ async fn admit<E: Env>(
         joined: protocol::WallTime::default(),
     };
     let op = Op::Join { secret_hash: secret_hash(&request.secret), member };
-    let outcome = meta.propose(op, Actor::System, ADMIT_PATIENCE).await?;
+    let outcome = meta.propose(op, Actor::System, JOIN_TIMEOUT).await?;
     if !matches!(outcome, Outcome::Joined { .. }) {
         return Err(Fault::new(Kind::Internal, "the cluster gave an answer of another kind"));
     }

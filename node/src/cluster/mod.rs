@@ -9,5 +9,5 @@ mod watchdog;
 pub(crate) use context::ClusterContext;
 pub(crate) use join::{request_join, serve_joins};
 pub(crate) use members::{all_members, follow_members};
-pub(crate) use removal::{can_do_without, removal};
+pub(crate) use removal::{has_quorum_without, removal};
 pub(crate) use watchdog::watchdog;

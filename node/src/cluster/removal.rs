@@ -19,10 +19,10 @@ use crate::env::Env;
 use crate::meta::Freshness;
 
 /// Timeout for the leader to adjust the voters, which may take several single-member commits.
-const VOTERS_PATIENCE: Duration = Duration::from_secs(10);
+const VOTER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Poll interval for the voter set.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the command that removes a member, once the remaining voters form a quorum. `force`
 /// accepts the loss of blocks that only this member holds.
@@ -35,8 +35,8 @@ pub(crate) async fn removal<E: Env>(
     member: &Member,
     force: bool,
 ) -> Result<Op, Fault> {
-    let is_there = live(context, std::slice::from_ref(member)).contains(&member.raft_id);
-    if is_there && !force && member.state != MemberState::Drained {
+    let is_online = live(context, std::slice::from_ref(member)).contains(&member.raft_id);
+    if is_online && !force && member.state != MemberState::Drained {
         let detail = format!(
             "peer {} is there and may hold what nobody else does: drain it first (`shoal cluster drain`), or \
              remove it with force=true (`--force`) if that may be lost",
@@ -44,7 +44,7 @@ pub(crate) async fn removal<E: Env>(
         );
         return Err(Fault::new(Kind::Conflict, detail));
     }
-    let end = context.env.now().after(VOTERS_PATIENCE);
+    let end = context.env.now().after(VOTER_CHANGE_TIMEOUT);
     loop {
         let members = context.meta.read(Freshness::Latest, |state| all_members(state)).await?;
         let voters: BTreeSet<u64> = context.meta.status().voters().iter().map(|id| id.0).collect();
@@ -63,7 +63,7 @@ pub(crate) async fn removal<E: Env>(
             );
             return Err(Fault::new(Kind::Conflict, detail));
         }
-        context.env.sleep_until(context.env.now().after(LOOK)).await;
+        context.env.sleep_until(context.env.now().after(POLL_INTERVAL)).await;
     }
 }
 
@@ -72,7 +72,7 @@ pub(crate) async fn removal<E: Env>(
 ///
 /// # Errors
 /// [`Kind::Unavailable`] if there is no quorum now.
-pub(crate) async fn can_do_without<E: Env>(
+pub(crate) async fn has_quorum_without<E: Env>(
     context: &ClusterContext<E>,
     raft_id: u64,
 ) -> Result<bool, Fault> {

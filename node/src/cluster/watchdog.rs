@@ -13,17 +13,18 @@ use crate::env::Env;
 use crate::store::Store;
 
 /// How often the store's progress is checked.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until the store stalls, then marks it failed.
 pub(crate) async fn watchdog<E: Env>(context: ClusterContext<E>, store: Store<E>) {
     let (mut seen, mut stalled) = (None, Duration::ZERO);
-    while stalled < STORE_STALL_MAX || !context.can_be_spared() {
-        context.env.sleep_until(context.env.now().after(LOOK)).await;
+    while stalled < STORE_STALL_MAX || !context.can_stop_safely() {
+        context.env.sleep_until(context.env.now().after(POLL_INTERVAL)).await;
         let step = store.step_under_way();
         // Count polls instead of elapsed time, so that a suspended process is not mistaken for a
         // hung disk.
-        stalled = if step.is_some() && step == seen { stalled + LOOK } else { Duration::ZERO };
+        stalled =
+            if step.is_some() && step == seen { stalled + POLL_INTERVAL } else { Duration::ZERO };
         seen = step;
     }
     store.give_up(format!("a write has not returned for {} s", stalled.as_secs()));

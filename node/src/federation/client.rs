@@ -11,71 +11,71 @@ use super::FederationContext;
 use crate::env::{Env, GuestProtocol, Net};
 
 /// Timeout for a liveness probe. It exceeds the time for which a busy peer holds a request.
-const THERE_PATIENCE: Duration = Duration::from_secs(6);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Why a request produced no usable response.
-pub(super) enum Unanswered {
+pub(super) enum RequestError {
     /// No peer responded.
-    Silent,
+    NoResponse,
     /// The response could not be decoded.
-    Unreadable(CatalogError),
+    Malformed(CatalogError),
 }
 
 /// Tries each address in turn and returns the responding peer and its response. Returns `None` if
 /// there is no valid response.
-pub(crate) async fn ask<E: Env>(
+pub(crate) async fn send_request<E: Env>(
     env: &E,
     addresses: Vec<String>,
-    question: &Question,
+    request: &Question,
 ) -> Option<(PeerId, Answer)> {
-    let (peer, answer) = asked(env, addresses, question.encode().ok()?).await?;
-    Some((peer, Answer::decode(&answer).ok()?))
+    let (peer, response) = send_bytes(env, addresses, request.encode().ok()?).await?;
+    Some((peer, Answer::decode(&response).ok()?))
 }
 
 /// Yields the addresses that respond, fastest first. Each probe requests only the peer's own
 /// catalog head. Probes run concurrently so that timeouts do not add up.
-pub(super) fn who_answers<E: Env>(
+pub(super) fn probe_all<E: Env>(
     env: &E,
     addresses: Vec<String>,
 ) -> impl Stream<Item = String> + Send + Unpin + use<E> {
-    let answers = |address: String| {
+    let probe = |address: String| {
         let env = env.clone();
         async move {
-            let question = Question::HeadsOf { clusters: Vec::new() };
-            ask(&env, vec![address.clone()], &question).await.map(|_| address)
+            let request = Question::HeadsOf { clusters: Vec::new() };
+            send_request(&env, vec![address.clone()], &request).await.map(|_| address)
         }
     };
-    let asking: FuturesUnordered<_> = addresses.into_iter().map(answers).collect();
-    asking.filter_map(std::future::ready)
+    let probes: FuturesUnordered<_> = addresses.into_iter().map(probe).collect();
+    probes.filter_map(std::future::ready)
 }
 
 /// Returns the first address that responds.
-pub(super) async fn first_there<E: Env>(env: &E, addresses: Vec<String>) -> Option<String> {
-    let mut there = who_answers(env, addresses);
-    env.within(THERE_PATIENCE, there.next()).await.flatten()
+pub(super) async fn first_responsive<E: Env>(env: &E, addresses: Vec<String>) -> Option<String> {
+    let mut responsive = probe_all(env, addresses);
+    env.within(PROBE_TIMEOUT, responsive.next()).await.flatten()
 }
 
 /// Sends one request of a catalog pull and counts its bytes.
 ///
 /// # Errors
 /// Distinguishes no response from a malformed one, which counts as misbehaviour.
-pub(super) async fn ask_to_pull<E: Env>(
+pub(super) async fn send_pull_request<E: Env>(
     context: &FederationContext<E>,
     address: String,
-    question: &Question,
-) -> Result<Answer, Unanswered> {
-    let question = question.encode().map_err(|_| Unanswered::Silent)?;
-    context.metrics.pull_request_bytes.inc_by(question.len() as u64);
-    let told = asked(&context.env, vec![address], question).await;
-    let (_, answer) = told.ok_or(Unanswered::Silent)?;
-    context.metrics.pulled_bytes.inc_by(answer.len() as u64);
-    Answer::decode(&answer).map_err(Unanswered::Unreadable)
+    request: &Question,
+) -> Result<Answer, RequestError> {
+    let request = request.encode().map_err(|_| RequestError::NoResponse)?;
+    context.metrics.pull_request_bytes.inc_by(request.len() as u64);
+    let reply = send_bytes(&context.env, vec![address], request).await;
+    let (_, response) = reply.ok_or(RequestError::NoResponse)?;
+    context.metrics.pulled_bytes.inc_by(response.len() as u64);
+    Answer::decode(&response).map_err(RequestError::Malformed)
 }
 
-async fn asked<E: Env>(
+async fn send_bytes<E: Env>(
     env: &E,
     addresses: Vec<String>,
-    question: Bytes,
+    request: Bytes,
 ) -> Option<(PeerId, Bytes)> {
-    env.net().ask_guest(GuestProtocol::Overlay, addresses, question).await.ok()
+    env.net().ask_guest(GuestProtocol::Overlay, addresses, request).await.ok()
 }

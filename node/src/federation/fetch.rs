@@ -19,24 +19,24 @@ use protocol::{Cid, Fault, Kind, OwnerId};
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
-use super::client::ask;
-use super::sources::{Shared, entries_of, sources};
+use super::client::send_request;
+use super::sources::{SharedSources, entries_of, sources};
 use super::{Catalogs, FederationContext};
 use crate::env::Env;
 use crate::index::Document;
 use crate::objects::{Download, UploadOptions, put_block};
 
 /// Concurrent block requests.
-const UNDER_WAY_MAX: usize = 4;
+const IN_FLIGHT_MAX: usize = 4;
 
 /// Bytes buffered for the consumer or in flight.
 const WINDOW_BYTES: u64 = 16 << 20;
 
 /// Attempts per block, across all sources.
-const TRIES: u32 = 16;
+const ATTEMPTS_MAX: u32 = 16;
 
 /// Failed attempts on the listing clusters before other providers are looked up.
-const SILENT_TRIES: u32 = 3;
+const ATTEMPTS_BEFORE_LOOKUP: u32 = 3;
 
 /// Opens a range of remote content and returns once its size is known.
 ///
@@ -62,11 +62,11 @@ pub(crate) async fn import<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
     root: Cid,
-    keep: Keep,
+    target: ImportTarget,
 ) -> Result<(u64, Option<Document>), Fault> {
     let all = ByteRange { start: 0, end: None };
     let listed = entries_of(context, catalogs, root).await?;
-    let mut pieces = open((context, catalogs), root, all, &listed, Some(keep)).await?;
+    let mut pieces = open((context, catalogs), root, all, &listed, Some(target)).await?;
     if !listed.is_empty() && listed.iter().all(|entry| entry.size != pieces.size()) {
         let detail = format!(
             "{root} has {} bytes, and no cluster that lists it says so: whoever wants it all the same downloads it and uploads it here",
@@ -77,12 +77,12 @@ pub(crate) async fn import<E: Env>(
     while let Some(piece) = pieces.next().await {
         piece?;
     }
-    Ok((pieces.size(), agreed(listed)))
+    Ok((pieces.size(), common_metadata(listed)))
 }
 
 /// Returns the metadata common to all listings. Any cluster can list any CID with arbitrary
 /// metadata, so no single listing is trusted.
-fn agreed(listed: Vec<Document>) -> Option<Document> {
+fn common_metadata(listed: Vec<Document>) -> Option<Document> {
     listed.into_iter().reduce(|mut all, other| {
         if all.content_type != other.content_type {
             all.content_type = ContentType::default().into();
@@ -94,7 +94,7 @@ fn agreed(listed: Vec<Document>) -> Option<Document> {
 
 /// The upload that stores fetched blocks.
 #[derive(Clone, Debug)]
-pub(crate) struct Keep {
+pub(crate) struct ImportTarget {
     pub(crate) actor: Actor,
     pub(crate) upload: OwnerId,
     pub(crate) options: UploadOptions,
@@ -105,7 +105,7 @@ async fn open<E: Env>(
     root: Cid,
     range: ByteRange,
     listed: &[Document],
-    keep: Option<Keep>,
+    target: Option<ImportTarget>,
 ) -> Result<Download, Fault> {
     let sources = sources(context, catalogs, root, listed).await?;
     let permit = context.objects.admit()?;
@@ -113,15 +113,15 @@ async fn open<E: Env>(
     let (opened, is_open) = oneshot::channel();
     let (out, pieces) = mpsc::channel(1);
     let (failed, end) = oneshot::channel();
-    let flow = Flow {
+    let flow = FetchTask {
         context: context.clone(),
         catalogs: catalogs.clone(),
         root,
         sources,
         reader: Reader::new(root, range),
         ways: Ways::new(root),
-        under_way: FuturesUnordered::new(),
-        keep,
+        in_flight: FuturesUnordered::new(),
+        target,
         ready: None,
     };
     context.env.spawn("fetch", async move {
@@ -133,7 +133,7 @@ async fn open<E: Env>(
     Ok(Download::of(size, pieces, end))
 }
 
-/// Fetches and verifies one remote block. `way` is the chain of links from the root to that block,
+/// Fetches and verifies one remote block. `chain` is the chain of links from the root to that block,
 /// inclusive.
 ///
 /// # Errors
@@ -141,12 +141,12 @@ async fn open<E: Env>(
 pub(crate) async fn fetch_block<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
-    way: &[Cid],
+    chain: &[Cid],
 ) -> Result<Bytes, Fault> {
-    let Some((root, path)) = way.split_first() else {
+    let Some((root, path)) = chain.split_first() else {
         return Err(Fault::new(Kind::Invalid, "a way begins with its root"));
     };
-    let sources = match catalogs.met(root) {
+    let sources = match catalogs.cached_sources(root) {
         Some(sources) => sources,
         None => {
             let listed = entries_of(context, catalogs, *root).await?;
@@ -154,31 +154,31 @@ pub(crate) async fn fetch_block<E: Env>(
         }
     };
     let _permit = context.objects.admit()?;
-    let ends = (context.clone(), catalogs.clone());
-    let bytes = get(ends, sources.clone(), *root, path.to_vec()).await;
+    let handles = (context.clone(), catalogs.clone());
+    let bytes = get(handles, sources.clone(), *root, path.to_vec()).await;
     // After a failure, forget the sources so that the next request looks them up again.
-    catalogs.meet(*root, bytes.is_ok().then_some(sources));
+    catalogs.cache_sources(*root, bytes.is_ok().then_some(sources));
     let bytes = bytes?;
     context.metrics.fetched_bytes.inc_by(bytes.len() as u64);
     Ok(bytes)
 }
 
-type Brought = (Cid, Result<Bytes, Fault>);
+type FetchedBlock = (Cid, Result<Bytes, Fault>);
 
-struct Flow<E: Env> {
+struct FetchTask<E: Env> {
     context: FederationContext<E>,
     catalogs: Catalogs,
     root: Cid,
-    sources: Shared,
+    sources: SharedSources,
     reader: Reader,
     ways: Ways,
-    under_way: FuturesUnordered<BoxFuture<'static, Brought>>,
-    keep: Option<Keep>,
+    in_flight: FuturesUnordered<BoxFuture<'static, FetchedBlock>>,
+    target: Option<ImportTarget>,
     /// The next piece to deliver.
     ready: Option<Bytes>,
 }
 
-impl<E: Env> Flow<E> {
+impl<E: Env> FetchTask<E> {
     async fn run(
         mut self,
         opened: oneshot::Sender<Result<u64, Fault>>,
@@ -186,7 +186,7 @@ impl<E: Env> Flow<E> {
         failed: oneshot::Sender<Fault>,
     ) {
         let mut opened = Some(opened);
-        let end = self.go_on(&mut opened, &out).await;
+        let end = self.stream(&mut opened, &out).await;
         let Err(fault) = end else { return };
         self.context.metrics.fetches_failed.inc();
         debug!(root = %self.root, err = %fault, "fetch failed");
@@ -197,7 +197,7 @@ impl<E: Env> Flow<E> {
         }
     }
 
-    async fn go_on(
+    async fn stream(
         &mut self,
         opened: &mut Option<oneshot::Sender<Result<u64, Fault>>>,
         out: &mpsc::Sender<Bytes>,
@@ -216,8 +216,8 @@ impl<E: Env> Flow<E> {
             if self.ready.is_none() && self.reader.is_finished() {
                 return Ok(());
             }
-            self.ask_ahead()?;
-            let patience = unread_since.after(UNREAD_MAX);
+            self.read_ahead()?;
+            let idle_deadline = unread_since.after(UNREAD_MAX);
             tokio::select! {
                 biased; // stop if the consumer left; deliver to free memory; then receive
                 () = out.closed(), if opened.is_none() => return Ok(()),
@@ -228,10 +228,10 @@ impl<E: Env> Flow<E> {
                         slot.send(bytes);
                     }
                 }
-                Some((cid, bytes)) = self.under_way.next(), if !self.under_way.is_empty() => {
+                Some((cid, bytes)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     self.supply(cid, bytes?)?;
                 }
-                () = self.context.env.sleep_until(patience), if self.ready.is_some() => {
+                () = self.context.env.sleep_until(idle_deadline), if self.ready.is_some() => {
                     let detail = format!("nothing was read for {} s", UNREAD_MAX.as_secs());
                     return Err(Fault::new(Kind::Unavailable, detail));
                 }
@@ -241,26 +241,27 @@ impl<E: Env> Flow<E> {
     }
 
     /// Requests blocks until the read-ahead window is full.
-    fn ask_ahead(&mut self) -> Result<(), Fault> {
-        while self.under_way.len() < UNDER_WAY_MAX {
+    fn read_ahead(&mut self) -> Result<(), Fault> {
+        while self.in_flight.len() < IN_FLIGHT_MAX {
             let ahead =
-                self.reader.bytes_ready() + self.under_way.len() as u64 * u64::from(CHUNK_BYTES);
-            if ahead >= WINDOW_BYTES && !self.under_way.is_empty() {
+                self.reader.bytes_ready() + self.in_flight.len() as u64 * u64::from(CHUNK_BYTES);
+            if ahead >= WINDOW_BYTES && !self.in_flight.is_empty() {
                 break;
             }
             let Some(wanted) = self.reader.next_wanted() else { break };
             let path = self.ways.to(wanted.cid).map_err(|error| fault_of(self.root, &error))?;
-            let ends = (self.context.clone(), self.catalogs.clone());
-            let get = get(ends, self.sources.clone(), self.root, path);
-            let (context, keep) = (self.context.clone(), self.keep.clone());
-            self.under_way.push(Box::pin(async move {
-                let brought = get.await;
-                let (Ok(bytes), Some(Keep { actor, upload, options })) = (&brought, keep) else {
-                    return (wanted.cid, brought);
+            let handles = (self.context.clone(), self.catalogs.clone());
+            let get = get(handles, self.sources.clone(), self.root, path);
+            let (context, target) = (self.context.clone(), self.target.clone());
+            self.in_flight.push(Box::pin(async move {
+                let fetched = get.await;
+                let (Ok(bytes), Some(ImportTarget { actor, upload, options })) = (&fetched, target)
+                else {
+                    return (wanted.cid, fetched);
                 };
                 let block = (wanted.cid, bytes.clone());
-                let kept = put_block(&context.objects, &actor, upload, block, options).await;
-                (wanted.cid, kept.and(brought))
+                let stored = put_block(&context.objects, &actor, upload, block, options).await;
+                (wanted.cid, stored.and(fetched))
             }));
         }
         Ok(())
@@ -275,22 +276,23 @@ impl<E: Env> Flow<E> {
 /// Fetches and verifies one block.
 async fn get<E: Env>(
     (context, catalogs): (FederationContext<E>, Catalogs),
-    sources: Shared,
+    sources: SharedSources,
     root: Cid,
     path: Vec<Cid>,
 ) -> Result<Bytes, Fault> {
     let cid = path.last().copied().unwrap_or(root);
-    let question = Question::Block { root, path };
-    let (mut is_missing, mut asked, mut has_sought) = (false, BTreeSet::new(), false);
-    for attempt in 1..=TRIES {
+    let request = Question::Block { root, path };
+    let (mut is_missing, mut tried, mut looked_up) = (false, BTreeSet::new(), false);
+    for attempt in 1..=ATTEMPTS_MAX {
         let next = sources.lock().next_contact();
-        let is_first = next.as_ref().is_some_and(|contact| !asked.contains(contact));
+        let is_first = next.as_ref().is_some_and(|contact| !tried.contains(contact));
         // Look for other providers only after all or many listed sources have failed. A timeout may
         // be transient, and every extra provider learns which CID is wanted.
-        let is_in_vain = !is_first && (is_missing || next.is_none() || attempt > SILENT_TRIES);
-        if !has_sought && (is_in_vain || attempt > TRIES / 2) {
-            has_sought = true;
-            if let Err(err) = sources.seek_others(&context, &catalogs, root).await {
+        let exhausted =
+            !is_first && (is_missing || next.is_none() || attempt > ATTEMPTS_BEFORE_LOOKUP);
+        if !looked_up && (exhausted || attempt > ATTEMPTS_MAX / 2) {
+            looked_up = true;
+            if let Err(err) = sources.find_more_providers(&context, &catalogs, root).await {
                 debug!(%root, %err, "nobody else gives it");
             }
             continue;
@@ -301,13 +303,13 @@ async fn get<E: Env>(
         if !is_first && is_missing {
             break;
         }
-        asked.insert(contact.clone());
-        let asked_at = context.env.now();
-        let answered = match ask(&context.env, vec![contact.clone()], &question).await {
+        tried.insert(contact.clone());
+        let sent_at = context.env.now();
+        let outcome = match send_request(&context.env, vec![contact.clone()], &request).await {
             Some((peer, Answer::Block(bytes))) => {
                 let checked = bytes.clone();
                 if context.env.compute(move || cid.matches(&checked)).await {
-                    let took = context.env.now().since(asked_at);
+                    let took = context.env.now().since(sent_at);
                     sources.lock().note(&contact, Answered::Right(took), attempt);
                     return Ok(bytes);
                 }
@@ -321,7 +323,7 @@ async fn get<E: Env>(
             }
             Some((_, Answer::Busy { retry_after_ms })) => {
                 // A busy peer may still have the block.
-                asked.remove(&contact);
+                tried.remove(&contact);
                 Answered::Busy(Duration::from_millis(retry_after_ms.into()))
             }
             Some((
@@ -336,7 +338,7 @@ async fn get<E: Env>(
             )) => Answered::Wrong,
             None => Answered::Not,
         };
-        let pause = sources.lock().note(&contact, answered, attempt);
+        let pause = sources.lock().note(&contact, outcome, attempt);
         context.env.sleep_until(context.env.now().after(pause)).await;
     }
     let (kind, why) = if is_missing {

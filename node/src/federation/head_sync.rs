@@ -9,46 +9,51 @@ use protocol::catalog::{Answer, Heads, Question};
 use protocol::format::Blob;
 use protocol::limits::CATALOG_CLUSTERS_TOLD_MAX;
 
-use super::client::ask;
+use super::client::send_request;
 use crate::env::Env;
 
 /// Timeout for a whole sync, so that one peer cannot hold a slot.
-const TIME_MAX: Duration = Duration::from_secs(30);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns heads from the peer at `contact`. `known` holds the local heads, if there are any.
-pub(super) async fn greet<E: Env>(env: &E, contact: String, known: Option<Heads>) -> Vec<Blob> {
-    env.within(TIME_MAX, told(env, contact, known)).await.unwrap_or_default()
+pub(super) async fn sync_heads<E: Env>(
+    env: &E,
+    contact: String,
+    known: Option<Heads>,
+) -> Vec<Blob> {
+    env.within(SYNC_TIMEOUT, request_heads(env, contact, known)).await.unwrap_or_default()
 }
 
-async fn told<E: Env>(env: &E, contact: String, known: Option<Heads>) -> Vec<Blob> {
-    let question = match known {
+async fn request_heads<E: Env>(env: &E, contact: String, known: Option<Heads>) -> Vec<Blob> {
+    let request = match known {
         None => Question::Heads,
         Some(known) => {
             let clusters = match known.only() {
                 Some(clusters) => clusters,
-                None => missed(env, &contact, known).await,
+                None => newer_clusters(env, &contact, known).await,
             };
             // Every response also includes the head of the responder's cluster.
             Question::HeadsOf { clusters }
         }
     };
-    match ask(env, vec![contact], &question).await {
+    match send_request(env, vec![contact], &request).await {
         Some((_, Answer::Heads(heads))) => heads,
         Some(_) | None => Vec::new(),
     }
 }
 
 /// Reconciles heads with the peer and returns the clusters for which it has newer ones.
-async fn missed<E: Env>(env: &E, contact: &str, known: Heads) -> Vec<protocol::ClusterId> {
+async fn newer_clusters<E: Env>(env: &E, contact: &str, known: Heads) -> Vec<protocol::ClusterId> {
     let Ok((mut comparison, mut message)) = known.compare() else { return Vec::new() };
     loop {
-        let question = Question::CompareHeads { message };
-        let Some((_, Answer::Compared(told))) = ask(env, vec![contact.to_owned()], &question).await
+        let request = Question::CompareHeads { message };
+        let Some((_, Answer::Compared(response))) =
+            send_request(env, vec![contact.to_owned()], &request).await
         else {
             return Vec::new();
         };
         let step = move || {
-            let next = comparison.step(&told, CATALOG_CLUSTERS_TOLD_MAX);
+            let next = comparison.step(&response, CATALOG_CLUSTERS_TOLD_MAX);
             (comparison, next)
         };
         let next;

@@ -17,29 +17,29 @@ use protocol::limits::{
 };
 use protocol::metadata::{Catalog, Effect, Source, SourceError, query};
 use protocol::{Fault, Instant, Kind, WallTime};
-use tokio::sync::Mutex as TurnMutex;
+use tokio::sync::Mutex as AsyncMutex;
 use tracing::debug;
 
-use super::local_summary::OwnSummary;
+use super::local_summary::LocalSummary;
 use super::{Catalogs, FederationContext};
 use crate::env::{Env, Net};
 use crate::meta::{Freshness, Told};
 
 /// How long changes are batched into one announcement.
-const GATHER: Duration = Duration::from_secs(1);
+const BATCH_DELAY: Duration = Duration::from_secs(1);
 
 /// How often a peer checks whether it has become the leader.
-const LEADS_LOOK: Duration = Duration::from_secs(1);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a signed head is reused in responses.
-const HEAD_KEPT: Duration = Duration::from_secs(5);
+const HEAD_TTL: Duration = Duration::from_secs(5);
 
 /// Attempts to read the entry list without a concurrent change.
 const READS_MAX: usize = 5;
 
 /// The entries of the local catalog, at 120 bytes of memory each.
 #[derive(Debug)]
-pub(super) struct Listed {
+pub(super) struct EntryList {
     catalog: Catalog,
     pub(super) items: Items,
     /// Sorted by sequence number.
@@ -52,14 +52,14 @@ pub(super) struct Listed {
 
 /// An entry and the version of its object.
 #[derive(Clone, Copy, Debug)]
-struct Row {
+struct EntryRow {
     version: u64,
     sequence: u64,
     id: EntryId,
 }
 
-impl Listed {
-    fn of(catalog: Catalog, mut rows: Vec<Row>) -> Result<Self, Fault> {
+impl EntryList {
+    fn of(catalog: Catalog, mut rows: Vec<EntryRow>) -> Result<Self, Fault> {
         rows.sort_unstable_by_key(|row| row.sequence);
         let entries: Vec<_> = rows.iter().map(|row| (row.sequence, row.id)).collect();
         let items = Items::of(entries.iter().copied());
@@ -83,11 +83,11 @@ impl Listed {
 
     /// Returns which of the requester's entries, up to sequence number `after`, still exist.
     pub(super) fn left(&self, after: u64, has: Tally) -> Left {
-        Left::of(has, self.entries.get(..self.behind(after)).unwrap_or_default())
+        Left::of(has, self.entries.get(..self.count_through(after)).unwrap_or_default())
     }
 
     /// Counts the entries up to and including `sequence`.
-    fn behind(&self, sequence: u64) -> usize {
+    fn count_through(&self, sequence: u64) -> usize {
         self.entries.partition_point(|(other, _)| *other <= sequence)
     }
 
@@ -102,21 +102,21 @@ pub(super) const fn standing(catalog: &Catalog) -> Standing {
 }
 
 /// Signing time, catalog version and the signed head.
-type Signed = (Instant, Standing, Bytes);
+type CachedHead = (Instant, Standing, Bytes);
 
 /// A shared handle to the local catalog.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Own {
-    listed: Arc<Mutex<Option<Arc<Listed>>>>,
-    head: Arc<Mutex<Option<Signed>>>,
+pub(super) struct LocalCatalog {
+    listed: Arc<Mutex<Option<Arc<EntryList>>>>,
+    head: Arc<Mutex<Option<CachedHead>>>,
     /// Timestamp of the newest known head, by its signer's clock.
     issued: Arc<Mutex<WallTime>>,
     /// Serialises rebuilds of the entry list.
-    turn: Arc<TurnMutex<()>>,
-    pub(super) outline: OwnSummary,
+    build_lock: Arc<AsyncMutex<()>>,
+    pub(super) outline: LocalSummary,
 }
 
-impl Own {
+impl LocalCatalog {
     /// Returns the current entry list.
     ///
     /// # Errors
@@ -124,8 +124,8 @@ impl Own {
     pub(super) async fn listed<E: Env>(
         &self,
         context: &FederationContext<E>,
-    ) -> Result<Arc<Listed>, Fault> {
-        let _turn = self.turn.lock().await;
+    ) -> Result<Arc<EntryList>, Fault> {
+        let _guard = self.build_lock.lock().await;
         let mut catalog = context.meta.read(Freshness::Local, query::catalog).await?;
         let known = self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(known) = known.as_ref().filter(|known| known.catalog == catalog) {
@@ -142,7 +142,7 @@ impl Own {
             }
             catalog = now;
         }
-        let listed = context.env.compute(move || Listed::of(catalog, entries)).await?;
+        let listed = context.env.compute(move || EntryList::of(catalog, entries)).await?;
         let listed = Arc::new(listed);
         *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&listed));
         Ok(listed)
@@ -159,17 +159,17 @@ impl Own {
         let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
         let standing = standing(&catalog);
         let now = context.env.now();
-        let is_fresh = |(at, of, _): &Signed| *of == standing && now.since(*at) < HEAD_KEPT;
-        let kept = self.head.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some((.., head)) = kept.filter(is_fresh) {
+        let is_fresh = |(at, of, _): &CachedHead| *of == standing && now.since(*at) < HEAD_TTL;
+        let cached = self.head.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some((.., head)) = cached.filter(is_fresh) {
             return Ok(Some(head));
         }
-        let tells = context.meta.status().is_leader;
-        let issued = self.issue(context.env.wall(), tells);
+        let is_leader = context.meta.status().is_leader;
+        let issued = self.issue(context.env.wall(), is_leader);
         let signed = sign(context, catalog, standing, issued).await?;
         if let Some(head) = &signed {
-            let mut kept = self.head.lock().unwrap_or_else(PoisonError::into_inner);
-            *kept = Some((now, standing, head.clone()));
+            let mut cached = self.head.lock().unwrap_or_else(PoisonError::into_inner);
+            *cached = Some((now, standing, head.clone()));
         }
         Ok(signed)
     }
@@ -181,9 +181,9 @@ impl Own {
     }
 
     /// Returns the timestamp for a new head.
-    fn issue(&self, wall: WallTime, tells: bool) -> WallTime {
+    fn issue(&self, wall: WallTime, is_leader: bool) -> WallTime {
         let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
-        *issued = next_issued(*issued, wall, tells);
+        *issued = next_issued(*issued, wall, is_leader);
         *issued
     }
 
@@ -209,14 +209,14 @@ impl Own {
     /// Fails if the metadata cannot be read.
     pub(super) async fn entries_after<E: Env>(
         context: &FederationContext<E>,
-        listed: &Listed,
+        listed: &EntryList,
         after: u64,
     ) -> Result<(Vec<SignedEntry>, Option<u64>), Fault> {
-        let from = listed.behind(after);
+        let from = listed.count_through(after);
         let versions: Vec<u64> =
             listed.versions.iter().skip(from).take(OVERLAY_IDS_MAX).copied().collect();
-        let (entries, looked_at) = signed(context, listed.catalog.epoch, versions).await?;
-        let end = from + looked_at;
+        let (entries, consumed) = signed(context, listed.catalog.epoch, versions).await?;
+        let end = from + consumed;
         let last = listed.entries.get(..end).and_then(<[_]>::last).map(|(sequence, _)| *sequence);
         Ok((entries, last.filter(|_| end < listed.entries.len())))
     }
@@ -242,9 +242,9 @@ pub(super) async fn signed<E: Env>(
         }
         Ok((found, versions.len()))
     });
-    let (entries, looked_at): (Vec<Entry>, usize) = read.await?;
+    let (entries, consumed): (Vec<Entry>, usize) = read.await?;
     let sign = move || entries.into_iter().map(|entry| entry.signed(&key)).collect();
-    Ok((context.env.compute(sign).await, looked_at))
+    Ok((context.env.compute(sign).await, consumed))
 }
 
 /// Returns the entry for an object version, or `None` if it is no longer public.
@@ -267,8 +267,8 @@ pub(super) fn entry(
 async fn read_all<E: Env>(
     context: &FederationContext<E>,
     epoch: u64,
-    known: Option<Arc<Listed>>,
-) -> Result<Vec<Row>, Fault> {
+    known: Option<Arc<EntryList>>,
+) -> Result<Vec<EntryRow>, Fault> {
     let known = known.filter(|known| known.catalog.epoch == epoch);
     let (mut all, mut after) = (Vec::new(), None);
     loop {
@@ -283,7 +283,7 @@ async fn read_all<E: Env>(
                     Some(id) => Some(id),
                     None => entry(state, epoch, version)?.map(|entry| entry.id()),
                 };
-                entries.extend(id.map(|id| Row { version, sequence, id }));
+                entries.extend(id.map(|id| EntryRow { version, sequence, id }));
             }
             Ok((entries, last, page.len() == LIST_ROWS_MAX))
         });
@@ -337,8 +337,8 @@ async fn sign<E: Env>(
 /// Gossips the catalog head shortly after each change and periodically, until the peer stops.
 pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, catalogs: Catalogs) {
     let own = catalogs.own();
-    let concerns = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
-    let mut effects = context.meta.effects(concerns);
+    let is_relevant = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
+    let mut effects = context.meta.effects(is_relevant);
     loop {
         // Read before announcing, so that any later change triggers another announcement.
         let standing = context.meta.read(Freshness::Local, query::catalog).await.ok();
@@ -359,7 +359,7 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
                 biased; // prefer events to the timer
                 change = effects.next() => match change {
                     Some(Told::Effect(_) | Told::Missed) => {
-                        gather(&context, &mut effects).await;
+                        debounce(&context, &mut effects).await;
                         let now = context.meta.read(Freshness::Local, query::catalog).await.ok();
                         if now != standing || context.env.now() >= refresh {
                             break;
@@ -367,7 +367,7 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
                     }
                     None => return,
                 },
-                () = context.env.sleep_until(refresh.min(context.env.now().after(LEADS_LOOK))) => {
+                () = context.env.sleep_until(refresh.min(context.env.now().after(LEADER_POLL_INTERVAL))) => {
                     // The previous leader may have stopped before announcing a change.
                     let has_changed = context.meta.status().is_leader != is_leader;
                     if has_changed || context.env.now() >= refresh {
@@ -380,8 +380,8 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
 }
 
 /// Consumes change events until the batching delay has passed.
-async fn gather<E: Env>(context: &FederationContext<E>, effects: &mut crate::meta::Effects) {
-    let end = context.env.now().after(GATHER);
+async fn debounce<E: Env>(context: &FederationContext<E>, effects: &mut crate::meta::Effects) {
+    let end = context.env.now().after(BATCH_DELAY);
     loop {
         tokio::select! {
             biased; // prefer events to the deadline

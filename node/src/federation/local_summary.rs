@@ -13,7 +13,7 @@ use protocol::limits::{LIST_ROWS_MAX, SUMMARY_NAMES_MAX, SUMMARY_PART_BYTES};
 use protocol::metadata::{Catalog, query};
 use protocol::search::Outline;
 use protocol::{Fault, Instant};
-use tokio::sync::Mutex as TurnMutex;
+use tokio::sync::Mutex as AsyncMutex;
 use tracing::warn;
 
 use super::FederationContext;
@@ -25,17 +25,17 @@ use crate::meta::Freshness;
 
 /// A summary is cached for at least this long, or for a multiple of its build time. The multiple is
 /// smaller after a withdrawal.
-const KEPT_MIN: Duration = Duration::from_secs(5);
-/// See [`KEPT_MIN`].
-const KEPT_TIMES: u32 = 100;
-/// See [`KEPT_MIN`].
-const KEPT_TIMES_WITHDRAWN: u32 = 10;
+const TTL_MIN: Duration = Duration::from_secs(5);
+/// See [`TTL_MIN`].
+const TTL_FACTOR: u32 = 100;
+/// See [`TTL_MIN`].
+const TTL_FACTOR_WITHDRAWN: u32 = 10;
 
 /// Extra lifetime for a summary whose download has already started.
-const FETCHED_WITHIN: Duration = Duration::from_secs(60);
+const DOWNLOAD_GRACE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
-struct Made {
+struct CachedSummary {
     /// The catalog state that it was built from.
     of: Catalog,
     /// Empty if the summary would exceed the size limit.
@@ -45,28 +45,28 @@ struct Made {
     took: Duration,
 }
 
-impl Made {
+impl CachedSummary {
     /// Returns whether the summary may still be served, given the current `catalog`.
-    fn may_be_given(&self, now: Instant, catalog: &Catalog, is_begun: bool) -> bool {
+    fn is_fresh(&self, now: Instant, catalog: &Catalog, is_resuming: bool) -> bool {
         // Every change adds or removes one entry, so equal deltas mean that there were no removals.
         let changes = catalog.sequence.checked_sub(self.of.sequence);
         let has_only_grown = catalog.epoch == self.of.epoch
             && changes.is_some()
             && changes == catalog.entries.checked_sub(self.of.entries);
-        let times = if has_only_grown { KEPT_TIMES } else { KEPT_TIMES_WITHDRAWN };
-        let more = if is_begun { FETCHED_WITHIN } else { Duration::ZERO };
-        now.since(self.at) < KEPT_MIN.max(self.took * times) + more
+        let times = if has_only_grown { TTL_FACTOR } else { TTL_FACTOR_WITHDRAWN };
+        let more = if is_resuming { DOWNLOAD_GRACE } else { Duration::ZERO };
+        now.since(self.at) < TTL_MIN.max(self.took * times) + more
     }
 }
 
 /// A shared handle to the cached summary.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OwnSummary {
-    made: Arc<Mutex<Option<Made>>>,
-    turn: Arc<TurnMutex<()>>,
+pub(super) struct LocalSummary {
+    cached: Arc<Mutex<Option<CachedSummary>>>,
+    build_lock: Arc<AsyncMutex<()>>,
 }
 
-impl OwnSummary {
+impl LocalSummary {
     /// Returns the part of the summary that starts at byte `from`.
     ///
     /// # Errors
@@ -76,7 +76,7 @@ impl OwnSummary {
         context: &FederationContext<E>,
         from: u64,
     ) -> Result<Answer, Fault> {
-        let Ok(_turn) = self.turn.try_lock() else {
+        let Ok(_guard) = self.build_lock.try_lock() else {
             return Ok(Answer::Busy { retry_after_ms: BUSY_MS });
         };
         let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
@@ -84,26 +84,29 @@ impl OwnSummary {
             return Ok(Answer::NotFound);
         }
         let now = context.env.now();
-        let made = self.made.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let made = match made.filter(|made| made.may_be_given(now, &catalog, from > 0)) {
-            Some(made) => made,
+        let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let cached = match cached.filter(|cached| cached.is_fresh(now, &catalog, from > 0)) {
+            Some(cached) => cached,
             None => {
-                let made = make(context, catalog).await?;
-                *self.made.lock().unwrap_or_else(PoisonError::into_inner) = Some(made.clone());
-                made
+                let cached = build(context, catalog).await?;
+                *self.cached.lock().unwrap_or_else(PoisonError::into_inner) = Some(cached.clone());
+                cached
             }
         };
-        if made.bytes.is_empty() {
+        if cached.bytes.is_empty() {
             return Ok(Answer::NotFound);
         }
-        let length = made.bytes.len();
+        let length = cached.bytes.len();
         let from = usize::try_from(from).unwrap_or(length).min(length);
-        let part = made.bytes.slice(from..length.min(from + SUMMARY_PART_BYTES));
-        Ok(Answer::Summary { standing: standing(&made.of), length: length as u64, part })
+        let part = cached.bytes.slice(from..length.min(from + SUMMARY_PART_BYTES));
+        Ok(Answer::Summary { standing: standing(&cached.of), length: length as u64, part })
     }
 }
 
-async fn make<E: Env>(context: &FederationContext<E>, catalog: Catalog) -> Result<Made, Fault> {
+async fn build<E: Env>(
+    context: &FederationContext<E>,
+    catalog: Catalog,
+) -> Result<CachedSummary, Fault> {
     let began = context.env.now();
     let (mut outline, mut after) = (Outline::default(), None);
     loop {
@@ -133,5 +136,5 @@ async fn make<E: Env>(context: &FederationContext<E>, catalog: Catalog) -> Resul
         Bytes::new()
     });
     let at = context.env.now();
-    Ok(Made { of: catalog, bytes, at, took: at.since(began) })
+    Ok(CachedSummary { of: catalog, bytes, at, took: at.since(began) })
 }

@@ -34,9 +34,9 @@ use protocol::search::{Summaries, Summary};
 use protocol::{Cid, ClusterId, Instant};
 use tokio::sync::Semaphore;
 
-pub(crate) use client::ask;
+pub(crate) use client::send_request;
 pub(crate) use context::FederationContext;
-pub(crate) use fetch::{Keep, fetch, fetch_block, import};
+pub(crate) use fetch::{ImportTarget, fetch, fetch_block, import};
 pub(crate) use local_catalog::announce_catalog;
 pub(crate) use metrics::FederationMetrics;
 pub(crate) use provide::provide;
@@ -44,41 +44,41 @@ pub(crate) use registry::run_registry;
 pub(crate) use server::{PublicSearch, serve};
 
 use crate::index::{Document, Index};
-use local_catalog::Own;
-use sources::{MEETINGS_MAX, Shared};
+use local_catalog::LocalCatalog;
+use sources::{PROBE_ROUNDS_MAX, SharedSources};
 
 /// Roots with cached sources: more than clients read concurrently.
-const MET_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
+const CACHED_ROOTS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
 
 /// How long a failed provider lookup is cached.
-const MISSED_FOR: Duration = Duration::from_secs(3);
+const MISS_TTL: Duration = Duration::from_secs(3);
 /// Cached hits from recent remote searches, typically 400 bytes each and at most 3 KiB.
-const TOLD_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("10,000 is not zero");
+const REMOTE_HITS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("10,000 is not zero");
 
 /// A shared handle to the local catalog and the known remote catalogs.
 #[derive(Clone, Debug)]
 pub struct Catalogs {
     index: Option<Index>,
-    seen: Arc<Mutex<Seen>>,
-    own: Own,
+    snapshot: Arc<Mutex<RegistrySnapshot>>,
+    own: LocalCatalog,
     /// Sources for content that clients read block by block.
-    met: Arc<Mutex<LruCache<Cid, Shared>>>,
+    cached_sources: Arc<Mutex<LruCache<Cid, SharedSources>>>,
     /// Limits concurrent provider lookups.
-    seeking: Arc<Semaphore>,
+    lookups: Arc<Semaphore>,
     /// Limits concurrent probes of sources.
-    meeting: Arc<Semaphore>,
+    probe_slots: Arc<Semaphore>,
     /// Roots for which a recent lookup found no provider.
     missed: Arc<Mutex<LruCache<Cid, Instant>>>,
     /// Clusters whose catalogs were used since the registry last checked.
     used: Arc<Mutex<BTreeSet<ClusterId>>>,
     summaries: Arc<Mutex<Summaries>>,
     /// Remote search hits by root CID, so that any displayed result can be fetched.
-    told: Arc<Mutex<LruCache<String, Document>>>,
+    remote_hit: Arc<Mutex<LruCache<String, Document>>>,
 }
 
 /// A snapshot of the registry for readers.
 #[derive(Debug, Default)]
-struct Seen {
+struct RegistrySnapshot {
     known: Arc<Vec<Known>>,
     /// Number of clusters in the overlay, including those not stored.
     clusters: usize,
@@ -90,14 +90,25 @@ struct Seen {
 impl Catalogs {
     /// Creates an empty handle. `index` holds remote entries, and `None` disables federation.
     pub(crate) fn over(index: Option<Index>) -> Self {
-        let met = Arc::new(Mutex::new(LruCache::new(MET_MAX)));
-        let missed = Arc::new(Mutex::new(LruCache::new(MET_MAX)));
-        let told = Arc::new(Mutex::new(LruCache::new(TOLD_MAX)));
-        let (seen, own, used) = (Arc::default(), Own::default(), Arc::default());
-        let seeking = Arc::new(Semaphore::new(PROVIDER_SEARCHES_MAX));
-        let meeting = Arc::new(Semaphore::new(MEETINGS_MAX));
+        let cached_sources = Arc::new(Mutex::new(LruCache::new(CACHED_ROOTS_MAX)));
+        let missed = Arc::new(Mutex::new(LruCache::new(CACHED_ROOTS_MAX)));
+        let remote_hit = Arc::new(Mutex::new(LruCache::new(REMOTE_HITS_MAX)));
+        let (snapshot, own, used) = (Arc::default(), LocalCatalog::default(), Arc::default());
+        let lookups = Arc::new(Semaphore::new(PROVIDER_SEARCHES_MAX));
+        let probe_slots = Arc::new(Semaphore::new(PROBE_ROUNDS_MAX));
         let summaries = Arc::default();
-        Self { index, seen, own, met, seeking, meeting, missed, used, summaries, told }
+        Self {
+            index,
+            snapshot,
+            own,
+            cached_sources,
+            lookups,
+            probe_slots,
+            missed,
+            used,
+            summaries,
+            remote_hit,
+        }
     }
 
     /// Returns the index of remote entries.
@@ -105,14 +116,14 @@ impl Catalogs {
         self.index.as_ref()
     }
 
-    fn own(&self) -> &Own {
+    fn own(&self) -> &LocalCatalog {
         &self.own
     }
 
     /// Returns the known remote clusters, sorted by ID.
     #[must_use]
     pub fn known(&self) -> Arc<Vec<Known>> {
-        Arc::clone(&self.seen().known)
+        Arc::clone(&self.snapshot().known)
     }
 
     /// Returns whether federation is enabled.
@@ -130,7 +141,7 @@ impl Catalogs {
     /// requests.
     fn was_missed(&self, root: &Cid, now: Instant) -> bool {
         let missed = self.missed.lock().unwrap_or_else(PoisonError::into_inner);
-        missed.peek(root).is_some_and(|at| now.since(*at) < MISSED_FOR)
+        missed.peek(root).is_some_and(|at| now.since(*at) < MISS_TTL)
     }
 
     /// Records that a local user made use of these clusters' catalogs.
@@ -176,49 +187,49 @@ impl Catalogs {
 
     /// Caches the hits of a remote search.
     pub(crate) fn remember<'a>(&self, documents: impl IntoIterator<Item = &'a Document>) {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut remote_hit = self.remote_hit.lock().unwrap_or_else(PoisonError::into_inner);
         for document in documents {
-            told.put(document.cid.clone(), document.clone());
+            remote_hit.put(document.cid.clone(), document.clone());
         }
     }
 
-    fn told(&self, root: &Cid) -> Option<Document> {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        told.get(&root.to_string()).cloned()
+    fn remote_hit(&self, root: &Cid) -> Option<Document> {
+        let mut remote_hit = self.remote_hit.lock().unwrap_or_else(PoisonError::into_inner);
+        remote_hit.get(&root.to_string()).cloned()
     }
 
-    fn met(&self, root: &Cid) -> Option<Shared> {
-        self.met.lock().unwrap_or_else(PoisonError::into_inner).get(root).cloned()
+    fn cached_sources(&self, root: &Cid) -> Option<SharedSources> {
+        self.cached_sources.lock().unwrap_or_else(PoisonError::into_inner).get(root).cloned()
     }
 
-    fn meet(&self, root: Cid, sources: Option<Shared>) {
-        let mut met = self.met.lock().unwrap_or_else(PoisonError::into_inner);
+    fn cache_sources(&self, root: Cid, sources: Option<SharedSources>) {
+        let mut cached_sources = self.cached_sources.lock().unwrap_or_else(PoisonError::into_inner);
         match sources {
-            Some(sources) => drop(met.put(root, sources)),
-            None => drop(met.pop(&root)),
+            Some(sources) => drop(cached_sources.put(root, sources)),
+            None => drop(cached_sources.pop(&root)),
         }
     }
 
     fn heads(&self) -> Vec<Bytes> {
-        self.seen().heads.to_vec()
+        self.snapshot().heads.to_vec()
     }
 
     fn all_heads(&self) -> Option<Arc<Heads>> {
-        self.seen().all.clone()
+        self.snapshot().all.clone()
     }
 
     /// Returns the number of known clusters, including this one.
     fn clusters(&self) -> usize {
-        self.seen().clusters.max(1)
+        self.snapshot().clusters.max(1)
     }
 
     fn publish(&self, known: Vec<Known>, clusters: usize, heads: Vec<Bytes>, all: Heads) {
         let (known, heads, all) = (Arc::new(known), Arc::new(heads), Some(Arc::new(all)));
-        *self.seen() = Seen { known, clusters, heads, all };
+        *self.snapshot() = RegistrySnapshot { known, clusters, heads, all };
     }
 
-    fn seen(&self) -> MutexGuard<'_, Seen> {
+    fn snapshot(&self) -> MutexGuard<'_, RegistrySnapshot> {
         // A poisoned lock still holds consistent data.
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.snapshot.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

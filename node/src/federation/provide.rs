@@ -21,16 +21,16 @@ use crate::env::{Env, Net};
 use crate::meta::{Freshness, Told};
 
 /// Poll interval while no remote peer is known.
-const ALONE: Duration = Duration::from_secs(2);
+const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Newly published roots awaiting announcement. On overflow, a new round finds the rest.
 const FRESH_MAX: usize = META_EFFECTS_MAX;
 
 /// Attempts for an announcement that reaches no peer.
-const TRIES: u32 = 3;
+const ATTEMPTS_MAX: u32 = 3;
 
 /// The next step of a round.
-enum Next {
+enum RoundStep {
     /// Announce this root.
     Root(Cid),
     /// Continue with the next page.
@@ -41,8 +41,8 @@ enum Next {
 
 /// One round through all public roots.
 #[derive(Debug)]
-struct Round {
-    begun: Instant,
+struct ProvideRound {
+    started: Instant,
     /// The last root read.
     after: Option<Cid>,
     /// Whether all roots have been read.
@@ -55,10 +55,10 @@ struct Round {
     pause: Duration,
 }
 
-impl Round {
+impl ProvideRound {
     fn first(now: Instant) -> Self {
         Self {
-            begun: now,
+            started: now,
             after: None,
             is_read: false,
             waiting: VecDeque::new(),
@@ -67,15 +67,15 @@ impl Round {
         }
     }
 
-    async fn next<E: Env>(&mut self, context: &FederationContext<E>) -> Result<Next, Fault> {
+    async fn next<E: Env>(&mut self, context: &FederationContext<E>) -> Result<RoundStep, Fault> {
         if let Some(root) = self.waiting.pop_front() {
             self.count += 1;
-            return Ok(Next::Root(root));
+            return Ok(RoundStep::Root(root));
         }
         if self.is_read {
-            let (now, due) = (context.env.now(), self.begun.after(PROVIDE_EVERY));
+            let (now, due) = (context.env.now(), self.started.after(PROVIDE_EVERY));
             if now < due {
-                return Ok(Next::Rest(due));
+                return Ok(RoundStep::Rest(due));
             }
             let pause = provide_pause(self.count, false);
             *self = Self { pause, ..Self::first(now) };
@@ -86,32 +86,32 @@ impl Round {
         let (roots, is_more) = context.meta.read(Freshness::Local, read).await?;
         self.after = roots.last().copied().or(self.after);
         self.is_read = !is_more;
-        let (own, there) = there(context);
-        let is_own = |root: &Cid| ProviderKey::of(root).is_announced_by(own, &there);
+        let (own, online) = online(context);
+        let is_own = |root: &Cid| ProviderKey::of(root).is_announced_by(own, &online);
         self.waiting.extend(roots.into_iter().filter(is_own));
-        Ok(Next::Page)
+        Ok(RoundStep::Page)
     }
 }
 
 /// Announces roots until the peer stops.
 pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
-    let concerns = |effect: &Effect| matches!(effect, Effect::RootPublished { .. });
-    let mut effects = context.meta.effects(concerns);
+    let is_relevant = |effect: &Effect| matches!(effect, Effect::RootPublished { .. });
+    let mut effects = context.meta.effects(is_relevant);
     // Each root has its remaining attempts.
     let mut fresh: VecDeque<(Cid, u32)> = VecDeque::new();
-    let mut under_way: FuturesUnordered<BoxFuture<'static, ((Cid, u32), bool)>> =
+    let mut in_flight: FuturesUnordered<BoxFuture<'static, ((Cid, u32), bool)>> =
         FuturesUnordered::new();
     let now = context.env.now();
-    let mut round = Round::first(now);
+    let mut round = ProvideRound::first(now);
     // The earliest times for the next announcement and for the round's next step.
     let (mut free_at, mut round_at) = (now, now);
     loop {
         let next = if fresh.is_empty() { free_at.max(round_at) } else { free_at };
         tokio::select! {
             biased; // completions free slots; then events; then the pacing timer
-            Some(((root, tries), is_told)) = under_way.next(), if !under_way.is_empty() => {
-                context.metrics.roots_announced.inc_by(u64::from(is_told));
-                if !is_told && tries > 1 && fresh.len() < FRESH_MAX {
+            Some(((root, tries), announced)) = in_flight.next(), if !in_flight.is_empty() => {
+                context.metrics.roots_announced.inc_by(u64::from(announced));
+                if !announced && tries > 1 && fresh.len() < FRESH_MAX {
                     fresh.push_back((root, tries - 1));
                 }
             }
@@ -119,32 +119,32 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
                 Some(Told::Effect(Effect::RootPublished { root })) if fresh.len() < FRESH_MAX => {
                     // Include new roots when pacing the next round.
                     round.count += 1;
-                    fresh.push_back((root, TRIES));
+                    fresh.push_back((root, ATTEMPTS_MAX));
                 }
                 Some(Told::Effect(_) | Told::Missed) => {
-                    round = Round::first(context.env.now());
+                    round = ProvideRound::first(context.env.now());
                     round_at = free_at;
                 }
                 None => return,
             },
-            () = context.env.sleep_until(next), if under_way.len() < PROVIDING_MAX => {
+            () = context.env.sleep_until(next), if in_flight.len() < PROVIDING_MAX => {
                 let now = context.env.now();
                 if context.env.net().strangers().is_empty() {
                     // Start a full round once a remote peer appears.
                     fresh.clear();
-                    (round, free_at, round_at) = (Round::first(now), now.after(ALONE), now);
+                    (round, free_at, round_at) = (ProvideRound::first(now), now.after(IDLE_INTERVAL), now);
                     continue;
                 }
                 let root = match fresh.pop_front() {
                     Some(root) => Some(root),
                     None => {
                         let (root, at) = match round.next(&context).await {
-                            Ok(Next::Root(root)) => (Some((root, TRIES)), now.after(round.pause)),
-                            Ok(Next::Page) => (None, now),
-                            Ok(Next::Rest(until)) => (None, until),
+                            Ok(RoundStep::Root(root)) => (Some((root, ATTEMPTS_MAX)), now.after(round.pause)),
+                            Ok(RoundStep::Page) => (None, now),
+                            Ok(RoundStep::Rest(until)) => (None, until),
                             Err(err) => {
                                 debug!(%err, "public roots were not read");
-                                (None, now.after(ALONE))
+                                (None, now.after(IDLE_INTERVAL))
                             }
                         };
                         round_at = at;
@@ -152,12 +152,12 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
                     }
                 };
                 if let Some((root, tries)) = root
-                    && is_wanted(&context, root).await
+                    && should_announce(&context, root).await
                 {
                     free_at = now.after(PROVIDE_PAUSE);
                     let (net, name) = (context.env.net().clone(), ProviderKey::of(&root));
-                    let told = async move { ((root, tries), net.provide(name).await) };
-                    under_way.push(Box::pin(told));
+                    let announce = async move { ((root, tries), net.provide(name).await) };
+                    in_flight.push(Box::pin(announce));
                 }
             }
         }
@@ -165,16 +165,16 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
 }
 
 /// Returns whether a root is currently public and assigned to this peer.
-async fn is_wanted<E: Env>(context: &FederationContext<E>, root: Cid) -> bool {
-    let (own, there) = there(context);
+async fn should_announce<E: Env>(context: &FederationContext<E>, root: Cid) -> bool {
+    let (own, online) = online(context);
     let is_public =
         context.meta.read(Freshness::Local, move |state| query::is_public(state, &root));
-    ProviderKey::of(&root).is_announced_by(own, &there) && is_public.await.unwrap_or(false)
+    ProviderKey::of(&root).is_announced_by(own, &online) && is_public.await.unwrap_or(false)
 }
 
 /// Returns this peer's ID and the online members.
-fn there<E: Env>(context: &FederationContext<E>) -> (PeerId, Vec<PeerId>) {
+fn online<E: Env>(context: &FederationContext<E>) -> (PeerId, Vec<PeerId>) {
     let view = context.peers.view();
-    let there = view.peers().keys().copied().filter(|peer| view.is_there(*peer)).collect();
-    (view.own(), there)
+    let online = view.peers().keys().copied().filter(|peer| view.is_there(*peer)).collect();
+    (view.own(), online)
 }

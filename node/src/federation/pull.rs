@@ -24,39 +24,39 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tracing::{debug, warn};
 
 use super::FederationContext;
-use super::client::{Unanswered, ask_to_pull};
-use super::registry::Brought;
+use super::client::{RequestError, send_pull_request};
+use super::registry::RegistryEvent;
 use crate::env::Env;
 use crate::index::{Document, Id, Index, IndexChange, guarded};
 
 /// Attempts per request, rotating through the contacts.
-const TRIES: u32 = 4;
+const ATTEMPTS_MAX: u32 = 4;
 /// Delay between attempts.
-const PAUSE: Duration = Duration::from_millis(400);
+const RETRY_DELAY: Duration = Duration::from_millis(400);
 
 /// Base timeout of a pull, and the extension per received entry in microseconds. A slow cluster
 /// would otherwise hold a pull slot indefinitely.
-const TIME_MIN: Duration = Duration::from_secs(60);
-/// See [`TIME_MIN`].
-const TIME_OF_ENTRY: u32 = 2_000;
+const TIMEOUT_BASE: Duration = Duration::from_secs(60);
+/// See [`TIMEOUT_BASE`].
+const TIMEOUT_PER_ENTRY_MICROS: u32 = 2_000;
 
 /// Entries per index commit. A commit takes about 15 ms, and an entry up to 16 KiB of memory.
-const GATHERED_MAX: usize = 512;
+const BATCH_MAX: usize = 512;
 
 /// A digest of a catalog's indexed entries. It makes a pull's cost proportional to the changes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Followed {
+pub(super) struct PullCursor {
     /// Sequence number of the last entry, or 0 if there is none.
     last: u64,
     tally: Tally,
 }
 
 /// The result of a pull and the last head that it saw.
-pub(super) struct End {
+pub(super) struct PullResult {
     pub(super) cluster: ClusterId,
     pub(super) pulled: Pulled,
     /// The new index state, if known.
-    pub(super) followed: Option<Followed>,
+    pub(super) cursor: Option<PullCursor>,
     /// Entries now stored, if known.
     pub(super) held: Option<u64>,
     /// Entries received.
@@ -64,162 +64,162 @@ pub(super) struct End {
     pub(super) head: Option<Bytes>,
 }
 
-impl End {
+impl PullResult {
     /// Returns the result for a cluster that did not respond.
     pub(super) const fn silent(cluster: ClusterId) -> Self {
         let pulled = Pulled::Unreached;
-        Self { cluster, pulled, followed: None, held: None, taken: 0, head: None }
+        Self { cluster, pulled, cursor: None, held: None, taken: 0, head: None }
     }
 }
 
 /// Why a pull stopped.
-enum Stop {
+enum PullError {
     Unreached,
     /// The catalog exceeds its reserved quota. The next pull reserves the size in the new head.
-    Outgrown,
+    OverQuota,
     Lied(String),
     Failed(Fault),
 }
 
-impl From<CatalogError> for Stop {
+impl From<CatalogError> for PullError {
     fn from(error: CatalogError) -> Self {
         Self::Lied(error.to_string())
     }
 }
 
-impl From<Fault> for Stop {
+impl From<Fault> for PullError {
     fn from(fault: Fault) -> Self {
         Self::Failed(fault)
     }
 }
 
-/// Pulls a catalog into the index. `writing` serialises index writes across pulls. `followed` is
+/// Pulls a catalog into the index. `write_lock` serialises index writes across pulls. `cursor` is
 /// the state left by the previous pull, and is read from the index if absent.
 pub(super) async fn pull<E: Env>(
     context: FederationContext<E>,
     index: Index,
-    writing: Arc<Mutex<()>>,
-    keeper: mpsc::Sender<Brought>,
-    (pull, followed): (Pull, Option<Followed>),
-) -> End {
+    write_lock: Arc<Mutex<()>>,
+    registry: mpsc::Sender<RegistryEvent>,
+    (pull, cursor): (Pull, Option<PullCursor>),
+) -> PullResult {
     let cluster = pull.cluster;
-    let end_at = context.env.now().after(TIME_MIN);
-    let (held, gathered) = (followed.map(|followed| followed.tally.count), Vec::new());
-    let mut puller = Puller {
+    let deadline = context.env.now().after(TIMEOUT_BASE);
+    let (held, pending) = (cursor.map(|cursor| cursor.tally.count), Vec::new());
+    let mut puller = CatalogPull {
         context,
         index,
-        writing,
-        keeper,
+        write_lock,
+        registry,
         pull,
-        followed,
+        cursor,
         held,
         taken: 0,
-        gathered,
-        end_at,
-        met: None,
+        pending,
+        deadline,
+        last_head: None,
     };
     let ended = puller.run().await;
     let held = puller.held;
     let pulled = match ended {
         Ok(standing) => Pulled::Whole { standing, entries: held.unwrap_or(0) },
-        Err(Stop::Unreached) => Pulled::Unreached,
-        Err(Stop::Outgrown) => {
+        Err(PullError::Unreached) => Pulled::Unreached,
+        Err(PullError::OverQuota) => {
             debug!(%cluster, "a catalog has more than it said");
             Pulled::Unreached
         }
-        Err(Stop::Lied(why)) => {
+        Err(PullError::Lied(why)) => {
             warn!(%cluster, why, "a cluster's catalog is not as it says");
             Pulled::Lied
         }
-        Err(Stop::Failed(err)) => {
+        Err(PullError::Failed(err)) => {
             warn!(%cluster, %err, "a cluster's catalog was not taken in");
             Pulled::Unreached
         }
     };
-    let followed = puller.followed.filter(|_| matches!(pulled, Pulled::Whole { .. }));
-    End { cluster, pulled, followed, held, taken: puller.taken, head: puller.met }
+    let cursor = puller.cursor.filter(|_| matches!(pulled, Pulled::Whole { .. }));
+    PullResult { cluster, pulled, cursor, held, taken: puller.taken, head: puller.last_head }
 }
 
-struct Puller<E: Env> {
+struct CatalogPull<E: Env> {
     context: FederationContext<E>,
     index: Index,
-    writing: Arc<Mutex<()>>,
-    keeper: mpsc::Sender<Brought>,
+    write_lock: Arc<Mutex<()>>,
+    registry: mpsc::Sender<RegistryEvent>,
     pull: Pull,
     /// The index state before the pull, replaced when the pull completes.
-    followed: Option<Followed>,
+    cursor: Option<PullCursor>,
     /// Entries in the index, once counted.
     held: Option<u64>,
     /// Entries received.
     taken: u64,
     /// Changes for the next index commit.
-    gathered: Vec<IndexChange>,
+    pending: Vec<IndexChange>,
     /// No request starts after this time.
-    end_at: Instant,
+    deadline: Instant,
     /// The last head seen.
-    met: Option<Bytes>,
+    last_head: Option<Bytes>,
 }
 
-impl<E: Env> Puller<E> {
-    async fn run(&mut self) -> Result<Standing, Stop> {
-        if let Some(standing) = self.follow().await? {
+impl<E: Env> CatalogPull<E> {
+    async fn run(&mut self) -> Result<Standing, PullError> {
+        if let Some(standing) = self.pull_changes().await? {
             return Ok(standing);
         }
-        for _ in 0..TRIES {
-            if let Some(standing) = self.level().await? {
+        for _ in 0..ATTEMPTS_MAX {
+            if let Some(standing) = self.reconcile().await? {
                 return Ok(standing);
             }
         }
-        Err(Stop::Unreached)
+        Err(PullError::Unreached)
     }
 
     /// Reconciles and applies the differences. Returns `None` if an advertised entry was not
     /// delivered. Either it was just withdrawn or the contact is lagging, and another pass will
     /// tell.
-    async fn level(&mut self) -> Result<Option<Standing>, Stop> {
+    async fn reconcile(&mut self) -> Result<Option<Standing>, PullError> {
         let held = self.held().await?;
         let (standing, differs) = self.compare(&held).await?;
         let stays = held.len().saturating_sub(differs.surplus.len()) as u64;
         if stays + differs.missing.len() as u64 > self.pull.entries_max {
-            return Err(Stop::Outgrown);
+            return Err(PullError::OverQuota);
         }
-        self.remember().await?;
+        self.persist_head().await?;
         let cluster = self.pull.cluster;
         debug!(%cluster, missing = differs.missing.len(), gone = differs.surplus.len(), "catalogs were compared");
-        self.let_go(held.iter().filter(|(_, id)| differs.surplus.contains(id)));
+        self.queue_removals(held.iter().filter(|(_, id)| differs.surplus.contains(id)));
         let missing: Vec<EntryId> = differs.missing.into_iter().collect();
-        let (mut rest, mut given) = (&missing[..], 0);
+        let (mut rest, mut delivered) = (&missing[..], 0);
         while !rest.is_empty() {
             let page = rest.get(..OVERLAY_IDS_MAX).unwrap_or(rest);
             let found = self.fetch(page).await?;
             let done = found.last().map_or(page.len(), |(id, _)| {
-                page.iter().position(|asked| asked == id).map_or(page.len(), |at| at + 1)
+                page.iter().position(|requested| requested == id).map_or(page.len(), |at| at + 1)
             });
-            given += found.len();
+            delivered += found.len();
             let wall = self.context.env.wall();
             let found = found.into_iter().map(|(id, entry)| put(cluster, id, entry, wall));
-            self.gathered.extend(found);
-            self.flush_if_many().await?;
+            self.pending.extend(found);
+            self.flush_if_full().await?;
             rest = rest.get(done..).unwrap_or_default();
         }
         self.flush().await?;
-        Ok((given == missing.len()).then_some(standing))
+        Ok((delivered == missing.len()).then_some(standing))
     }
 
     /// Makes the catalog version durable in the registry. Otherwise, after a power cut, a lagging
     /// contact could resurrect the entries that this pull removes.
-    async fn remember(&self) -> Result<(), Stop> {
-        let Some(head) = self.met.clone() else { return Ok(()) };
+    async fn persist_head(&self) -> Result<(), PullError> {
+        let Some(head) = self.last_head.clone() else { return Ok(()) };
         let (kept, is_kept) = oneshot::channel();
-        let told = self.keeper.send(Brought::Met { head, kept }).await;
-        if told.is_err() || is_kept.await.is_err() {
-            return Err(Stop::Unreached);
+        let received = self.registry.send(RegistryEvent::HeadSeen { head, kept }).await;
+        if received.is_err() || is_kept.await.is_err() {
+            return Err(PullError::Unreached);
         }
         Ok(())
     }
 
     /// Returns the cluster's indexed entries in sequence order.
-    async fn held(&mut self) -> Result<Vec<(u64, EntryId)>, Stop> {
+    async fn held(&mut self) -> Result<Vec<(u64, EntryId)>, PullError> {
         let (mut all, (mut after, last)) = (Vec::new(), Id::range_of(self.pull.cluster));
         loop {
             let (index, from, until) = (self.index.clone(), after.clone(), last.clone());
@@ -237,16 +237,16 @@ impl<E: Env> Puller<E> {
     }
 
     /// Returns the differences and the catalog version that they apply to.
-    async fn compare(&mut self, held: &[(u64, EntryId)]) -> Result<(Standing, Differs), Stop> {
+    async fn compare(&mut self, held: &[(u64, EntryId)]) -> Result<(Standing, Differs), PullError> {
         let items = Items::of(held.iter().copied())?;
         let (mut pulling, mut message) = Pulling::begin(items)?;
         let mut first: Option<Standing> = None;
         loop {
             let cluster = self.pull.cluster;
-            let question = Question::Reconcile { cluster, message };
-            let (now, answer) = self.current(&question).await?;
-            let Answer::Reconcile { message: answer, .. } = answer else {
-                return Err(Stop::Unreached);
+            let request = Question::Reconcile { cluster, message };
+            let (now, response) = self.request_current(&request).await?;
+            let Answer::Reconcile { message: response, .. } = response else {
+                return Err(PullError::Unreached);
             };
             // Contacts may be at different versions. The result is at least as recent as the oldest
             // of them, which is never older than the announced head.
@@ -255,7 +255,7 @@ impl<E: Env> Puller<E> {
             // Allow for entries that have since been withdrawn.
             let missing_max = self.pull.entries_max.saturating_mul(2);
             let missing_max = usize::try_from(missing_max).unwrap_or(usize::MAX);
-            let step = move || pulling.step(&answer, missing_max).map(|next| (pulling, next));
+            let step = move || pulling.step(&response, missing_max).map(|next| (pulling, next));
             let (stepped, next) = self.context.env.compute(step).await?;
             pulling = stepped;
             match next {
@@ -266,49 +266,55 @@ impl<E: Env> Puller<E> {
     }
 
     /// Returns a response and its catalog version from a contact that is not behind the known head.
-    async fn current(&mut self, question: &Question) -> Result<(Standing, Answer), Stop> {
+    async fn request_current(
+        &mut self,
+        request: &Question,
+    ) -> Result<(Standing, Answer), PullError> {
         for _ in 0..=self.pull.contacts.len() {
-            let answer = self.asked(question).await?;
-            let (Answer::Reconcile { head, .. } | Answer::Changes { head, .. }) = &answer else {
-                return Err(Stop::Unreached);
+            let response = self.request(request).await?;
+            let (Answer::Reconcile { head, .. } | Answer::Changes { head, .. }) = &response else {
+                return Err(PullError::Unreached);
             };
-            let told = Head::checked(head)?;
-            if told.cluster() != self.pull.cluster {
-                return Err(Stop::Lied("it answers with another cluster's head".to_owned()));
+            let received = Head::checked(head)?;
+            if received.cluster() != self.pull.cluster {
+                return Err(PullError::Lied("it answers with another cluster's head".to_owned()));
             }
-            if told.standing >= self.pull.standing || self.context.bugs.has(Bug::BelieveLagging) {
+            if received.standing >= self.pull.standing || self.context.bugs.has(Bug::BelieveLagging)
+            {
                 // Later responses must be at least this recent.
-                self.pull.standing = self.pull.standing.max(told.standing);
-                self.met = Some(head.clone());
-                if told.entries > self.pull.entries_max {
-                    return Err(Stop::Outgrown);
+                self.pull.standing = self.pull.standing.max(received.standing);
+                self.last_head = Some(head.clone());
+                if received.entries > self.pull.entries_max {
+                    return Err(PullError::OverQuota);
                 }
-                return Ok((told.standing, answer));
+                return Ok((received.standing, response));
             }
             // This contact is lagging and could resurrect withdrawn entries.
             self.pull.contacts.rotate_left(1);
-            self.context.env.sleep_until(self.context.env.now().after(PAUSE)).await;
+            self.context.env.sleep_until(self.context.env.now().after(RETRY_DELAY)).await;
         }
-        Err(Stop::Unreached)
+        Err(PullError::Unreached)
     }
 
     /// Fetches and verifies those entries that still exist, in request order.
-    async fn fetch(&mut self, ids: &[EntryId]) -> Result<Vec<(EntryId, Entry)>, Stop> {
-        let question = Question::Entries { cluster: self.pull.cluster, ids: ids.to_vec() };
-        let Answer::Entries(told) = self.asked(&question).await? else {
-            return Err(Stop::Unreached);
+    async fn fetch(&mut self, ids: &[EntryId]) -> Result<Vec<(EntryId, Entry)>, PullError> {
+        let request = Question::Entries { cluster: self.pull.cluster, ids: ids.to_vec() };
+        let Answer::Entries(received) = self.request(&request).await? else {
+            return Err(PullError::Unreached);
         };
         let key = self.pull.key;
-        let asked: BTreeMap<EntryId, usize> = ids.iter().copied().zip(0..).collect();
+        let requested: BTreeMap<EntryId, usize> = ids.iter().copied().zip(0..).collect();
         let check = move || {
             let mut last = None;
-            let mut found = Vec::with_capacity(told.len());
-            for entry in told {
+            let mut found = Vec::with_capacity(received.len());
+            for entry in received {
                 let (id, entry) = SignedEntry::checked(entry, &key)?;
                 // Require requested entries in request order, so that a gap means a withdrawal.
-                let at = asked.get(&id).copied();
+                let at = requested.get(&id).copied();
                 if at.is_none() || at <= last {
-                    return Err(Stop::Lied("it tells of entries that nobody asked for".to_owned()));
+                    return Err(PullError::Lied(
+                        "it tells of entries that nobody asked for".to_owned(),
+                    ));
                 }
                 last = at;
                 found.push((id, entry));
@@ -319,72 +325,74 @@ impl<E: Env> Puller<E> {
     }
 
     /// Tries the contacts until one responds.
-    async fn asked(&mut self, question: &Question) -> Result<Answer, Stop> {
-        for attempt in 0..TRIES {
-            if self.context.env.now() > self.end_at {
+    async fn request(&mut self, request: &Question) -> Result<Answer, PullError> {
+        for attempt in 0..ATTEMPTS_MAX {
+            if self.context.env.now() > self.deadline {
                 break;
             }
             if attempt > 0 {
-                self.context.env.sleep_until(self.context.env.now().after(PAUSE)).await;
+                self.context.env.sleep_until(self.context.env.now().after(RETRY_DELAY)).await;
             }
             let Some(contact) = self.pull.contacts.first().cloned() else { break };
             let was_last = attempt as usize + 1 >= self.pull.contacts.len();
-            match ask_to_pull(&self.context, contact, question).await {
+            match send_pull_request(&self.context, contact, request).await {
                 Ok(Answer::Busy { retry_after_ms }) => {
                     let pause = Duration::from_millis(u64::from(retry_after_ms.min(5_000)));
                     self.context.env.sleep_until(self.context.env.now().after(pause)).await;
                     self.pull.contacts.rotate_left(1);
                 }
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 // Undecodable data is misbehaviour, unless it uses a newer format version.
-                Err(Unanswered::Unreadable(err))
+                Err(RequestError::Malformed(err))
                     if !matches!(err, CatalogError::Format(FormatError::Version { .. })) =>
                 {
                     return Err(err.into());
                 }
                 // Cluster identities are free to create, so give up early on one that passes the
                 // probe and then stalls.
-                Err(_) if self.pull.is_unproven && self.met.is_none() && was_last => break,
-                Err(Unanswered::Silent | Unanswered::Unreadable(_)) => {
+                Err(_) if self.pull.is_unproven && self.last_head.is_none() && was_last => break,
+                Err(RequestError::NoResponse | RequestError::Malformed(_)) => {
                     self.pull.contacts.rotate_left(1);
                 }
             }
         }
-        Err(Stop::Unreached)
+        Err(PullError::Unreached)
     }
 
     /// Queues removals in the same commit as the next additions, so that an updated entry never
     /// disappears in between.
-    fn let_go<'a>(&mut self, gone: impl Iterator<Item = &'a (u64, EntryId)>) {
+    fn queue_removals<'a>(&mut self, gone: impl Iterator<Item = &'a (u64, EntryId)>) {
         let cluster = self.pull.cluster;
         let id = |(sequence, id): &(u64, EntryId)| Id::listed(cluster, *sequence, id);
-        self.gathered.extend(gone.map(|entry| IndexChange::Remove(id(entry))));
+        self.pending.extend(gone.map(|entry| IndexChange::Remove(id(entry))));
     }
 
-    async fn flush_if_many(&mut self) -> Result<(), Stop> {
-        if self.gathered.len() >= GATHERED_MAX { self.flush().await } else { Ok(()) }
+    async fn flush_if_full(&mut self) -> Result<(), PullError> {
+        if self.pending.len() >= BATCH_MAX { self.flush().await } else { Ok(()) }
     }
 
     /// Commits the pending changes.
-    async fn flush(&mut self) -> Result<(), Stop> {
-        let gathered = std::mem::take(&mut self.gathered);
-        let less = gathered.iter().filter(|change| matches!(change, IndexChange::Remove(_)));
+    async fn flush(&mut self) -> Result<(), PullError> {
+        let pending = std::mem::take(&mut self.pending);
+        let less = pending.iter().filter(|change| matches!(change, IndexChange::Remove(_)));
         let less = less.count() as u64;
-        let more = gathered.len() as u64 - less;
+        let more = pending.len() as u64 - less;
         self.taken += more;
-        self.end_at = self.end_at.after(Duration::from_micros(more) * TIME_OF_ENTRY);
-        self.write(gathered).await?;
+        self.deadline = self.deadline.after(Duration::from_micros(more) * TIMEOUT_PER_ENTRY_MICROS);
+        self.write(pending).await?;
         self.held = self.held.map(|held| (held + more).saturating_sub(less));
         Ok(())
     }
 
     /// Durably commits a batch of changes.
-    async fn write(&self, changes: Vec<IndexChange>) -> Result<(), Stop> {
+    async fn write(&self, changes: Vec<IndexChange>) -> Result<(), PullError> {
         if changes.is_empty() {
             return Ok(());
         }
         self.context.metrics.indexed_entries.inc_by(changes.len() as u64);
-        write(&self.context, &self.index, &self.writing, changes).await.map_err(Stop::Failed)
+        write(&self.context, &self.index, &self.write_lock, changes)
+            .await
+            .map_err(PullError::Failed)
     }
 }
 
@@ -392,10 +400,10 @@ impl<E: Env> Puller<E> {
 pub(super) async fn write<E: Env>(
     context: &FederationContext<E>,
     index: &Index,
-    writing: &Mutex<()>,
+    write_lock: &Mutex<()>,
     changes: Vec<IndexChange>,
 ) -> Result<(), Fault> {
-    let _turn = writing.lock().await;
+    let _permit = write_lock.lock().await;
     let index = index.clone();
     let commit = move || guarded(|| index.change(changes).and_then(|()| index.commit(0)));
     context.env.compute(commit).await

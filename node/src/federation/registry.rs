@@ -18,10 +18,10 @@ use protocol::{ClusterId, Fault, Instant, Kind, PeerId};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tracing::{debug, info, warn};
 
-use super::client::first_there;
-use super::head_sync::greet;
-use super::pull::{End, Followed, clusters_of, pull, write};
-use super::remote_summary::sum;
+use super::client::first_responsive;
+use super::head_sync::sync_heads;
+use super::pull::{PullCursor, PullResult, clusters_of, pull, write};
+use super::remote_summary::fetch_summary;
 use super::{Catalogs, FederationContext};
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Gossip, Map, Net, Verdict};
 use crate::index::{Index, IndexChange};
@@ -30,31 +30,31 @@ use crate::index::{Index, IndexChange};
 const PULLS_MAX: usize = 8;
 
 /// Delay before changes are persisted and published to readers.
-const SETTLE: Duration = Duration::from_millis(500);
+const FLUSH_DELAY: Duration = Duration::from_millis(500);
 
 /// Heads accepted per second from one peer. Further ones are dropped unverified.
-const HEADS_OF_ONE: u32 = 100;
+const HEADS_PER_SENDER_MAX: u32 = 100;
 
 /// Peers tracked by the gossip rate limit.
 const SENDERS_MAX: NonZeroUsize = NonZeroUsize::new(1_024).expect("1,024 is not zero");
 
 /// Head sync interval while no cluster is known.
-const GREET_FIRST: Duration = Duration::from_secs(1);
+const INITIAL_SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Peers contacted concurrently.
-const GREETINGS_MAX: usize = 5;
+const HEAD_SYNCS_MAX: usize = 5;
 
 /// A message from one of the registry's subtasks.
-pub(super) enum Brought {
-    Pulled(End),
+pub(super) enum RegistryEvent {
+    Pulled(PullResult),
     /// A pull saw this head. It must be durable before any entry of that version is indexed.
-    Met {
+    HeadSeen {
         head: Bytes,
         /// Signalled once the head is durable, or dropped on failure.
         kept: oneshot::Sender<()>,
     },
     /// The entries of evicted clusters have been removed.
-    Forgot,
+    Evicted,
     /// The result of a head sync.
     Heads(Vec<Blob>),
 }
@@ -70,59 +70,59 @@ pub(crate) async fn run_registry<E: Env>(
     let now = context.env.now();
     index.monitor(&context.env);
     // Each subtask has at most one message outstanding: a pull waits for the reply to its head.
-    let (bring, mut brought) = mpsc::channel(PULLS_MAX + GREETINGS_MAX + 1);
-    let mut keeper = Keeper {
+    let (events, mut inbox) = mpsc::channel(PULLS_MAX + HEAD_SYNCS_MAX + 1);
+    let mut registry = CatalogRegistry {
         book: Book::new(limits.clone()),
         limits,
-        writing: Arc::new(Mutex::new(())),
-        bring,
+        write_lock: Arc::new(Mutex::new(())),
+        events,
         pulls: 0,
-        followed: BTreeMap::new(),
-        is_forgetting: false,
-        to_forget: Vec::new(),
-        greetings: 0,
-        greet_at: now.after(GREET_FIRST),
-        settle_at: None,
-        to_be_kept: Vec::new(),
+        cursors: BTreeMap::new(),
+        is_evicting: false,
+        to_evict: Vec::new(),
+        head_syncs: 0,
+        sync_at: now.after(INITIAL_SYNC_INTERVAL),
+        flush_at: None,
+        flush_waiters: Vec::new(),
         senders: LruCache::new(SENDERS_MAX),
         context,
         catalogs,
         index,
     };
-    if let Err(err) = keeper.open().await {
+    if let Err(err) = registry.open().await {
         warn!(%err, "what was known of other clusters cannot be read: it is learned anew");
     }
-    keeper.run(gossip, &mut brought).await;
+    registry.run(gossip, &mut inbox).await;
 }
 
-struct Keeper<E: Env> {
+struct CatalogRegistry<E: Env> {
     context: FederationContext<E>,
     catalogs: Catalogs,
     index: Index,
     book: Book,
     limits: BookLimits,
-    writing: Arc<Mutex<()>>,
-    bring: mpsc::Sender<Brought>,
+    write_lock: Arc<Mutex<()>>,
+    events: mpsc::Sender<RegistryEvent>,
     pulls: usize,
     /// Index state of each cluster pulled since startup. Bounded by the size of the registry.
-    followed: BTreeMap<ClusterId, Followed>,
-    is_forgetting: bool,
-    to_forget: Vec<ClusterId>,
-    greetings: usize,
-    greet_at: Instant,
+    cursors: BTreeMap<ClusterId, PullCursor>,
+    is_evicting: bool,
+    to_evict: Vec<ClusterId>,
+    head_syncs: usize,
+    sync_at: Instant,
     /// When to persist pending changes, if there are any.
-    settle_at: Option<Instant>,
+    flush_at: Option<Instant>,
     /// Pulls waiting for pending changes to become durable.
-    to_be_kept: Vec<oneshot::Sender<()>>,
+    flush_waiters: Vec<oneshot::Sender<()>>,
     /// Per sender: the start of its one-second window and the heads received in it.
     senders: LruCache<PeerId, (Instant, u32)>,
 }
 
-impl<E: Env> Keeper<E> {
+impl<E: Env> CatalogRegistry<E> {
     /// Loads the persisted registry and schedules the removal of entries from unknown clusters.
     async fn open(&mut self) -> Result<(), Fault> {
         let now = self.context.env.now();
-        let there = clusters_of(&self.context, &self.index).await?;
+        let found = clusters_of(&self.context, &self.index).await?;
         let mut unwanted = Batch::default();
         let mut known = BTreeSet::new();
         let mut from = Bytes::new();
@@ -135,23 +135,23 @@ impl<E: Env> Keeper<E> {
                 let cluster = key[..].try_into().ok().map(ClusterId::from_bytes);
                 let kept = Kept::decode(&row).ok();
                 // The catalog was evicted, but the peer stopped before removing its entries.
-                let has_given_way = kept.as_ref().is_some_and(|kept| kept.held == 0);
-                let is_there = cluster.is_some_and(|cluster| there.contains(&cluster));
+                let was_evicted = kept.as_ref().is_some_and(|kept| kept.held == 0);
+                let is_indexed = cluster.is_some_and(|cluster| found.contains(&cluster));
                 if let Some((cluster, kept)) = cluster.zip(kept)
-                    && self.book.take_in(now, kept, is_there)
+                    && self.book.take_in(now, kept, is_indexed)
                 {
-                    known.extend(Some(cluster).filter(|_| !has_given_way));
+                    known.extend(Some(cluster).filter(|_| !was_evicted));
                 } else {
                     unwanted.delete(Map::Catalogs, key);
                 }
             }
         }
         self.context.env.disk().write(unwanted, Durability::Buffered).await.map_err(failed)?;
-        self.to_forget = there.difference(&known).copied().collect();
+        self.to_evict = found.difference(&known).copied().collect();
         // Sync first. After a power cut, a partial new pull must not pass for the complete old
         // catalog.
         let changed = self.book.take_changed();
-        self.write_kept(changed, Durability::Synced).await?;
+        self.persist(changed, Durability::Synced).await?;
         self.publish();
         Ok(())
     }
@@ -159,7 +159,7 @@ impl<E: Env> Keeper<E> {
     /// Rebuilds a corrupt index, then reloads the registry so that lost catalogs are pulled again.
     async fn repair_index(&mut self) {
         self.index.repair(&self.context.env).await;
-        self.followed.clear();
+        self.cursors.clear();
         self.book = Book::new(self.limits.clone());
         if let Err(err) = self.open().await {
             warn!(%err, "cannot reload the catalog registry; clusters will be rediscovered");
@@ -169,25 +169,24 @@ impl<E: Env> Keeper<E> {
     async fn run(
         &mut self,
         mut gossip: mpsc::Receiver<Gossip>,
-        brought: &mut mpsc::Receiver<Brought>,
+        inbox: &mut mpsc::Receiver<RegistryEvent>,
     ) {
         loop {
             self.start_pulls();
-            let can_pull =
-                self.pulls < PULLS_MAX && !self.is_forgetting && !self.index.is_corrupt();
-            let is_idle = self.pulls == 0 && !self.is_forgetting;
+            let can_pull = self.pulls < PULLS_MAX && !self.is_evicting && !self.index.is_corrupt();
+            let is_idle = self.pulls == 0 && !self.is_evicting;
             let pull_at = self.book.next_deadline().filter(|_| can_pull);
-            let settle_at = self.settle_at;
-            let deadlines = [Some(self.greet_at), pull_at, settle_at].into_iter().flatten();
-            let deadline = deadlines.min().unwrap_or(self.greet_at);
+            let flush_at = self.flush_at;
+            let deadlines = [Some(self.sync_at), pull_at, flush_at].into_iter().flatten();
+            let deadline = deadlines.min().unwrap_or(self.sync_at);
             tokio::select! {
                 biased; // completions free slots; then timers, which a gossip flood must not starve
-                Some(brought) = brought.recv() => self.on_brought(brought),
+                Some(event) = inbox.recv() => self.on_event(event),
                 () = self.context.env.sleep_until(deadline) => {
-                    self.greet();
-                    if self.settle_at.is_some_and(|at| at <= self.context.env.now()) {
-                        self.settle_at = None;
-                        if let Err(err) = self.settle().await {
+                    self.sync_heads();
+                    if self.flush_at.is_some_and(|at| at <= self.context.env.now()) {
+                        self.flush_at = None;
+                        if let Err(err) = self.flush().await {
                             warn!(%err, "what is known of other clusters was not written");
                         }
                     }
@@ -205,73 +204,77 @@ impl<E: Env> Keeper<E> {
     fn start_pulls(&mut self) {
         let now = self.context.env.now();
         loop {
-            self.start_forgetting();
+            self.start_eviction();
             // Do not pull during an eviction, which could remove the new entries.
-            if self.pulls >= PULLS_MAX || self.is_forgetting || self.index.is_corrupt() {
+            if self.pulls >= PULLS_MAX || self.is_evicting || self.index.is_corrupt() {
                 return;
             }
             let gone = self.book.give_way(now, self.context.env.wall());
             if !gone.is_empty() {
                 info!(clusters = gone.len(), "catalogs that have no room any more are let go of");
-                self.to_forget.extend(gone);
-                self.settle_soon();
+                self.to_evict.extend(gone);
+                self.schedule_flush();
                 continue;
             }
             let Some(mut next) = self.book.next_pull(now) else { return };
             self.pulls += 1;
             let (context, index) = (self.context.clone(), self.index.clone());
-            let followed = self.followed.remove(&next.cluster);
-            let (writing, keeper) = (Arc::clone(&self.writing), self.bring.clone());
+            let cursor = self.cursors.remove(&next.cluster);
+            let (write_lock, registry) = (Arc::clone(&self.write_lock), self.events.clone());
             let catalogs = self.catalogs.clone();
             self.spawn("catalog.pull", async move {
                 context.env.prng().shuffle(&mut next.contacts);
                 // Probe first, so that an unresponsive cluster does not hold a pull slot for long.
                 if next.is_unproven {
-                    let there = first_there(&context.env, next.contacts.clone()).await;
-                    let Some(there) = there else {
-                        return Brought::Pulled(End::silent(next.cluster));
+                    let found = first_responsive(&context.env, next.contacts.clone()).await;
+                    let Some(found) = found else {
+                        return RegistryEvent::Pulled(PullResult::silent(next.cluster));
                     };
-                    next.contacts.retain(|contact| *contact != there);
-                    next.contacts.insert(0, there);
+                    next.contacts.retain(|contact| *contact != found);
+                    next.contacts.insert(0, found);
                 }
-                Brought::Pulled(if next.is_too_large {
-                    sum(context, catalogs, next).await
+                RegistryEvent::Pulled(if next.is_too_large {
+                    fetch_summary(context, catalogs, next).await
                 } else {
-                    pull(context, index, writing, keeper, (next, followed)).await
+                    pull(context, index, write_lock, registry, (next, cursor)).await
                 })
             });
         }
     }
 
-    fn spawn(&self, name: &'static str, task: impl Future<Output = Brought> + Send + 'static) {
-        let bring = self.bring.clone();
+    fn spawn(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = RegistryEvent> + Send + 'static,
+    ) {
+        let events = self.events.clone();
         self.context.env.spawn(name, async move {
             // The registry may have stopped.
-            let _has_gone = bring.send(task.await).await.is_err();
+            let _closed = events.send(task.await).await.is_err();
         });
     }
 
-    fn on_brought(&mut self, brought: Brought) {
-        match brought {
-            Brought::Pulled(end) => {
+    fn on_event(&mut self, event: RegistryEvent) {
+        match event {
+            RegistryEvent::Pulled(end) => {
                 self.pulls = self.pulls.saturating_sub(1);
-                self.ended(end);
+                self.on_pull_finished(end);
             }
-            Brought::Met { head, kept } => {
+            RegistryEvent::HeadSeen { head, kept } => {
                 self.learn(&head);
-                self.to_be_kept.push(kept);
-                self.settle_at = Some(self.context.env.now());
+                self.flush_waiters.push(kept);
+                self.flush_at = Some(self.context.env.now());
             }
-            Brought::Forgot => self.is_forgetting = false,
-            Brought::Heads(heads) => {
-                self.greetings = self.greetings.saturating_sub(1);
+            RegistryEvent::Evicted => self.is_evicting = false,
+            RegistryEvent::Heads(heads) => {
+                self.head_syncs = self.head_syncs.saturating_sub(1);
                 heads.iter().for_each(|head| self.learn(&head.0));
             }
         }
     }
 
     fn on_gossip(&mut self, Gossip { from, bytes, verdict }: Gossip) {
-        let judged = if self.is_too_often(from) {
+        let decision = if self.is_rate_limited(from) {
             // An honest peer may forward a burst of heads, but not a burst in an unknown format
             // version.
             if bytes.first() == Some(&FORMAT_VERSION) { Verdict::Keep } else { Verdict::Blame }
@@ -292,38 +295,38 @@ impl<E: Env> Keeper<E> {
             }
         };
         // The gossip mesh may no longer be waiting for the verdict.
-        let _has_gone = verdict.send(judged).is_err();
+        let _closed = verdict.send(decision).is_err();
     }
 
     /// Counts a message from `from` and returns whether it exceeds the rate limit.
-    fn is_too_often(&mut self, from: PeerId) -> bool {
+    fn is_rate_limited(&mut self, from: PeerId) -> bool {
         let now = self.context.env.now();
         let (since, count) = self.senders.get_or_insert_mut(from, || (now, 0));
         if now.since(*since) >= Duration::from_secs(1) {
             (*since, *count) = (now, 0);
         }
         *count += 1;
-        *count > HEADS_OF_ONE
+        *count > HEADS_PER_SENDER_MAX
     }
 
     /// Removes the entries of evicted clusters in the background. The registry never evicts a
     /// cluster that is being pulled.
-    fn start_forgetting(&mut self) {
-        if self.is_forgetting || self.to_forget.is_empty() {
+    fn start_eviction(&mut self) {
+        if self.is_evicting || self.to_evict.is_empty() {
             return;
         }
-        self.is_forgetting = true;
-        let gone = std::mem::take(&mut self.to_forget);
+        self.is_evicting = true;
+        let gone = std::mem::take(&mut self.to_evict);
         // This includes clusters that lost their entries but remain registered.
-        self.followed.retain(|cluster, _| !gone.contains(cluster));
+        self.cursors.retain(|cluster, _| !gone.contains(cluster));
         let (context, index) = (self.context.clone(), self.index.clone());
-        let writing = Arc::clone(&self.writing);
+        let write_lock = Arc::clone(&self.write_lock);
         self.spawn("catalog.forget", async move {
             let changes = gone.into_iter().map(IndexChange::RemoveCluster).collect();
-            if let Err(err) = write(&context, &index, &writing, changes).await {
+            if let Err(err) = write(&context, &index, &write_lock, changes).await {
                 warn!(%err, "entries of forgotten clusters stay until the next start");
             }
-            Brought::Forgot
+            RegistryEvent::Evicted
         });
     }
 
@@ -332,27 +335,30 @@ impl<E: Env> Keeper<E> {
         if let Heard::New(cluster) = &heard {
             debug!(%cluster, "a cluster was heard of");
         }
-        self.took_head();
+        self.on_head();
         heard
     }
 
     /// Records a head that this peer requested.
     fn learn(&mut self, head: &Bytes) {
         self.book.learn(self.context.env.now(), self.context.env.wall(), head);
-        self.took_head();
+        self.on_head();
     }
 
-    fn took_head(&mut self) {
+    fn on_head(&mut self) {
         self.book.own_issued().into_iter().for_each(|at| self.catalogs.own().note_issued(at));
-        self.settle_soon();
+        self.schedule_flush();
     }
 
-    fn settle_soon(&mut self) {
-        self.settle_at = self.settle_at.or_else(|| Some(self.context.env.now().after(SETTLE)));
+    fn schedule_flush(&mut self) {
+        self.flush_at = self.flush_at.or_else(|| Some(self.context.env.now().after(FLUSH_DELAY)));
     }
 
-    fn ended(&mut self, End { cluster, pulled, followed, held, taken, head }: End) {
-        self.followed.extend(followed.map(|followed| (cluster, followed)));
+    fn on_pull_finished(
+        &mut self,
+        PullResult { cluster, pulled, cursor, held, taken, head }: PullResult,
+    ) {
+        self.cursors.extend(cursor.map(|cursor| (cluster, cursor)));
         if let Some(head) = head {
             self.learn(&head);
         }
@@ -360,43 +366,46 @@ impl<E: Env> Keeper<E> {
         let now = (self.context.env.now(), self.context.env.wall());
         self.book.pulled(now, cluster, pulled, (held, taken));
         // Persist now, because the index already holds this version.
-        self.settle_at = Some(self.context.env.now());
+        self.flush_at = Some(self.context.env.now());
     }
 
     /// Starts a head sync with a random peer if one is due.
-    fn greet(&mut self) {
+    fn sync_heads(&mut self) {
         let now = self.context.env.now();
-        if now < self.greet_at {
+        if now < self.sync_at {
             return;
         }
         let known = self.book.known(now);
-        let pause = if known.is_empty() { GREET_FIRST } else { CATALOG_ASK_PAUSE };
+        let pause = if known.is_empty() { INITIAL_SYNC_INTERVAL } else { CATALOG_ASK_PAUSE };
         let heads = (!known.is_empty()).then(|| self.book.all_heads());
-        self.greet_at = now.after(pause);
+        self.sync_at = now.after(pause);
         let wall = self.context.env.wall();
         self.catalogs.take_used().into_iter().for_each(|cluster| self.book.used(wall, cluster));
         self.book.expire(wall);
-        self.settle_soon();
+        self.schedule_flush();
         // Republish periodically, because no event signals that a cluster has gone silent.
         self.publish();
-        let mut whom = self.context.env.net().strangers();
-        whom.extend(known.into_iter().flat_map(|known| known.contacts));
+        let mut contacts = self.context.env.net().strangers();
+        contacts.extend(known.into_iter().flat_map(|known| known.contacts));
         let mut prng = self.context.env.prng();
-        let Some(one) = prng.index(whom.len()).and_then(|at| whom.into_iter().nth(at)) else {
+        let Some(one) = prng.index(contacts.len()).and_then(|at| contacts.into_iter().nth(at))
+        else {
             return;
         };
         // Several syncs may overlap, so that an offline peer does not block the next one.
-        if self.greetings >= GREETINGS_MAX {
+        if self.head_syncs >= HEAD_SYNCS_MAX {
             return;
         }
-        self.greetings += 1;
+        self.head_syncs += 1;
         let env = self.context.env.clone();
-        self.spawn("catalog.greet", async move { Brought::Heads(greet(&env, one, heads).await) });
+        self.spawn("catalog.greet", async move {
+            RegistryEvent::Heads(sync_heads(&env, one, heads).await)
+        });
     }
 
     /// Persists pending changes and publishes them to readers.
-    async fn settle(&mut self) -> Result<(), Fault> {
-        let waiting = std::mem::take(&mut self.to_be_kept);
+    async fn flush(&mut self) -> Result<(), Fault> {
+        let waiting = std::mem::take(&mut self.flush_waiters);
         let changed = self.book.take_changed();
         if !changed.is_empty() {
             self.publish();
@@ -405,17 +414,17 @@ impl<E: Env> Keeper<E> {
         // covers earlier buffered writes.
         let durability = if waiting.is_empty() { Durability::Buffered } else { Durability::Synced };
         if !changed.is_empty() || durability == Durability::Synced {
-            self.write_kept(changed, durability).await?;
+            self.persist(changed, durability).await?;
         }
         // The pull may have timed out.
         for kept in waiting {
-            let _has_gone = kept.send(()).is_err();
+            let _closed = kept.send(()).is_err();
         }
         Ok(())
     }
 
     /// Writes changed clusters and deletes evicted ones.
-    async fn write_kept(
+    async fn persist(
         &mut self,
         changed: Vec<(ClusterId, Option<Kept>)>,
         durability: Durability,
@@ -432,7 +441,7 @@ impl<E: Env> Keeper<E> {
                 None => {
                     batch.delete(Map::Catalogs, key);
                     info!(%cluster, "a cluster is forgotten for others");
-                    self.to_forget.push(cluster);
+                    self.to_evict.push(cluster);
                 }
             }
         }

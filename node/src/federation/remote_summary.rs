@@ -12,39 +12,39 @@ use protocol::search::Summary;
 use protocol::{ClusterId, Instant};
 use tracing::{debug, info, warn};
 
-use super::client::ask;
-use super::pull::End;
+use super::client::send_request;
+use super::pull::PullResult;
 use super::{Catalogs, FederationContext};
 use crate::env::Env;
 
 /// Retries per summary. The download restarts if the remote peer rebuilds the summary.
-const TRIES: u32 = 8;
+const ATTEMPTS_MAX: u32 = 8;
 
 /// Base timeout and the extension per KiB received. A slow cluster would otherwise hold a pull slot
 /// indefinitely.
-const TIME_MIN: Duration = Duration::from_secs(60);
-/// See [`TIME_MIN`].
-const TIME_OF_KIB: Duration = Duration::from_millis(10);
+const TIMEOUT_BASE: Duration = Duration::from_secs(60);
+/// See [`TIMEOUT_BASE`].
+const TIMEOUT_PER_KIB: Duration = Duration::from_millis(10);
 
 /// Retry delay while the remote peer builds its summary.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Fetches and caches a catalog's summary.
-pub(super) async fn sum<E: Env>(
+pub(super) async fn fetch_summary<E: Env>(
     context: FederationContext<E>,
     catalogs: Catalogs,
     pull: Pull,
-) -> End {
+) -> PullResult {
     let cluster = pull.cluster;
-    let (begun, mut pulled) = (context.env.now(), Pulled::Unreached);
+    let (started, mut pulled) = (context.env.now(), Pulled::Unreached);
     for contact in &pull.contacts {
-        if let Some(ended) = fetch(&context, &catalogs, cluster, contact, begun).await {
+        if let Some(ended) = fetch(&context, &catalogs, cluster, contact, started).await {
             pulled = ended;
             break;
         }
     }
     catalogs.summaries().settle(cluster);
-    End { cluster, pulled, followed: None, held: None, taken: 0, head: None }
+    PullResult { cluster, pulled, cursor: None, held: None, taken: 0, head: None }
 }
 
 /// Fetches from one contact. Returns `None` if the next contact should be tried.
@@ -53,23 +53,24 @@ async fn fetch<E: Env>(
     catalogs: &Catalogs,
     cluster: ClusterId,
     contact: &str,
-    begun: Instant,
+    started: Instant,
 ) -> Option<Pulled> {
     let (mut all, mut of): (BytesMut, Option<(Standing, u64)>) = (BytesMut::new(), None);
     let mut tries = 0;
     loop {
-        let time = TIME_MIN + TIME_OF_KIB * u32::try_from(all.len() >> 10).unwrap_or(u32::MAX);
-        if context.env.now() > begun.after(time) {
+        let time =
+            TIMEOUT_BASE + TIMEOUT_PER_KIB * u32::try_from(all.len() >> 10).unwrap_or(u32::MAX);
+        if context.env.now() > started.after(time) {
             return None;
         }
-        let question = Question::Summary { cluster, from: all.len() as u64 };
-        let told = ask(&context.env, vec![contact.to_owned()], &question).await;
-        let Some((_, Answer::Summary { standing, length, part })) = told else {
+        let request = Question::Summary { cluster, from: all.len() as u64 };
+        let response = send_request(&context.env, vec![contact.to_owned()], &request).await;
+        let Some((_, Answer::Summary { standing, length, part })) = response else {
             tries += 1;
-            if tries > TRIES || !matches!(told, Some((_, Answer::Busy { .. }))) {
+            if tries > ATTEMPTS_MAX || !matches!(response, Some((_, Answer::Busy { .. }))) {
                 return None;
             }
-            context.env.sleep_until(context.env.now().after(PAUSE)).await;
+            context.env.sleep_until(context.env.now().after(RETRY_DELAY)).await;
             continue;
         };
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
@@ -79,7 +80,7 @@ async fn fetch<E: Env>(
         }
         if of.is_some_and(|of| of != (standing, length)) || part.is_empty() {
             tries += 1;
-            if tries > TRIES {
+            if tries > ATTEMPTS_MAX {
                 return None;
             }
             all.clear();

@@ -18,20 +18,20 @@ use protocol::{Cid, Codec, Fault, Kind};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
-use super::local_catalog::{Listed, Own, signed};
+use super::local_catalog::{EntryList, LocalCatalog, signed};
 use super::{Catalogs, FederationContext};
 use crate::env::{Env, GuestQuestion};
 use crate::meta::Freshness;
 use crate::objects::{Root, block};
 
 /// Requests served concurrently.
-const ANSWERING_MAX: usize = 16;
+const REQUESTS_MAX: usize = 16;
 
 /// How long a peer keeps serving without contact with its leader.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// Most unapplied log entries with which a peer keeps serving.
-const BEHIND_MAX: u64 = 1_000;
+const APPLY_LAG_MAX: u64 = 1_000;
 
 /// Concurrent reconciliations and entry lookups. Each takes a core away from transfer hashing.
 const COMPARING_MAX: usize = 2;
@@ -54,12 +54,12 @@ pub(crate) async fn serve<E: Env>(
     context: FederationContext<E>,
     catalogs: Catalogs,
     search: impl PublicSearch,
-    mut questions: mpsc::Receiver<GuestQuestion>,
+    mut requests: mpsc::Receiver<GuestQuestion>,
 ) {
-    let places = Arc::new(Semaphore::new(ANSWERING_MAX));
+    let slots = Arc::new(Semaphore::new(REQUESTS_MAX));
     let comparing = Arc::new(Semaphore::new(COMPARING_MAX));
-    while let Some(GuestQuestion { from, question, answer }) = questions.recv().await {
-        let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
+    while let Some(GuestQuestion { from, question, answer }) = requests.recv().await {
+        let Ok(permit) = Arc::clone(&slots).try_acquire_owned() else {
             let busy = Answer::Busy { retry_after_ms: BUSY_MS };
             // The requester may have disconnected.
             drop(busy.encode().map(|busy| answer.send(busy)));
@@ -69,25 +69,25 @@ pub(crate) async fn serve<E: Env>(
         let comparing = Arc::clone(&comparing);
         context.env.clone().spawn("catalog.answer", async move {
             context.metrics.requests.inc();
-            let told = match Question::decode(&question) {
+            let result = match Question::decode(&question) {
                 Ok(question) => {
-                    let told = respond(&context, &catalogs, &search, &comparing, question);
-                    told.await
+                    let result = respond(&context, &catalogs, &search, &comparing, question);
+                    result.await
                 }
                 Err(err) => {
                     debug!(peer = %from, %err, "a question of another cluster that cannot be read");
                     return;
                 }
             };
-            let told = told.unwrap_or_else(|err| {
+            let result = result.unwrap_or_else(|err| {
                 debug!(peer = %from, %err, "a question of another cluster was not answered");
                 Answer::Busy { retry_after_ms: BUSY_MS }
             });
-            if let Ok(bytes) = told.encode() {
+            if let Ok(bytes) = result.encode() {
                 context.metrics.response_bytes.inc_by(bytes.len() as u64);
                 drop(answer.send(bytes));
             }
-            drop(place);
+            drop(permit);
         });
     }
 }
@@ -101,9 +101,9 @@ async fn respond<E: Env>(
 ) -> Result<Answer, Fault> {
     // A stale peer could serve objects that have been withdrawn.
     let status = context.meta.status();
-    let is_behind = status.last.unwrap_or(0) > status.applied.unwrap_or(0) + BEHIND_MAX;
-    let is_out_of_touch = !context.meta.is_in_touch() || context.meta.silent_for() > SILENCE_MAX;
-    if is_behind || is_out_of_touch {
+    let is_behind = status.last.unwrap_or(0) > status.applied.unwrap_or(0) + APPLY_LAG_MAX;
+    let is_disconnected = !context.meta.is_in_touch() || context.meta.silent_for() > SILENCE_MAX;
+    if is_behind || is_disconnected {
         return Ok(Answer::Busy { retry_after_ms: BUSY_MS });
     }
     if question.catalog().is_some_and(|cluster| cluster != context.meta.cluster()) {
@@ -122,27 +122,27 @@ async fn respond<E: Env>(
             Ok(Answer::Heads(heads.into_iter().map(Blob).collect()))
         }
         Question::CompareHeads { message } => {
-            let _turn = comparing.acquire().await;
+            let _permit = comparing.acquire().await;
             let Some(all) = catalogs.all_heads() else { return Ok(Answer::NotFound) };
-            let told = context.env.compute(move || all.answer(&message)).await;
-            told.map(Answer::Compared).map_err(|err| Fault::new(Kind::Invalid, err.to_string()))
+            let result = context.env.compute(move || all.answer(&message)).await;
+            result.map(Answer::Compared).map_err(|err| Fault::new(Kind::Invalid, err.to_string()))
         }
         Question::Reconcile { message, .. } => {
-            let _turn = comparing.acquire().await;
+            let _permit = comparing.acquire().await;
             reconcile(context, own, message).await
         }
         Question::Entries { ids, .. } => {
-            let _turn = comparing.acquire().await;
+            let _permit = comparing.acquire().await;
             Ok(Answer::Entries(own.entries(context, ids).await?))
         }
         Question::Block { root, path } => public_block(context, root, path).await,
         Question::Changes { after, has, .. } => {
-            let _turn = comparing.acquire().await;
+            let _permit = comparing.acquire().await;
             changes(context, own, after, has).await
         }
         Question::Summary { from, .. } => own.outline.part(context, from).await,
         Question::Search { query, limit, .. } => {
-            let _turn = comparing.acquire().await;
+            let _permit = comparing.acquire().await;
             Ok(Answer::Found(find(context, search, &query, limit).await?))
         }
     }
@@ -150,16 +150,16 @@ async fn respond<E: Env>(
 
 /// Returns a signed head and an entry list at least as recent. If there is none, the inner error is
 /// the response to send.
-async fn standing<E: Env>(
+async fn head_and_entries<E: Env>(
     context: &FederationContext<E>,
-    own: &Own,
-) -> Result<Result<(Bytes, Arc<Listed>), Answer>, Fault> {
+    own: &LocalCatalog,
+) -> Result<Result<(Bytes, Arc<EntryList>), Answer>, Fault> {
     // Read the head first, so that the list is at least as recent.
     let Some(head) = own.head(context).await? else { return Ok(Err(Answer::NotFound)) };
     let listed = own.listed(context).await?;
-    let told =
+    let result =
         Head::checked(&head).map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
-    if listed.standing() < told.standing {
+    if listed.standing() < result.standing {
         return Ok(Err(Answer::Busy { retry_after_ms: BUSY_MS }));
     }
     Ok(Ok((head, listed)))
@@ -167,11 +167,11 @@ async fn standing<E: Env>(
 
 async fn changes<E: Env>(
     context: &FederationContext<E>,
-    own: &Own,
+    own: &LocalCatalog,
     after: u64,
     has: Option<Tally>,
 ) -> Result<Answer, Fault> {
-    let (head, listed) = match standing(context, own).await? {
+    let (head, listed) = match head_and_entries(context, own).await? {
         Ok(found) => found,
         Err(answer) => return Ok(answer),
     };
@@ -186,7 +186,7 @@ async fn changes<E: Env>(
     if left == Left::Unsaid {
         return Ok(Answer::Changes { head, left, entries: Vec::new(), next: None });
     }
-    let (entries, next) = Own::entries_after(context, &listed, after).await?;
+    let (entries, next) = LocalCatalog::entries_after(context, &listed, after).await?;
     Ok(Answer::Changes { head, left, entries, next })
 }
 
@@ -211,16 +211,16 @@ async fn find<E: Env>(
 
 async fn reconcile<E: Env>(
     context: &FederationContext<E>,
-    own: &Own,
+    own: &LocalCatalog,
     message: Bytes,
 ) -> Result<Answer, Fault> {
-    let (head, listed) = match standing(context, own).await? {
+    let (head, listed) = match head_and_entries(context, own).await? {
         Ok(found) => found,
         Err(answer) => return Ok(answer),
     };
     let compare = move || listed.items.answer(&message);
-    let told = context.env.compute(compare).await;
-    let message = told.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    let result = context.env.compute(compare).await;
+    let message = result.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
     Ok(Answer::Reconcile { head, message })
 }
 

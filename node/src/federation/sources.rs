@@ -13,39 +13,39 @@ use protocol::limits::{CATALOG_CONTACTS_MAX, CONTENT_SOURCES_MAX, PROVIDER_PATIE
 use protocol::{Cid, ClusterId, Fault, Kind};
 use tokio::sync::{OnceCell, oneshot};
 
-use super::client::who_answers;
+use super::client::probe_all;
 use super::{Catalogs, FederationContext};
 use crate::env::{Env, Net};
 use crate::index::{Document, guarded};
 
 /// Retry delay when too many lookups are running, and the interval for noticing an abandoned
 /// lookup.
-const SEEK_PAUSE: Duration = Duration::from_secs(1);
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Catalog entries examined per root.
 const LISTED_MAX: usize = 64;
 
 /// Sources probed concurrently.
-const MEET_MAX: usize = 16;
+const PROBES_MAX: usize = 16;
 
 /// Timeout for the first probe response, which a client is waiting for.
-const MEET_PATIENCE: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long to wait for further responses after the first.
-const MEET_LATER: Duration = Duration::from_millis(300);
+const PROBE_GRACE: Duration = Duration::from_millis(300);
 
 /// Downloads that may probe concurrently. Running downloads need request slots too.
-pub(super) const MEETINGS_MAX: usize = 3;
+pub(super) const PROBE_ROUNDS_MAX: usize = 3;
 
 /// Candidate sources, shared by all requests for one root.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Shared {
+pub(super) struct SharedSources {
     sources: Arc<Mutex<Sources>>,
     /// Set once a lookup has found additional providers.
     others: Arc<OnceCell<()>>,
 }
 
-impl Shared {
+impl SharedSources {
     pub(super) fn lock(&self) -> MutexGuard<'_, Sources> {
         lock(&self.sources)
     }
@@ -56,14 +56,14 @@ impl Shared {
     /// # Errors
     /// [`Kind::NotFound`] if there is no provider, and [`Kind::Busy`] if too many lookups are
     /// running.
-    pub(super) async fn seek_others<E: Env>(
+    pub(super) async fn find_more_providers<E: Env>(
         &self,
         context: &FederationContext<E>,
         catalogs: &Catalogs,
         root: Cid,
     ) -> Result<(), Fault> {
-        let seeking = || seek(context, catalogs, root, self, true);
-        self.others.get_or_try_init(seeking).await.copied()
+        let lookups = || find_providers(context, catalogs, root, self, true);
+        self.others.get_or_try_init(lookups).await.copied()
     }
 }
 
@@ -80,7 +80,7 @@ pub(super) async fn entries_of<E: Env>(
 ) -> Result<Vec<Document>, Fault> {
     let Some(index) = catalogs.index().cloned() else { return Ok(Vec::new()) };
     let found = context.env.compute(move || guarded(|| index.listed(&root, LISTED_MAX))).await;
-    Ok(found?.into_iter().chain(catalogs.told(&root)).collect())
+    Ok(found?.into_iter().chain(catalogs.remote_hit(&root)).collect())
 }
 
 /// Returns candidate sources: peers of the clusters in `listed` (from [`entries_of`]), and
@@ -90,12 +90,12 @@ pub(super) async fn sources<E: Env>(
     catalogs: &Catalogs,
     root: Cid,
     listed: &[Document],
-) -> Result<Shared, Fault> {
-    let sources = Shared::default();
+) -> Result<SharedSources, Fault> {
+    let sources = SharedSources::default();
     let listed: Vec<ClusterId> = listed.iter().filter_map(|entry| Some(entry.listed?.0)).collect();
     let known = catalogs.known();
-    let may_ask = |known: &&Known| known.reach != Reach::CutOff;
-    let lists = known.iter().filter(may_ask).filter(|known| listed.contains(&known.cluster));
+    let is_allowed = |known: &&Known| known.reach != Reach::CutOff;
+    let lists = known.iter().filter(is_allowed).filter(|known| listed.contains(&known.cluster));
     let mut lists: Vec<&Known> = lists.collect();
     // Shuffle, or an attacker could rank first by creating clusters with low IDs.
     context.env.prng().shuffle(&mut lists);
@@ -107,45 +107,45 @@ pub(super) async fn sources<E: Env>(
         contacts.for_each(|contact| sources.lock().add(contact));
     }
     if lists.iter().all(|known| known.reach == Reach::Unreached) {
-        let nobody_lists = sources.lock().is_empty();
-        if nobody_lists {
-            sources.seek_others(context, catalogs, root).await?;
+        let is_unlisted = sources.lock().is_empty();
+        if is_unlisted {
+            sources.find_more_providers(context, catalogs, root).await?;
         } else {
-            seek(context, catalogs, root, &sources, false).await?;
+            find_providers(context, catalogs, root, &sources, false).await?;
         }
     }
-    meet(&context.env, catalogs, &sources).await;
+    probe_sources(&context.env, catalogs, &sources).await;
     Ok(sources)
 }
 
 /// Probes the sources so that offline ones do not delay every block. Returns on the first response
-/// or after [`MEET_PATIENCE`]. Responses shortly after the first are recorded too.
-async fn meet<E: Env>(env: &E, catalogs: &Catalogs, sources: &Shared) {
+/// or after [`PROBE_TIMEOUT`]. Responses shortly after the first are recorded too.
+async fn probe_sources<E: Env>(env: &E, catalogs: &Catalogs, sources: &SharedSources) {
     let mut contacts = sources.lock().contacts(CONTENT_SOURCES_MAX);
     if contacts.len() < 2 {
         return;
     }
-    let turn = Arc::clone(&catalogs.meeting).acquire_owned();
-    let Some(place) = env.within(MEET_PATIENCE, turn).await else { return };
+    let acquire = Arc::clone(&catalogs.probe_slots).acquire_owned();
+    let Some(permit) = env.within(PROBE_TIMEOUT, acquire).await else { return };
     // Rank responsive sources first, then unprobed ones, then unresponsive ones.
-    for contact in contacts.iter().chain(contacts.iter().take(MEET_MAX)) {
+    for contact in contacts.iter().chain(contacts.iter().take(PROBES_MAX)) {
         sources.lock().note(contact, Answered::Not, 1);
     }
-    contacts.truncate(MEET_MAX);
+    contacts.truncate(PROBES_MAX);
     let (found, first) = oneshot::channel();
     let (own, sources) = (env.clone(), sources.clone());
-    let mut end = env.now().after(MEET_PATIENCE);
+    let mut end = env.now().after(PROBE_TIMEOUT);
     env.spawn("catalog.meet", async move {
         let mut found = Some(found);
-        let mut there = who_answers(&own, contacts);
+        let mut responsive = probe_all(&own, contacts);
         loop {
             tokio::select! {
                 biased; // prefer a response to the deadline
-                contact = there.next() => {
+                contact = responsive.next() => {
                     let Some(contact) = contact else { break };
                     sources.lock().note(&contact, Answered::Right(Duration::ZERO), 1);
                     if let Some(found) = found.take() {
-                        end = end.min(own.now().after(MEET_LATER));
+                        end = end.min(own.now().after(PROBE_GRACE));
                         // The caller may have stopped waiting.
                         found.send(()).ok();
                     }
@@ -154,19 +154,19 @@ async fn meet<E: Env>(env: &E, catalogs: &Catalogs, sources: &Shared) {
                 () = own.sleep_until(end) => break,
             }
         }
-        drop(place);
+        drop(permit);
     });
     // The channel closes without a message if no source responded.
-    let _is_there = first.await.is_ok();
+    let _responded = first.await.is_ok();
 }
 
 /// Looks up providers of `root` and ranks them above the existing sources. If `is_needed`, waits
 /// for the first. The rest are added in the background.
-async fn seek<E: Env>(
+async fn find_providers<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
     root: Cid,
-    sources: &Shared,
+    sources: &SharedSources,
     is_needed: bool,
 ) -> Result<(), Fault> {
     let now = context.env.now();
@@ -180,8 +180,8 @@ async fn seek<E: Env>(
     if is_needed && (is_alone || catalogs.was_missed(&root, now)) {
         return Err(not_found());
     }
-    let Ok(place) = Arc::clone(&catalogs.seeking).try_acquire_owned() else {
-        let busy = || Fault::busy("too many contents are looked for at this peer", SEEK_PAUSE);
+    let Ok(permit) = Arc::clone(&catalogs.lookups).try_acquire_owned() else {
+        let busy = || Fault::busy("too many contents are looked for at this peer", LOOKUP_INTERVAL);
         return if is_needed { Err(busy()) } else { Ok(()) };
     };
     let mut found = context.env.net().providers(ProviderKey::of(&root));
@@ -205,10 +205,10 @@ async fn seek<E: Env>(
                     let Some((contact, sources)) = contact.zip(sources.upgrade()) else { break };
                     lock(&sources).prefer(contact);
                 }
-                () = env.sleep_until(env.now().after(SEEK_PAUSE)) => {}
+                () = env.sleep_until(env.now().after(LOOKUP_INTERVAL)) => {}
             }
         }
-        drop(place);
+        drop(permit);
     });
     Ok(())
 }

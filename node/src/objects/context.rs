@@ -11,9 +11,9 @@ use protocol::transfer::{Pace, SpreadRule};
 use protocol::{Fault, Kind, OwnerId};
 use tokio::sync::Semaphore;
 
-use super::edit::Turns;
-use super::multipart::Renewed;
-use super::propose::COMMIT_PATIENCE;
+use super::edit::EditQueues;
+use super::multipart::RenewalCache;
+use super::propose::COMMIT_TIMEOUT;
 use super::{LockWaits, ObjectMetrics};
 use crate::cache::BlockCache;
 use crate::env::Env;
@@ -59,8 +59,8 @@ pub struct ObjectContext<E: Env> {
 /// Limits and bookkeeping shared by all transfers on this peer.
 #[derive(Debug)]
 pub(crate) struct TransferState {
-    pub(super) renewed: Renewed,
-    pub(super) turns: Turns,
+    pub(super) renewed: RenewalCache,
+    pub(super) edit_queues: EditQueues,
     /// Latency estimates for other peers, shared by all downloads.
     pace: Mutex<Pace>,
     /// The newest upload session that this peer has caught up with, or 0.
@@ -74,8 +74,8 @@ pub(crate) struct TransferState {
 impl Default for TransferState {
     fn default() -> Self {
         Self {
-            renewed: Renewed::default(),
-            turns: Turns::default(),
+            renewed: RenewalCache::default(),
+            edit_queues: EditQueues::default(),
             pace: Mutex::default(),
             settled: AtomicU64::default(),
             memory: Arc::new(Semaphore::new(TRANSFER_BYTES_MAX as usize)),
@@ -111,12 +111,12 @@ impl<E: Env> ObjectContext<E> {
     /// [`Kind::Unavailable`] on timeout.
     pub(super) async fn follow_topology(&self, freshness: Freshness) -> Result<bool, Fault> {
         let before = self.peers.view().placement().topology().epoch();
-        let end = self.env.now().after(COMMIT_PATIENCE);
+        let end = self.env.now().after(COMMIT_TIMEOUT);
         let mut freshness = freshness;
         loop {
-            let agreed = self.meta.read(freshness, |state| query::topologies(state)).await?;
+            let committed = self.meta.read(freshness, |state| query::topologies(state)).await?;
             let placed = self.peers.view().placement().topology().epoch();
-            if agreed.first().is_some_and(|topology| topology.epoch() == placed) {
+            if committed.first().is_some_and(|topology| topology.epoch() == placed) {
                 return Ok(placed != before);
             }
             if self.env.now() >= end {
@@ -136,7 +136,7 @@ impl<E: Env> ObjectContext<E> {
     }
 
     /// Returns the number of active client transfers.
-    pub(super) fn transfers_under_way(&self) -> u32 {
+    pub(super) fn active_transfers(&self) -> u32 {
         let free = u32::try_from(self.state.transfers.available_permits()).unwrap_or(TRANSFERS_MAX);
         TRANSFERS_MAX.saturating_sub(free)
     }

@@ -131,7 +131,7 @@ async fn start<E: Env>(
     let (opened, is_open) = oneshot::channel();
     let (out, pieces) = mpsc::channel(PIECES_MAX);
     let (failed, end) = oneshot::channel();
-    let flow = Flow {
+    let flow = DownloadTask {
         context: context.clone(),
         machine,
         stored: (root, stored.cid()),
@@ -155,7 +155,7 @@ async fn start<E: Env>(
     Ok(Download { size, pieces, end })
 }
 
-struct Flow<E: Env> {
+struct DownloadTask<E: Env> {
     context: ObjectContext<E>,
     machine: Machine,
     // The root's CID in the state machine and on the replicas.
@@ -177,15 +177,15 @@ struct Flow<E: Env> {
     unread_since: Instant,
 }
 
-impl<E: Env> Drop for Flow<E> {
+impl<E: Env> Drop for DownloadTask<E> {
     fn drop(&mut self) {
         // Outstanding requests count in the latency estimates until they are abandoned.
-        let (now, mut unheard) = (self.context.env.now(), Vec::new());
-        self.machine.handle(now, DownloadInput::Abandon, &mut self.context.pace(), &mut unheard);
+        let (now, mut ignored) = (self.context.env.now(), Vec::new());
+        self.machine.handle(now, DownloadInput::Abandon, &mut self.context.pace(), &mut ignored);
     }
 }
 
-impl<E: Env> Flow<E> {
+impl<E: Env> DownloadTask<E> {
     async fn run(mut self, out: mpsc::Sender<Bytes>, failed: oneshot::Sender<Fault>) {
         self.step(DownloadInput::Start);
         loop {
@@ -204,7 +204,7 @@ impl<E: Env> Flow<E> {
                 break;
             }
             let deadline = self.machine.next_deadline(&self.context.pace());
-            let patience = self.unread_since.after(UNREAD_MAX);
+            let idle_deadline = self.unread_since.after(UNREAD_MAX);
             tokio::select! {
                 biased; // stop if the consumer left; deliver to free memory; then receive
                 () = out.closed(), if self.opened.is_none() => return,
@@ -225,7 +225,7 @@ impl<E: Env> Flow<E> {
                     }
                 }
                 Some(()) = self.repairs.next(), if !self.repairs.is_empty() => {}
-                () = self.context.env.sleep_until(patience), if !self.ready.is_empty() => {
+                () = self.context.env.sleep_until(idle_deadline), if !self.ready.is_empty() => {
                     self.context.metrics.downloads_failed.inc();
                     debug!("download ended: nothing was read of it");
                     let detail = format!("nothing was read for {} s", UNREAD_MAX.as_secs());
@@ -243,7 +243,7 @@ impl<E: Env> Flow<E> {
     }
 
     fn step(&mut self, input: DownloadInput) {
-        self.machine.set_window(window_bytes(self.context.transfers_under_way(), self.taken));
+        self.machine.set_window(window_bytes(self.context.active_transfers(), self.taken));
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let mut outputs = Vec::new();
@@ -318,7 +318,7 @@ impl<E: Env> Flow<E> {
         let (abort, registration) = AbortHandle::new_pair();
         self.aborts.insert((cid, peer), abort);
         self.context.metrics.block_requests.inc();
-        let work = replica::ask(self.context.clone(), cid, self.stored_as(cid), peer);
+        let work = replica::read_verified(self.context.clone(), cid, self.stored_as(cid), peer);
         self.gets.push(Box::pin(async move { Abortable::new(work, registration).await.ok() }));
     }
 

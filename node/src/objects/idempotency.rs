@@ -11,7 +11,7 @@ use protocol::metadata::{
 };
 use protocol::{Cid, Fault, Kind};
 
-use super::write::other_answer;
+use super::write::unexpected_outcome;
 use super::{ObjectContext, Root, download};
 use crate::env::Env;
 use crate::meta::Freshness;
@@ -29,20 +29,20 @@ pub(super) fn request_of(
 }
 
 /// Returns the recorded result of a write, if there is one.
-pub(super) fn answered(
+pub(super) fn recorded_result(
     state: &dyn Source,
     request: RequestId,
 ) -> Result<Option<Result<Written, Fault>>, SourceError> {
     Ok(recall(state, request)?.map(|answer| match answer {
         Ok(Outcome::Written(written)) => Ok(written),
-        Ok(_) => Err(other_answer()),
+        Ok(_) => Err(unexpected_outcome()),
         Err(refusal) => Err(refusal.into()),
     }))
 }
 
 /// The position of a request body in the version that it wrote.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Place {
+pub(super) enum BodyPosition {
     /// The whole object.
     Whole,
     /// From this offset, possibly followed by older bytes.
@@ -56,33 +56,33 @@ pub(super) enum Place {
 ///
 /// # Errors
 /// Fails if the body or the stored content cannot be read.
-pub(super) async fn is_same<E: Env>(
+pub(super) async fn body_matches<E: Env>(
     context: &ObjectContext<E>,
     name: &ObjectName,
     written: Written,
-    place: Place,
+    position: BodyPosition,
     bytes: impl Stream<Item = Result<Bytes, Fault>> + Unpin,
 ) -> Result<Option<bool>, Fault> {
     let wanted = name.clone();
     let read = move |state: &dyn Source| {
         let version = |number| query::version(state, &wanted.bucket, &wanted.key, number);
-        let start = match (place, written.replaced) {
-            (Place::Whole, _) => Some(0),
-            (Place::From(offset), _) => Some(offset),
-            (Place::End, Some(replaced)) => version(replaced)?.map(|before| before.size()),
-            (Place::End, None) => None,
+        let start = match (position, written.replaced) {
+            (BodyPosition::Whole, _) => Some(0),
+            (BodyPosition::From(offset), _) => Some(offset),
+            (BodyPosition::End, Some(replaced)) => version(replaced)?.map(|before| before.size()),
+            (BodyPosition::End, None) => None,
         };
         Ok(start.filter(|_| matches!(version(written.version), Ok(Some(_)))))
     };
     let Some(start) = context.meta.read(Freshness::Since(written.version), read).await? else {
         return Ok(None);
     };
-    let is_last = !matches!(place, Place::From(_));
+    let is_last = !matches!(position, BodyPosition::From(_));
     has_bytes(context, written.root, start..written.size, is_last, bytes).await.map(Some)
 }
 
 /// Returns the error for a retry with a different body.
-pub(super) fn other_bytes() -> Fault {
+pub(super) fn body_mismatch() -> Fault {
     let detail = "this X-Shoal-Request was answered before, with other bytes: take a new one for each change";
     Fault::new(Kind::Conflict, detail)
 }

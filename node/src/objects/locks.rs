@@ -13,7 +13,7 @@ use protocol::{Fault, Kind};
 use tokio::sync::Notify;
 
 use super::ObjectContext;
-use super::propose::COMMIT_PATIENCE;
+use super::propose::COMMIT_TIMEOUT;
 use crate::env::Env;
 use crate::meta::{Meta, Told};
 
@@ -21,14 +21,14 @@ use crate::meta::{Meta, Told};
 const WAITS_MAX: usize = 1024;
 
 /// A lock name and an owner name.
-type Want = (LockName, LockName);
+type WaiterKey = (LockName, LockName);
 
 /// The clients waiting on this peer. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct LockWaits(Arc<Mutex<BTreeMap<Want, Arc<Notify>>>>);
+pub struct LockWaits(Arc<Mutex<BTreeMap<WaiterKey, Arc<Notify>>>>);
 
 impl LockWaits {
-    fn wanted(&self) -> MutexGuard<'_, BTreeMap<Want, Arc<Notify>>> {
+    fn waiters(&self) -> MutexGuard<'_, BTreeMap<WaiterKey, Arc<Notify>>> {
         // No update spans a possible panic, so a poisoned map is still valid.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -36,47 +36,49 @@ impl LockWaits {
     /// Wakes clients when their locks are granted, until the peer stops.
     pub(crate) async fn follow<E: Env>(self, meta: Meta<E>) {
         let mut effects = meta.effects(|effect| matches!(effect, Effect::LockGranted { .. }));
-        while let Some(told) = effects.next().await {
-            match told {
+        while let Some(event) = effects.next().await {
+            match event {
                 Told::Effect(Effect::LockGranted { name, owner, .. }) => {
-                    if let Some(waiting) = self.wanted().get(&(name, owner)) {
+                    if let Some(waiting) = self.waiters().get(&(name, owner)) {
                         waiting.notify_waiters();
                     }
                 }
                 Told::Effect(_) => {}
                 // Any grant may have been missed, so all clients check again.
-                Told::Missed => self.wanted().values().for_each(|waiting| waiting.notify_waiters()),
+                Told::Missed => {
+                    self.waiters().values().for_each(|waiting| waiting.notify_waiters())
+                }
             }
         }
     }
 }
 
 /// Unregisters the waiter when dropped.
-struct Waiting<'a> {
+struct WaiterGuard<'a> {
     waits: &'a LockWaits,
-    want: Want,
+    key: WaiterKey,
     granted: Arc<Notify>,
 }
 
-impl<'a> Waiting<'a> {
-    fn new(waits: &'a LockWaits, want: Want) -> Result<Self, Fault> {
-        let mut wanted = waits.wanted();
-        if wanted.len() >= WAITS_MAX && !wanted.contains_key(&want) {
+impl<'a> WaiterGuard<'a> {
+    fn new(waits: &'a LockWaits, key: WaiterKey) -> Result<Self, Fault> {
+        let mut wanted = waits.waiters();
+        if wanted.len() >= WAITS_MAX && !wanted.contains_key(&key) {
             let detail = format!("{WAITS_MAX} clients wait for locks through this peer");
             return Err(Fault::busy(detail, Duration::from_secs(1)));
         }
-        let granted = Arc::clone(wanted.entry(want.clone()).or_default());
+        let granted = Arc::clone(wanted.entry(key.clone()).or_default());
         drop(wanted);
-        Ok(Self { waits, want, granted })
+        Ok(Self { waits, key, granted })
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
-        let mut wanted = self.waits.wanted();
+        let mut wanted = self.waits.waiters();
         // Only the map and this waiter hold the entry.
         if Arc::strong_count(&self.granted) <= 2 {
-            wanted.remove(&self.want);
+            wanted.remove(&self.key);
         }
     }
 }
@@ -108,7 +110,7 @@ pub async fn acquire<E: Env>(
 ) -> Result<Outcome, Fault> {
     let env = &context.env;
     let until = env.now().after(wanted.wait);
-    let waiting = Waiting::new(&context.locks, (wanted.name.clone(), wanted.owner.clone()))?;
+    let waiting = WaiterGuard::new(&context.locks, (wanted.name.clone(), wanted.owner.clone()))?;
     loop {
         // Subscribe before proposing, so that a grant in between is not missed.
         let granted = waiting.granted.notified();
@@ -117,7 +119,7 @@ pub async fn acquire<E: Env>(
             owner: wanted.owner.clone(),
             ttl_ms: u64::try_from(wanted.ttl.as_millis()).unwrap_or(u64::MAX),
         };
-        let outcome = context.meta.propose(op, wanted.actor.clone(), COMMIT_PATIENCE).await?;
+        let outcome = context.meta.propose(op, wanted.actor.clone(), COMMIT_TIMEOUT).await?;
         if !matches!(outcome, Outcome::Queued { .. }) || env.now() >= until {
             return Ok(outcome);
         }

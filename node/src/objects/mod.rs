@@ -29,4 +29,4 @@ pub use write::{Change, Description, pin_content, put_object};
 
 pub(crate) use context::TransferState;
 pub(crate) use propose::{new_request, propose};
-pub(crate) use upload::{Claimed, Copy};
+pub(crate) use upload::{ClaimOutcome, ReplicaWrite};

@@ -17,7 +17,7 @@ use protocol::metadata::{
 use protocol::{Cid, Fault, Instant, Kind, OwnerId};
 
 use super::idempotency::request_of;
-use super::propose::{COMMIT_PATIENCE, submit, was_refused};
+use super::propose::{COMMIT_TIMEOUT, submit, was_refused};
 use super::upload::{
     OnFailure, Piece, UploadOptions, Uploaded, adopt, upload_block, upload_pieces,
 };
@@ -39,18 +39,18 @@ const RENEWED_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("it is not zero
 
 /// When this peer last renewed each upload. Clones share it.
 #[derive(Clone, Debug)]
-pub(super) struct Renewed(Arc<Mutex<LruCache<Renewal, Instant>>>);
+pub(super) struct RenewalCache(Arc<Mutex<LruCache<Renewal, Instant>>>);
 
 /// An upload and its user, or `None` for the system.
 type Renewal = (OwnerId, Option<UserName>);
 
-impl Default for Renewed {
+impl Default for RenewalCache {
     fn default() -> Self {
         Self(Arc::new(Mutex::new(LruCache::new(RENEWED_MAX))))
     }
 }
 
-impl Renewed {
+impl RenewalCache {
     fn when(&self, renewal: &Renewal) -> Option<Instant> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(renewal).copied()
     }
@@ -68,10 +68,10 @@ pub async fn begin_upload<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
 ) -> Result<(OwnerId, Duration), Fault> {
-    let begun = context.sessions.begin().await?;
-    let upload = begun.owner();
+    let started = context.sessions.begin().await?;
+    let upload = started.owner();
     let op = Op::BeginUpload { upload, ttl_ms: millis(UPLOAD_TTL) };
-    context.meta.propose(op, actor, COMMIT_PATIENCE).await?;
+    context.meta.propose(op, actor, COMMIT_TIMEOUT).await?;
     Ok((upload, UPLOAD_TTL))
 }
 
@@ -84,7 +84,7 @@ pub async fn end_upload<E: Env>(
     actor: Actor,
     upload: OwnerId,
 ) -> Result<(), Fault> {
-    context.meta.propose(Op::EndUpload { upload }, actor, COMMIT_PATIENCE).await.map(drop)
+    context.meta.propose(Op::EndUpload { upload }, actor, COMMIT_TIMEOUT).await.map(drop)
 }
 
 /// Stores bytes as part of an upload.
@@ -132,9 +132,9 @@ pub async fn refer<E: Env>(
     op: Op,
 ) -> Result<Outcome, Fault> {
     let request = request_of(request, &actor, &Asked::Change(&op))?;
-    let was_answered = move |state: &dyn Source| Ok(recall(state, request)?.is_some());
+    let has_result = move |state: &dyn Source| Ok(recall(state, request)?.is_some());
     // A retry gets its original result, even after the upload has ended.
-    if !context.meta.read(Freshness::Latest, was_answered).await? {
+    if !context.meta.read(Freshness::Latest, has_result).await? {
         let reference = Reference::of(&op)
             .ok_or_else(|| Fault::new(Kind::Internal, "this change refers to no upload"))?;
         let adopting = adopt(context, reference.upload, reference.root);
@@ -180,18 +180,19 @@ async fn renew<E: Env>(
     if context.state.renewed.when(&renewal).is_some_and(|at| now.since(at) < RENEW_AFTER) {
         // The upload may have ended or the token been revoked. If so, the proposal below reports
         // which.
-        let asker = actor.clone();
+        let requester = actor.clone();
         let read = move |state: &dyn Source| {
-            Ok(query::is_valid(state, &asker)? && query::is_upload_of(state, upload, &asker)?)
+            Ok(query::is_valid(state, &requester)?
+                && query::is_upload_of(state, upload, &requester)?)
         };
         if context.meta.read(Freshness::Latest, read).await? {
             return Ok(());
         }
     }
     let op = Op::RenewUpload { upload };
-    let outcome = context.meta.propose(op, actor.clone(), COMMIT_PATIENCE).await?;
+    let outcome = context.meta.propose(op, actor.clone(), COMMIT_TIMEOUT).await?;
     if !matches!(outcome, Outcome::Leased { .. }) {
-        return Err(write::other_answer());
+        return Err(write::unexpected_outcome());
     }
     context.state.renewed.note(renewal, now);
     Ok(())

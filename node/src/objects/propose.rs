@@ -10,7 +10,7 @@ use crate::env::Env;
 use crate::meta::Meta;
 
 /// Commit timeout. It covers a leader election with some margin.
-pub(crate) const COMMIT_PATIENCE: Duration = Duration::from_secs(15);
+pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Proposes a change under the client's request ID. A retry returns the same result.
 ///
@@ -38,7 +38,7 @@ pub(super) async fn submit<E: Env>(
     actor: Actor,
 ) -> Result<Outcome, Fault> {
     // The leader sets the timestamp.
-    meta.submit(Command { request, at: WallTime::default(), actor, op }, COMMIT_PATIENCE).await
+    meta.submit(Command { request, at: WallTime::default(), actor, op }, COMMIT_TIMEOUT).await
 }
 
 /// Returns whether a failed change was definitely rejected. After any other failure it may still be

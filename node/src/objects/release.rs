@@ -20,7 +20,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Totals across the peers that responded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Freed {
+pub(super) struct FreedBlocks {
     /// Block replicas freed.
     pub(super) blocks: u64,
     /// Bytes in those blocks.
@@ -32,10 +32,10 @@ pub(super) async fn release<E: Env>(
     context: &ObjectContext<E>,
     owner: OwnerId,
     peers: &BTreeSet<PeerId>,
-) -> Freed {
+) -> FreedBlocks {
     let mut asked: FuturesUnordered<_> =
         peers.iter().map(|peer| release_at(context, *peer, owner)).collect();
-    let mut freed = Freed::default();
+    let mut freed = FreedBlocks::default();
     while let Some(outcome) = asked.next().await {
         match outcome {
             Ok(one) => {
@@ -52,14 +52,14 @@ async fn release_at<E: Env>(
     context: &ObjectContext<E>,
     peer: PeerId,
     owner: OwnerId,
-) -> Result<Freed, Fault> {
+) -> Result<FreedBlocks, Fault> {
     if peer == context.peers.view().own() {
         let (blocks, bytes) = context.store.release(owner).await?;
-        return Ok(Freed { blocks, bytes });
+        return Ok(FreedBlocks { blocks, bytes });
     }
     let request = Request::Release { owner };
     match context.rpc.call(peer, Class::Control, request, RELEASE_TIMEOUT).await? {
-        Reply::Released { blocks, bytes } => Ok(Freed { blocks, bytes }),
+        Reply::Released { blocks, bytes } => Ok(FreedBlocks { blocks, bytes }),
         Reply::Put(_)
         | Reply::Held { .. }
         | Reply::Block(_)

@@ -18,20 +18,20 @@ use crate::cache::VerifiedBlock;
 use crate::env::Env;
 
 /// Concurrent presence checks for one block. This covers 100 peers in a few round trips.
-const ASKED_MAX: usize = 16;
+const FANOUT_MAX: usize = 16;
 
 /// Reads a block from `peer` and returns the input for the download state machine. The machine
 /// knows the block as `cid`, and the replica as `stored`.
-pub(super) async fn ask<E: Env>(
+pub(super) async fn read_verified<E: Env>(
     context: ObjectContext<E>,
     cid: Cid,
     stored: Cid,
     peer: PeerId,
 ) -> DownloadInput {
-    let begun = context.env.now();
+    let started = context.env.now();
     let found = get(&context, stored, peer).await;
     if matches!(found, Ok(Some(_))) {
-        context.metrics.block_responses.note(context.env.now().since(begun));
+        context.metrics.block_responses.note(context.env.now().since(started));
     }
     match found {
         Ok(None) => DownloadInput::Missing { cid, peer },
@@ -75,7 +75,7 @@ pub(crate) async fn has<E: Env>(
     } else {
         let request = Request::HasBlocks { cids: vec![cid] };
         let call = context.rpc.call(peer, class, request, BLOCK_REQUEST_TIMEOUT);
-        let Reply::Held { held, .. } = call.await? else { return Err(other_answer(peer)) };
+        let Reply::Held { held, .. } = call.await? else { return Err(unexpected_reply(peer)) };
         held
     };
     Ok(held == [true])
@@ -87,15 +87,15 @@ pub(crate) async fn find<E: Env>(
     context: &ObjectContext<E>,
     cid: Cid,
     candidates: Vec<Candidate>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Option<Candidate> {
-    let (mut left, mut answers) = (candidates.into_iter(), FuturesUnordered::new());
+    let (mut left, mut responses) = (candidates.into_iter(), FuturesUnordered::new());
     loop {
-        for candidate in left.by_ref().take(ASKED_MAX - answers.len()) {
-            let asked = has(context, cid, candidate.peer, Class::Control);
-            answers.push(async move { (candidate, context.env.in_time(patience, asked).await) });
+        for candidate in left.by_ref().take(FANOUT_MAX - responses.len()) {
+            let request = has(context, cid, candidate.peer, Class::Control);
+            responses.push(async move { (candidate, context.env.in_time(timeout, request).await) });
         }
-        if let (candidate, Ok(true)) = answers.next().await? {
+        if let (candidate, Ok(true)) = responses.next().await? {
             return Some(candidate);
         }
     }
@@ -119,11 +119,11 @@ async fn get<E: Env>(
         | Reply::Owners(_)
         | Reply::Meta { .. }
         | Reply::Inventory { .. }
-        | Reply::RepairStatus { .. } => Err(other_answer(peer)),
+        | Reply::RepairStatus { .. } => Err(unexpected_reply(peer)),
     }
 }
 
 /// Returns the error for a response of the wrong type.
-pub(crate) fn other_answer(peer: PeerId) -> Fault {
+pub(crate) fn unexpected_reply(peer: PeerId) -> Fault {
     Fault::new(Kind::Internal, format!("peer {peer} gave an answer of another kind"))
 }

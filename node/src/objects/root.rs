@@ -12,9 +12,9 @@ use super::{ObjectContext, replica};
 use crate::env::Env;
 
 /// Replicas checked for a cached root before falling back to a full read, and the timeout for each.
-const ASKED_MAX: usize = 2;
-/// See [`ASKED_MAX`].
-const PATIENCE: Duration = Duration::from_millis(500);
+const FANOUT_MAX: usize = 2;
+/// See [`FANOUT_MAX`].
+const TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The root of a download, or a single block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,11 +56,11 @@ async fn is_held<E: Env>(context: &ObjectContext<E>, cid: Cid) -> bool {
         let view = context.peers.view();
         let others = view.holders(&cid).into_iter();
         let others = others.filter(|holder| holder.peer != view.own() && holder.usable);
-        (view.own(), others.take(ASKED_MAX).collect())
+        (view.own(), others.take(FANOUT_MAX).collect())
     };
     // Ignore disk errors here. The read that follows reports them.
     if replica::has(context, cid, own, Class::Control).await == Ok(true) {
         return true;
     }
-    replica::find(context, cid, others, PATIENCE).await.is_some()
+    replica::find(context, cid, others, TIMEOUT).await.is_some()
 }

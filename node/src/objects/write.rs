@@ -12,7 +12,7 @@ use protocol::metadata::{
 use protocol::{Fault, Kind, OwnerId};
 use tracing::debug;
 
-use super::idempotency::{Place, answered, is_same, other_bytes, request_of};
+use super::idempotency::{BodyPosition, body_matches, body_mismatch, recorded_result, request_of};
 use super::propose::{submit, was_refused};
 use super::upload::{OnFailure, Piece, UploadOptions, Uploaded, upload_pieces};
 use super::{ObjectContext, release};
@@ -64,11 +64,12 @@ pub async fn put_object<E: Env>(
     };
     let request = request_of(change.request, &change.actor, &asked)?;
     let change = Change { request, ..change };
-    let answer = refuse_early(context, &change).await?;
-    if let Some(written) = answer {
-        match is_same(context, &change.name, written, Place::Whole, &mut source).await? {
+    let recorded = precheck(context, &change).await?;
+    if let Some(written) = recorded {
+        match body_matches(context, &change.name, written, BodyPosition::Whole, &mut source).await?
+        {
             Some(true) => return Ok(written),
-            Some(false) => return Err(other_bytes()),
+            Some(false) => return Err(body_mismatch()),
             // The stored bytes are gone, so compare root CIDs after uploading.
             None => {}
         }
@@ -81,37 +82,37 @@ pub async fn put_object<E: Env>(
     // A duplicate of this request may have committed first.
     let committed = committed.and_then(|written| match written.root == uploaded.root.cid {
         true => Ok(written),
-        false => Err(other_bytes()),
+        false => Err(body_mismatch()),
     });
     let is_refused = committed.as_ref().is_err_and(was_refused);
     // If the earlier result has expired in the meantime, this upload is the one that was committed.
-    let was_there = answer.is_some() && committed.as_ref().ok() == answer.as_ref();
-    if is_refused || was_there {
-        take_back(context, upload.owner()).await;
+    let is_duplicate = recorded.is_some() && committed.as_ref().ok() == recorded.as_ref();
+    if is_refused || is_duplicate {
+        roll_back(context, upload.owner()).await;
     }
     committed
 }
 
 /// Rejects a doomed write before its body is read. The commit checks again. Returns the earlier
 /// result if this request is a retry.
-async fn refuse_early<E: Env>(
+async fn precheck<E: Env>(
     context: &ObjectContext<E>,
     change: &Change,
 ) -> Result<Option<Written>, Fault> {
     let Some(user) = change.actor.user().cloned() else { return Ok(None) };
     for freshness in [Freshness::Local, Freshness::Latest] {
-        let (name, asker, request) = (change.name.clone(), user.clone(), change.request);
+        let (name, requester, request) = (change.name.clone(), user.clone(), change.request);
         let read = move |state: &dyn Source| {
             let bucket = query::bucket(state, &name.bucket)?;
-            let user = query::user(state, &asker)?;
+            let user = query::user(state, &requester)?;
             let object = query::object(state, &name.bucket, &name.key)?;
             let may =
                 bucket.is_none_or(|bucket| user.is_some_and(|user| may_write(&bucket, &user)));
-            Ok((may, object, answered(state, request)?))
+            Ok((may, object, recorded_result(state, request)?))
         };
-        let (may, object, answer) = context.meta.read(freshness, read).await?;
-        if let Some(answer) = answer {
-            return answer.map(Some);
+        let (may, object, recorded) = context.meta.read(freshness, read).await?;
+        if let Some(recorded) = recorded {
+            return recorded.map(Some);
         }
         let holds = check(&change.precondition, object.as_ref());
         if may && holds.is_ok() {
@@ -145,7 +146,7 @@ pub(super) async fn commit<E: Env>(
     let content = Content { root, size, content_type, upload };
     let op = Op::Put { bucket, key, content, tags, public, precondition, create_bucket: true };
     let Outcome::Written(written) = submit(&context.meta, request, op, actor).await? else {
-        return Err(other_answer());
+        return Err(unexpected_outcome());
     };
     Ok(written)
 }
@@ -153,7 +154,7 @@ pub(super) async fn commit<E: Env>(
 /// Frees an uncommitted upload's blocks on reachable peers. Garbage collection frees the rest when
 /// the session ends. A referenced upload is kept, because a write can be applied even though its
 /// retry is rejected.
-pub(super) async fn take_back<E: Env>(context: &ObjectContext<E>, upload: OwnerId) {
+pub(super) async fn roll_back<E: Env>(context: &ObjectContext<E>, upload: OwnerId) {
     let read = move |state: &dyn Source| query::upload_state(state, upload);
     match context.meta.read(Freshness::Latest, read).await {
         Ok(UploadState::InProgress | UploadState::Dead) => {}
@@ -186,7 +187,7 @@ pub async fn pin_content<E: Env>(
         Ok(_) => Ok(uploaded),
         Err(fault) => {
             if was_refused(&fault) {
-                take_back(context, upload.owner()).await;
+                roll_back(context, upload.owner()).await;
             }
             Err(fault)
         }
@@ -194,7 +195,7 @@ pub async fn pin_content<E: Env>(
 }
 
 /// Returns the error for a command result of the wrong type.
-pub(super) fn other_answer() -> Fault {
+pub(super) fn unexpected_outcome() -> Fault {
     Fault::new(Kind::Internal, "the cluster gave an answer of another kind")
 }
 

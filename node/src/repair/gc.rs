@@ -71,7 +71,7 @@ pub(super) async fn round<E: Env>(context: &RepairContext<E>) -> Result<Duration
     loop {
         let owners = context.store.owners_after(after, OWNERS_MAX).await?;
         let Some(last) = owners.last().copied() else { break };
-        for owner in dead_among(context, owners).await? {
+        for owner in dead_owners(context, owners).await? {
             let (blocks, bytes) = context.store.release(owner).await?;
             if blocks > 0 {
                 debug!(%owner, blocks, bytes, "blocks of a dead upload freed");
@@ -87,7 +87,7 @@ pub(super) async fn round<E: Env>(context: &RepairContext<E>) -> Result<Duration
 }
 
 /// Returns the owners that are dead according to the local metadata.
-pub(super) async fn dead_among<E: Env>(
+pub(super) async fn dead_owners<E: Env>(
     context: &RepairContext<E>,
     owners: Vec<OwnerId>,
 ) -> Result<Vec<OwnerId>, Fault> {

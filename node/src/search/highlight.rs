@@ -9,7 +9,7 @@ use crate::env::Env;
 use crate::index::marks;
 
 /// Adds highlights to the hits.
-pub(super) async fn mark<E: Env>(env: &E, query: Query, mut found: Searched) -> Searched {
+pub(super) async fn highlight<E: Env>(env: &E, query: Query, mut found: Searched) -> Searched {
     env.compute(move || {
         let all = marks(&query, found.hits.iter().map(|hit| &hit.document));
         found.hits.iter_mut().zip(all).for_each(|(hit, marks)| hit.marks = marks);

@@ -22,10 +22,10 @@ use crate::index::{Document, Id, Index, IndexChange, guarded};
 use crate::meta::{Effects, Freshness, Told};
 
 /// How long changes are batched. An index commit takes about 15 ms and creates several files.
-const GATHER: Duration = Duration::from_secs(1);
+const BATCH_DELAY: Duration = Duration::from_secs(1);
 
 /// Retry delay after a failed update.
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Changes per commit during a rebuild. This bounds the work lost in a crash and the number of
 /// objects not yet searchable.
@@ -35,17 +35,17 @@ const COMMIT_EVERY: usize = 50_000;
 pub(crate) async fn run_indexer<E: Env>(context: SearchContext<E>, search: Search) {
     let Some(index) = search.index.clone() else { return };
     index.monitor(&context.env);
-    let concerns = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
-    let effects = context.meta.effects(concerns);
+    let is_relevant = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
+    let effects = context.meta.effects(is_relevant);
     let backlog = Backlog::All;
-    let mut follower = Follower { context, index, search, effects, backlog, has_begun: false };
-    follower.search.standing().waits_since = Some(follower.context.env.now());
-    while follower.step().await.is_continue() {}
-    let index = follower.index.clone();
-    follower.context.env.compute(move || index.close()).await;
+    let mut indexer = Indexer { context, index, search, effects, backlog, has_begun: false };
+    indexer.search.status().waits_since = Some(indexer.context.env.now());
+    while indexer.step().await.is_continue() {}
+    let index = indexer.index.clone();
+    indexer.context.env.compute(move || index.close()).await;
 }
 
-struct Follower<E: Env> {
+struct Indexer<E: Env> {
     context: SearchContext<E>,
     index: Index,
     search: Search,
@@ -55,29 +55,29 @@ struct Follower<E: Env> {
     has_begun: bool,
 }
 
-impl<E: Env> Follower<E> {
+impl<E: Env> Indexer<E> {
     /// Waits for changes and indexes them.
     async fn step(&mut self) -> ControlFlow<()> {
         if self.backlog.is_empty() {
             tokio::select! {
                 biased; // corruption is checked below in either case
-                told = self.effects.next() => self.note(told)?,
+                event = self.effects.next() => self.on_event(event)?,
                 () = self.index.corrupted() => {}
             }
         }
         if self.index.is_corrupt() {
-            self.search.standing().is_built = false;
+            self.search.status().is_built = false;
             self.index.repair(&self.context.env).await;
             self.backlog = Backlog::All;
         }
         if self.has_begun {
-            self.gather(GATHER).await?;
+            self.debounce(BATCH_DELAY).await?;
         }
         self.has_begun = true;
         // Read the position before draining events, so that all events below it are included.
         let position = self.context.meta.applied();
-        while let Some(told) = self.effects.try_next() {
-            self.note(Some(told))?;
+        while let Some(event) = self.effects.try_next() {
+            self.on_event(Some(event))?;
         }
         let taken = self.backlog.take();
         let began = self.context.env.now();
@@ -87,48 +87,48 @@ impl<E: Env> Follower<E> {
             loop {
                 tokio::select! {
                     biased; // keep draining events so that their queue does not overflow
-                    told = self.effects.next() => self.note(told)?,
+                    event = self.effects.next() => self.on_event(event)?,
                     outcome = &mut write => break outcome,
                 }
             }
         };
         match outcome {
             Ok(()) => {
-                let mut standing = self.search.standing();
-                standing.is_built = true;
-                standing.waits_since = (!self.backlog.is_empty()).then_some(began);
-                drop(standing);
+                let mut status = self.search.status();
+                status.is_built = true;
+                status.waits_since = (!self.backlog.is_empty()).then_some(began);
+                drop(status);
                 ControlFlow::Continue(())
             }
             Err(fault) => {
                 warn!(err = %fault, "the index of names does not follow");
                 self.backlog.put_back(taken);
-                self.gather(RETRY).await
+                self.debounce(RETRY_DELAY).await
             }
         }
     }
 
     /// Consumes change events until the batching delay has passed.
-    async fn gather(&mut self, time: Duration) -> ControlFlow<()> {
+    async fn debounce(&mut self, time: Duration) -> ControlFlow<()> {
         let end = self.context.env.now().after(time);
         loop {
             tokio::select! {
                 biased; // prefer events to the deadline
-                told = self.effects.next() => self.note(told)?,
+                event = self.effects.next() => self.on_event(event)?,
                 () = self.context.env.sleep_until(end) => return ControlFlow::Continue(()),
             }
         }
     }
 
-    fn note(&mut self, told: Option<Told>) -> ControlFlow<()> {
-        match told {
+    fn on_event(&mut self, event: Option<Told>) -> ControlFlow<()> {
+        match event {
             Some(Told::Effect(Effect::ObjectChanged { name })) => self.backlog.note(name),
             Some(Told::Effect(_)) => {}
             Some(Told::Missed) => self.backlog = Backlog::All,
             None => return ControlFlow::Break(()),
         }
-        let mut standing = self.search.standing();
-        standing.waits_since = standing.waits_since.or_else(|| Some(self.context.env.now()));
+        let mut status = self.search.status();
+        status.waits_since = status.waits_since.or_else(|| Some(self.context.env.now()));
         ControlFlow::Continue(())
     }
 }
@@ -140,25 +140,25 @@ async fn write<E: Env>(
     backlog: Backlog,
     position: u64,
 ) -> Result<(), Fault> {
-    let writer = Writer { context, index };
+    let writer = IndexUpdater { context, index };
     match backlog {
         Backlog::Some(names) => {
             let names: Vec<ObjectName> = names.into_iter().collect();
             for names in names.chunks(LIST_ROWS_MAX) {
-                writer.look_at(names.to_vec()).await?;
+                writer.reindex(names.to_vec()).await?;
             }
         }
-        Backlog::All => writer.look_at_all().await?,
+        Backlog::All => writer.reindex_all().await?,
     }
     writer.commit(position).await
 }
 
-struct Writer<E: Env> {
+struct IndexUpdater<E: Env> {
     context: SearchContext<E>,
     index: Index,
 }
 
-impl<E: Env> Writer<E> {
+impl<E: Env> IndexUpdater<E> {
     async fn on_index<T: Send + 'static>(
         &self,
         what: impl FnOnce(&Index) -> Result<T, Fault> + Send + 'static,
@@ -180,7 +180,7 @@ impl<E: Env> Writer<E> {
     }
 
     /// Indexes the current state of these objects.
-    async fn look_at(&self, names: Vec<ObjectName>) -> Result<(), Fault> {
+    async fn reindex(&self, names: Vec<ObjectName>) -> Result<(), Fault> {
         if names.is_empty() {
             return Ok(());
         }
@@ -198,7 +198,7 @@ impl<E: Env> Writer<E> {
 
     /// Compares the whole index with the metadata. Missing and outdated documents are written, and
     /// surplus ones are rechecked. This reads every key and every index ID.
-    async fn look_at_all(&self) -> Result<(), Fault> {
+    async fn reindex_all(&self) -> Result<(), Fault> {
         let position = self.on_index(Index::position).await?;
         let mut written = 0;
         let (mut bucket, mut before): (Option<BucketName>, Option<Id>) = (None, None);
@@ -220,10 +220,10 @@ impl<E: Env> Writer<E> {
                     .read(Freshness::Local, move |state| query::list(state, &of, &listed));
                 let page = page.await?;
                 let id = |name: &ObjectName| Id::of(name.bucket.as_str(), name.key.as_str());
-                let there: BTreeMap<Id, NamedObject> =
+                let current: BTreeMap<Id, NamedObject> =
                     page.objects.into_iter().map(|named| (id(&named.name), named)).collect();
-                if let Some(last) = there.keys().next_back().cloned() {
-                    written += self.compare(before.take(), Some(last.clone()), there).await?;
+                if let Some(last) = current.keys().next_back().cloned() {
+                    written += self.compare(before.take(), Some(last.clone()), current).await?;
                     before = Some(last);
                 }
                 if written >= COMMIT_EVERY {
@@ -246,7 +246,7 @@ impl<E: Env> Writer<E> {
         &self,
         mut after: Option<Id>,
         last: Option<Id>,
-        mut there: BTreeMap<Id, NamedObject>,
+        mut current: BTreeMap<Id, NamedObject>,
     ) -> Result<usize, Fault> {
         let mut touched = 0;
         loop {
@@ -258,7 +258,7 @@ impl<E: Env> Writer<E> {
             after = held.last().map(|(id, _)| id.clone());
             let (mut changes, mut names) = (Vec::new(), Vec::new());
             for (id, version) in held {
-                match there.remove(&id) {
+                match current.remove(&id) {
                     Some(NamedObject { object, .. }) if object.version == version => {}
                     Some(NamedObject { name, object }) => changes.push(put(&name, &object)),
                     None => {
@@ -273,13 +273,13 @@ impl<E: Env> Writer<E> {
             }
             touched += changes.len() + names.len();
             self.change(changes).await?;
-            self.look_at(names).await?;
+            self.reindex(names).await?;
             if is_last {
                 break;
             }
         }
         let missing: Vec<IndexChange> =
-            there.into_values().map(|NamedObject { name, object }| put(&name, &object)).collect();
+            current.into_values().map(|NamedObject { name, object }| put(&name, &object)).collect();
         touched += missing.len();
         debug!(objects = touched, "objects that the index did not have as they are");
         self.change(missing).await?;

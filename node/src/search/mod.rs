@@ -25,8 +25,8 @@ use protocol::{ClusterId, Fault, Instant, Kind, WallTime};
 use tokio::sync::Semaphore;
 use tracing::warn;
 
-use self::highlight::mark;
-use self::remote::Told;
+use self::highlight::highlight;
+use self::remote::RemoteResults;
 use crate::env::Env;
 use crate::federation::{Catalogs, PublicSearch};
 use crate::index::{Document, Found, Index, Page, guarded};
@@ -45,9 +45,9 @@ const OPEN_MAX: usize = 64;
 
 /// Size and lifetime of the remote result cache. It keeps the pages of a search consistent even if
 /// different clusters time out.
-const ANSWERED_MAX: NonZeroUsize = NonZeroUsize::new(8).expect("8 is not zero");
-/// See [`ANSWERED_MAX`].
-const ANSWERED_FOR: Duration = Duration::from_secs(60);
+const REMOTE_CACHE_MAX: NonZeroUsize = NonZeroUsize::new(8).expect("8 is not zero");
+/// See [`REMOTE_CACHE_MAX`].
+const REMOTE_CACHE_TTL: Duration = Duration::from_secs(60);
 
 /// Retry delay sent with a `busy` response.
 const BUSY_PAUSE: Duration = Duration::from_millis(500);
@@ -56,18 +56,18 @@ const BUSY_PAUSE: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug)]
 pub struct Search {
     index: Option<Index>,
-    standing: Arc<Mutex<Standing>>,
+    status: Arc<Mutex<IndexStatus>>,
     running: Arc<Semaphore>,
     open: Arc<Semaphore>,
-    answered: Arc<Mutex<LruCache<Asking, (Instant, Told)>>>,
+    remote_cache: Arc<Mutex<LruCache<RemoteQueryKey, (Instant, RemoteResults)>>>,
 }
 
 /// The query text and the candidate clusters.
-type Asking = (String, Vec<ClusterId>);
+type RemoteQueryKey = (String, Vec<ClusterId>);
 
 /// The freshness of the local index.
 #[derive(Clone, Copy, Debug, Default)]
-struct Standing {
+struct IndexStatus {
     /// Whether the initial build has finished.
     is_built: bool,
     /// When the oldest unindexed change arrived.
@@ -145,16 +145,16 @@ impl Search {
     pub(crate) fn over(index: Option<Index>) -> Self {
         Self {
             index,
-            standing: Arc::default(),
+            status: Arc::default(),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
             open: Arc::new(Semaphore::new(OPEN_MAX)),
-            answered: Arc::new(Mutex::new(LruCache::new(ANSWERED_MAX))),
+            remote_cache: Arc::new(Mutex::new(LruCache::new(REMOTE_CACHE_MAX))),
         }
     }
 
-    fn standing(&self) -> MutexGuard<'_, Standing> {
+    fn status(&self) -> MutexGuard<'_, IndexStatus> {
         // A poisoned lock still holds consistent data.
-        self.standing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs a search and marks the catalogs that produced hits as used.
@@ -180,7 +180,7 @@ impl Search {
         }
         let known = catalogs.known();
         let here = self.own_part(context).await?;
-        let wanted = wanted(&query, &scope, &here, &known)?;
+        let wanted = select_clusters(&query, &scope, &here, &known)?;
         let others = catalogs.index().filter(|_| !wanted.others.is_empty()).cloned();
         let (now, wall) = (context.env.now(), context.env.wall());
         let _open = self.open.try_acquire().map_err(|_| {
@@ -189,13 +189,14 @@ impl Search {
         // To merge several sources, fetch each one's top hits up to the end of the page.
         let is_alone = others.is_none();
         let first = if is_alone { page } else { Page { after: 0, limit: page.after + page.limit } };
-        let beyond = remote::beyond(&wanted.others);
-        let asking = async {
+        let oversized = remote::oversized(&wanted.others);
+        let remote_query = async {
             match &others {
-                Some(index) if !beyond.is_empty() => {
-                    self.ask(context, catalogs, index, &query, beyond, page.after > 0).await
+                Some(index) if !oversized.is_empty() => {
+                    self.search_remote(context, catalogs, index, &query, oversized, page.after > 0)
+                        .await
                 }
-                Some(_) | None => Ok(Told::default()),
+                Some(_) | None => Ok(RemoteResults::default()),
             }
         };
         let is_all = wanted.others.len() == known.len();
@@ -203,11 +204,11 @@ impl Search {
         let among = (!is_all).then_some(ids);
         let own = wanted.own.then_some(own);
         let indexes = (own, others.clone().map(|others| (others, among)));
-        let looking = self.look(context, indexes, query.clone(), first, wall);
-        let (found, told) = tokio::join!(looking, asking);
-        let Told { found: theirs, parts } = told.unwrap_or_else(|err| {
+        let local_query = self.search_local(context, indexes, query.clone(), first, wall);
+        let (found, results) = tokio::join!(local_query, remote_query);
+        let RemoteResults { found: theirs, parts } = results.unwrap_or_else(|err| {
             warn!(%err, "other clusters were asked in vain");
-            Told::default()
+            RemoteResults::default()
         });
         let found = found?.into_iter().chain([theirs]);
         let found = merge(found, if is_alone { Page { after: 0, ..page } } else { page });
@@ -245,47 +246,48 @@ impl Search {
             let listed = listed.filter_map(|hit| hit.document.listed.as_ref());
             catalogs.note_used(listed.map(|(cluster, _)| *cluster));
         }
-        Ok(mark(&context.env, query, found).await)
+        Ok(highlight(&context.env, query, found).await)
     }
 
-    /// Queries remote clusters. With `goes_on`, recent results for the same query are reused.
-    async fn ask<E: Env>(
+    /// Queries remote clusters. With `is_next_page`, recent results for the same query are reused.
+    async fn search_remote<E: Env>(
         &self,
         context: &SearchContext<E>,
         catalogs: &Catalogs,
         index: &Index,
         query: &Query,
         clusters: Vec<Known>,
-        goes_on: bool,
-    ) -> Result<Told, Fault> {
-        let Some(text) = query.for_others() else { return Ok(Told::default()) };
-        let asking = (text, clusters.iter().map(|known| known.cluster).collect());
+        is_next_page: bool,
+    ) -> Result<RemoteResults, Fault> {
+        let Some(text) = query.for_others() else { return Ok(RemoteResults::default()) };
+        let remote_query = (text, clusters.iter().map(|known| known.cluster).collect());
         // A poisoned lock still holds consistent data.
-        let answered = || self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        let remote_cache = || self.remote_cache.lock().unwrap_or_else(PoisonError::into_inner);
         let now = context.env.now();
-        if goes_on
-            && let Some((at, told)) = answered().get(&asking)
-            && now.since(*at) < ANSWERED_FOR
+        if is_next_page
+            && let Some((at, results)) = remote_cache().get(&remote_query)
+            && now.since(*at) < REMOTE_CACHE_TTL
         {
-            return Ok(told.clone());
+            return Ok(results.clone());
         }
-        let text = asking.0.clone();
-        let told =
-            remote::ask(context, catalogs, &self.running, index, (query, text), clusters).await?;
-        answered().put(asking, (now, told.clone()));
-        Ok(told)
+        let text = remote_query.0.clone();
+        let results =
+            remote::search_remote(context, catalogs, &self.running, index, (query, text), clusters)
+                .await?;
+        remote_cache().put(remote_query, (now, results.clone()));
+        Ok(results)
     }
 
     /// Searches the local indexes under the concurrency limit and returns each one's results.
-    async fn look<E: Env>(
+    async fn search_local<E: Env>(
         &self,
         context: &SearchContext<E>,
-        (own, others): (Option<Index>, Option<Others>),
+        (own, others): (Option<Index>, Option<RemoteIndex>),
         query: Query,
         page: Page,
         wall: WallTime,
     ) -> Result<Vec<Found>, Fault> {
-        let turn = Arc::clone(&self.running).acquire_owned().await;
+        let permit = Arc::clone(&self.running).acquire_owned().await;
         // Hold the permit until the search ends, even if the client disconnects.
         let search = move || {
             let found = guarded(|| match (own, others) {
@@ -299,7 +301,7 @@ impl Search {
                 }
                 (None, None) => Ok(Vec::new()),
             });
-            drop(turn);
+            drop(permit);
             found
         };
         context.env.compute(search).await
@@ -316,7 +318,7 @@ impl Search {
         limit: usize,
     ) -> Result<Vec<u64>, Fault> {
         let index = self.index.clone().ok_or_else(no_index)?;
-        if !self.standing().is_built {
+        if !self.status().is_built {
             return Err(Fault::busy("the index of names is being made", BUSY_PAUSE));
         }
         let (page, wall) = (Page { after: 0, limit }, context.env.wall());
@@ -328,7 +330,7 @@ impl Search {
     async fn own_part<E: Env>(&self, context: &SearchContext<E>) -> Result<Part, Fault> {
         let settings = context.meta.read(Freshness::Local, |state| query::settings(state)).await?;
         let name = settings.map(|settings| settings.name.to_string()).unwrap_or_default();
-        let Standing { is_built, waits_since } = *self.standing();
+        let IndexStatus { is_built, waits_since } = *self.status();
         let silent = context.meta.silent_for();
         let age = waits_since.map_or(Duration::ZERO, |since| context.env.now().since(since));
         // A peer that has not reached a leader since startup cannot know how stale it is.
@@ -355,7 +357,7 @@ fn no_index() -> Fault {
 }
 
 /// The catalog index and the clusters to search in it, or `None` for all.
-type Others = (Index, Option<Vec<ClusterId>>);
+type RemoteIndex = (Index, Option<Vec<ClusterId>>);
 
 /// Merges ranked results and returns one page.
 fn merge(found: impl Iterator<Item = Found>, page: Page) -> Found {
@@ -373,13 +375,18 @@ fn merge(found: impl Iterator<Item = Found>, page: Page) -> Found {
 }
 
 /// The clusters selected for a search.
-struct Clusters {
+struct SelectedClusters {
     own: bool,
     others: Vec<Known>,
 }
 
 /// Selects clusters by the scope and the query's cluster filters.
-fn wanted(query: &Query, scope: &Scope, here: &Part, known: &[Known]) -> Result<Clusters, Fault> {
+fn select_clusters(
+    query: &Query,
+    scope: &Scope,
+    here: &Part,
+    known: &[Known],
+) -> Result<SelectedClusters, Fault> {
     let named = |text: &str| -> Result<BTreeSet<ClusterId>, Fault> {
         let all = known.iter().map(|known| (known.cluster, known.name.as_str()));
         let all = all.chain([(here.cluster, here.name.as_str())]);
@@ -412,5 +419,5 @@ fn wanted(query: &Query, scope: &Scope, here: &Part, known: &[Known]) -> Result<
         }
     }
     let others = known.iter().filter(|known| all.contains(&known.cluster));
-    Ok(Clusters { own: all.contains(&here.cluster), others: others.cloned().collect() })
+    Ok(SelectedClusters { own: all.contains(&here.cluster), others: others.cloned().collect() })
 }

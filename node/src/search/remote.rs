@@ -25,7 +25,7 @@ use crate::index::{Document, Found, Index, Words, guarded};
 /// offline.
 const CONTACTS_MAX: usize = 3;
 /// See [`CONTACTS_MAX`].
-const NEXT_AFTER: Duration = Duration::from_millis(250);
+const HEDGE_DELAY: Duration = Duration::from_millis(250);
 
 /// How a search treated a cluster whose catalog is not stored locally.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,28 +40,28 @@ pub enum Asked {
 
 /// The combined results from remote clusters.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Told {
+pub(super) struct RemoteResults {
     pub(super) found: Found,
     /// The outcome for each cluster that has a summary.
     pub(super) parts: BTreeMap<ClusterId, Asked>,
 }
 
 /// Returns the clusters whose catalogs are too large to store.
-pub(super) fn beyond(known: &[Known]) -> Vec<Known> {
+pub(super) fn oversized(known: &[Known]) -> Vec<Known> {
     known.iter().filter(|known| known.reach == Reach::TooLarge).cloned().collect()
 }
 
 /// Queries the most promising clusters. Selection and the requests may each take up to
 /// [`ROUTE_PATIENCE`], though selection usually takes milliseconds. `running` limits CPU use, and
 /// `text` is the query as sent to remote clusters.
-pub(super) async fn ask<E: Env>(
+pub(super) async fn search_remote<E: Env>(
     context: &SearchContext<E>,
     catalogs: &Catalogs,
     running: &Arc<Semaphore>,
     index: &Index,
     (query, text): (&Query, String),
     clusters: Vec<Known>,
-) -> Result<Told, Fault> {
+) -> Result<RemoteResults, Fault> {
     let now = context.env.now();
     let mut parts = BTreeMap::new();
     let summed = clusters.into_iter().filter_map(|known| {
@@ -72,20 +72,21 @@ pub(super) async fn ask<E: Env>(
     });
     let (clusters, summaries): (Vec<Known>, Vec<_>) = summed.unzip();
     if clusters.is_empty() {
-        return Ok(Told { parts, ..Told::default() });
+        return Ok(RemoteResults { parts, ..RemoteResults::default() });
     }
     let looked_for = query.clone();
     let choose = move || {
         let mut words = Words::default();
         let wish = Wish::with_parts(&looked_for, |text| words.split(text));
-        let whom = whom_to_ask(&wish, &summaries).into_iter();
-        let whom = whom.filter_map(|(at, promised)| Some((clusters.get(at)?.clone(), promised)));
-        whom.collect::<Vec<(Known, u32)>>()
+        let targets = whom_to_ask(&wish, &summaries).into_iter();
+        let targets =
+            targets.filter_map(|(at, promised)| Some((clusters.get(at)?.clone(), promised)));
+        targets.collect::<Vec<(Known, u32)>>()
     };
     let choosing = async {
-        let turn = Arc::clone(running).acquire_owned().await;
+        let permit = Arc::clone(running).acquire_owned().await;
         // Hold the permit until the computation ends, even if the caller times out.
-        let choose = move || (choose(), drop(turn)).0;
+        let choose = move || (choose(), drop(permit)).0;
         context.env.compute(choose).await
     };
     let chosen = tokio::select! {
@@ -93,47 +94,47 @@ pub(super) async fn ask<E: Env>(
         chosen = choosing => chosen,
         () = context.env.sleep_until(now.after(ROUTE_PATIENCE)) => {
             debug!(clusters = parts.len(), "there was no time to choose whom to ask");
-            return Ok(Told { parts, ..Told::default() });
+            return Ok(RemoteResults { parts, ..RemoteResults::default() });
         }
     };
     // Time spent on selection does not count against the remote clusters.
     let end = context.env.now().after(ROUTE_PATIENCE);
     // Request the same hits for every page, because a page's position depends on all of them.
     let limit = u32::try_from(SEARCH_HITS_MAX).unwrap_or(u32::MAX);
-    let asked_at = context.env.now();
-    let (mut asking, mut silent) = (FuturesUnordered::new(), BTreeSet::new());
+    let sent_at = context.env.now();
+    let (mut remote_query, mut silent) = (FuturesUnordered::new(), BTreeSet::new());
     for (known, promised) in chosen {
         parts.insert(known.cluster, Asked::Late);
         silent.insert(known.cluster);
-        let question = Question::Search { cluster: known.cluster, query: text.clone(), limit };
-        asking.push(async move {
-            let answer = ask_one(context, &known, &question).await;
+        let request = Question::Search { cluster: known.cluster, query: text.clone(), limit };
+        remote_query.push(async move {
+            let response = query_cluster(context, &known, &request).await;
             let answered_at = context.env.now();
-            let told = match answer {
+            let results = match response {
                 Some(entries) => Some(checked(context, &known, entries).await),
                 None => None,
             };
-            (known.cluster, promised, answered_at, told)
+            (known.cluster, promised, answered_at, results)
         });
     }
     let (mut documents, mut promises) = (Vec::new(), Vec::new());
     loop {
-        let (cluster, promised, answered_at, told) = tokio::select! {
+        let (cluster, promised, answered_at, results) = tokio::select! {
             biased; // accept responses that arrived before the deadline
-            answered = asking.next() => match answered {
+            answered = remote_query.next() => match answered {
                 Some(answered) => answered,
                 None => break,
             },
             () = context.env.sleep_until(end) => break,
         };
         // Track latency, or a promising but slow cluster would delay every search.
-        catalogs.waited(cluster, answered_at.since(asked_at), answered_at);
+        catalogs.waited(cluster, answered_at.since(sent_at), answered_at);
         silent.remove(&cluster);
-        match told {
-            Some(Ok(told)) => {
+        match results {
+            Some(Ok(results)) => {
                 parts.insert(cluster, Asked::Answered);
                 promises.push((cluster, promised));
-                documents.extend(told);
+                documents.extend(results);
             }
             Some(Err(err)) => {
                 debug!(%cluster, %err, "a cluster answers with what it did not sign");
@@ -145,7 +146,7 @@ pub(super) async fn ask<E: Env>(
     }
     let ended_at = context.env.now();
     for cluster in silent {
-        catalogs.waited(cluster, ended_at.since(asked_at), ended_at);
+        catalogs.waited(cluster, ended_at.since(sent_at), ended_at);
     }
     let mut found = if documents.is_empty() {
         Found::default()
@@ -166,7 +167,7 @@ pub(super) async fn ask<E: Env>(
             found.total += u64::from(promised).saturating_sub(had as u64);
         }
     }
-    Ok(Told { found, parts })
+    Ok(RemoteResults { found, parts })
 }
 
 /// Converts a cluster's entries to documents. Fails if any signature is invalid.
@@ -185,25 +186,25 @@ async fn checked<E: Env>(
 }
 
 /// Sends staggered requests to a cluster's contacts and returns the first response.
-async fn ask_one<E: Env>(
+async fn query_cluster<E: Env>(
     context: &SearchContext<E>,
     known: &Known,
-    question: &Question,
+    request: &Question,
 ) -> Option<Vec<SignedEntry>> {
     let mut contacts = known.contacts.clone();
     context.env.prng().shuffle(&mut contacts);
     let mut at = context.env.now();
-    let mut asking = FuturesUnordered::new();
+    let mut remote_query = FuturesUnordered::new();
     for contact in contacts.into_iter().take(CONTACTS_MAX) {
         let begins = at;
-        at = at.after(NEXT_AFTER);
-        asking.push(async move {
+        at = at.after(HEDGE_DELAY);
+        remote_query.push(async move {
             context.env.sleep_until(begins).await;
-            federation::ask(&context.env, vec![contact], question).await
+            federation::send_request(&context.env, vec![contact], request).await
         });
     }
-    while let Some(answer) = asking.next().await {
-        if let Some((_, Answer::Found(entries))) = answer {
+    while let Some(response) = remote_query.next().await {
+        if let Some((_, Answer::Found(entries))) = response {
             return Some(entries);
         }
     }

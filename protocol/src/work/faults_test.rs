@@ -141,7 +141,7 @@ impl World {
         }
         state.life += 1;
         let policy = Policy { slots: 2, ..Policy::default() };
-        let mut queue = Queue::new(own, policy, prng, state.stored.numbers, state.stored.rows());
+        let queue = Queue::new(own, policy, prng, state.stored.numbers, state.stored.rows());
         state.queue = Some(queue);
         self.tell_peers(peer);
     }

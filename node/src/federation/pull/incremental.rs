@@ -7,41 +7,41 @@
 use protocol::catalog::{Answer, Entry, EntryId, Left, Question, SignedEntry, Standing, Tally};
 use tracing::debug;
 
-use super::{Followed, Puller, Stop, put};
+use super::{CatalogPull, PullCursor, PullError, put};
 use crate::env::Env;
 
-impl Followed {
+impl PullCursor {
     fn of(held: &[(u64, EntryId)]) -> Self {
         Self { last: held.last().map_or(0, |(sequence, _)| *sequence), tally: Tally::of(held) }
     }
 }
 
-impl<E: Env> Puller<E> {
+impl<E: Env> CatalogPull<E> {
     /// Applies the changes and returns the catalog version reached, or `None` if reconciliation is
     /// needed.
-    pub(super) async fn follow(&mut self) -> Result<Option<Standing>, Stop> {
+    pub(super) async fn pull_changes(&mut self) -> Result<Option<Standing>, PullError> {
         let cluster = self.pull.cluster;
         // The cursor is invalid until the pull completes.
-        let Followed { last: mut after, mut tally } = match self.followed.take() {
-            Some(followed) => followed,
-            None => Followed::of(&self.held().await?),
+        let PullCursor { last: mut after, mut tally } = match self.cursor.take() {
+            Some(cursor) => cursor,
+            None => PullCursor::of(&self.held().await?),
         };
         let mut has = Some(tally);
         let mut first: Option<Standing> = None;
         loop {
-            let question = Question::Changes { cluster, after, has };
-            let (told, answer) = self.current(&question).await?;
-            let Answer::Changes { left, entries, next, .. } = answer else {
-                return Err(Stop::Unreached);
+            let request = Question::Changes { cluster, after, has };
+            let (received, response) = self.request_current(&request).await?;
+            let Answer::Changes { left, entries, next, .. } = response else {
+                return Err(PullError::Unreached);
             };
             if has.take().is_some() {
-                self.remember().await?;
-                let Some(stays) = self.leave(&left, tally).await? else { return Ok(None) };
+                self.persist_head().await?;
+                let Some(stays) = self.apply_removals(&left, tally).await? else { return Ok(None) };
                 tally = stays;
             }
             // Contacts may be at different versions. The result is at least as recent as the
             // oldest.
-            let standing = first.map_or(told, |first| first.min(told));
+            let standing = first.map_or(received, |first| first.min(received));
             first = Some(standing);
             let entries = self.check(entries, after).await?;
             debug!(%cluster, new = entries.len(), "a catalog was followed");
@@ -50,33 +50,39 @@ impl<E: Env> Puller<E> {
             let new: Vec<_> = entries.iter().map(|(id, entry)| (entry.sequence, *id)).collect();
             tally = tally.and(Tally::of(&new));
             if tally.count > self.pull.entries_max {
-                return Err(Stop::Outgrown);
+                return Err(PullError::OverQuota);
             }
             let wall = self.context.env.wall();
             let entries = entries.into_iter().map(|(id, entry)| put(cluster, id, entry, wall));
-            self.gathered.extend(entries);
+            self.pending.extend(entries);
             match next {
                 Some(next) if next > before && next >= after => after = next,
-                Some(_) => return Err(Stop::Lied("there is no end of its entries".to_owned())),
+                Some(_) => {
+                    return Err(PullError::Lied("there is no end of its entries".to_owned()));
+                }
                 None => break,
             }
-            self.flush_if_many().await?;
+            self.flush_if_full().await?;
         }
         self.flush().await?;
-        self.followed = Some(Followed { last: after, tally });
+        self.cursor = Some(PullCursor { last: after, tally });
         Ok(first)
     }
 
     /// Removes withdrawn entries and returns the digest of the rest, or `None` if reconciliation is
     /// needed.
-    async fn leave(&mut self, left: &Left, had: Tally) -> Result<Option<Tally>, Stop> {
+    async fn apply_removals(
+        &mut self,
+        left: &Left,
+        had: Tally,
+    ) -> Result<Option<Tally>, PullError> {
         match left {
             Left::All => Ok(Some(had)),
             Left::Runs { tally, .. } => {
                 let held = self.held().await?;
                 let Some(gone) = left.gone(&held) else { return Ok(None) };
                 debug!(cluster = %self.pull.cluster, gone = gone.len(), "entries were withdrawn");
-                self.let_go(gone.iter());
+                self.queue_removals(gone.iter());
                 Ok(Some(*tally))
             }
             Left::Unsaid => Ok(None),
@@ -86,17 +92,17 @@ impl<E: Env> Puller<E> {
     /// Verifies that the entries are signed by the cluster and follow `after` in order.
     async fn check(
         &self,
-        told: Vec<SignedEntry>,
+        received: Vec<SignedEntry>,
         after: u64,
-    ) -> Result<Vec<(EntryId, Entry)>, Stop> {
+    ) -> Result<Vec<(EntryId, Entry)>, PullError> {
         let key = self.pull.key;
         let check = move || {
             let mut last = after;
-            let mut found = Vec::with_capacity(told.len());
-            for entry in told {
+            let mut found = Vec::with_capacity(received.len());
+            for entry in received {
                 let (id, entry) = SignedEntry::checked(entry, &key)?;
                 if entry.sequence <= last {
-                    return Err(Stop::Lied("its entries are in no order".to_owned()));
+                    return Err(PullError::Lied("its entries are in no order".to_owned()));
                 }
                 last = entry.sequence;
                 found.push((id, entry));

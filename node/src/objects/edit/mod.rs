@@ -21,16 +21,16 @@ use protocol::metadata::{
 use protocol::{Cid, Fault, Kind};
 
 use self::pieces::{Edit, pieces};
-use super::idempotency::{Place, answered, is_same, other_bytes, request_of};
+use super::idempotency::{BodyPosition, body_matches, body_mismatch, recorded_result, request_of};
 use super::propose::was_refused;
 use super::upload::{OnFailure, UploadOptions, upload_pieces};
-use super::write::{Change, Description, commit, denied, take_back};
+use super::write::{Change, Description, commit, denied, roll_back};
 use super::{ObjectContext, Root, download};
 use crate::env::Env;
 use crate::meta::Freshness;
 use crate::sessions::Upload;
 
-pub(super) use queue::Turns;
+pub(super) use queue::EditQueues;
 
 /// Attempts before the client must retry. Under contention, one peer succeeds per round.
 const ATTEMPTS_MAX: u32 = 64;
@@ -46,10 +46,10 @@ pub enum EditAt {
 
 impl EditAt {
     /// Returns the position of the request body in the new version.
-    const fn place(self) -> Place {
+    const fn position(self) -> BodyPosition {
         match self {
-            Self::Offset(offset) => Place::From(offset),
-            Self::End => Place::End,
+            Self::Offset(offset) => BodyPosition::From(offset),
+            Self::End => BodyPosition::End,
         }
     }
 }
@@ -72,30 +72,30 @@ pub async fn edit_object<E: Env>(
 ) -> Result<Written, Fault> {
     let attempts = attempts_of(&change, at)?;
     // Join the queue only after the body is stored, so that a slow client blocks no other.
-    let mut turn = None;
+    let mut guard = None;
     let mut body: Body = Box::pin(source);
-    let mut kept: Option<Overtaken> = None;
+    let mut previous: Option<LostRace> = None;
     let result = loop {
-        let overtaken = match attempt(context, &change, at, &attempts, body, options).await {
+        let lost = match attempt(context, &change, at, &attempts, body, options).await {
             Ok(Attempt::Done(written)) => break Ok(written),
-            Ok(Attempt::Overtaken(overtaken)) => overtaken,
+            Ok(Attempt::LostRace(lost)) => lost,
             Err(fault) => break Err(fault),
         };
-        if turn.is_none() {
-            turn = context.state.turns.take(&context.env, &change.name).await;
+        if guard.is_none() {
+            guard = context.state.edit_queues.take(&context.env, &change.name).await;
         }
-        let stored = overtaken.bytes(context).await;
-        if let Some(before) = kept.replace(overtaken) {
-            take_back(context, before.upload.owner()).await;
+        let stored = lost.bytes(context).await;
+        if let Some(before) = previous.replace(lost) {
+            roll_back(context, before.upload.owner()).await;
         }
         body = match stored {
             Ok(stored) => stored,
             Err(fault) => break Err(fault),
         };
     };
-    drop(turn);
-    if let Some(kept) = kept {
-        take_back(context, kept.upload.owner()).await;
+    drop(guard);
+    if let Some(previous) = previous {
+        roll_back(context, previous.upload.owner()).await;
     }
     result
 }
@@ -116,18 +116,18 @@ fn attempts_of(change: &Change, at: EditAt) -> Result<Vec<RequestId>, Fault> {
 /// How an attempt ended.
 enum Attempt {
     Done(Written),
-    Overtaken(Overtaken),
+    LostRace(LostRace),
 }
 
 /// An attempt that lost a race. Its bytes remain in an uncommitted file.
-struct Overtaken {
+struct LostRace {
     upload: Upload,
     root: Cid,
     start: u64,
     end: u64,
 }
 
-impl Overtaken {
+impl LostRace {
     /// Reads back the request body.
     async fn bytes<E: Env>(&self, context: &ObjectContext<E>) -> Result<Body, Fault> {
         if self.start == self.end {
@@ -158,19 +158,19 @@ async fn attempt<E: Env>(
             }
             (None, _) | (_, None) => true,
         };
-        Ok((next_of(state, &ids)?, may, query::object(state, &name.bucket, &name.key)?))
+        Ok((progress_of(state, &ids)?, may, query::object(state, &name.bucket, &name.key)?))
     };
     let (next, may, found) = context.meta.read(Freshness::Latest, read).await?;
     let request = match next {
-        Next::Attempt(request) => request,
-        Next::Answered(written) => {
-            return match is_same(context, &change.name, written, at.place(), body).await? {
-                Some(false) => Err(other_bytes()),
+        EditProgress::Attempt(request) => request,
+        EditProgress::Committed(written) => {
+            return match body_matches(context, &change.name, written, at.position(), body).await? {
+                Some(false) => Err(body_mismatch()),
                 Some(true) | None => Ok(Attempt::Done(written)),
             };
         }
-        Next::Refused(fault) => return Err(fault),
-        Next::None => {
+        EditProgress::Refused(fault) => return Err(fault),
+        EditProgress::None => {
             let detail = "others changed the object again and again meanwhile: send the bytes again, as another request";
             return Err(Fault::new(Kind::Conflict, detail));
         }
@@ -208,26 +208,26 @@ async fn attempt<E: Env>(
     let name = change.name.clone();
     let committed = commit(context, change, description, uploaded, upload.owner()).await;
     let end = offset + count.load(Ordering::Relaxed);
-    let ours = Overtaken { upload, root: uploaded.root.cid, start: offset, end };
+    let ours = LostRace { upload, root: uploaded.root.cid, start: offset, end };
     match committed {
         Ok(written) if written.root == ours.root => Ok(Attempt::Done(written)),
         // A duplicate of this request committed first, on another base version or with another
         // body.
         Ok(written) => {
             let same = match ours.bytes(context).await {
-                Ok(body) => is_same(context, &name, written, at.place(), body).await,
+                Ok(body) => body_matches(context, &name, written, at.position(), body).await,
                 Err(fault) => Err(fault),
             };
-            take_back(context, ours.upload.owner()).await;
+            roll_back(context, ours.upload.owner()).await;
             match same? {
-                Some(false) => Err(other_bytes()),
+                Some(false) => Err(body_mismatch()),
                 Some(true) | None => Ok(Attempt::Done(written)),
             }
         }
-        Err(fault) if fault.kind == Kind::Precondition => Ok(Attempt::Overtaken(ours)),
+        Err(fault) if fault.kind == Kind::Precondition => Ok(Attempt::LostRace(ours)),
         Err(fault) => {
             if was_refused(&fault) {
-                take_back(context, ours.upload.owner()).await;
+                roll_back(context, ours.upload.owner()).await;
             }
             Err(fault)
         }
@@ -235,11 +235,11 @@ async fn attempt<E: Env>(
 }
 
 /// The progress of an edit across its attempts.
-enum Next {
+enum EditProgress {
     /// This attempt has not been made yet.
     Attempt(RequestId),
     /// An attempt committed this version.
-    Answered(Written),
+    Committed(Written),
     /// An attempt failed permanently.
     Refused(Fault),
     /// Every attempt lost a race.
@@ -247,16 +247,16 @@ enum Next {
 }
 
 /// Looks up the progress of an edit, including attempts made through other peers.
-fn next_of(state: &dyn Source, attempts: &[RequestId]) -> Result<Next, SourceError> {
+fn progress_of(state: &dyn Source, attempts: &[RequestId]) -> Result<EditProgress, SourceError> {
     for request in attempts {
-        match answered(state, *request)? {
-            None => return Ok(Next::Attempt(*request)),
-            Some(Ok(written)) => return Ok(Next::Answered(written)),
+        match recorded_result(state, *request)? {
+            None => return Ok(EditProgress::Attempt(*request)),
+            Some(Ok(written)) => return Ok(EditProgress::Committed(written)),
             Some(Err(fault)) if fault.kind == Kind::Precondition => {}
-            Some(Err(fault)) => return Ok(Next::Refused(fault)),
+            Some(Err(fault)) => return Ok(EditProgress::Refused(fault)),
         }
     }
-    Ok(Next::None)
+    Ok(EditProgress::None)
 }
 
 fn no_object(ObjectName { bucket, key }: &ObjectName) -> Fault {

@@ -58,23 +58,23 @@ pub(super) fn pieces<E: Env>(
 }
 
 /// The upload stopped reading.
-struct Unwanted;
+struct UploadClosed;
 
 /// Why an edit ends early.
-enum End {
+enum EditError {
     Fault(Fault),
-    Unwanted,
+    UploadClosed,
 }
 
-impl From<Fault> for End {
+impl From<Fault> for EditError {
     fn from(fault: Fault) -> Self {
         Self::Fault(fault)
     }
 }
 
-impl From<Unwanted> for End {
-    fn from(_: Unwanted) -> Self {
-        Self::Unwanted
+impl From<UploadClosed> for EditError {
+    fn from(_: UploadClosed) -> Self {
+        Self::UploadClosed
     }
 }
 
@@ -87,7 +87,7 @@ struct Editor<E: Env> {
 
 impl<E: Env> Editor<E> {
     async fn run(mut self, body: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin) {
-        if let Err(End::Fault(fault)) = self.edit(body).await {
+        if let Err(EditError::Fault(fault)) = self.edit(body).await {
             // The upload may have stopped reading.
             drop(self.out.send(Err(fault)).await);
         }
@@ -96,7 +96,7 @@ impl<E: Env> Editor<E> {
     async fn edit(
         &mut self,
         mut body: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin,
-    ) -> Result<(), End> {
+    ) -> Result<(), EditError> {
         let mut at = self.edit.offset;
         let mut touched = None;
         while let Some(leaf) = self.next_leaf().await? {
@@ -127,21 +127,21 @@ impl<E: Env> Editor<E> {
         Ok(())
     }
 
-    async fn next_leaf(&mut self) -> Result<Option<Leaf>, End> {
-        let unfit = |error: protocol::dag::DagError| Fault::new(error.kind(), error.to_string());
+    async fn next_leaf(&mut self) -> Result<Option<Leaf>, EditError> {
+        let to_fault = |error: protocol::dag::DagError| Fault::new(error.kind(), error.to_string());
         loop {
-            match self.leaves.step().map_err(unfit)? {
+            match self.leaves.step().map_err(to_fault)? {
                 LeafStep::Leaf(leaf) => return Ok(Some(leaf)),
                 LeafStep::End => return Ok(None),
                 LeafStep::Fetch(cid) => {
                     let bytes = block(&self.context, Root::Named(cid)).await?;
-                    self.leaves.supply(&bytes).map_err(unfit)?;
+                    self.leaves.supply(&bytes).map_err(to_fault)?;
                 }
             }
         }
     }
 
-    async fn keep(&self, leaf: Leaf) -> Result<(), End> {
+    async fn keep(&self, leaf: Leaf) -> Result<(), EditError> {
         match leaf.cid {
             Some(cid) => Ok(self.send(Piece::Leaf { cid, bytes_len: leaf.bytes_len }).await?),
             None => self.copy(leaf.start, leaf.end()).await,
@@ -149,7 +149,7 @@ impl<E: Env> Editor<E> {
     }
 
     /// Forwards a range of the old file.
-    async fn copy(&self, start: u64, end: u64) -> Result<(), End> {
+    async fn copy(&self, start: u64, end: u64) -> Result<(), EditError> {
         if start >= end {
             return Ok(());
         }
@@ -161,7 +161,7 @@ impl<E: Env> Editor<E> {
         Ok(())
     }
 
-    async fn send(&self, piece: Piece) -> Result<(), Unwanted> {
-        self.out.send(Ok(piece)).await.map_err(|_| Unwanted)
+    async fn send(&self, piece: Piece) -> Result<(), UploadClosed> {
+        self.out.send(Ok(piece)).await.map_err(|_| UploadClosed)
     }
 }

@@ -13,12 +13,12 @@ use protocol::limits::CHUNK_BYTES;
 use protocol::transfer::UploadInput;
 use protocol::{Cid, Codec, Fault, Kind, OwnerId};
 
-use super::{BoxFuture, Flow, Held, OnFailure, Put, UploadOptions};
+use super::{BoxFuture, OnFailure, PendingBlock, PutResult, UploadOptions, UploadTask};
 use crate::env::Env;
 use crate::objects::{ObjectContext, Root, download};
 
 /// A block that was read.
-type Read = Result<(Cid, Bytes), Fault>;
+type BlockRead = Result<(Cid, Bytes), Fault>;
 
 /// References `root` and all its descendants for `owner`, and returns the audited totals. This
 /// sends one request per block and replica, and reads every interior node.
@@ -34,14 +34,14 @@ pub(crate) async fn adopt<E: Env>(
     let permit = context.admit()?;
     context.catch_up(owner).await?;
     let options = UploadOptions::default();
-    let flow = Flow::new(context.clone(), permit, owner, options, OnFailure::Keep);
+    let flow = UploadTask::new(context.clone(), permit, owner, options, OnFailure::Keep);
     Box::pin(flow.adopt(root)).await
 }
 
-impl<E: Env> Flow<E> {
+impl<E: Env> UploadTask<E> {
     async fn adopt(mut self, root: Cid) -> Result<Audited, Fault> {
         let mut audit = Audit::new(root);
-        let mut reads: FuturesUnordered<BoxFuture<Read>> = FuturesUnordered::new();
+        let mut reads: FuturesUnordered<BoxFuture<BlockRead>> = FuturesUnordered::new();
         let mut is_ended = false;
         loop {
             if let Some(fault) = self.failed.take() {
@@ -58,13 +58,13 @@ impl<E: Env> Flow<E> {
                 }
             }
             if self.machine.wants_more()
-                && let Some(step) = audit.next_step().map_err(false_word)?
+                && let Some(step) = audit.next_step().map_err(audit_fault)?
             {
                 let (AuditStep::Read(cid) | AuditStep::Measure(cid)) = step;
-                self.offer(cid, CHUNK_BYTES, Held { bytes: None, _permit: None });
+                self.offer(cid, CHUNK_BYTES, PendingBlock { bytes: None, _permit: None });
                 // A recently placed leaf is not claimed again, so no replica will report its
                 // length.
-                if matches!(step, AuditStep::Read(_)) || !self.is_under_way(&cid) {
+                if matches!(step, AuditStep::Read(_)) || !self.is_in_flight(&cid) {
                     reads.push(read(&self.context, cid));
                 }
                 continue;
@@ -74,14 +74,14 @@ impl<E: Env> Flow<E> {
                 biased; // finished writes, then deadlines, then DAG reads
                 Some(put) = self.puts.next(), if !self.puts.is_empty() => {
                     // `NotFound` here means that no replica could supply the bytes.
-                    if let Some(Put { input: UploadInput::Failed { cid, kind: Kind::NotFound, .. }, .. }) = put {
-                        return Err(nowhere(cid));
+                    if let Some(PutResult { input: UploadInput::Failed { cid, kind: Kind::NotFound, .. }, .. }) = put {
+                        return Err(missing_block(cid));
                     }
-                    if let Some(Put { input: UploadInput::Stored { cid, .. }, bytes_len }) = &put
+                    if let Some(PutResult { input: UploadInput::Stored { cid, .. }, bytes_len }) = &put
                         && audit.wants_leaf(cid)
                     {
                         match bytes_len {
-                            Some(bytes) => audit.leaf(*cid, (*bytes).into()).map_err(false_word)?,
+                            Some(bytes) => audit.leaf(*cid, (*bytes).into()).map_err(audit_fault)?,
                             // Older builds do not report lengths.
                             None => reads.push(read(&self.context, *cid)),
                         }
@@ -97,7 +97,7 @@ impl<E: Env> Flow<E> {
                         Codec::Raw => audit.leaf(cid, bytes.len() as u64),
                         Codec::DagPb => audit.node(cid, &bytes),
                     }
-                    .map_err(false_word)?;
+                    .map_err(audit_fault)?;
                 }
                 else => {
                     return Err(Fault::new(Kind::Internal, "an upload ended without a word"));
@@ -107,26 +107,26 @@ impl<E: Env> Flow<E> {
     }
 
     /// Returns whether a write of this block is in flight.
-    fn is_under_way(&self, cid: &Cid) -> bool {
+    fn is_in_flight(&self, cid: &Cid) -> bool {
         self.aborts.keys().any(|(other, _)| other == cid)
     }
 }
 
-fn read<E: Env>(context: &ObjectContext<E>, cid: Cid) -> BoxFuture<Read> {
+fn read<E: Env>(context: &ObjectContext<E>, cid: Cid) -> BoxFuture<BlockRead> {
     let context = context.clone();
     Box::pin(async move {
         let read = download::block(&context, Root::Bare(cid)).await;
-        let lies_nowhere = matches!(&read, Err(fault) if fault.kind == Kind::NotFound);
-        if lies_nowhere { Err(nowhere(cid)) } else { Ok((cid, read?)) }
+        let is_missing = matches!(&read, Err(fault) if fault.kind == Kind::NotFound);
+        if is_missing { Err(missing_block(cid)) } else { Ok((cid, read?)) }
     })
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "it is what an error is mapped by")]
-fn false_word(error: AuditError) -> Fault {
+fn audit_fault(error: AuditError) -> Fault {
     Fault::new(error.kind(), error.to_string())
 }
 
-fn nowhere(cid: Cid) -> Fault {
+fn missing_block(cid: Cid) -> Fault {
     let detail = format!("block {cid} lies nowhere in this cluster: upload it first");
     Fault::new(Kind::Conflict, detail)
 }

@@ -8,7 +8,7 @@ use protocol::wire::{BlockOutcome, Class, Reply, Request};
 use protocol::{Cid, Fault, OwnerId, PeerId};
 
 use crate::env::Env;
-use crate::objects::replica::other_answer;
+use crate::objects::replica::unexpected_reply;
 use crate::objects::{ObjectContext, Root, download};
 
 /// Smallest block for which a claim is worth the extra round trip.
@@ -16,7 +16,7 @@ const CLAIM_BYTES_MIN: usize = 64 << 10;
 
 /// The result of a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Claimed {
+pub(crate) enum ClaimOutcome {
     /// The peer has the block and added the reference.
     Held {
         /// The block's size, if reported.
@@ -28,14 +28,14 @@ pub(crate) enum Claimed {
 
 /// A completed replica write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Placed {
+pub(crate) struct StoredReplica {
     pub(crate) outcome: BlockOutcome,
     /// The block's size, unless the peer already had it and did not report one.
     pub(crate) bytes_len: Option<u32>,
 }
 
 /// A replica to write.
-pub(crate) struct Copy<E: Env> {
+pub(crate) struct ReplicaWrite<E: Env> {
     pub(crate) context: ObjectContext<E>,
     pub(crate) cid: Cid,
     /// `None` if the cluster already stores the block. It is then fetched only if the target lacks
@@ -46,19 +46,19 @@ pub(crate) struct Copy<E: Env> {
     pub(crate) class: Class,
 }
 
-impl<E: Env> Copy<E> {
+impl<E: Env> ReplicaWrite<E> {
     /// Ensures that `peer` stores and references the block.
-    pub(crate) async fn place(self, peer: PeerId) -> Result<Placed, Fault> {
-        let worth_asking = self.bytes.as_ref().is_none_or(|bytes| bytes.len() >= CLAIM_BYTES_MIN);
-        if worth_asking && let Claimed::Held { bytes } = self.claim(peer).await? {
-            return Ok(Placed { outcome: BlockOutcome::AlreadyHeld, bytes_len: bytes });
+    pub(crate) async fn place(self, peer: PeerId) -> Result<StoredReplica, Fault> {
+        let claim_first = self.bytes.as_ref().is_none_or(|bytes| bytes.len() >= CLAIM_BYTES_MIN);
+        if claim_first && let ClaimOutcome::Held { bytes } = self.claim(peer).await? {
+            return Ok(StoredReplica { outcome: BlockOutcome::AlreadyHeld, bytes_len: bytes });
         }
         let bytes = match &self.bytes {
             Some(bytes) => bytes.clone(),
             None => download::block(&self.context, Root::Bare(self.cid)).await?,
         };
         let bytes_len = u32::try_from(bytes.len()).ok();
-        Ok(Placed { outcome: self.send(peer, bytes).await?, bytes_len })
+        Ok(StoredReplica { outcome: self.send(peer, bytes).await?, bytes_len })
     }
 
     /// Sends verified bytes to `peer` and returns once they are durable there.
@@ -69,30 +69,30 @@ impl<E: Env> Copy<E> {
         }
         let put = Request::PutBlock { cid: *cid, owner: *owner, root: false, bytes };
         let reply = context.rpc.call(peer, *class, put, BLOCK_REQUEST_TIMEOUT).await?;
-        let Reply::Put(outcome) = reply else { return Err(other_answer(peer)) };
+        let Reply::Put(outcome) = reply else { return Err(unexpected_reply(peer)) };
         Ok(outcome)
     }
 
     /// Adds the owner's reference if `peer` already has the block.
-    pub(crate) async fn claim(&self, peer: PeerId) -> Result<Claimed, Fault> {
+    pub(crate) async fn claim(&self, peer: PeerId) -> Result<ClaimOutcome, Fault> {
         let Self { context, cid, owner, class, .. } = self;
         if peer == context.peers.view().own() {
             // With the bytes available, a local put does both steps at once.
             if self.bytes.is_some() {
-                return Ok(Claimed::NotHeld);
+                return Ok(ClaimOutcome::NotHeld);
             }
             let claimed = context.store.claim(vec![*cid], *owner, false).await?;
             return Ok(match claimed[..] {
-                [bytes @ Some(_)] => Claimed::Held { bytes },
-                _ => Claimed::NotHeld,
+                [bytes @ Some(_)] => ClaimOutcome::Held { bytes },
+                _ => ClaimOutcome::NotHeld,
             });
         }
         let claim = Request::Claim { cids: vec![*cid], owner: *owner, root: false };
         let reply = context.rpc.call(peer, *class, claim, BLOCK_REQUEST_TIMEOUT).await?;
-        let Reply::Held { held, bytes } = reply else { return Err(other_answer(peer)) };
+        let Reply::Held { held, bytes } = reply else { return Err(unexpected_reply(peer)) };
         Ok(match held[..] {
-            [true] => Claimed::Held { bytes: bytes.first().copied() },
-            _ => Claimed::NotHeld,
+            [true] => ClaimOutcome::Held { bytes: bytes.first().copied() },
+            _ => ClaimOutcome::NotHeld,
         })
     }
 }

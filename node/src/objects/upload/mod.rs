@@ -33,8 +33,8 @@ use tracing::{debug, info};
 use super::ObjectContext;
 use crate::env::Env;
 pub(super) use adopt::adopt;
-pub(crate) use copy::{Claimed, Copy, Placed};
-use relay::{Spread, Way};
+pub(crate) use copy::{ClaimOutcome, ReplicaWrite, StoredReplica};
+use relay::{RelayPlan, Route};
 
 /// Chunks hashed concurrently per upload: enough to keep the cores busy.
 const HASHING_MAX: usize = 4;
@@ -75,20 +75,20 @@ pub(super) enum Piece {
 
 /// A hashed leaf. It carries its bytes and their memory permit, unless the cluster already stores
 /// it.
-struct Named {
+struct HashedLeaf {
     cid: Cid,
     bytes_len: u32,
     bytes: Option<(Bytes, OwnedSemaphorePermit)>,
 }
 
 /// A block retained until all its replicas are written.
-struct Held {
+struct PendingBlock {
     bytes: Option<Bytes>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
 /// The result of a replica write.
-struct Put {
+struct PutResult {
     input: UploadInput,
     /// The block's size, if reported.
     bytes_len: Option<u32>,
@@ -119,7 +119,7 @@ pub(super) async fn upload_pieces<E: Env>(
 ) -> Result<Uploaded, Fault> {
     let permit = context.admit()?;
     context.catch_up(owner).await?;
-    let flow = Flow::new(context.clone(), permit, owner, options, on_failure);
+    let flow = UploadTask::new(context.clone(), permit, owner, options, on_failure);
     let (acknowledge, acknowledged) = oneshot::channel();
     context.env.spawn("upload", flow.run(source, acknowledge));
     acknowledged
@@ -144,11 +144,11 @@ pub(super) async fn upload_block<E: Env>(
     if !context.env.compute(move || cid.matches(&checked)).await {
         return Err(Fault::new(Kind::Invalid, format!("the bytes do not hash to {cid}")));
     }
-    let mut flow = Flow::new(context.clone(), permit, owner, options, OnFailure::Keep);
+    let mut flow = UploadTask::new(context.clone(), permit, owner, options, OnFailure::Keep);
     let (acknowledge, acknowledged) = oneshot::channel();
     context.env.spawn("upload.block", async move {
         let bytes_len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        flow.offer(cid, bytes_len, Held { bytes: Some(bytes), _permit: None });
+        flow.offer(cid, bytes_len, PendingBlock { bytes: Some(bytes), _permit: None });
         let result = Root { cid, size: 0, dag_bytes: 0 };
         flow.run_to_end(result, acknowledge).await;
     });
@@ -158,29 +158,29 @@ pub(super) async fn upload_block<E: Env>(
         .map(|_| ())
 }
 
-struct Flow<E: Env> {
+struct UploadTask<E: Env> {
     context: ObjectContext<E>,
     /// A transfer slot, or a late-replica slot after acknowledgement.
-    place: OwnedSemaphorePermit,
+    slot: OwnedSemaphorePermit,
     owner: OwnerId,
     on_failure: OnFailure,
     machine: Upload,
     chunker: Chunker,
-    held: BTreeMap<Cid, Held>,
-    puts: FuturesUnordered<BoxFuture<Option<Put>>>,
+    held: BTreeMap<Cid, PendingBlock>,
+    puts: FuturesUnordered<BoxFuture<Option<PutResult>>>,
     aborts: BTreeMap<(Cid, PeerId), AbortHandle>,
     touched: BTreeSet<PeerId>,
-    spread: Spread,
+    spread: RelayPlan,
     blocks: u64,
     acknowledge_now: bool,
     complete: bool,
     failed: Option<Fault>,
 }
 
-impl<E: Env> Flow<E> {
+impl<E: Env> UploadTask<E> {
     fn new(
         context: ObjectContext<E>,
-        place: OwnedSemaphorePermit,
+        slot: OwnedSemaphorePermit,
         owner: OwnerId,
         options: UploadOptions,
         on_failure: OnFailure,
@@ -190,9 +190,9 @@ impl<E: Env> Flow<E> {
             .unwrap_or_else(|| context.peers.view().placement().topology().copies());
         let machine = Upload::new(UploadConfig::new(replicas)).with_bugs(context.bugs);
         Self {
-            spread: Spread::new(context.spread),
+            spread: RelayPlan::new(context.spread),
             context,
-            place,
+            slot,
             owner,
             on_failure,
             machine,
@@ -215,8 +215,8 @@ impl<E: Env> Flow<E> {
     ) {
         let mut splitter = Some(Splitter::new(self.chunker));
         let mut builder = FileBuilder::new();
-        let mut naming: FuturesOrdered<BoxFuture<Named>> = FuturesOrdered::new();
-        while self.failed.is_none() && (splitter.is_some() || !naming.is_empty()) {
+        let mut hashing: FuturesOrdered<BoxFuture<HashedLeaf>> = FuturesOrdered::new();
+        while self.failed.is_none() && (splitter.is_some() || !hashing.is_empty()) {
             let takes = self.machine.wants_more();
             let deadline = self.deadline();
             tokio::select! {
@@ -225,10 +225,10 @@ impl<E: Env> Flow<E> {
                 () = self.context.env.sleep_until(deadline.unwrap_or_default()), if deadline.is_some() => {
                     self.step(UploadInput::Tick);
                 }
-                Some(leaf) = naming.next(), if takes && !naming.is_empty() => {
+                Some(leaf) = hashing.next(), if takes && !hashing.is_empty() => {
                     self.leaf(leaf, &mut builder);
                 }
-                piece = source.next(), if splitter.is_some() && takes && naming.len() < HASHING_MAX => {
+                piece = source.next(), if splitter.is_some() && takes && hashing.len() < HASHING_MAX => {
                     let mut chunks = Vec::new();
                     let mut kept = None;
                     match piece {
@@ -241,7 +241,7 @@ impl<E: Env> Flow<E> {
                             if let Some(splitter) = &mut splitter {
                                 splitter.interrupt(&mut chunks);
                             }
-                            kept = Some(Named { cid, bytes_len, bytes: None });
+                            kept = Some(HashedLeaf { cid, bytes_len, bytes: None });
                         }
                         Some(Err(fault)) => self.failed = Some(fault),
                         None => {
@@ -251,10 +251,10 @@ impl<E: Env> Flow<E> {
                         }
                     }
                     for chunk in chunks {
-                        naming.push_back(self.hash(chunk));
+                        hashing.push_back(self.hash(chunk));
                     }
                     if let Some(leaf) = kept {
-                        naming.push_back(Box::pin(std::future::ready(leaf)));
+                        hashing.push_back(Box::pin(std::future::ready(leaf)));
                     }
                 }
             }
@@ -294,7 +294,7 @@ impl<E: Env> Flow<E> {
                 debug!(cid = %root.cid, bytes = root.size, blocks = self.blocks, "upload acknowledged");
                 // The blocks stay even if the client has disconnected.
                 drop(acknowledge.send(Ok(Uploaded { root, blocks: self.blocks })));
-                self.make_place();
+                self.release_slot();
             }
             if self.complete {
                 return;
@@ -315,12 +315,12 @@ impl<E: Env> Flow<E> {
     }
 
     /// Frees the transfer slot if the late replicas need only a little memory.
-    fn make_place(&mut self) {
+    fn release_slot(&mut self) {
         let bytes = self.held.values().filter_map(|held| Some(held.bytes.as_ref()?.len()));
         if bytes.sum::<usize>() <= TRANSFER_LATE_BYTES_MAX
-            && let Ok(place) = Arc::clone(&self.context.state.late).try_acquire_owned()
+            && let Ok(slot) = Arc::clone(&self.context.state.late).try_acquire_owned()
         {
-            self.place = place;
+            self.slot = slot;
         }
     }
 
@@ -329,7 +329,7 @@ impl<E: Env> Flow<E> {
     }
 
     /// Hashes a chunk once memory is available for it.
-    fn hash(&self, bytes: Bytes) -> BoxFuture<Named> {
+    fn hash(&self, bytes: Bytes) -> BoxFuture<HashedLeaf> {
         let env = self.context.env.clone();
         let memory: Arc<Semaphore> = Arc::clone(&self.context.state.memory);
         Box::pin(async move {
@@ -338,29 +338,33 @@ impl<E: Env> Flow<E> {
                 memory.acquire_many_owned(size).await.expect("the semaphore is never closed");
             let data = bytes.clone();
             let cid = env.compute(move || Cid::of(Codec::Raw, &data)).await;
-            Named { cid, bytes_len: size, bytes: Some((bytes, permit)) }
+            HashedLeaf { cid, bytes_len: size, bytes: Some((bytes, permit)) }
         })
     }
 
-    fn leaf(&mut self, leaf: Named, builder: &mut FileBuilder) {
+    fn leaf(&mut self, leaf: HashedLeaf, builder: &mut FileBuilder) {
         let mut blocks = Vec::new();
         builder.leaf(leaf.cid, leaf.bytes_len, &mut blocks);
         // Offer the chunk immediately. Uploads that held one back while waiting for more memory
         // could deadlock each other.
         let (bytes, permit) = leaf.bytes.unzip();
-        self.offer(leaf.cid, leaf.bytes_len, Held { bytes, _permit: permit });
+        self.offer(leaf.cid, leaf.bytes_len, PendingBlock { bytes, _permit: permit });
         self.interior(blocks);
     }
 
     fn interior(&mut self, blocks: Vec<Block>) {
         for block in blocks {
             let bytes_len = u32::try_from(block.bytes.len()).unwrap_or(u32::MAX);
-            self.offer(block.cid, bytes_len, Held { bytes: Some(block.bytes), _permit: None });
+            self.offer(
+                block.cid,
+                bytes_len,
+                PendingBlock { bytes: Some(block.bytes), _permit: None },
+            );
         }
     }
 
     /// Passes a block to the state machine for placement.
-    fn offer(&mut self, cid: Cid, bytes_len: u32, held: Held) {
+    fn offer(&mut self, cid: Cid, bytes_len: u32, held: PendingBlock) {
         let candidates = self.context.peers.view().candidates(&cid);
         self.blocks += 1;
         if held.bytes.is_some() {
@@ -371,8 +375,8 @@ impl<E: Env> Flow<E> {
     }
 
     /// Handles a finished write. `None` means that it was cancelled.
-    fn placed(&mut self, put: Option<Put>) {
-        if let Some(Put { input, .. }) = put {
+    fn placed(&mut self, put: Option<PutResult>) {
+        if let Some(PutResult { input, .. }) = put {
             if let UploadInput::Stored { cid, peer } | UploadInput::Failed { cid, peer, .. } =
                 &input
             {
@@ -399,7 +403,7 @@ impl<E: Env> Flow<E> {
             match output {
                 UploadOutput::Put { cid, peer } => self.put(cid, peer),
                 UploadOutput::CopiesLack { cid, bytes_len, stored } => {
-                    self.bring_later(cid, bytes_len, stored);
+                    self.queue_missing_replicas(cid, bytes_len, stored);
                 }
                 UploadOutput::BlockDone { cid, copies: _ } => {
                     self.spread.done(&cid);
@@ -420,7 +424,7 @@ impl<E: Env> Flow<E> {
 
     /// Queues repair jobs for assigned peers that are online but were too busy. Anti-entropy covers
     /// offline peers, and jobs that do not fit in the queue.
-    fn bring_later(&self, cid: Cid, bytes_len: u32, stored: Vec<PeerId>) {
+    fn queue_missing_replicas(&self, cid: Cid, bytes_len: u32, stored: Vec<PeerId>) {
         let view = self.context.peers.view();
         let holders = view.placement().replica_set(Partition::of(&cid));
         let lacking = holders.filter(|peer| view.is_there(*peer) && !stored.contains(peer));
@@ -435,7 +439,7 @@ impl<E: Env> Flow<E> {
     fn put(&mut self, cid: Cid, peer: PeerId) {
         let Some(held) = self.held.get(&cid) else { return };
         self.touched.insert(peer);
-        let copy = Copy {
+        let copy = ReplicaWrite {
             context: self.context.clone(),
             cid,
             bytes: held.bytes.clone(),
@@ -446,26 +450,26 @@ impl<E: Env> Flow<E> {
         self.aborts.insert((cid, peer), abort);
         let is_own = peer == self.context.peers.view().own();
         let now = self.context.env.now();
-        let way = if is_own { Way::Sent } else { self.spread.way(now, &cid, peer) };
-        let seen = self.spread.seen();
-        let place = async move {
-            match way {
-                Way::Sent => relay::send(copy, peer, &seen).await,
-                Way::Brought { bytes_len, first, holder } => {
-                    relay::bring(copy, peer, bytes_len, (first, holder), &seen).await
+        let route = if is_own { Route::Direct } else { self.spread.route(now, &cid, peer) };
+        let timeouts = self.spread.timeouts();
+        let write = async move {
+            match route {
+                Route::Direct => relay::send(copy, peer, &timeouts).await,
+                Route::Relayed { bytes_len, first, holder } => {
+                    relay::forward(copy, peer, bytes_len, (first, holder), &timeouts).await
                 }
             }
         };
-        let work = Abortable::new(place, registration);
+        let work = Abortable::new(write, registration);
         self.puts.push(Box::pin(async move {
             match work.await {
-                Ok(Ok(Placed { bytes_len, .. })) => {
-                    Some(Put { input: UploadInput::Stored { cid, peer }, bytes_len })
+                Ok(Ok(StoredReplica { bytes_len, .. })) => {
+                    Some(PutResult { input: UploadInput::Stored { cid, peer }, bytes_len })
                 }
                 Ok(Err(fault)) => {
                     debug!(%peer, %cid, err = %fault, "copy not placed");
                     let input = UploadInput::Failed { cid, peer, kind: fault.kind };
-                    Some(Put { input, bytes_len: None })
+                    Some(PutResult { input, bytes_len: None })
                 }
                 Err(_cancelled) => None,
             }

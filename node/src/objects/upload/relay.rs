@@ -13,23 +13,23 @@ use protocol::{Cid, Fault, Instant, PeerId};
 use tokio::sync::oneshot;
 use tracing::debug;
 
-use super::copy::{Copy, Placed};
+use super::copy::{ReplicaWrite, StoredReplica};
 use crate::env::Env;
 
 /// Tracks which other peers hold each block of an upload.
 #[derive(Debug)]
-pub(super) struct Spread {
+pub(super) struct RelayPlan {
     rule: SpreadRule,
     offered_bytes: u64,
-    blocks: BTreeMap<Cid, Spreading>,
-    seen: Seen,
+    blocks: BTreeMap<Cid, RelayedBlock>,
+    timeouts: RelayTimeouts,
 }
 
 /// Latency observations shared by the replica writes of one upload.
 #[derive(Clone, Debug)]
-pub(super) struct Seen(Arc<Mutex<Patience>>);
+pub(super) struct RelayTimeouts(Arc<Mutex<Patience>>);
 
-impl Seen {
+impl RelayTimeouts {
     fn lock(&self) -> MutexGuard<'_, Patience> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -37,7 +37,7 @@ impl Seen {
 
 /// A block that is being relayed.
 #[derive(Debug, Default)]
-struct Spreading {
+struct RelayedBlock {
     bytes_len: u32,
     /// The peer that receives it from the gateway.
     first: Option<PeerId>,
@@ -49,55 +49,55 @@ struct Spreading {
 
 /// How a replica reaches its target.
 #[derive(Debug)]
-pub(super) enum Way {
+pub(super) enum Route {
     /// The gateway sends it.
-    Sent,
+    Direct,
     /// The first peer to store the block forwards it. Normally that is `first`.
-    Brought { bytes_len: u32, first: PeerId, holder: oneshot::Receiver<PeerId> },
+    Relayed { bytes_len: u32, first: PeerId, holder: oneshot::Receiver<PeerId> },
 }
 
-impl Spread {
+impl RelayPlan {
     pub(super) fn new(rule: SpreadRule) -> Self {
-        let seen = Seen(Arc::new(Mutex::new(Patience::new(rule))));
-        Self { rule, offered_bytes: 0, blocks: BTreeMap::new(), seen }
+        let timeouts = RelayTimeouts(Arc::new(Mutex::new(Patience::new(rule))));
+        Self { rule, offered_bytes: 0, blocks: BTreeMap::new(), timeouts }
     }
 
     /// Registers a block of the upload.
     pub(super) fn offered(&mut self, cid: Cid, bytes_len: u32) {
         if self.rule.applies(self.offered_bytes, bytes_len) {
-            self.blocks.entry(cid).or_insert(Spreading { bytes_len, ..Spreading::default() });
+            self.blocks.entry(cid).or_insert(RelayedBlock { bytes_len, ..RelayedBlock::default() });
         }
         self.offered_bytes = self.offered_bytes.saturating_add(bytes_len.into());
     }
 
     /// Chooses the route to a remote peer.
-    pub(super) fn way(&mut self, now: Instant, cid: &Cid, peer: PeerId) -> Way {
-        let Some(block) = self.blocks.get_mut(cid) else { return Way::Sent };
-        if block.holder.is_none() && self.seen.lock().is_slow(now, peer) {
-            return Way::Sent;
+    pub(super) fn route(&mut self, now: Instant, cid: &Cid, peer: PeerId) -> Route {
+        let Some(block) = self.blocks.get_mut(cid) else { return Route::Direct };
+        if block.holder.is_none() && self.timeouts.lock().is_slow(now, peer) {
+            return Route::Direct;
         }
         let first = *block.first.get_or_insert(peer);
         if first == peer {
-            return Way::Sent;
+            return Route::Direct;
         }
-        let (told, holder) = oneshot::channel();
+        let (notify, holder) = oneshot::channel();
         match block.holder {
             // The receiver is still in scope, so this cannot fail.
-            Some(known) => _ = told.send(known),
-            None => block.waiting.push(told),
+            Some(known) => _ = notify.send(known),
+            None => block.waiting.push(notify),
         }
-        Way::Brought { bytes_len: block.bytes_len, first, holder }
+        Route::Relayed { bytes_len: block.bytes_len, first, holder }
     }
 
     /// Records that a remote peer stored a block.
     pub(super) fn stored(&mut self, now: Instant, cid: &Cid, peer: PeerId) {
         let Some(block) = self.blocks.get_mut(cid) else { return };
-        if self.seen.lock().is_slow(now, peer) {
+        if self.timeouts.lock().is_slow(now, peer) {
             return;
         }
         block.holder.get_or_insert(peer);
         // A waiting write may have been cancelled.
-        block.waiting.drain(..).for_each(|told| _ = told.send(peer));
+        block.waiting.drain(..).for_each(|notify| _ = notify.send(peer));
     }
 
     /// Records a failed write. Writes that depended on it fall back to direct sends.
@@ -114,66 +114,66 @@ impl Spread {
     }
 
     /// Returns the shared latency observations.
-    pub(super) fn seen(&self) -> Seen {
-        self.seen.clone()
+    pub(super) fn timeouts(&self) -> RelayTimeouts {
+        self.timeouts.clone()
     }
 }
 
 /// Sends a replica directly to `peer`.
 pub(super) async fn send<E: Env>(
-    copy: Copy<E>,
+    copy: ReplicaWrite<E>,
     peer: PeerId,
-    seen: &Seen,
-) -> Result<Placed, Fault> {
+    timeouts: &RelayTimeouts,
+) -> Result<StoredReplica, Fault> {
     let env = copy.context.env.clone();
-    let begun = env.now();
+    let started = env.now();
     let placed = copy.place(peer).await?;
     if placed.outcome == BlockOutcome::Stored {
-        seen.lock().took(env.now().since(begun));
+        timeouts.lock().took(env.now().since(started));
     }
     Ok(placed)
 }
 
 /// Relays a replica to `peer`, falling back to a direct send.
-pub(super) async fn bring<E: Env>(
-    copy: Copy<E>,
+pub(super) async fn forward<E: Env>(
+    copy: ReplicaWrite<E>,
     peer: PeerId,
     bytes_len: u32,
     (first, holder): (PeerId, oneshot::Receiver<PeerId>),
-    seen: &Seen,
-) -> Result<Placed, Fault> {
+    timeouts: &RelayTimeouts,
+) -> Result<StoredReplica, Fault> {
     let env = copy.context.env.clone();
-    let end = env.now().after(seen.lock().for_first());
+    let end = env.now().after(timeouts.lock().for_first());
     let holder = tokio::select! {
         biased; // prefer a stored replica to a deadline that has just passed
         holder = holder => holder.ok(),
         () = env.sleep_until(end) => {
-            seen.lock().ran_out(env.now(), first);
+            timeouts.lock().ran_out(env.now(), first);
             None
         }
     };
-    let Some(holder) = holder else { return send(copy, peer, seen).await };
+    let Some(holder) = holder else { return send(copy, peer, timeouts).await };
     let job = Bring { owner: copy.owner, target: peer }.job(copy.cid, bytes_len, holder);
-    let begun = env.now();
-    let end = begun.after(seen.lock().for_brought());
-    let brought = tokio::select! {
+    let started = env.now();
+    let end = started.after(timeouts.lock().for_brought());
+    let relayed = tokio::select! {
         biased; // prefer events to the deadline
-        brought = copy.context.work.do_now(job) => brought,
+        relayed = copy.context.work.do_now(job) => relayed,
         () = env.sleep_until(end) => {
-            seen.lock().ran_out(env.now(), holder);
+            timeouts.lock().ran_out(env.now(), holder);
             debug!(%holder, %peer, cid = %copy.cid, "copy was not brought in time");
-            return send(copy, peer, seen).await;
+            return send(copy, peer, timeouts).await;
         }
     };
-    match brought {
+    match relayed {
         Ok(()) => {
-            seen.lock().took(env.now().since(begun));
+            timeouts.lock().took(env.now().since(started));
             copy.context.metrics.copies_relayed.inc();
-            Ok(Placed { outcome: BlockOutcome::Stored, bytes_len: Some(bytes_len) })
+            Ok(StoredReplica { outcome: BlockOutcome::Stored, bytes_len: Some(bytes_len) })
         }
         Err(fault) => {
             debug!(%holder, %peer, cid = %copy.cid, err = %fault, "copy was not brought");
-            send(copy, peer, seen).await
+            send(copy, peer, timeouts).await
         }
     }
 }
@@ -184,7 +184,7 @@ mod tests {
     use protocol::{Cid, Codec, Instant, PeerId};
     use tokio::sync::oneshot;
 
-    use super::{Spread, Way};
+    use super::{RelayPlan, Route};
 
     const NOW: Instant = Instant::from_millis(1_000);
 
@@ -193,55 +193,58 @@ mod tests {
     }
 
     /// An upload that relays every block.
-    fn spread() -> Spread {
+    fn spread() -> RelayPlan {
         let rule = SpreadRule { after_bytes: 0, block_bytes_min: 0, ..SpreadRule::default() };
-        Spread::new(rule)
+        RelayPlan::new(rule)
     }
 
-    fn block(spread: &mut Spread, number: u8) -> Cid {
+    fn block(spread: &mut RelayPlan, number: u8) -> Cid {
         let cid = Cid::of(Codec::Raw, &[number]);
         spread.offered(cid, 1);
         cid
     }
 
-    fn brought(way: Way) -> oneshot::Receiver<PeerId> {
-        let Way::Brought { holder, .. } = way else { panic!("the gateway sends it") };
+    fn relayed(route: Route) -> oneshot::Receiver<PeerId> {
+        let Route::Relayed { holder, .. } = route else { panic!("the gateway sends it") };
         holder
     }
 
     #[test]
-    fn the_first_holder_brings_the_others() {
+    fn the_first_replica_relays_to_the_others() {
         let mut spread = spread();
         let cid = block(&mut spread, 1);
-        assert!(matches!(spread.way(NOW, &cid, peer(1)), Way::Sent));
-        let mut second = brought(spread.way(NOW, &cid, peer(2)));
+        assert!(matches!(spread.route(NOW, &cid, peer(1)), Route::Direct));
+        let mut second = relayed(spread.route(NOW, &cid, peer(2)));
         assert!(second.try_recv().is_err(), "nobody holds it yet");
         spread.stored(NOW, &cid, peer(1));
         assert_eq!(second.try_recv(), Ok(peer(1)));
-        assert_eq!(brought(spread.way(NOW, &cid, peer(3))).try_recv(), Ok(peer(1)));
+        assert_eq!(relayed(spread.route(NOW, &cid, peer(3))).try_recv(), Ok(peer(1)));
         spread.done(&cid);
-        assert!(matches!(spread.way(NOW, &cid, peer(4)), Way::Sent), "it spreads no more");
+        assert!(matches!(spread.route(NOW, &cid, peer(4)), Route::Direct), "it spreads no more");
     }
 
     #[test]
-    fn who_waits_for_one_that_fails_is_sent_the_block() {
+    fn a_failed_first_replica_falls_back_to_direct_sends() {
         let mut spread = spread();
         let cid = block(&mut spread, 1);
-        assert!(matches!(spread.way(NOW, &cid, peer(1)), Way::Sent));
-        let mut second = brought(spread.way(NOW, &cid, peer(2)));
+        assert!(matches!(spread.route(NOW, &cid, peer(1)), Route::Direct));
+        let mut second = relayed(spread.route(NOW, &cid, peer(2)));
         spread.failed(&cid, peer(1));
         assert_eq!(second.try_recv(), Err(oneshot::error::TryRecvError::Closed));
-        assert!(matches!(spread.way(NOW, &cid, peer(3)), Way::Sent), "somebody has to be first");
+        assert!(
+            matches!(spread.route(NOW, &cid, peer(3)), Route::Direct),
+            "somebody has to be first"
+        );
     }
 
     #[test]
-    fn nobody_waits_twice_for_one_that_is_slow() {
+    fn a_slow_peer_is_not_used_as_a_relay_again() {
         let mut spread = spread();
-        spread.seen().lock().ran_out(NOW, peer(1));
+        spread.timeouts().lock().ran_out(NOW, peer(1));
         let cid = block(&mut spread, 1);
-        assert!(matches!(spread.way(NOW, &cid, peer(1)), Way::Sent));
-        assert!(matches!(spread.way(NOW, &cid, peer(2)), Way::Sent), "it is the first then");
-        let mut third = brought(spread.way(NOW, &cid, peer(3)));
+        assert!(matches!(spread.route(NOW, &cid, peer(1)), Route::Direct));
+        assert!(matches!(spread.route(NOW, &cid, peer(2)), Route::Direct), "it is the first then");
+        let mut third = relayed(spread.route(NOW, &cid, peer(3)));
         spread.stored(NOW, &cid, peer(1));
         assert!(third.try_recv().is_err(), "it does not bring either");
         spread.stored(NOW, &cid, peer(2));

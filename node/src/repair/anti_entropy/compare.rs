@@ -14,23 +14,23 @@ use protocol::topology::Epoch;
 use protocol::wire::{Class, Reply, Request};
 use protocol::{Fault, Kind, OwnerId, PeerId};
 
-use super::inventory::{Snapshot, page};
+use super::inventory::{InventorySnapshot, page};
 use crate::env::Env;
 use crate::repair::{RepairContext, gc};
 
 /// Request timeout. The peer may need to scan its store first. If that takes longer, the result is
 /// ready for the next round.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A peer and the local snapshot to compare it with.
 #[derive(Clone, Copy)]
-pub(super) struct Asking<'a, E: Env> {
+pub(super) struct PeerComparison<'a, E: Env> {
     pub(super) context: &'a RepairContext<E>,
-    pub(super) snapshot: &'a Snapshot,
+    pub(super) snapshot: &'a InventorySnapshot,
     pub(super) peer: PeerId,
 }
 
-impl<E: Env> Asking<'_, E> {
+impl<E: Env> PeerComparison<'_, E> {
     /// Returns the differing partitions among those that this peer coordinates.
     ///
     /// # Errors
@@ -38,10 +38,10 @@ impl<E: Env> Asking<'_, E> {
     pub(super) async fn differing(&self) -> Result<Vec<Partition>, Fault> {
         let peer = self.peer;
         let (snapshot, env) = (self.snapshot.clone(), &self.context.env);
-        let begun = env.compute(move || Comparison::new(&snapshot.view(), peer)).await;
-        let (mut comparison, mut question) = begun;
+        let started = env.compute(move || Comparison::new(&snapshot.view(), peer)).await;
+        let (mut comparison, mut question) = started;
         loop {
-            let answer = self.ask(question).await?;
+            let answer = self.send(question).await?;
             let snapshot = self.snapshot.clone();
             let step = env.compute(move || {
                 let step = comparison.answered(&snapshot.view(), &answer);
@@ -52,8 +52,8 @@ impl<E: Env> Asking<'_, E> {
             match step {
                 Step::Ask(next) => question = next,
                 Step::Done(differing) => return Ok(differing),
-                Step::OtherEpoch(epoch) => return Err(other_epoch(peer, epoch)),
-                Step::Nonsense => return Err(nonsense(peer)),
+                Step::OtherEpoch(epoch) => return Err(epoch_mismatch(peer, epoch)),
+                Step::Nonsense => return Err(mismatched_response(peer)),
             }
         }
     }
@@ -64,18 +64,18 @@ impl<E: Env> Asking<'_, E> {
     /// See [`Self::differing`].
     pub(super) async fn checked(&self, partitions: &[Partition]) -> Result<Vec<Partition>, Fault> {
         let question = check(&self.snapshot.view(), partitions);
-        match self.ask(question).await? {
+        match self.send(question).await? {
             Answer::Differing(differing)
                 if differing.iter().all(|one| partitions.binary_search(one).is_ok()) =>
             {
                 Ok(differing)
             }
-            Answer::Epoch(epoch) => Err(other_epoch(self.peer, epoch)),
+            Answer::Epoch(epoch) => Err(epoch_mismatch(self.peer, epoch)),
             Answer::Equal
             | Answer::Groups(_)
             | Answer::Partitions(_)
             | Answer::Differing(_)
-            | Answer::Rows(_) => Err(nonsense(self.peer)),
+            | Answer::Rows(_) => Err(mismatched_response(self.peer)),
         }
     }
 
@@ -96,7 +96,7 @@ impl<E: Env> Asking<'_, E> {
             let mut missing = Vec::new();
             loop {
                 let step = comparison.next(&mut missing);
-                for found in self.wanted(std::mem::take(&mut missing)).await? {
+                for found in self.without_dead_owners(std::mem::take(&mut missing)).await? {
                     if found.side == Side::There {
                         lacking.insert(found.row.partition());
                     }
@@ -108,9 +108,9 @@ impl<E: Env> Asking<'_, E> {
                         let page = page(&self.context.store, partitions, after).await?;
                         comparison.page(Side::Here, page)
                     }
-                    RowStep::Ask(question) => match self.ask(question).await? {
+                    RowStep::Ask(question) => match self.send(question).await? {
                         Answer::Rows(page) => comparison.page(Side::There, page),
-                        Answer::Epoch(epoch) => return Err(other_epoch(self.peer, epoch)),
+                        Answer::Epoch(epoch) => return Err(epoch_mismatch(self.peer, epoch)),
                         Answer::Equal
                         | Answer::Groups(_)
                         | Answer::Partitions(_)
@@ -118,7 +118,7 @@ impl<E: Env> Asking<'_, E> {
                     },
                 };
                 if !fits {
-                    return Err(nonsense(self.peer));
+                    return Err(mismatched_response(self.peer));
                 }
             }
         }
@@ -126,31 +126,33 @@ impl<E: Env> Asking<'_, E> {
     }
 
     /// Filters out the rows of dead owners.
-    async fn wanted(&self, mut missing: Vec<Missing>) -> Result<Vec<Missing>, Fault> {
+    async fn without_dead_owners(&self, mut missing: Vec<Missing>) -> Result<Vec<Missing>, Fault> {
         let owners: BTreeSet<OwnerId> = missing.iter().map(|found| found.row.owner).collect();
         let owners: Vec<OwnerId> = owners.into_iter().collect();
         let mut dead = BTreeSet::new();
         for part in owners.chunks(OWNERS_MAX) {
-            dead.extend(gc::dead_among(self.context, part.to_vec()).await?);
+            dead.extend(gc::dead_owners(self.context, part.to_vec()).await?);
         }
         missing.retain(|found| !dead.contains(&found.row.owner));
         Ok(missing)
     }
 
-    async fn ask(&self, question: Question) -> Result<Answer, Fault> {
+    async fn send(&self, question: Question) -> Result<Answer, Fault> {
         let request = Request::Inventory { body: question.encode() };
-        let call = self.context.rpc.call(self.peer, Class::Background, request, PATIENCE);
-        let Reply::Inventory { body } = call.await? else { return Err(nonsense(self.peer)) };
+        let call = self.context.rpc.call(self.peer, Class::Background, request, REQUEST_TIMEOUT);
+        let Reply::Inventory { body } = call.await? else {
+            return Err(mismatched_response(self.peer));
+        };
         Answer::decode(&body).map_err(|error| {
             Fault::new(Kind::Internal, format!("answer of peer {}: {error}", self.peer))
         })
     }
 }
 
-fn other_epoch(peer: PeerId, epoch: Epoch) -> Fault {
+fn epoch_mismatch(peer: PeerId, epoch: Epoch) -> Fault {
     Fault::new(Kind::Conflict, format!("peer {peer} is at epoch {}", epoch.0))
 }
 
-fn nonsense(peer: PeerId) -> Fault {
+fn mismatched_response(peer: PeerId) -> Fault {
     Fault::new(Kind::Internal, format!("peer {peer} answered another question than was asked"))
 }

@@ -12,8 +12,8 @@ use protocol::topology::Topology;
 use protocol::{Fault, Instant, PeerId};
 use tracing::debug;
 
-use super::inventory::{Inventory, Snapshot};
-use super::server::Answers;
+use super::inventory::{Inventory, InventorySnapshot};
+use super::server::ResponseGate;
 use crate::env::Env;
 use crate::meta::Freshness;
 use crate::peers::View;
@@ -21,9 +21,9 @@ use crate::repair::RepairContext;
 use crate::store::{Departed, Proviso};
 
 #[derive(Clone, Debug)]
-pub(super) struct Departing {
+pub(super) struct EvictionContext {
     pub(super) inventory: Inventory,
-    pub(super) answers: Answers,
+    pub(super) gate: ResponseGate,
     /// Evict no earlier than this, because peers on the previous topology still read from here.
     pub(super) from: Instant,
 }
@@ -35,8 +35,8 @@ pub(super) struct CorruptBefore(pub(super) u64);
 
 /// Confirmations for partitions that are no longer assigned to this peer.
 #[derive(Debug)]
-pub(super) struct Strays<'a> {
-    pub(super) snapshot: &'a Snapshot,
+pub(super) struct SurplusPartitions<'a> {
+    pub(super) snapshot: &'a InventorySnapshot,
     /// Sorted.
     pub(super) partitions: &'a [Partition],
     corrupt_before: CorruptBefore,
@@ -46,18 +46,18 @@ pub(super) struct Strays<'a> {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Outcome {
+pub(super) struct EvictionOutcome {
     pub(super) departed: Departed,
     /// Whether more can be evicted after further confirmations or a delay.
     pub(super) is_open: bool,
 }
 
 /// An evictable partition and its digest at the time of confirmation.
-type Going = (Partition, Bucket);
+type Evictable = (Partition, Bucket);
 
-impl<'a> Strays<'a> {
+impl<'a> SurplusPartitions<'a> {
     pub(super) fn new(
-        snapshot: &'a Snapshot,
+        snapshot: &'a InventorySnapshot,
         partitions: &'a [Partition],
         corrupt_before: CorruptBefore,
     ) -> Self {
@@ -75,7 +75,7 @@ impl<'a> Strays<'a> {
         lacking: &BTreeSet<Partition>,
     ) {
         self.incarnations.extend(incarnation.map(|incarnation| (peer, incarnation)));
-        let Snapshot { desired, summary, .. } = self.snapshot;
+        let InventorySnapshot { desired, summary, .. } = self.snapshot;
         for partition in shared.iter().filter(|partition| !lacking.contains(partition)) {
             let state = (*partition, summary.stamp(*partition));
             self.confirmations.confirm(asked, desired.epoch(), state, peer);
@@ -86,29 +86,29 @@ impl<'a> Strays<'a> {
     ///
     /// # Errors
     /// Returns the store's error. Some partitions may already be deleted.
-    pub(super) async fn depart<E: Env>(
+    pub(super) async fn evict<E: Env>(
         &self,
         context: &RepairContext<E>,
-        departing: &Departing,
-    ) -> Result<Outcome, Fault> {
-        let mut outcome = Outcome::default();
-        let (going, _) = self.going(context.env.now(), &mut outcome);
-        if going.is_empty() {
+        eviction: &EvictionContext,
+    ) -> Result<EvictionOutcome, Fault> {
+        let mut outcome = EvictionOutcome::default();
+        let (evictable, _) = self.evictable(context.env.now(), &mut outcome);
+        if evictable.is_empty() {
             return Ok(outcome);
         }
-        if context.env.now() < departing.from || !self.is_agreed(context).await? {
-            return Ok(Outcome { is_open: true, ..outcome });
+        if context.env.now() < eviction.from || !self.is_committed(context).await? {
+            return Ok(EvictionOutcome { is_open: true, ..outcome });
         }
         // A response that started under the old topology and finished after the eviction would
         // report deleted replicas, and other peers might then delete theirs.
-        let Some(silence) = departing.answers.silence().await else { return Ok(outcome) };
-        let (going, evidence) = self.going(context.env.now(), &mut outcome);
-        let count = going.len() as u64;
+        let Some(pause) = eviction.gate.pause().await else { return Ok(outcome) };
+        let (evictable, evidence) = self.evictable(context.env.now(), &mut outcome);
+        let count = evictable.len() as u64;
         let proviso = proviso(context, evidence, self.corrupt_before, self.incarnations.clone());
-        let departed = context.store.depart(going, proviso).await;
+        let departed = context.store.depart(evictable, proviso).await;
         // Invalidate after an error too, since it does not say what was deleted.
-        departing.inventory.forget();
-        drop(silence);
+        eviction.inventory.invalidate();
+        drop(pause);
         outcome.departed = departed?;
         // Retrying does not help partitions that are too large to delete in one write.
         outcome.is_open |= outcome.departed.partitions + outcome.departed.too_large < count;
@@ -123,20 +123,25 @@ impl<'a> Strays<'a> {
 
     /// Returns whether the snapshot uses the latest committed topology. Until a peer has read it,
     /// placement is provisional with one replica per block, which must never cause an eviction.
-    async fn is_agreed<E: Env>(&self, context: &RepairContext<E>) -> Result<bool, Fault> {
-        let agreed = context.meta.read(Freshness::Latest, |state| query::topologies(state)).await?;
-        let latest = agreed.first().map(Topology::epoch);
+    async fn is_committed<E: Env>(&self, context: &RepairContext<E>) -> Result<bool, Fault> {
+        let committed =
+            context.meta.read(Freshness::Latest, |state| query::topologies(state)).await?;
+        let latest = committed.first().map(Topology::epoch);
         Ok(latest == Some(self.snapshot.desired.epoch()))
     }
 
     /// Returns the evictable partitions and the evidence for each.
-    fn going(&self, now: Instant, outcome: &mut Outcome) -> (Vec<Going>, Vec<Evidence>) {
+    fn evictable(
+        &self,
+        now: Instant,
+        outcome: &mut EvictionOutcome,
+    ) -> (Vec<Evictable>, Vec<Evidence>) {
         let view = self.snapshot.view();
-        let (mut going, mut reasons) = (Vec::new(), Vec::new());
+        let (mut evictable, mut reasons) = (Vec::new(), Vec::new());
         for partition in self.partitions {
             match may_drop(&view, now, *partition, &self.confirmations) {
                 Ok(evidence) => {
-                    going.push((*partition, view.summary.bucket(*partition)));
+                    evictable.push((*partition, view.summary.bucket(*partition)));
                     reasons.push(evidence);
                 }
                 Err(Keep::Unconfirmed(_)) => outcome.is_open = true,
@@ -145,7 +150,7 @@ impl<'a> Strays<'a> {
                 Err(Keep::Member | Keep::StandsIn | Keep::TooFew) => {}
             }
         }
-        (going, reasons)
+        (evictable, reasons)
     }
 }
 
@@ -173,8 +178,10 @@ fn proviso<E: Env>(
         epochs.iter().all(|asked| *asked == epoch)
             && until.is_some_and(|until| env.now() <= until)
             && holders.iter().all(|peer| {
-                let said = incarnations.get(peer).copied();
-                view.is_there(*peer) && said.is_some() && incarnation(&view, *peer) == said
+                let confirmed = incarnations.get(peer).copied();
+                view.is_there(*peer)
+                    && confirmed.is_some()
+                    && incarnation(&view, *peer) == confirmed
             })
             && store.corrupt_found() == corrupt_before
     })

@@ -10,17 +10,17 @@ use tokio::sync::{mpsc, oneshot};
 use super::HealMetrics;
 
 /// Queued inventory requests: one per peer in a large cluster.
-const QUESTIONS_MAX: usize = 256;
+const REQUESTS_MAX: usize = 256;
 
 /// Queued status requests.
-const LOOKS_MAX: usize = 16;
+const STATUS_REQUESTS_MAX: usize = 16;
 
 /// Retry delay sent with a `busy` response.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// An inventory request from another peer.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct InventoryRequest {
     pub(super) from: PeerId,
     pub(super) body: Bytes,
     pub(super) reply: oneshot::Sender<Result<Bytes, Fault>>,
@@ -29,31 +29,35 @@ pub(super) struct Asked {
 /// A shared handle to anti-entropy on this peer.
 #[derive(Clone, Debug)]
 pub struct Heal {
-    questions: mpsc::Sender<Asked>,
-    looks: mpsc::Sender<oneshot::Sender<RepairStatus>>,
-    calls: mpsc::Sender<()>,
+    requests: mpsc::Sender<InventoryRequest>,
+    status_requests: mpsc::Sender<oneshot::Sender<RepairStatus>>,
+    triggers: mpsc::Sender<()>,
     metrics: HealMetrics,
 }
 
 /// The receiving ends of the handle's channels.
 #[derive(Debug)]
 pub(crate) struct HealInbox {
-    pub(super) questions: mpsc::Receiver<Asked>,
-    pub(super) looks: mpsc::Receiver<oneshot::Sender<RepairStatus>>,
-    pub(super) calls: mpsc::Receiver<()>,
+    pub(super) requests: mpsc::Receiver<InventoryRequest>,
+    pub(super) status_requests: mpsc::Receiver<oneshot::Sender<RepairStatus>>,
+    pub(super) triggers: mpsc::Receiver<()>,
     pub(super) metrics: HealMetrics,
 }
 
 impl Heal {
     /// Creates the handle before the task starts, because requests can arrive during startup.
     pub(crate) fn new() -> (Self, HealInbox) {
-        let (questions, asked) = mpsc::channel(QUESTIONS_MAX);
-        let (looks, looked) = mpsc::channel(LOOKS_MAX);
-        let (calls, called) = mpsc::channel(1);
+        let (requests, request_inbox) = mpsc::channel(REQUESTS_MAX);
+        let (status_requests, status_inbox) = mpsc::channel(STATUS_REQUESTS_MAX);
+        let (triggers, trigger_inbox) = mpsc::channel(1);
         let metrics = HealMetrics::default();
-        let inbox =
-            HealInbox { questions: asked, looks: looked, calls: called, metrics: metrics.clone() };
-        (Self { questions, looks, calls, metrics }, inbox)
+        let inbox = HealInbox {
+            requests: request_inbox,
+            status_requests: status_inbox,
+            triggers: trigger_inbox,
+            metrics: metrics.clone(),
+        };
+        (Self { requests, status_requests, triggers, metrics }, inbox)
     }
 
     /// Takes an encoded [`protocol::repair::Question`] and returns an encoded
@@ -64,19 +68,21 @@ impl Heal {
     /// store's error.
     pub async fn answer(&self, from: PeerId, body: Bytes) -> Result<Bytes, Fault> {
         let (reply, answer) = oneshot::channel();
-        self.questions.try_send(Asked { from, body, reply }).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => {
-                Fault::busy("this peer is asked too much about its inventory", RETRY_AFTER)
-            }
-            mpsc::error::TrySendError::Closed(_) => stopping(),
-        })?;
+        self.requests.try_send(InventoryRequest { from, body, reply }).map_err(
+            |error| match error {
+                mpsc::error::TrySendError::Full(_) => {
+                    Fault::busy("this peer is asked too much about its inventory", RETRY_AFTER)
+                }
+                mpsc::error::TrySendError::Closed(_) => stopping(),
+            },
+        )?;
         answer.await.map_err(|_| stopping())?
     }
 
     /// Requests an anti-entropy round soon.
     pub fn call(&self) {
         // One pending trigger is enough.
-        self.calls.try_send(()).ok();
+        self.triggers.try_send(()).ok();
     }
 
     /// Returns the repair status of the partitions that this peer coordinates.
@@ -85,7 +91,7 @@ impl Heal {
     /// [`Kind::Unavailable`] during shutdown.
     pub async fn status(&self) -> Result<RepairStatus, Fault> {
         let (reply, status) = oneshot::channel();
-        self.looks.send(reply).await.map_err(|_| stopping())?;
+        self.status_requests.send(reply).await.map_err(|_| stopping())?;
         status.await.map_err(|_| stopping())
     }
 

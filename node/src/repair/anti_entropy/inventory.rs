@@ -38,13 +38,13 @@ const WAITING_MAX: usize = 64;
 
 /// The local inventory and the desired placement at one point in time.
 #[derive(Clone, Debug)]
-pub(super) struct Snapshot {
+pub(super) struct InventorySnapshot {
     pub(super) own: PeerId,
     pub(super) desired: Arc<Desired>,
     pub(super) summary: Arc<Summary>,
 }
 
-impl Snapshot {
+impl InventorySnapshot {
     /// Borrows the snapshot for `protocol::repair`.
     pub(super) fn view(&self) -> View<'_> {
         View { own: self.own, desired: &self.desired, summary: &self.summary }
@@ -53,7 +53,7 @@ impl Snapshot {
 
 /// How recent a summary must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Age {
+pub(super) enum SummaryAge {
     /// Scanned after the request.
     Fresh,
     /// May be a few seconds old.
@@ -61,77 +61,85 @@ pub(super) enum Age {
 }
 
 #[derive(Debug)]
-struct Wanted {
+struct SnapshotRequest {
     scope: Scope,
-    age: Age,
-    reply: oneshot::Sender<Result<Snapshot, Fault>>,
+    age: SummaryAge,
+    reply: oneshot::Sender<Result<InventorySnapshot, Fault>>,
 }
 
 /// A shared handle to the inventory task.
 #[derive(Clone, Debug)]
 pub(super) struct Inventory {
-    wanted: mpsc::Sender<Wanted>,
+    wanted: mpsc::Sender<SnapshotRequest>,
     /// Number of evictions so far.
-    departures: Arc<AtomicU64>,
+    evictions: Arc<AtomicU64>,
 }
 
 impl Inventory {
     /// Starts the task.
     pub(super) fn start<E: Env>(context: &RepairContext<E>, metrics: HealMetrics) -> Self {
         let (wanted, inbox) = mpsc::channel(WAITING_MAX);
-        let departures = Arc::<AtomicU64>::default();
-        let keeper = Keeper {
+        let evictions = Arc::<AtomicU64>::default();
+        let task = InventoryTask {
             context: context.clone(),
             metrics,
             latest: None,
-            departures: Arc::clone(&departures),
+            evictions: Arc::clone(&evictions),
             age_max: AGE_MAX,
             desired: VecDeque::new(),
         };
-        context.env.spawn("heal.inventory", keeper.run(inbox));
-        Self { wanted, departures }
+        context.env.spawn("heal.inventory", task.run(inbox));
+        Self { wanted, evictions }
     }
 
     /// Invalidates the cached summary after an eviction, so that deleted replicas are not reported.
-    pub(super) fn forget(&self) {
-        self.departures.fetch_add(1, Ordering::AcqRel);
+    pub(super) fn invalidate(&self) {
+        self.evictions.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Returns the local inventory and the desired placement for `scope`.
     ///
     /// # Errors
     /// [`Kind::Conflict`] if this peer is at a different epoch, or the store's error.
-    pub(super) async fn snapshot(&self, scope: Scope, age: Age) -> Result<Snapshot, Fault> {
+    pub(super) async fn snapshot(
+        &self,
+        scope: Scope,
+        age: SummaryAge,
+    ) -> Result<InventorySnapshot, Fault> {
         let (reply, snapshot) = oneshot::channel();
-        self.wanted.send(Wanted { scope, age, reply }).await.map_err(|_| stopping())?;
+        self.wanted.send(SnapshotRequest { scope, age, reply }).await.map_err(|_| stopping())?;
         snapshot.await.map_err(|_| stopping())?
     }
 }
 
-struct Keeper<E: Env> {
+struct InventoryTask<E: Env> {
     context: RepairContext<E>,
     metrics: HealMetrics,
     /// The latest summary, with the time and eviction count at the start of its scan.
     latest: Option<(Instant, u64, Arc<Summary>)>,
-    departures: Arc<AtomicU64>,
+    evictions: Arc<AtomicU64>,
     age_max: Duration,
     /// Oldest first.
     desired: VecDeque<Arc<Desired>>,
 }
 
-impl<E: Env> Keeper<E> {
-    async fn run(mut self, mut inbox: mpsc::Receiver<Wanted>) {
-        while let Some(Wanted { scope, age, reply }) = inbox.recv().await {
+impl<E: Env> InventoryTask<E> {
+    async fn run(mut self, mut inbox: mpsc::Receiver<SnapshotRequest>) {
+        while let Some(SnapshotRequest { scope, age, reply }) = inbox.recv().await {
             let snapshot = self.snapshot(scope, age).await;
             // The requester may have timed out.
             drop(reply.send(snapshot));
         }
     }
 
-    async fn snapshot(&mut self, scope: Scope, age: Age) -> Result<Snapshot, Fault> {
+    async fn snapshot(
+        &mut self,
+        scope: Scope,
+        age: SummaryAge,
+    ) -> Result<InventorySnapshot, Fault> {
         let desired = self.desired(scope).await?;
         let summary = self.summary(age).await?;
-        Ok(Snapshot { own: self.context.peers.view().own(), desired, summary })
+        Ok(InventorySnapshot { own: self.context.peers.view().own(), desired, summary })
     }
 
     async fn desired(&mut self, scope: Scope) -> Result<Arc<Desired>, Fault> {
@@ -154,26 +162,26 @@ impl<E: Env> Keeper<E> {
         Ok(made)
     }
 
-    async fn summary(&mut self, age: Age) -> Result<Arc<Summary>, Fault> {
-        let begun = self.context.env.now();
-        let departures = self.departures.load(Ordering::Acquire);
+    async fn summary(&mut self, age: SummaryAge) -> Result<Arc<Summary>, Fault> {
+        let started = self.context.env.now();
+        let evictions = self.evictions.load(Ordering::Acquire);
         if let Some((at, after, summary)) = &self.latest
-            && age == Age::Recent
-            && *after == departures
-            && begun.since(*at) <= self.age_max
+            && age == SummaryAge::Recent
+            && *after == evictions
+            && started.since(*at) <= self.age_max
         {
             return Ok(Arc::clone(summary));
         }
         let summary = Arc::new(scan(&self.context).await?);
         self.metrics.scans.inc();
-        let took = self.context.env.now().since(begun);
+        let took = self.context.env.now().since(started);
         debug!(
             partitions = summary.partitions().count(),
             elapsed_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
             "inventory scanned"
         );
         self.age_max = AGE_MAX.max(took * AGE_SCANS);
-        self.latest = Some((begun, departures, Arc::clone(&summary)));
+        self.latest = Some((started, evictions, Arc::clone(&summary)));
         Ok(summary)
     }
 }

@@ -3,7 +3,7 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
-use crate::repair::jobs::Restored;
+use crate::repair::jobs::RestoreOutcome;
 
 /// Counters for the copies and comparisons that this peer performed. Clones share the same values.
 #[derive(Clone, Debug, Default)]
@@ -32,16 +32,16 @@ pub struct HealMetrics {
 
 impl HealMetrics {
     /// Records the result of a job that sent `bytes`.
-    pub(crate) fn note(&self, restored: Restored, bytes: u64) {
+    pub(crate) fn note(&self, restored: RestoreOutcome, bytes: u64) {
         match restored {
-            Restored::Block => {
+            RestoreOutcome::Block => {
                 self.blocks.inc();
                 self.bytes.inc_by(bytes);
             }
-            Restored::Reference => {
+            RestoreOutcome::Reference => {
                 self.references.inc();
             }
-            Restored::Unwanted => {}
+            RestoreOutcome::Unwanted => {}
         }
     }
 

@@ -13,9 +13,11 @@ use protocol::repair::{Agenda, Desired, Findings, Place, Remainder, Repair, Roun
 use protocol::{Fault, PeerId};
 use tracing::debug;
 
-use super::compare::Asking;
-use super::evict::{CorruptBefore, Departing, Outcome, Strays, incarnation};
-use super::inventory::{Age, Snapshot};
+use super::compare::PeerComparison;
+use super::evict::{
+    CorruptBefore, EvictionContext, EvictionOutcome, SurplusPartitions, incarnation,
+};
+use super::inventory::{InventorySnapshot, SummaryAge};
 use crate::env::Env;
 use crate::repair::RepairContext;
 use crate::store::Departed;
@@ -25,31 +27,31 @@ const COMPARED_MAX: usize = 8;
 
 /// A peer that fails after this long is skipped for the rest of the round. A quick rejection (busy,
 /// or a different epoch) may not recur, so that peer is tried again.
-const SILENT: Duration = Duration::from_secs(10);
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(10);
 
 /// How long handoffs may delay the repairs that a survey found. The rest wait for a later round.
-const HAND_OVER_BESIDE: Duration = Duration::from_secs(5);
+const HANDOFF_DELAY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
-pub(super) struct Terms {
+pub(super) struct RoundParams {
     /// The epoch and the offline peers.
     pub(super) scope: Scope,
     /// Time allowed per peer for each phase: partition comparison, row comparison and handoff.
-    pub(super) patience: RoundPatience,
+    pub(super) timeout: RoundPatience,
     /// Where the previous survey of this scope stopped, at its row limit or after a peer failed.
     pub(super) from: Option<Place>,
     /// Whether to survey. False while the plan has no room for more repairs.
-    pub(super) looks: bool,
+    pub(super) should_survey: bool,
 }
 
 /// The remaining time allowed for each peer.
-struct TimeLeft<'a, E: Env> {
+struct PeerTimeouts<'a, E: Env> {
     env: &'a E,
     each: Duration,
     taken: BTreeMap<PeerId, Duration>,
 }
 
-impl<'a, E: Env> TimeLeft<'a, E> {
+impl<'a, E: Env> PeerTimeouts<'a, E> {
     const fn new(env: &'a E, each: Duration) -> Self {
         Self { env, each, taken: BTreeMap::new() }
     }
@@ -65,17 +67,17 @@ impl<'a, E: Env> TimeLeft<'a, E> {
         peer: PeerId,
         asked: impl Future<Output = Result<T, Fault>> + Send,
     ) -> Result<T, Fault> {
-        let begun = self.env.now();
+        let started = self.env.now();
         let taken = self.taken.entry(peer).or_default();
         let answer = self.env.in_time(self.each.saturating_sub(*taken), asked).await;
-        *taken += self.env.now().since(begun);
+        *taken += self.env.now().since(started);
         answer
     }
 }
 
 /// The result of a round.
 #[derive(Debug)]
-pub(super) struct Round {
+pub(super) struct RoundReport {
     /// The placement that the round used.
     pub(super) desired: Arc<Desired>,
     /// Missing replicas in the partitions that this peer coordinates.
@@ -83,12 +85,12 @@ pub(super) struct Round {
     /// Partitions stored here but assigned elsewhere, sorted.
     pub(super) strays: Vec<Partition>,
     /// The surplus partitions that were compared.
-    pub(super) asked_about: BTreeSet<Partition>,
+    pub(super) checked_surplus: BTreeSet<Partition>,
     /// Replicas to copy out of the surplus partitions.
     pub(super) hand_overs: Vec<Repair>,
     /// Whether every online peer was compared.
     pub(super) is_complete: bool,
-    /// Peers that did not respond for [`SILENT`].
+    /// Peers that did not respond for [`UNRESPONSIVE_AFTER`].
     pub(super) silent: BTreeSet<PeerId>,
     /// Whether the findings exceeded the row limit.
     pub(super) is_cut: bool,
@@ -108,34 +110,34 @@ pub(super) struct Round {
 /// Fails if the local store cannot be read.
 pub(super) async fn round<E: Env>(
     context: RepairContext<E>,
-    departing: Departing,
-    Terms { scope, patience, from, looks }: Terms,
-) -> Result<Round, Fault> {
+    eviction: EvictionContext,
+    RoundParams { scope, timeout, from, should_survey }: RoundParams,
+) -> Result<RoundReport, Fault> {
     let corrupt_before = CorruptBefore(context.store.corrupt_found());
-    let begun = context.env.now();
-    let snapshot = departing.inventory.snapshot(scope, Age::Fresh).await?;
-    let scan = context.env.now().since(begun);
-    let patience = patience.beside(scan);
-    let mut round = Round {
+    let started = context.env.now();
+    let snapshot = eviction.inventory.snapshot(scope, SummaryAge::Fresh).await?;
+    let scan = context.env.now().since(started);
+    let timeout = timeout.beside(scan);
+    let mut round = RoundReport {
         desired: Arc::clone(&snapshot.desired),
         repairs: Vec::new(),
         strays: Vec::new(),
-        asked_about: BTreeSet::new(),
+        checked_surplus: BTreeSet::new(),
         hand_overs: Vec::new(),
         is_complete: true,
         silent: BTreeSet::new(),
         is_cut: false,
-        rest: if looks { Remainder::new(from) } else { Remainder::all(from) },
+        rest: if should_survey { Remainder::new(from) } else { Remainder::all(from) },
         scan,
         departed: Departed::default(),
         is_open: false,
     };
-    if looks {
-        survey(&context, &snapshot, (from, patience), &mut round).await;
+    if should_survey {
+        survey(&context, &snapshot, (from, timeout), &mut round).await;
     }
     round.is_cut = !round.rest.is_empty();
-    let patience = TimeLeft::new(&context.env, patience);
-    hand_over(&context, &snapshot, (&departing, corrupt_before), patience, &mut round).await;
+    let timeout = PeerTimeouts::new(&context.env, timeout);
+    hand_off(&context, &snapshot, (&eviction, corrupt_before), timeout, &mut round).await;
     Ok(round)
 }
 
@@ -143,9 +145,9 @@ pub(super) async fn round<E: Env>(
 /// redundant first.
 async fn survey<E: Env>(
     context: &RepairContext<E>,
-    snapshot: &Snapshot,
-    (from, patience): (Option<Place>, Duration),
-    round: &mut Round,
+    snapshot: &InventorySnapshot,
+    (from, timeout): (Option<Place>, Duration),
+    round: &mut RoundReport,
 ) {
     let topology = snapshot.desired.placement().topology();
     if topology.peer(snapshot.own).is_none() {
@@ -156,8 +158,8 @@ async fn survey<E: Env>(
     let compare = |peer| -> BoxFuture<'_, _> {
         Box::pin(async move {
             let asked = context.env.now();
-            let asking = Asking { context, snapshot, peer };
-            let differing = context.env.in_time(patience, asking.differing()).await;
+            let comparison = PeerComparison { context, snapshot, peer };
+            let differing = context.env.in_time(timeout, comparison.differing()).await;
             (peer, differing, context.env.now().since(asked))
         })
     };
@@ -170,14 +172,14 @@ async fn survey<E: Env>(
                 agenda.differs(peer, &differing);
                 compared.push(peer);
             }
-            Err(fault) => not_compared(round, peer, &fault, took),
+            Err(fault) => record_failure(round, peer, &fault, took),
         }
         if is_outdated(context, snapshot) {
             round.is_complete = false;
             return;
         }
     }
-    let mut patience = TimeLeft::new(&context.env, patience);
+    let mut timeout = PeerTimeouts::new(&context.env, timeout);
     let before = context.peers.view().earlier().first().cloned();
     let parts = agenda.parts(&snapshot.desired, before.as_deref(), from);
     for part in parts {
@@ -193,9 +195,9 @@ async fn survey<E: Env>(
                 return;
             }
             let differing = part.differing.get(peer).map_or(&[][..], Vec::as_slice);
-            let asking = Asking { context, snapshot, peer: *peer };
+            let comparison = PeerComparison { context, snapshot, peer: *peer };
             let asked = context.env.now();
-            let rows = patience.wait(*peer, asking.rows(differing, &mut findings)).await;
+            let rows = timeout.wait(*peer, comparison.rows(differing, &mut findings)).await;
             // Skip a failed peer for the rest of the survey.
             refused.extend(rows.is_err().then_some(*peer));
             note(round, &mut findings, *peer, rows.map(drop), context.env.now().since(asked));
@@ -208,12 +210,12 @@ async fn survey<E: Env>(
 }
 
 /// Checks surplus partitions with their assigned peers and evicts those that all of them hold.
-async fn hand_over<E: Env>(
+async fn hand_off<E: Env>(
     context: &RepairContext<E>,
-    snapshot: &Snapshot,
-    (departing, corrupt_before): (&Departing, CorruptBefore),
-    mut patience: TimeLeft<'_, E>,
-    round: &mut Round,
+    snapshot: &InventorySnapshot,
+    (eviction, corrupt_before): (&EvictionContext, CorruptBefore),
+    mut timeout: PeerTimeouts<'_, E>,
+    round: &mut RoundReport,
 ) {
     let desired = &snapshot.desired;
     let held = snapshot.summary.partitions().map(|(partition, _)| partition);
@@ -222,13 +224,13 @@ async fn hand_over<E: Env>(
     // Shuffle, so that partitions stuck on a slow peer do not use up the time in every round.
     let mut parts: Vec<&[Partition]> = strays.chunks(INVENTORY_PARTITIONS_MAX).collect();
     context.env.prng().shuffle(&mut parts);
-    let begun = context.env.now();
+    let started = context.env.now();
     for part in parts {
         if round.hand_overs.len() >= REPAIR_ROWS_MAX {
             round.is_cut = true;
             break;
         }
-        let is_late = context.env.now().since(begun) >= HAND_OVER_BESIDE;
+        let is_late = context.env.now().since(started) >= HANDOFF_DELAY_MAX;
         if is_late && !round.repairs.is_empty() {
             round.is_open = true;
             break;
@@ -241,32 +243,32 @@ async fn hand_over<E: Env>(
         let holders: BTreeSet<PeerId> =
             holders.filter(|peer| !round.silent.contains(peer)).collect();
         let mut findings = Findings::default();
-        let mut said = Strays::new(snapshot, part, corrupt_before);
+        let mut surplus = SurplusPartitions::new(snapshot, part, corrupt_before);
         for peer in holders {
-            if patience.is_over(peer) {
+            if timeout.is_over(peer) {
                 round.is_complete = false;
                 continue;
             }
             let shared = part.iter().filter(|partition| desired.should_hold(**partition, peer));
             let shared: Vec<Partition> = shared.copied().collect();
-            let asking = Asking { context, snapshot, peer };
+            let comparison = PeerComparison { context, snapshot, peer };
             let asked = context.env.now();
             let incarnation = incarnation(&context.peers.view(), peer);
-            let compared = patience.wait(peer, async {
-                let differing = asking.checked(&shared).await?;
-                asking.rows(&differing, &mut findings).await
+            let compared = timeout.wait(peer, async {
+                let differing = comparison.checked(&shared).await?;
+                comparison.rows(&differing, &mut findings).await
             });
             let compared = compared.await;
             if let Ok(lacking) = &compared {
-                said.confirm(asked, (peer, incarnation), &shared, lacking);
+                surplus.confirm(asked, (peer, incarnation), &shared, lacking);
             }
             note(round, &mut findings, peer, compared.map(drop), context.env.now().since(asked));
         }
         round.is_cut |= findings.is_cut();
         round.hand_overs.extend(findings.hand_overs(&snapshot.view()));
-        round.asked_about.extend(part);
-        match said.depart(context, departing).await {
-            Ok(Outcome { departed, is_open }) => {
+        round.checked_surplus.extend(part);
+        match surplus.evict(context, eviction).await {
+            Ok(EvictionOutcome { departed, is_open }) => {
                 round.departed.partitions += departed.partitions;
                 round.departed.blocks += departed.blocks;
                 round.departed.bytes += departed.bytes;
@@ -283,12 +285,12 @@ async fn hand_over<E: Env>(
 
 /// Returns whether the topology has changed. Peers reject requests for the old epoch, and waiting
 /// for unresponsive ones would only delay the next round.
-fn is_outdated<E: Env>(context: &RepairContext<E>, snapshot: &Snapshot) -> bool {
+fn is_outdated<E: Env>(context: &RepairContext<E>, snapshot: &InventorySnapshot) -> bool {
     context.peers.view().placement().topology().epoch() != snapshot.desired.epoch()
 }
 
 fn note(
-    round: &mut Round,
+    round: &mut RoundReport,
     findings: &mut Findings,
     peer: PeerId,
     compared: Result<(), Fault>,
@@ -296,12 +298,12 @@ fn note(
 ) {
     match compared {
         Ok(()) => findings.compared(peer),
-        Err(fault) => not_compared(round, peer, &fault, took),
+        Err(fault) => record_failure(round, peer, &fault, took),
     }
 }
 
-fn not_compared(round: &mut Round, peer: PeerId, fault: &Fault, took: Duration) {
+fn record_failure(round: &mut RoundReport, peer: PeerId, fault: &Fault, took: Duration) {
     round.is_complete = false;
-    round.silent.extend((took >= SILENT).then_some(peer));
+    round.silent.extend((took >= UNRESPONSIVE_AFTER).then_some(peer));
     debug!(%peer, err = %fault, "inventories not compared");
 }

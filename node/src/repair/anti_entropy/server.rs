@@ -11,27 +11,27 @@ use protocol::repair::{self, Answer, Answering, Desired, Question, Scope, Summar
 use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::handle::Asked;
-use super::inventory::{Age, Inventory, Snapshot, page};
+use super::handle::InventoryRequest;
+use super::inventory::{Inventory, InventorySnapshot, SummaryAge, page};
 use crate::env::Env;
 use crate::repair::RepairContext;
 
 /// Requests served concurrently. Each reads the index or computes for a few milliseconds.
-const ANSWERS_MAX: u32 = 8;
+const RESPONSES_MAX: u32 = 8;
 
 /// Limits concurrent responses and lets an eviction pause them. Clones share it.
 #[derive(Clone, Debug)]
-pub(super) struct Answers(Arc<Semaphore>);
+pub(super) struct ResponseGate(Arc<Semaphore>);
 
-impl Answers {
+impl ResponseGate {
     pub(super) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(ANSWERS_MAX as usize)))
+        Self(Arc::new(Semaphore::new(RESPONSES_MAX as usize)))
     }
 
     /// Waits for responses in progress and blocks new ones until the permit is dropped. Returns
     /// `None` on shutdown.
-    pub(super) async fn silence(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.0).acquire_many_owned(ANSWERS_MAX).await.ok()
+    pub(super) async fn pause(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.0).acquire_many_owned(RESPONSES_MAX).await.ok()
     }
 }
 
@@ -39,11 +39,11 @@ impl Answers {
 pub(super) async fn serve<E: Env>(
     context: RepairContext<E>,
     inventory: Inventory,
-    answers: Answers,
-    mut asked: mpsc::Receiver<Asked>,
+    gate: ResponseGate,
+    mut asked: mpsc::Receiver<InventoryRequest>,
 ) {
-    while let Some(Asked { from, body, reply }) = asked.recv().await {
-        let Ok(place) = Arc::clone(&answers.0).acquire_owned().await else { return };
+    while let Some(InventoryRequest { from, body, reply }) = asked.recv().await {
+        let Ok(place) = Arc::clone(&gate.0).acquire_owned().await else { return };
         let (context, inventory) = (context.clone(), inventory.clone());
         context.env.clone().spawn("heal.answer", async move {
             // The requester may have timed out.
@@ -78,9 +78,9 @@ async fn answer<E: Env>(
     };
     let snapshot = if is_bare {
         let desired = Arc::new(Desired::new(placement, plain));
-        Snapshot { own, desired, summary: Arc::new(Summary::new()) }
+        InventorySnapshot { own, desired, summary: Arc::new(Summary::new()) }
     } else {
-        inventory.snapshot(scope, Age::Recent).await?
+        inventory.snapshot(scope, SummaryAge::Recent).await?
     };
     let answering = move || repair::answer(&snapshot.view(), from, question);
     let answer = match context.env.compute(answering).await {

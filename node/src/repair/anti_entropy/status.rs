@@ -12,15 +12,15 @@ use tracing::debug;
 
 use super::Heal;
 use crate::env::Env;
-use crate::objects::replica::other_answer;
+use crate::objects::replica::unexpected_reply;
 use crate::repair::{RepairContext, Scrub};
 use crate::work::Work;
 
 /// Timeout for a peer's status. It is short because a client is waiting.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Peers contacted concurrently.
-const ASKED_MAX: usize = 64;
+const FANOUT_MAX: usize = 64;
 
 /// Returns this peer's scrub progress and the repair status of the partitions that it coordinates.
 ///
@@ -38,29 +38,33 @@ pub async fn repair_status(heal: &Heal, scrub: &Scrub, work: &Work) -> Result<Re
 /// is marked as incomplete.
 pub(crate) async fn cluster_repair_status<E: Env>(
     context: &RepairContext<E>,
-    mut together: RepairStatus,
+    mut total: RepairStatus,
 ) -> RepairStatus {
     let others: Vec<PeerId> = {
         let view = context.peers.view();
-        let there = view.peers().keys().copied().filter(|peer| view.is_there(*peer));
-        there.filter(|peer| *peer != view.own()).collect()
+        let online = view.peers().keys().copied().filter(|peer| view.is_there(*peer));
+        online.filter(|peer| *peer != view.own()).collect()
     };
-    let asked = others.into_iter().map(|peer| async move { (peer, ask(context, peer).await) });
-    let mut asked = stream::iter(asked).buffer_unordered(ASKED_MAX);
-    while let Some((peer, told)) = asked.next().await {
-        match told {
-            Ok(status) => together = together.and(&status),
+    let requests =
+        others.into_iter().map(|peer| async move { (peer, request_status(context, peer).await) });
+    let mut requests = stream::iter(requests).buffer_unordered(FANOUT_MAX);
+    while let Some((peer, response)) = requests.next().await {
+        match response {
+            Ok(status) => total = total.and(&status),
             Err(fault) => {
                 debug!(%peer, err = %fault, "peer does not say how repair stands");
-                together.is_more = true;
+                total.is_more = true;
             }
         }
     }
-    together
+    total
 }
 
-async fn ask<E: Env>(context: &RepairContext<E>, peer: PeerId) -> Result<RepairStatus, Fault> {
-    let call = context.rpc.call(peer, Class::Control, Request::RepairStatus, PATIENCE);
-    let Reply::RepairStatus { body } = call.await? else { return Err(other_answer(peer)) };
+async fn request_status<E: Env>(
+    context: &RepairContext<E>,
+    peer: PeerId,
+) -> Result<RepairStatus, Fault> {
+    let call = context.rpc.call(peer, Class::Control, Request::RepairStatus, TIMEOUT);
+    let Reply::RepairStatus { body } = call.await? else { return Err(unexpected_reply(peer)) };
     RepairStatus::decode(&body).map_err(|error| Fault::new(Kind::Internal, error.to_string()))
 }

@@ -19,51 +19,51 @@ use protocol::work::JobKind;
 use protocol::{Fault, Instant, Kind};
 use tracing::{debug, info};
 
-use super::evict::Departing;
+use super::evict::EvictionContext;
 use super::inventory::Inventory;
-use super::liveness::Watch;
-use super::round::{Round, Terms, round};
-use super::server::Answers;
+use super::liveness::LivenessTracker;
+use super::round::{RoundParams, RoundReport, round};
+use super::server::ResponseGate;
 use super::{HealInbox, HealMetrics, HealSettings, server};
 use crate::env::Env;
 use crate::repair::RepairContext;
 use crate::work::LetterWish;
 
 /// How often peer liveness is checked.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Consecutive rounds that may fail on a corrupt index. A single bad read may be transient.
 const UNREADABLE_MAX: u32 = 3;
 
 /// A repair job, aborted if it is no longer needed.
-type Job = Abortable<BoxFuture<'static, (RepairId, Result<(), Fault>)>>;
+type RepairJob = Abortable<BoxFuture<'static, (RepairId, Result<(), Fault>)>>;
 
-struct Healer<E: Env> {
+struct AntiEntropyTask<E: Env> {
     context: RepairContext<E>,
-    departing: Departing,
+    eviction: EvictionContext,
     metrics: HealMetrics,
     settle: Duration,
-    watch: Watch,
+    tracker: LivenessTracker,
     next: Rounds,
     plan: Plan,
     /// Partitions stored here but assigned elsewhere, sorted.
     strays: Vec<Partition>,
     meter: Meter,
     /// At most one.
-    rounds: FuturesUnordered<BoxFuture<'static, Result<Round, Fault>>>,
-    jobs: FuturesUnordered<Job>,
+    rounds: FuturesUnordered<BoxFuture<'static, Result<RoundReport, Fault>>>,
+    jobs: FuturesUnordered<RepairJob>,
     /// Abort handles of the jobs that are still needed.
     aborts: BTreeMap<RepairId, AbortHandle>,
     /// Whether another round must verify the last round's repairs.
-    is_to_confirm: bool,
+    needs_verification: bool,
     is_cut: bool,
     /// Consecutive rounds that failed on a corrupt index.
     unreadable: u32,
     /// Where the next survey resumes if the scope is unchanged.
-    goes_on: Option<(Scope, Place)>,
+    resume_at: Option<(Scope, Place)>,
     /// Whether liveness changed since the last round began. If so, the next survey restarts with
     /// the most urgent partitions.
-    begins_anew: bool,
+    restart_survey: bool,
 }
 
 /// Runs anti-entropy until the peer stops.
@@ -72,17 +72,17 @@ pub(crate) async fn run_anti_entropy<E: Env>(
     settings: HealSettings,
     inbox: HealInbox,
 ) {
-    let HealInbox { questions, mut looks, mut calls, metrics } = inbox;
+    let HealInbox { requests, mut status_requests, mut triggers, metrics } = inbox;
     let inventory = Inventory::start(&context, metrics.clone());
     let now = context.env.now();
-    let answers = Answers::new();
-    let serving = server::serve(context.clone(), inventory.clone(), answers.clone(), questions);
+    let gate = ResponseGate::new();
+    let serving = server::serve(context.clone(), inventory.clone(), gate.clone(), requests);
     context.env.spawn("heal.answers", serving);
-    let mut healer = Healer {
-        departing: Departing { inventory, answers, from: now },
+    let mut task = AntiEntropyTask {
+        eviction: EvictionContext { inventory, gate, from: now },
         metrics,
         settle: settings.settle,
-        watch: Watch::new(settings.away),
+        tracker: LivenessTracker::new(settings.away),
         next: Rounds::new(now, settings.interval),
         plan: Plan::new(settings.settle, REPAIR_ROWS_MAX),
         strays: Vec::new(),
@@ -90,74 +90,74 @@ pub(crate) async fn run_anti_entropy<E: Env>(
         rounds: FuturesUnordered::new(),
         jobs: FuturesUnordered::new(),
         aborts: BTreeMap::new(),
-        is_to_confirm: false,
+        needs_verification: false,
         is_cut: false,
-        goes_on: None,
-        begins_anew: false,
+        resume_at: None,
+        restart_survey: false,
         unreadable: 0,
         context,
     };
-    let mut next_look = now;
+    let mut next_poll = now;
     loop {
-        let now = healer.context.env.now();
-        if now >= next_look {
-            healer.look(now);
-            next_look = now.after(LOOK);
+        let now = task.context.env.now();
+        if now >= next_poll {
+            task.poll(now);
+            next_poll = now.after(POLL_INTERVAL);
         }
-        healer.begin_round(now);
-        let wake = healer.begin_jobs(now).map_or(next_look, |at| at.min(next_look));
+        task.begin_round(now);
+        let wake = task.begin_jobs(now).map_or(next_poll, |at| at.min(next_poll));
         tokio::select! {
             biased; // completions free slots; status requests are rare; all of them can move the timer
-            Some(ended) = healer.jobs.next(), if !healer.jobs.is_empty() => {
+            Some(ended) = task.jobs.next(), if !task.jobs.is_empty() => {
                 // Ignore aborted jobs.
                 if let Ok((id, outcome)) = ended {
-                    healer.ended(id, outcome);
+                    task.ended(id, outcome);
                 }
             }
-            Some(outcome) = healer.rounds.next(), if !healer.rounds.is_empty() => {
-                healer.surveyed(outcome);
+            Some(outcome) = task.rounds.next(), if !task.rounds.is_empty() => {
+                task.on_round_finished(outcome);
             }
-            Some(look) = looks.recv() => {
+            Some(reply) = status_requests.recv() => {
                 // The client may have disconnected.
-                drop(look.send(healer.status()));
+                drop(reply.send(task.status()));
             }
-            Some(()) = calls.recv() => healer.next.call(healer.context.env.now()),
-            () = healer.context.env.sleep_until(wake) => {}
+            Some(()) = triggers.recv() => task.next.call(task.context.env.now()),
+            () = task.context.env.sleep_until(wake) => {}
         }
     }
 }
 
-impl<E: Env> Healer<E> {
+impl<E: Env> AntiEntropyTask<E> {
     /// Checks liveness and the topology, and schedules a round if needed.
-    fn look(&mut self, now: Instant) {
-        let epoch = self.watch.scope().epoch;
-        if self.watch.look(now, &self.context.peers.view()) {
+    fn poll(&mut self, now: Instant) {
+        let epoch = self.tracker.scope().epoch;
+        if self.tracker.observe(now, &self.context.peers.view()) {
             self.next.call(now);
-            self.begins_anew = true;
+            self.restart_survey = true;
         }
-        if self.watch.scope().epoch != epoch {
-            self.departing.from = now.after(self.settle);
+        if self.tracker.scope().epoch != epoch {
+            self.eviction.from = now.after(self.settle);
         }
-        if self.is_to_confirm && self.plan.wants_survey(self.goes_on.is_some()) {
-            self.is_to_confirm = false;
+        if self.needs_verification && self.plan.wants_survey(self.resume_at.is_some()) {
+            self.needs_verification = false;
             self.next.confirm(now);
         }
     }
 
     fn begin_round(&mut self, now: Instant) {
         if self.rounds.is_empty() && self.next.begin(now) {
-            let scope = self.watch.scope().clone();
-            if std::mem::take(&mut self.begins_anew) {
-                self.goes_on = None;
+            let scope = self.tracker.scope().clone();
+            if std::mem::take(&mut self.restart_survey) {
+                self.resume_at = None;
             }
-            let from = self.goes_on.as_ref().filter(|(of, _)| *of == scope).map(|(_, at)| *at);
-            let looks = from.is_none() || self.plan.has_room();
-            let terms = Terms { scope, patience: self.next.patience(), from, looks };
-            self.rounds.push(Box::pin(round(self.context.clone(), self.departing.clone(), terms)));
+            let from = self.resume_at.as_ref().filter(|(of, _)| *of == scope).map(|(_, at)| *at);
+            let should_survey = from.is_none() || self.plan.has_room();
+            let params = RoundParams { scope, timeout: self.next.patience(), from, should_survey };
+            self.rounds.push(Box::pin(round(self.context.clone(), self.eviction.clone(), params)));
         }
     }
 
-    fn surveyed(&mut self, outcome: Result<Round, Fault>) {
+    fn on_round_finished(&mut self, outcome: Result<RoundReport, Fault>) {
         let now = self.context.env.now();
         let round = match outcome {
             Ok(round) => round,
@@ -171,11 +171,11 @@ impl<E: Env> Healer<E> {
             }
         };
         self.unreadable = 0;
-        let Round {
+        let RoundReport {
             desired,
             repairs,
             strays,
-            asked_about,
+            checked_surplus,
             hand_overs,
             is_complete,
             is_cut,
@@ -201,11 +201,11 @@ impl<E: Env> Healer<E> {
         // After an incomplete round, earlier findings may still be valid.
         let is_own = |partition| is_complete && is_own(partition) && !rest.contains(partition);
         let lacking = self.plan.update(now, is_own, repairs);
-        let was_asked = |partition| is_complete && asked_about.contains(&partition);
-        let to_give = self.plan.update(now, was_asked, hand_overs);
+        let was_asked = |partition| is_complete && checked_surplus.contains(&partition);
+        let handoffs = self.plan.update(now, was_asked, hand_overs);
         let is_anothers = |partition| desired.is_up_to_another(partition, own);
         let left = Updated { bytes_brought: 0, ..self.plan.update(now, is_anothers, Vec::new()) };
-        for Updated { stopped, bytes_brought } in [lacking, to_give, left] {
+        for Updated { stopped, bytes_brought } in [lacking, handoffs, left] {
             // After a truncated round, a repair missing from the findings may not have completed.
             self.meter.copied(now, if is_cut { 0 } else { bytes_brought });
             for abort in stopped.iter().filter_map(|id| self.aborts.remove(id)) {
@@ -214,7 +214,7 @@ impl<E: Env> Healer<E> {
         }
         self.strays = strays;
         self.is_cut = is_cut;
-        self.goes_on = rest.goes_on().map(|place| (desired.scope().clone(), place));
+        self.resume_at = rest.goes_on().map(|place| (desired.scope().clone(), place));
         let progress =
             if is_complete { &self.metrics.rounds } else { &self.metrics.rounds_incomplete };
         progress.inc();
@@ -223,14 +223,14 @@ impl<E: Env> Healer<E> {
             (is_complete && found == 0 && !is_cut && !is_open) || departed.partitions > 0;
         let is_unfinished = !is_complete || is_open;
         self.next.ended(now, RoundEnd { scan, has_advanced, is_unfinished });
-        self.is_to_confirm |= is_cut;
+        self.needs_verification |= is_cut;
         if is_complete {
-            self.leave_letters(desired);
+            self.discard_dead_letters(desired);
         }
     }
 
     /// Discards dead-letter copy jobs that another peer now coordinates.
-    fn leave_letters(&self, desired: Arc<Desired>) {
+    fn discard_dead_letters(&self, desired: Arc<Desired>) {
         let (work, own) = (self.context.work.clone(), self.context.peers.view().own());
         self.context.env.spawn("heal.letters", async move {
             // The peer may be shutting down.
@@ -248,7 +248,7 @@ impl<E: Env> Healer<E> {
     /// partitions.
     fn note_unreadable(&mut self, fault: &Fault) {
         self.unreadable = if fault.kind == Kind::Corrupt { self.unreadable + 1 } else { 0 };
-        if self.unreadable >= UNREADABLE_MAX && self.context.cluster().can_be_spared() {
+        if self.unreadable >= UNREADABLE_MAX && self.context.cluster().can_stop_safely() {
             self.context.store.give_up(format!("this peer cannot repair: {fault}"));
         }
     }
@@ -275,7 +275,7 @@ impl<E: Env> Healer<E> {
         match outcome {
             Ok(()) => {
                 self.meter.copied(self.context.env.now(), bytes);
-                self.is_to_confirm = true;
+                self.needs_verification = true;
                 self.next.repaired();
             }
             Err(fault) => {
@@ -289,8 +289,11 @@ impl<E: Env> Healer<E> {
     fn status(&self) -> RepairStatus {
         let is_open = self.is_cut || self.next.is_due() || !self.rounds.is_empty();
         let now = self.context.env.now();
-        let status =
-            status(&self.plan, self.meter.bytes_per_second(now), is_open || self.is_to_confirm);
-        RepairStatus { peers_away: self.watch.scope().absent.len() as u64, ..status }
+        let status = status(
+            &self.plan,
+            self.meter.bytes_per_second(now),
+            is_open || self.needs_verification,
+        );
+        RepairStatus { peers_away: self.tracker.scope().absent.len() as u64, ..status }
     }
 }

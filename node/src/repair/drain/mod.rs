@@ -13,19 +13,19 @@ use tracing::{debug, info};
 
 use self::pass::pass;
 use super::RepairContext;
-use crate::cluster::can_do_without;
+use crate::cluster::has_quorum_without;
 use crate::env::{Env, Net};
 use crate::meta::Freshness;
 
 /// How often a peer checks whether it should drain.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Grace period for uploads that chose this peer under the previous topology. Later writes are
 /// rejected and go to other peers.
-const QUIET: Duration = Duration::from_secs(3);
+const UPLOAD_GRACE: Duration = Duration::from_secs(3);
 
 /// Timeout for committing the drained state.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Drains this peer whenever its member state requires it, until the peer stops.
 pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
@@ -36,7 +36,7 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
     loop {
         context.env.sleep_until(context.env.now().after(pause)).await;
         // A peer excluded before it started has no uploads in flight and needs no grace period.
-        let has_started = std::mem::replace(&mut pause, LOOK).is_zero();
+        let has_started = std::mem::replace(&mut pause, POLL_INTERVAL).is_zero();
         let state =
             context.meta.read(Freshness::Local, move |state| query::member(state, raft_id)).await;
         let Ok(Some(member)) = state else { continue };
@@ -47,7 +47,7 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
         let is_leaving = member.state != MemberState::Active && is_left_out;
         if is_leaving == is_open {
             if is_leaving && !has_started && member.state == MemberState::Draining {
-                context.env.sleep_until(context.env.now().after(QUIET)).await;
+                context.env.sleep_until(context.env.now().after(UPLOAD_GRACE)).await;
             }
             if let Err(err) = context.store.take_new(!is_leaving).await {
                 debug!(%err, "not drained yet");
@@ -62,7 +62,7 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
         match pass(&context, &mut full).await {
             Ok(0) => {
                 // Shutting down is unsafe while the quorum depends on this peer's vote.
-                match can_do_without(&context.cluster(), raft_id).await {
+                match has_quorum_without(&context.cluster(), raft_id).await {
                     Ok(true) => {}
                     Ok(false) => {
                         info!("not drained yet: without this peer too few voters are there");
@@ -74,12 +74,12 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
                     }
                 }
                 let op = Op::Drained { raft_id };
-                match context.meta.propose(op, Actor::System, PATIENCE).await {
+                match context.meta.propose(op, Actor::System, TIMEOUT).await {
                     Ok(_) => info!("this peer is drained: it can be switched off"),
                     Err(fault) => debug!(err = %fault, "not noted as drained yet"),
                 }
             }
-            Ok(given) => info!(copies = given, "blocks given to other peers"),
+            Ok(copied) => info!(copies = copied, "blocks given to other peers"),
             Err(fault) => info!(err = %fault, "not drained yet"),
         }
     }

@@ -18,7 +18,7 @@ use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
 use tracing::warn;
 
 use crate::env::Env;
-use crate::objects::replica::{self, other_answer};
+use crate::objects::replica::{self, unexpected_reply};
 use crate::repair::jobs::restore;
 use crate::repair::{RepairContext, gc};
 
@@ -45,18 +45,18 @@ pub(super) async fn pass<E: Env>(
         let detail = "this peer's index was made anew, and blocks have one copy: nobody can tell which of them are wanted. Download what is needed and upload it anew, then remove the peer by force";
         return Err(Fault::new(Kind::Conflict, detail));
     }
-    let mut giving = Giving {
+    let mut drain = DrainPass {
         context,
         epoch: context.peers.view().placement().topology().epoch(),
         full,
         refused: BTreeSet::new(),
         is_short: false,
         claims: FuturesUnordered::new(),
-        lacking: Vec::new(),
+        missing: Vec::new(),
         jobs: FuturesUnordered::new(),
         probes: FuturesUnordered::new(),
         probed: BTreeSet::new(),
-        given: 0,
+        copied: 0,
         fault: None,
     };
     let mut after = None;
@@ -65,17 +65,17 @@ pub(super) async fn pass<E: Env>(
         let Some(last) = owners.last().copied() else { break };
         // Skip dead owners, whose blocks are being freed elsewhere, and the placeholder owner that
         // an index rebuild adds to every block.
-        let dead = gc::dead_among(context, owners.clone()).await?;
+        let dead = gc::dead_owners(context, owners.clone()).await?;
         let live = |owner: &OwnerId| *owner != OwnerId::REPAIR && !dead.contains(owner);
         for owner in owners.into_iter().filter(live) {
-            giving.all_of(owner).await?;
+            drain.hand_off_owner(owner).await?;
         }
         after = Some(last);
     }
-    while !giving.is_idle() {
-        giving.one_ended().await;
+    while !drain.is_idle() {
+        drain.wait_for_one().await;
     }
-    let Passed { refused, is_short, outcome } = giving.end();
+    let PassResult { refused, is_short, outcome } = drain.end();
     if is_short {
         // Some peers may have freed space since.
         full.clear();
@@ -115,17 +115,17 @@ async fn ensure_no_last_copy<E: Env>(context: &RepairContext<E>) -> Result<(), F
 }
 
 /// The result of an operation on a target peer.
-type Ended<T> = (PeerId, Result<T, Fault>);
+type PeerResult<T> = (PeerId, Result<T, Fault>);
 
 /// A finished copy job.
-struct Job {
+struct FinishedJob {
     peer: PeerId,
     spec: JobSpec,
     ended: Result<(), Fault>,
 }
 
 /// The state of one pass: outstanding claims, and copy jobs that any holder may run.
-struct Giving<'a, E: Env> {
+struct DrainPass<'a, E: Env> {
     context: &'a RepairContext<E>,
     epoch: Epoch,
     full: &'a BTreeSet<PeerId>,
@@ -133,39 +133,39 @@ struct Giving<'a, E: Env> {
     refused: BTreeSet<PeerId>,
     /// Whether some block had too few available targets.
     is_short: bool,
-    claims: FuturesUnordered<BoxFuture<'a, Ended<Vec<JobSpec>>>>,
+    claims: FuturesUnordered<BoxFuture<'a, PeerResult<Vec<JobSpec>>>>,
     /// Copy jobs waiting for room in the queue.
-    lacking: Vec<(PeerId, JobSpec)>,
-    jobs: FuturesUnordered<BoxFuture<'a, Job>>,
+    missing: Vec<(PeerId, JobSpec)>,
+    jobs: FuturesUnordered<BoxFuture<'a, FinishedJob>>,
     /// Direct retries of failed jobs, at most one per target.
-    probes: FuturesUnordered<BoxFuture<'a, Ended<()>>>,
+    probes: FuturesUnordered<BoxFuture<'a, PeerResult<()>>>,
     probed: BTreeSet<PeerId>,
-    given: u64,
+    copied: u64,
     /// The most recent failure.
     fault: Option<Fault>,
 }
 
-struct Passed {
+struct PassResult {
     refused: BTreeSet<PeerId>,
     is_short: bool,
     outcome: Result<u64, Fault>,
 }
 
-impl<E: Env> Giving<'_, E> {
-    fn end(self) -> Passed {
-        let outcome = self.fault.map_or(Ok(self.given), Err);
-        Passed { refused: self.refused, is_short: self.is_short, outcome }
+impl<E: Env> DrainPass<'_, E> {
+    fn end(self) -> PassResult {
+        let outcome = self.fault.map_or(Ok(self.copied), Err);
+        PassResult { refused: self.refused, is_short: self.is_short, outcome }
     }
 
     fn is_idle(&self) -> bool {
         self.claims.is_empty()
-            && self.lacking.is_empty()
+            && self.missing.is_empty()
             && self.jobs.is_empty()
             && self.probes.is_empty()
     }
 
     /// Hands off the blocks of one owner.
-    async fn all_of(&mut self, owner: OwnerId) -> Result<(), Fault> {
+    async fn hand_off_owner(&mut self, owner: OwnerId) -> Result<(), Fault> {
         let mut after = None;
         loop {
             let cids = self.context.store.owned_after(owner, after, HAS_CIDS_MAX).await?;
@@ -175,8 +175,8 @@ impl<E: Env> Giving<'_, E> {
             self.is_short |= short.is_some();
             self.fault = short.or(self.fault.take());
             for (peer, cids) in targets {
-                while self.claims.len() >= CLAIMS_MAX || !self.lacking.is_empty() {
-                    self.one_ended().await;
+                while self.claims.len() >= CLAIMS_MAX || !self.missing.is_empty() {
+                    self.wait_for_one().await;
                 }
                 let claim = claim(self.context, peer, owner, cids);
                 self.claims.push(Box::pin(async move { (peer, claim.await) }));
@@ -186,25 +186,25 @@ impl<E: Env> Giving<'_, E> {
     }
 
     /// Waits for one claim or copy to finish.
-    async fn one_ended(&mut self) {
+    async fn wait_for_one(&mut self) {
         while self.jobs.len() < JOBS_MAX
-            && let Some((peer, spec)) = self.lacking.pop()
+            && let Some((peer, spec)) = self.missing.pop()
         {
             let job = self.context.work.do_now(spec.clone());
-            self.jobs.push(Box::pin(async move { Job { peer, spec, ended: job.await } }));
+            self.jobs.push(Box::pin(async move { FinishedJob { peer, spec, ended: job.await } }));
         }
         tokio::select! {
             biased; // finished jobs make room for those that claims create
-            Some(Job { peer, spec, ended }) = self.jobs.next(), if !self.jobs.is_empty() => match ended {
-                Ok(()) => self.given += 1,
-                Err(fault) => self.not_given(peer, &spec, fault),
+            Some(FinishedJob { peer, spec, ended }) = self.jobs.next(), if !self.jobs.is_empty() => match ended {
+                Ok(()) => self.copied += 1,
+                Err(fault) => self.on_job_failed(peer, &spec, fault),
             },
-            Some((peer, told)) = self.claims.next(), if !self.claims.is_empty() => match told {
-                Ok(lacking) => self.lacking.extend(lacking.into_iter().map(|spec| (peer, spec))),
+            Some((peer, response)) = self.claims.next(), if !self.claims.is_empty() => match response {
+                Ok(missing) => self.missing.extend(missing.into_iter().map(|spec| (peer, spec))),
                 Err(fault) => self.refused(peer, fault),
             },
             Some((peer, ended)) = self.probes.next(), if !self.probes.is_empty() => match ended {
-                Ok(()) => self.given += 1,
+                Ok(()) => self.copied += 1,
                 Err(fault) => self.refused(peer, fault),
             },
             else => {}
@@ -213,7 +213,7 @@ impl<E: Env> Giving<'_, E> {
 
     /// Records a failed job. The peer that ran it may be at fault, so this peer retries directly,
     /// once per target and pass, to learn whether the target is full.
-    fn not_given(&mut self, peer: PeerId, spec: &JobSpec, mut fault: Fault) {
+    fn on_job_failed(&mut self, peer: PeerId, spec: &JobSpec, mut fault: Fault) {
         let context = self.context;
         let job = Restore::of(spec);
         if let Some((cid, job)) = &job
@@ -257,20 +257,20 @@ async fn claim<E: Env>(
 ) -> Result<Vec<JobSpec>, Fault> {
     let claim = Request::Claim { cids: cids.clone(), owner, root: false };
     let call = context.rpc.call(peer, Class::Background, claim, BLOCK_REQUEST_TIMEOUT);
-    let Reply::Held { held, .. } = call.await? else { return Err(other_answer(peer)) };
+    let Reply::Held { held, .. } = call.await? else { return Err(unexpected_reply(peer)) };
     if held.len() != cids.len() {
-        return Err(other_answer(peer));
+        return Err(unexpected_reply(peer));
     }
-    let lacking = cids.into_iter().zip(held).filter(|(_, is_held)| !is_held);
-    let lacking: Vec<Cid> = lacking.map(|(cid, _)| cid).collect();
-    let lengths = context.store.lengths(lacking.clone()).await?;
+    let missing = cids.into_iter().zip(held).filter(|(_, is_held)| !is_held);
+    let missing: Vec<Cid> = missing.map(|(cid, _)| cid).collect();
+    let lengths = context.store.lengths(missing.clone()).await?;
     let job = |(cid, length): (Cid, Option<u32>)| {
         // If the local replica is corrupt, other holders supply the block.
         let sources = sources(context, &cid, length.is_some());
         let restore = Restore { owner, target: peer, sources };
         restore.job(JobKind::Rebalance, cid, length.unwrap_or(0), COPIES)
     };
-    Ok(lacking.into_iter().zip(lengths).map(job).collect())
+    Ok(missing.into_iter().zip(lengths).map(job).collect())
 }
 
 /// Returns the sources for a block: this peer if it has a good replica, then the other holders.
@@ -302,17 +302,18 @@ fn targets<E: Env>(
     for cid in cids {
         // Replace offline and full peers with the next candidates.
         let others = view.candidates(cid).into_iter().filter(|other| other.peer != view.own());
-        let there = others.filter(|other| other.usable && !is_full(other.peer));
-        let there: Vec<PeerId> = there.take(copies.get()).map(|candidate| candidate.peer).collect();
-        if there.len() < copies.write_quorum() {
+        let available = others.filter(|other| other.usable && !is_full(other.peer));
+        let available: Vec<PeerId> =
+            available.take(copies.get()).map(|candidate| candidate.peer).collect();
+        if available.len() < copies.write_quorum() {
             let detail = format!(
                 "{} of the {} peers that should hold {cid} are there and have room: too few to be safe without this one",
-                there.len(),
+                available.len(),
                 copies.get()
             );
             short = Some(Fault::new(Kind::Unavailable, detail));
         }
-        for peer in there {
+        for peer in available {
             targets.entry(peer).or_default().push(*cid);
         }
     }

@@ -18,16 +18,16 @@ use tracing::debug;
 
 use super::restore::restore;
 use crate::env::Env;
-use crate::objects::{Copy, Root, block};
+use crate::objects::{ReplicaWrite, Root, block};
 use crate::repair::{HealMetrics, RepairContext, gc};
 use crate::work::Task;
 
 /// Timeout for a single-block job, longer than the timeouts of all its sources. Without it, a hung
 /// disk would hold the job forever, because the lease is renewed while this peer runs.
-const BLOCK_WITHIN: Duration = Duration::from_secs(120);
+const BLOCK_JOB_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How often client load is sampled.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs jobs until the peer stops.
 pub(crate) async fn run_executor<E: Env>(
@@ -40,15 +40,15 @@ pub(crate) async fn run_executor<E: Env>(
     let now = env.now();
     let budget = Budget::new(now, settings);
     let running = FuturesUnordered::new();
-    let mut background = Background { context, metrics, budget, waiting: Vec::new(), running };
-    let mut next_look = now;
+    let mut background = BackgroundJobs { context, metrics, budget, waiting: Vec::new(), running };
+    let mut next_poll = now;
     loop {
         let now = env.now();
-        if now >= next_look {
-            background.look(now);
-            next_look = now.after(LOOK);
+        if now >= next_poll {
+            background.sample_load(now);
+            next_poll = now.after(POLL_INTERVAL);
         }
-        let wake = background.begin(now).map_or(next_look, |at| at.min(next_look));
+        let wake = background.begin(now).map_or(next_poll, |at| at.min(next_poll));
         tokio::select! {
             biased; // settle finished jobs, then accept new ones, then the timer
             Some((charged, moved)) = background.running.next(), if !background.running.is_empty() => {
@@ -59,8 +59,8 @@ pub(crate) async fn run_executor<E: Env>(
                 Some(task) => {
                     let context = background.context.clone();
                     env.spawn("work.job", async move {
-                        let outcome = context.env.in_time(BLOCK_WITHIN, bring(&context, &task.job.spec)).await;
-                        end(&context, &task, outcome).await;
+                        let outcome = context.env.in_time(BLOCK_JOB_TIMEOUT, run_relay(&context, &task.job.spec)).await;
+                        report(&context, &task, outcome).await;
                     });
                 }
                 None => return,
@@ -71,7 +71,7 @@ pub(crate) async fn run_executor<E: Env>(
 }
 
 /// The background jobs that the queue has started.
-struct Background<E: Env> {
+struct BackgroundJobs<E: Env> {
     context: RepairContext<E>,
     metrics: HealMetrics,
     budget: Budget,
@@ -81,8 +81,8 @@ struct Background<E: Env> {
     running: FuturesUnordered<BoxFuture<'static, (u64, u64)>>,
 }
 
-impl<E: Env> Background<E> {
-    fn look(&mut self, now: Instant) {
+impl<E: Env> BackgroundJobs<E> {
+    fn sample_load(&mut self, now: Instant) {
         self.budget.foreground(now, &self.context.foreground());
     }
 
@@ -99,15 +99,16 @@ impl<E: Env> Background<E> {
             let task = self.waiting.remove(at);
             let (context, metrics) = (self.context.clone(), self.metrics.clone());
             self.running.push(Box::pin(async move {
-                let (outcome, moved) = match upkeep(&context, &metrics, &task.job.spec).await {
-                    Ok(moved) => (Ok(()), moved),
-                    Err(fault) => {
-                        metrics.failures.inc();
-                        // The actual cost is unknown, so charge the estimate.
-                        (Err(fault), bytes)
-                    }
-                };
-                end(&context, &task, outcome).await;
+                let (outcome, moved) =
+                    match run_background(&context, &metrics, &task.job.spec).await {
+                        Ok(moved) => (Ok(()), moved),
+                        Err(fault) => {
+                            metrics.failures.inc();
+                            // The actual cost is unknown, so charge the estimate.
+                            (Err(fault), bytes)
+                        }
+                    };
+                report(&context, &task, outcome).await;
                 (bytes, moved)
             }));
         }
@@ -119,7 +120,7 @@ fn is_urgent(spec: &JobSpec) -> bool {
 }
 
 /// Reports a job's result to the queue.
-async fn end<E: Env>(context: &RepairContext<E>, task: &Task, outcome: Result<(), Fault>) {
+async fn report<E: Env>(context: &RepairContext<E>, task: &Task, outcome: Result<(), Fault>) {
     let Task { job, token } = task;
     let outcome = match outcome {
         Ok(()) => Outcome::Done,
@@ -138,7 +139,7 @@ async fn end<E: Env>(context: &RepairContext<E>, task: &Task, outcome: Result<()
 }
 
 /// Runs a background job and returns the bytes moved.
-async fn upkeep<E: Env>(
+async fn run_background<E: Env>(
     context: &RepairContext<E>,
     metrics: &HealMetrics,
     spec: &JobSpec,
@@ -147,22 +148,23 @@ async fn upkeep<E: Env>(
         return gc::round(context).await.map(|_| 0);
     }
     let (cid, job) = Restore::of(spec).ok_or_else(|| unknown(spec))?;
-    let (restored, bytes) = context.env.in_time(BLOCK_WITHIN, restore(context, cid, &job)).await?;
+    let (restored, bytes) =
+        context.env.in_time(BLOCK_JOB_TIMEOUT, restore(context, cid, &job)).await?;
     metrics.note(restored, bytes);
     Ok(bytes)
 }
 
 /// Runs a relay job, which an upload is waiting for.
-async fn bring<E: Env>(context: &RepairContext<E>, spec: &JobSpec) -> Result<(), Fault> {
+async fn run_relay<E: Env>(context: &RepairContext<E>, spec: &JobSpec) -> Result<(), Fault> {
     let (cid, Bring { owner, target }) = Bring::of(spec).ok_or_else(|| unknown(spec))?;
     let bytes = match context.store.get(cid).await? {
         Some(bytes) => bytes,
         // The upload was abandoned and its blocks freed while this peer was offline.
-        None if !gc::dead_among(context, vec![owner]).await?.is_empty() => return Ok(()),
+        None if !gc::dead_owners(context, vec![owner]).await?.is_empty() => return Ok(()),
         None => block(&context.objects, Root::Bare(cid)).await?,
     };
     let context = context.objects.as_ref().clone();
-    let copy = Copy { context, cid, bytes: Some(bytes), owner, class: Class::Bulk };
+    let copy = ReplicaWrite { context, cid, bytes: Some(bytes), owner, class: Class::Bulk };
     copy.place(target).await.map(drop)
 }
 

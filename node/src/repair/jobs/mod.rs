@@ -20,14 +20,14 @@ use crate::env::{DiskError, Env};
 use crate::work::{Inbox, Suiting, run};
 
 pub(crate) use executor::run_executor;
-pub(super) use restore::{Restored, restore};
+pub(super) use restore::{RestoreOutcome, restore};
 
 /// Concurrent foreground jobs. They are I/O-bound and hold one block each.
 const SLOTS: usize = 8;
 /// Concurrent background jobs: enough to saturate a link, and half the number that slows clients.
 const BACKGROUND_SLOTS: usize = 4;
 /// How often the queue's peer list is updated.
-const ROUND: Duration = Duration::from_millis(250);
+const PEER_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Job execution settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,8 +60,8 @@ pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, s
             error!(%err, "the queue of work ends");
             // Keep serving until it is safe to stop. Just after startup, no other peer is known
             // yet.
-            while !context.cluster().can_be_spared() {
-                context.env.sleep_until(context.env.now().after(ROUND)).await;
+            while !context.cluster().can_stop_safely() {
+                context.env.sleep_until(context.env.now().after(PEER_POLL_INTERVAL)).await;
             }
             context.store.give_up(format!("the queue of work cannot be read: {err}"));
         }
@@ -87,23 +87,23 @@ fn suits(peers: &crate::peers::Peers, peer: PeerId, spec: &JobSpec) -> Suits {
 /// offline, until the peer stops.
 pub(crate) async fn follow_peers<E: Env>(context: RepairContext<E>) {
     // The incarnation of each peer.
-    let mut told: BTreeMap<PeerId, u64> = BTreeMap::new();
+    let mut reported: BTreeMap<PeerId, u64> = BTreeMap::new();
     loop {
-        let there: BTreeMap<PeerId, u64> = {
+        let online: BTreeMap<PeerId, u64> = {
             let view = context.peers.view();
             let others = view.peers().iter().filter(|(peer, _)| **peer != view.own());
-            let there = others.filter(|(peer, _)| view.is_there(**peer));
-            there.map(|(peer, info)| (*peer, info.incarnation)).collect()
+            let online = others.filter(|(peer, _)| view.is_there(**peer));
+            online.map(|(peer, info)| (*peer, info.incarnation)).collect()
         };
-        if there != told {
-            context.work.set_peers(there.keys().copied().collect()).await;
-            for (peer, start) in &told {
-                if there.get(peer) != Some(start) {
+        if online != reported {
+            context.work.set_peers(online.keys().copied().collect()).await;
+            for (peer, start) in &reported {
+                if online.get(peer) != Some(start) {
                     context.work.gone(*peer).await;
                 }
             }
-            told = there;
+            reported = online;
         }
-        context.env.sleep_until(context.env.now().after(ROUND)).await;
+        context.env.sleep_until(context.env.now().after(PEER_POLL_INTERVAL)).await;
     }
 }

@@ -12,17 +12,17 @@ use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
 use tracing::debug;
 
 use crate::env::Env;
-use crate::objects::replica::{self, other_answer};
-use crate::objects::{Claimed, Copy};
+use crate::objects::replica::{self, unexpected_reply};
+use crate::objects::{ClaimOutcome, ReplicaWrite};
 use crate::repair::{RepairContext, gc};
 
 /// Timeout for the last online source. Several repairs share its uplink, and a home connection can
 /// take seconds per block.
-const LAST_SOURCE_PATIENCE: Duration = Duration::from_secs(30);
+const LAST_SOURCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The result of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Restored {
+pub(crate) enum RestoreOutcome {
     /// The block was copied.
     Block,
     /// The target had the block and added the reference.
@@ -41,23 +41,23 @@ pub(crate) async fn restore<E: Env>(
     context: &RepairContext<E>,
     cid: Cid,
     job: &Restore,
-) -> Result<(Restored, u64), Fault> {
+) -> Result<(RestoreOutcome, u64), Fault> {
     let Restore { owner, target, sources } = job;
     let copy = || {
         let (context, class) = (context.objects.as_ref().clone(), Class::Background);
-        Copy { context, cid, bytes: None, owner: *owner, class }
+        ReplicaWrite { context, cid, bytes: None, owner: *owner, class }
     };
     let is_rewrite = *owner == OwnerId::REPAIR;
     if is_rewrite {
         if replica::has(&context.objects, cid, *target, Class::Background).await? {
-            return Ok((Restored::Unwanted, 0));
+            return Ok((RestoreOutcome::Unwanted, 0));
         }
-    } else if !gc::dead_among(context, vec![*owner]).await?.is_empty() {
-        return Ok((Restored::Unwanted, 0));
+    } else if !gc::dead_owners(context, vec![*owner]).await?.is_empty() {
+        return Ok((RestoreOutcome::Unwanted, 0));
     } else {
         match copy().claim(*target).await {
-            Ok(Claimed::Held { .. }) => return Ok((Restored::Reference, 0)),
-            Ok(Claimed::NotHeld) => {}
+            Ok(ClaimOutcome::Held { .. }) => return Ok((RestoreOutcome::Reference, 0)),
+            Ok(ClaimOutcome::NotHeld) => {}
             // There is not even room for a reference.
             Err(fault) if fault.kind == Kind::Full => context.note_full(*target),
             Err(fault) => return Err(fault),
@@ -67,27 +67,33 @@ pub(crate) async fn restore<E: Env>(
         let bytes = fetch(context, cid, sources).await?;
         let length = bytes.len() as u64;
         match copy().send(*target, bytes).await {
-            Ok(BlockOutcome::Stored) => return Ok((Restored::Block, length)),
-            Ok(BlockOutcome::AlreadyHeld) if is_rewrite => return Ok((Restored::Unwanted, length)),
+            Ok(BlockOutcome::Stored) => return Ok((RestoreOutcome::Block, length)),
+            Ok(BlockOutcome::AlreadyHeld) if is_rewrite => {
+                return Ok((RestoreOutcome::Unwanted, length));
+            }
             // The block arrived in the meantime for another owner.
-            Ok(BlockOutcome::AlreadyHeld) => return Ok((Restored::Reference, length)),
+            Ok(BlockOutcome::AlreadyHeld) => return Ok((RestoreOutcome::Reference, length)),
             // The target no longer references the block.
             Err(fault) if is_rewrite && fault.kind == Kind::NotFound => {
-                return Ok((Restored::Unwanted, length));
+                return Ok((RestoreOutcome::Unwanted, length));
             }
             Err(fault) if fault.kind == Kind::Full => context.note_full(*target),
             Err(fault) => return Err(fault),
         }
     }
     if !is_rewrite {
-        stand_in(context, &cid, copy).await;
+        place_fallbacks(context, &cid, copy).await;
     }
     Err(Fault::new(Kind::Full, format!("peer {target} has no room for its copy of block {cid}")))
 }
 
 /// Reaches the replication factor on peers with free space, as an upload would. They keep their
 /// replicas until all assigned peers have the block. The next round detects any failure here.
-async fn stand_in<E: Env>(context: &RepairContext<E>, cid: &Cid, copy: impl Fn() -> Copy<E>) {
+async fn place_fallbacks<E: Env>(
+    context: &RepairContext<E>,
+    cid: &Cid,
+    copy: impl Fn() -> ReplicaWrite<E>,
+) {
     let (candidates, copies) = {
         let view = context.peers.view();
         (view.candidates(cid), view.placement().topology().copies().get())
@@ -99,7 +105,7 @@ async fn stand_in<E: Env>(context: &RepairContext<E>, cid: &Cid, copy: impl Fn()
         }
         // A full peer may already have the block.
         let placed = if context.is_full(peer) {
-            copy().claim(peer).await.map(|claimed| claimed != Claimed::NotHeld)
+            copy().claim(peer).await.map(|claimed| claimed != ClaimOutcome::NotHeld)
         } else {
             copy().place(peer).await.map(|_| true)
         };
@@ -125,18 +131,18 @@ async fn fetch<E: Env>(
     cid: Cid,
     sources: &[PeerId],
 ) -> Result<Bytes, Fault> {
-    let nobody = || Fault::new(Kind::NotFound, format!("nobody who had block {cid} has it"));
+    let no_source = || Fault::new(Kind::NotFound, format!("nobody who had block {cid} has it"));
     let mut sources = sources.to_vec();
-    let last_there = {
+    let last_online = {
         let view = context.peers.view();
         sources.sort_by_key(|source| (*source != view.own(), !view.is_there(*source)));
         sources.iter().rfind(|source| view.is_there(**source)).copied()
     };
     let mut last = None;
     for source in sources {
-        let is_last = Some(source) == last_there;
-        let patience = if is_last { LAST_SOURCE_PATIENCE } else { BLOCK_REQUEST_TIMEOUT };
-        match fetch_from(context, cid, source, patience).await {
+        let is_last = Some(source) == last_online;
+        let timeout = if is_last { LAST_SOURCE_TIMEOUT } else { BLOCK_REQUEST_TIMEOUT };
+        match fetch_from(context, cid, source, timeout).await {
             Ok(bytes) => return Ok(bytes),
             Err(fault) => {
                 debug!(peer = %source, %cid, err = %fault, "no copy to repair from");
@@ -144,14 +150,14 @@ async fn fetch<E: Env>(
             }
         }
     }
-    Err(last.unwrap_or_else(nobody))
+    Err(last.unwrap_or_else(no_source))
 }
 
 async fn fetch_from<E: Env>(
     context: &RepairContext<E>,
     cid: Cid,
     source: PeerId,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Bytes, Fault> {
     let is_own = source == context.peers.view().own();
     let bytes = if is_own {
@@ -159,8 +165,8 @@ async fn fetch_from<E: Env>(
         context.store.get(cid).await?.ok_or_else(missing)?
     } else {
         let get = Request::GetBlock { cid };
-        let call = context.rpc.call(source, Class::Background, get, patience);
-        let Reply::Block(bytes) = call.await? else { return Err(other_answer(source)) };
+        let call = context.rpc.call(source, Class::Background, get, timeout);
+        let Reply::Block(bytes) = call.await? else { return Err(unexpected_reply(source)) };
         bytes
     };
     let checked = bytes.clone();

@@ -7,11 +7,11 @@ use tokio::sync::{mpsc, oneshot};
 use super::ScrubMetrics;
 
 /// Queued client requests.
-const ASKED_MAX: usize = 16;
+const QUEUED_MAX: usize = 16;
 
 /// A request to the scrub task.
 #[derive(Debug)]
-pub(super) enum Asked {
+pub(super) enum ScrubRequest {
     /// Report progress.
     Progress(oneshot::Sender<ScrubProgress>),
     /// Start a pass now.
@@ -21,24 +21,24 @@ pub(super) enum Asked {
 /// A shared handle to the scrub on this peer.
 #[derive(Clone, Debug)]
 pub struct Scrub {
-    asks: mpsc::Sender<Asked>,
+    requests: mpsc::Sender<ScrubRequest>,
     metrics: ScrubMetrics,
 }
 
 /// The receiving end of the handle's channel.
 #[derive(Debug)]
 pub(crate) struct ScrubInbox {
-    pub(super) asked: mpsc::Receiver<Asked>,
+    pub(super) incoming: mpsc::Receiver<ScrubRequest>,
     pub(super) metrics: ScrubMetrics,
 }
 
 impl Scrub {
     /// Creates the handle before the task starts.
     pub(crate) fn new() -> (Self, ScrubInbox) {
-        let (asks, asked) = mpsc::channel(ASKED_MAX);
+        let (requests, incoming) = mpsc::channel(QUEUED_MAX);
         let metrics = ScrubMetrics::default();
-        let inbox = ScrubInbox { asked, metrics: metrics.clone() };
-        (Self { asks, metrics }, inbox)
+        let inbox = ScrubInbox { incoming, metrics: metrics.clone() };
+        (Self { requests, metrics }, inbox)
     }
 
     /// Returns the scrub's progress.
@@ -47,7 +47,7 @@ impl Scrub {
     /// [`Kind::Unavailable`] during shutdown.
     pub async fn progress(&self) -> Result<ScrubProgress, Fault> {
         let (reply, progress) = oneshot::channel();
-        self.asks.send(Asked::Progress(reply)).await.map_err(|_| stopping())?;
+        self.requests.send(ScrubRequest::Progress(reply)).await.map_err(|_| stopping())?;
         progress.await.map_err(|_| stopping())
     }
 
@@ -56,9 +56,9 @@ impl Scrub {
     /// # Errors
     /// [`Kind::Unavailable`] during shutdown.
     pub async fn begin_pass(&self) -> Result<(), Fault> {
-        let (reply, begun) = oneshot::channel();
-        self.asks.send(Asked::Pass(reply)).await.map_err(|_| stopping())?;
-        begun.await.map_err(|_| stopping())
+        let (reply, started) = oneshot::channel();
+        self.requests.send(ScrubRequest::Pass(reply)).await.map_err(|_| stopping())?;
+        started.await.map_err(|_| stopping())
     }
 
     /// Returns the metrics.

@@ -29,13 +29,13 @@ pub(crate) async fn rewrite<E: Env>(
     metrics: ScrubMetrics,
     mut corrupt: mpsc::Receiver<Cid>,
 ) {
-    let mut under_way = BTreeSet::new();
+    let mut in_flight = BTreeSet::new();
     let mut jobs = FuturesUnordered::new();
     loop {
         tokio::select! {
             biased; // completions free slots
             Some((cid, outcome)) = jobs.next(), if !jobs.is_empty() => {
-                under_way.remove(&cid);
+                in_flight.remove(&cid);
                 match outcome {
                     Ok(true) => {
                         metrics.repaired_blocks.inc();
@@ -52,9 +52,9 @@ pub(crate) async fn rewrite<E: Env>(
                     }
                 }
             }
-            found = corrupt.recv(), if under_way.len() < JOBS_MAX => {
+            found = corrupt.recv(), if in_flight.len() < JOBS_MAX => {
                 let Some(cid) = found else { return };
-                if under_way.insert(cid) {
+                if in_flight.insert(cid) {
                     let context = context.clone();
                     jobs.push(async move { (cid, rewrite_one(&context, cid).await) });
                 }

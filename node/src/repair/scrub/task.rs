@@ -8,24 +8,24 @@ use protocol::repair::{Budget, BudgetSettings, Scrub as Machine, ScrubProgress, 
 use protocol::{Fault, Instant};
 use tracing::{debug, info};
 
-use super::handle::{Asked, ScrubInbox};
+use super::handle::{ScrubInbox, ScrubRequest};
 use super::metrics::ScrubMetrics;
 use crate::env::Env;
 use crate::repair::RepairContext;
 use crate::store::{Indexed, StoreError};
 
 /// How often client load is sampled.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often the cursor is saved. A crash repeats at most this much work.
-const KEEP: Duration = Duration::from_secs(60);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// CIDs read ahead: one index page. A block written into that range meanwhile waits for the next
 /// pass, which is fine because it was verified on write.
 const AHEAD_MAX: usize = 256;
 
 /// Retry delay after a store error.
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Scrubs until the peer stops.
 pub(crate) async fn scrub<E: Env>(
@@ -33,10 +33,10 @@ pub(crate) async fn scrub<E: Env>(
     settings: ScrubSettings,
     inbox: ScrubInbox,
 ) {
-    let ScrubInbox { mut asked, metrics } = inbox;
+    let ScrubInbox { mut incoming, metrics } = inbox;
     let now = context.env.now();
     let machine = match context.store.scrub_place().await {
-        Ok(Some(place)) => Machine::resume(now, settings, &place),
+        Ok(Some(cursor)) => Machine::resume(now, settings, &cursor),
         // Losing the cursor only restarts the pass.
         Ok(None) | Err(_) => Machine::new(now, settings),
     };
@@ -48,21 +48,21 @@ pub(crate) async fn scrub<E: Env>(
         metrics,
         ahead: VecDeque::new(),
         pause: now,
-        keep_at: now.after(KEEP),
+        checkpoint_at: now.after(CHECKPOINT_INTERVAL),
         context,
     };
-    let mut next_look = now;
+    let mut next_poll = now;
     loop {
         let now = env.now();
-        if now >= next_look {
-            scrubber.look(now).await;
-            next_look = now.after(LOOK);
+        if now >= next_poll {
+            scrubber.poll(now).await;
+            next_poll = now.after(POLL_INTERVAL);
         }
         let due = scrubber.due();
         tokio::select! {
             biased; // client requests are rare and cannot starve the timer
-            Some(asked) = asked.recv() => scrubber.answer(asked),
-            () = env.sleep_until(due.min(next_look)) => {
+            Some(incoming) = incoming.recv() => scrubber.handle(incoming),
+            () = env.sleep_until(due.min(next_poll)) => {
                 if env.now() >= due {
                     scrubber.step().await;
                 }
@@ -80,7 +80,7 @@ struct Scrubber<E: Env> {
     ahead: VecDeque<Indexed>,
     /// End of the pause after a store error.
     pause: Instant,
-    keep_at: Instant,
+    checkpoint_at: Instant,
 }
 
 impl<E: Env> Scrubber<E> {
@@ -89,25 +89,25 @@ impl<E: Env> Scrubber<E> {
     }
 
     /// Samples client load and periodically saves the cursor.
-    async fn look(&mut self, now: Instant) {
+    async fn poll(&mut self, now: Instant) {
         self.budget.foreground(now, &self.context.foreground());
-        if now >= self.keep_at {
-            self.keep_at = now.after(KEEP);
-            self.keep_place().await;
+        if now >= self.checkpoint_at {
+            self.checkpoint_at = now.after(CHECKPOINT_INTERVAL);
+            self.save_cursor().await;
         }
     }
 
-    async fn keep_place(&self) {
+    async fn save_cursor(&self) {
         if let Err(error) = self.context.store.keep_scrub_place(self.machine.encode()).await {
             debug!(err = %error, "place of the scrub was not kept");
         }
     }
 
-    fn answer(&mut self, asked: Asked) {
+    fn handle(&mut self, incoming: ScrubRequest) {
         // The client may have disconnected.
-        match asked {
-            Asked::Progress(reply) => drop(reply.send(self.progress())),
-            Asked::Pass(reply) => {
+        match incoming {
+            ScrubRequest::Progress(reply) => drop(reply.send(self.progress())),
+            ScrubRequest::Pass(reply) => {
                 self.machine.hurry(self.context.env.now());
                 self.ahead.clear();
                 info!("scrub begun because somebody asked for it");
@@ -121,7 +121,7 @@ impl<E: Env> Scrubber<E> {
         if let Err(error) = self.read_next().await {
             let fault = Fault::from(error);
             debug!(err = %fault, "scrub paused");
-            self.pause = self.context.env.now().after(RETRY);
+            self.pause = self.context.env.now().after(RETRY_DELAY);
         }
     }
 
@@ -140,19 +140,19 @@ impl<E: Env> Scrubber<E> {
             // Throttled. The budget sets the next deadline.
             return Ok(());
         }
-        let is_sound = self.is_sound(next).await?;
+        let is_intact = self.is_intact(next).await?;
         self.ahead.pop_front();
         self.metrics.blocks.inc();
         self.metrics.bytes.inc_by(bytes);
-        self.metrics.corrupt_blocks.inc_by(u64::from(!is_sound));
+        self.metrics.corrupt_blocks.inc_by(u64::from(!is_intact));
         let held_bytes = store.usage().used_bytes;
-        self.machine.read(self.context.env.now(), next.cid, bytes, is_sound, held_bytes);
+        self.machine.read(self.context.env.now(), next.cid, bytes, is_intact, held_bytes);
         Ok(())
     }
 
     /// Returns whether a block matches its CID, and marks it corrupt if not. A block freed in the
     /// meantime passes.
-    async fn is_sound(&self, next: Indexed) -> Result<bool, StoreError> {
+    async fn is_intact(&self, next: Indexed) -> Result<bool, StoreError> {
         let (store, cid) = (&self.context.store, next.cid);
         if next.bytes.is_none() {
             // Already known to be corrupt. Retry the rewrite.
@@ -165,11 +165,11 @@ impl<E: Env> Scrubber<E> {
             Err(StoreError::Corrupt { .. }) => return Ok(false),
             Err(error) => return Err(error),
         };
-        let is_sound = self.context.env.compute(move || cid.matches(&bytes)).await;
-        if !is_sound {
+        let is_intact = self.context.env.compute(move || cid.matches(&bytes)).await;
+        if !is_intact {
             store.mark_corrupt(cid).await;
         }
-        Ok(is_sound)
+        Ok(is_intact)
     }
 
     async fn end_pass(&mut self) {
@@ -178,7 +178,7 @@ impl<E: Env> Scrubber<E> {
         self.machine.ended(now);
         self.metrics.passes.inc();
         info!(blocks = done.blocks, bytes = done.bytes, found = done.found, "scrub pass ended");
-        self.keep_place().await;
+        self.save_cursor().await;
     }
 
     fn progress(&self) -> ScrubProgress {
