@@ -80,8 +80,8 @@ pub(crate) async fn home<E: Env>(env: &E, entry: &Entry) -> Result<Home, Fault> 
         (Some(home), Entry::Join(ticket)) if home.cluster != ticket.cluster => Err(Fault::new(
             Kind::Conflict,
             format!(
-                "the ticket is for cluster {}, and this data directory belongs to cluster {}; give the new peer \
-                 an empty directory",
+                "the ticket is for cluster {}, but this data directory belongs to cluster {}; \
+             give the new peer an empty directory",
                 ticket.cluster, home.cluster
             ),
         )),
@@ -89,8 +89,8 @@ pub(crate) async fn home<E: Env>(env: &E, entry: &Entry) -> Result<Home, Fault> 
             Err(Fault::new(
                 Kind::Conflict,
                 format!(
-                    "this data directory was about to join cluster {}; start again with the ticket (--join TICKET), or \
-                 give it an empty directory",
+                    "this data directory has not finished joining cluster {}; restart with the ticket \
+             (--join TICKET), or use an empty directory",
                     home.cluster
                 ),
             ))
@@ -98,9 +98,9 @@ pub(crate) async fn home<E: Env>(env: &E, entry: &Entry) -> Result<Home, Fault> 
         (Some(home), _) => Ok(home),
         (None, Entry::Found(_)) if was_member(env).await? => Err(Fault::new(
             Kind::Conflict,
-            "this data directory holds blocks or knows other peers, and knows of no cluster: what lay in its metadata/ is \
-             lost; remove this peer from its cluster and let an empty directory join in its place (--join TICKET), or \
-             found another cluster in an empty one",
+            "this data directory has blocks or peer records, but its metadata/ is lost; \
+             remove this peer from its cluster and rejoin with an empty directory (--join \
+             TICKET), or create a new cluster in an empty directory",
         )),
         (None, Entry::Found(_)) => {
             let mut seed = [0; 32];
@@ -195,8 +195,10 @@ pub(crate) async fn enter<E: Env>(
             Ok(home)
         }
         (Stage::Founding, Entry::Join(_) | Entry::Stay)
-        | (Stage::Joining, Entry::Found(_) | Entry::Stay) => {
-            Err(Fault::new(Kind::Conflict, "this data directory was about to enter in another way"))
-        }
+        | (Stage::Joining, Entry::Found(_) | Entry::Stay) => Err(Fault::new(
+            Kind::Conflict,
+            "this data directory began creating or joining a cluster with different options; \
+             restart with the original options, or use an empty directory",
+        )),
     }
 }

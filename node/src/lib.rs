@@ -1,7 +1,8 @@
-//! What a Shoal peer does: the services of the daemon `shoald`, over one seam.
+//! The services and subsystems of the Shoal daemon, `shoald`.
 //!
-//! `README.md` beside this crate's manifest has the architecture and its invariants.
-//! Never: decisions. What chooses a peer, a count, an order or a time is in the crate `protocol`.
+//! [`api`] calls the subsystems ([`objects`], [`repair`], `cluster`, [`search`], [`federation`]),
+//! which use services such as [`store`], [`meta`] and [`peers`]. They reach the clock, network and
+//! disk through [`mod@env`], which the simulator replaces. Policy lives in the `protocol` crate.
 
 pub mod access;
 pub mod api;

@@ -192,8 +192,7 @@ impl<E: Env> Node<E> {
         });
         let addresses: Vec<String> = addresses.take(TICKET_ADDRESSES_MAX).collect();
         if addresses.is_empty() {
-            let detail =
-                "no address is known yet by which a new peer reaches this cluster; try again";
+            let detail = "cannot create a ticket: no peer address is known yet; try again shortly";
             return Err(Fault::new(Kind::Unavailable, detail));
         }
         let mut secret = [0; 32];

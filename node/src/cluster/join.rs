@@ -34,7 +34,7 @@ pub(crate) async fn request_join<E: Env>(
     request: &JoinRequest,
 ) -> Result<Welcome, Fault> {
     let question = request.encode();
-    let mut last = Fault::new(Kind::Unavailable, "no peer of the ticket was asked");
+    let mut last = Fault::new(Kind::Unavailable, "no peer in the ticket was contacted");
     for attempt in 0..JOIN_ATTEMPTS {
         if attempt > 0 {
             env.sleep_until(env.now().after(JOIN_RETRY_DELAY)).await;
@@ -50,7 +50,9 @@ pub(crate) async fn request_join<E: Env>(
             },
             Err(error) => {
                 let at = ticket.addresses.join(", ");
-                let detail = format!("no peer of the ticket answers ({at}): {error}");
+                let detail = format!(
+                    "cannot reach any peer in the ticket ({at}): {error}; check that one is running and reachable"
+                );
                 last = Fault::new(Kind::Unavailable, detail);
             }
         }
@@ -72,7 +74,7 @@ pub(crate) async fn serve_joins<E: Env>(
             Ok(_) => info!(peer = %from, "peer joined"),
             // Non-members can trigger this message, so it is rate-limited.
             Err(fault) if limiter.may_log(from, env.now()) => {
-                warn!(peer = %from, err = %fault, "peer not let in");
+                warn!(peer = %from, err = %fault, "join request rejected");
             }
             Err(_) => {}
         }
@@ -92,7 +94,7 @@ async fn admit<E: Env>(
         return Err(Fault::new(
             Kind::Denied,
             format!(
-                "the ticket is meant for cluster {}, and this peer is of cluster {cluster}",
+                "the ticket is for cluster {}, but this peer belongs to cluster {cluster}",
                 request.cluster
             ),
         ));
@@ -112,7 +114,7 @@ async fn admit<E: Env>(
     let op = Op::Join { secret_hash: secret_hash(&request.secret), member };
     let outcome = meta.propose(op, Actor::System, JOIN_TIMEOUT).await?;
     if !matches!(outcome, Outcome::Joined { .. }) {
-        return Err(Fault::new(Kind::Internal, "the cluster gave an answer of another kind"));
+        return Err(Fault::new(Kind::Internal, "unexpected result type for a metadata command"));
     }
     let (settings, members) = meta
         .read(Freshness::Local, |state| {

@@ -135,7 +135,7 @@ pub(crate) async fn follow_members<E: Env>(
                 known = Some(now);
             }
             Ok(_) => {}
-            Err(fault) => warn!(err = %fault, "members not read"),
+            Err(fault) => warn!(err = %fault, "cannot read the member list"),
         }
         if let Some(known) = &known {
             publish_addresses(&context, known).await;
@@ -220,7 +220,7 @@ async fn publish_addresses<E: Env>(context: &ClusterContext<E>, snapshot: &Membe
     }
     let op = Op::SetAddresses { raft_id, addresses: info.addresses.clone() };
     if let Err(fault) = context.meta.propose(op, Actor::System, TIMEOUT).await {
-        debug!(err = %fault, "addresses not told yet");
+        debug!(err = %fault, "cannot update this peer's addresses; will retry");
     }
 }
 
@@ -239,6 +239,6 @@ async fn update_topology<E: Env>(context: &ClusterContext<E>, snapshot: &MemberS
     match context.meta.propose(Op::SetTopology { base, topology }, Actor::System, TIMEOUT).await {
         Ok(_) => info!(epoch, "topology proposed"),
         // Another proposal won, or leadership changed.
-        Err(fault) => debug!(epoch, err = %fault, "topology not replaced"),
+        Err(fault) => debug!(epoch, err = %fault, "topology proposal failed"),
     }
 }

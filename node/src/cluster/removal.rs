@@ -38,8 +38,8 @@ pub(crate) async fn removal<E: Env>(
     let is_online = live(context, std::slice::from_ref(member)).contains(&member.raft_id);
     if is_online && !force && member.state != MemberState::Drained {
         let detail = format!(
-            "peer {} is there and may hold what nobody else does: drain it first (`shoal cluster drain`), or \
-             remove it with force=true (`--force`) if that may be lost",
+            "peer {} is online and may hold the only replica of some blocks: drain it first \
+             (`shoal cluster drain`), or accept the loss with force=true (`--force`)",
             member.peer
         );
         return Err(Fault::new(Kind::Conflict, detail));
@@ -55,8 +55,8 @@ pub(crate) async fn removal<E: Env>(
         if context.env.now() >= end {
             let left = voters.iter().filter(|id| live.contains(id) && **id != member.raft_id);
             let detail = format!(
-                "without peer {} only {} of {} voters would be there, and the cluster could agree on nothing: \
-                 drain it first, and bring back those that are away or remove them before it",
+                "removing peer {} would lose the quorum (only {} of {} voters would be online): \
+             drain it first, and restart or remove the offline voters",
                 member.peer,
                 left.count(),
                 voters.len()

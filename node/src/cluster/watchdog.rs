@@ -27,5 +27,5 @@ pub(crate) async fn watchdog<E: Env>(context: ClusterContext<E>, store: Store<E>
             if step.is_some() && step == seen { stalled + POLL_INTERVAL } else { Duration::ZERO };
         seen = step;
     }
-    store.give_up(format!("a write has not returned for {} s", stalled.as_secs()));
+    store.give_up(format!("a disk write has been stalled for {} s", stalled.as_secs()));
 }

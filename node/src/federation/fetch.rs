@@ -69,7 +69,8 @@ pub(crate) async fn import<E: Env>(
     let mut pieces = open((context, catalogs), root, all, &listed, Some(target)).await?;
     if !listed.is_empty() && listed.iter().all(|entry| entry.size != pieces.size()) {
         let detail = format!(
-            "{root} has {} bytes, and no cluster that lists it says so: whoever wants it all the same downloads it and uploads it here",
+            "cannot import {root}: its size of {} bytes matches no catalog entry; to keep it \
+             anyway, download it and upload it to this cluster",
             pieces.size()
         );
         return Err(Fault::new(Kind::Invalid, detail));
@@ -144,7 +145,10 @@ pub(crate) async fn fetch_block<E: Env>(
     chain: &[Cid],
 ) -> Result<Bytes, Fault> {
     let Some((root, path)) = chain.split_first() else {
-        return Err(Fault::new(Kind::Invalid, "a way begins with its root"));
+        return Err(Fault::new(
+            Kind::Invalid,
+            "the block path is empty; it must start with the root CID",
+        ));
     };
     let sources = match catalogs.cached_sources(root) {
         Some(sources) => sources,
@@ -232,10 +236,10 @@ impl<E: Env> FetchTask<E> {
                     self.supply(cid, bytes?)?;
                 }
                 () = self.context.env.sleep_until(idle_deadline), if self.ready.is_some() => {
-                    let detail = format!("nothing was read for {} s", UNREAD_MAX.as_secs());
+                    let detail = format!("download timed out: the client read nothing for {} s", UNREAD_MAX.as_secs());
                     return Err(Fault::new(Kind::Unavailable, detail));
                 }
-                else => return Err(Fault::new(Kind::Corrupt, "the content has no end")),
+                else => return Err(Fault::new(Kind::Corrupt, "the content's DAG is incomplete")),
             }
         }
     }
@@ -293,7 +297,7 @@ async fn get<E: Env>(
         if !looked_up && (exhausted || attempt > ATTEMPTS_MAX / 2) {
             looked_up = true;
             if let Err(err) = sources.find_more_providers(&context, &catalogs, root).await {
-                debug!(%root, %err, "nobody else gives it");
+                debug!(%root, %err, "no other provider found");
             }
             continue;
         }
@@ -314,7 +318,7 @@ async fn get<E: Env>(
                     return Ok(bytes);
                 }
                 context.objects.metrics.corrupt_blocks.inc();
-                debug!(%peer, %cid, "a peer of another cluster gave other bytes");
+                debug!(%peer, %cid, "remote peer sent a block that does not match its CID");
                 Answered::Wrong
             }
             Some((_, Answer::NotFound)) => {
@@ -342,9 +346,9 @@ async fn get<E: Env>(
         context.env.sleep_until(context.env.now().after(pause)).await;
     }
     let (kind, why) = if is_missing {
-        (Kind::NotFound, "it was withdrawn, or never public")
+        (Kind::NotFound, "it was withdrawn or was never public")
     } else {
-        (Kind::Unavailable, "none of its cluster's peers answers")
+        (Kind::Unavailable, "no peer of the publishing cluster responded; retry later")
     };
-    Err(Fault::new(kind, format!("block {cid} of {root}: {why}")))
+    Err(Fault::new(kind, format!("cannot fetch block {cid} of {root}: {why}")))
 }

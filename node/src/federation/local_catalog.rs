@@ -349,7 +349,7 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
                     context.env.net().gossip(head);
                 }
                 Ok(None) => {}
-                Err(err) => debug!(%err, "the overlay was not told of the catalog"),
+                Err(err) => debug!(%err, "cannot announce the catalog"),
             }
         }
         let refresh = context.env.now().after(refresh_period(catalogs.clusters()));

@@ -132,7 +132,7 @@ async fn build<E: Env>(
         outline = context.env.compute(add).await;
     }
     let bytes = context.env.compute(move || outline.encode()).await.unwrap_or_else(|err| {
-        warn!(%err, "other clusters cannot search this one's catalog");
+        warn!(%err, "cannot encode the catalog summary; remote clusters that rely on it cannot search this cluster");
         Bytes::new()
     });
     let at = context.env.now();

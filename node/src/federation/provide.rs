@@ -143,7 +143,7 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
                             Ok(RoundStep::Page) => (None, now),
                             Ok(RoundStep::Rest(until)) => (None, until),
                             Err(err) => {
-                                debug!(%err, "public roots were not read");
+                                debug!(%err, "cannot read public roots");
                                 (None, now.after(IDLE_INTERVAL))
                             }
                         };

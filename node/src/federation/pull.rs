@@ -124,15 +124,15 @@ pub(super) async fn pull<E: Env>(
         Ok(standing) => Pulled::Whole { standing, entries: held.unwrap_or(0) },
         Err(PullError::Unreached) => Pulled::Unreached,
         Err(PullError::OverQuota) => {
-            debug!(%cluster, "a catalog has more than it said");
+            debug!(%cluster, "remote catalog is larger than announced");
             Pulled::Unreached
         }
         Err(PullError::Lied(why)) => {
-            warn!(%cluster, why, "a cluster's catalog is not as it says");
+            warn!(%cluster, why, "remote cluster sent an invalid catalog");
             Pulled::Lied
         }
         Err(PullError::Failed(err)) => {
-            warn!(%cluster, %err, "a cluster's catalog was not taken in");
+            warn!(%cluster, %err, "cannot store remote catalog");
             Pulled::Unreached
         }
     };
@@ -185,7 +185,7 @@ impl<E: Env> CatalogPull<E> {
         }
         self.persist_head().await?;
         let cluster = self.pull.cluster;
-        debug!(%cluster, missing = differs.missing.len(), gone = differs.surplus.len(), "catalogs were compared");
+        debug!(%cluster, missing = differs.missing.len(), gone = differs.surplus.len(), "catalog reconciled");
         self.queue_removals(held.iter().filter(|(_, id)| differs.surplus.contains(id)));
         let missing: Vec<EntryId> = differs.missing.into_iter().collect();
         let (mut rest, mut delivered) = (&missing[..], 0);
@@ -277,7 +277,7 @@ impl<E: Env> CatalogPull<E> {
             };
             let received = Head::checked(head)?;
             if received.cluster() != self.pull.cluster {
-                return Err(PullError::Lied("it answers with another cluster's head".to_owned()));
+                return Err(PullError::Lied("response contains another cluster's head".to_owned()));
             }
             if received.standing >= self.pull.standing || self.context.bugs.has(Bug::BelieveLagging)
             {
@@ -313,7 +313,7 @@ impl<E: Env> CatalogPull<E> {
                 let at = requested.get(&id).copied();
                 if at.is_none() || at <= last {
                     return Err(PullError::Lied(
-                        "it tells of entries that nobody asked for".to_owned(),
+                        "response contains entries that were not requested".to_owned(),
                     ));
                 }
                 last = at;

@@ -90,7 +90,7 @@ pub(crate) async fn run_registry<E: Env>(
         index,
     };
     if let Err(err) = registry.open().await {
-        warn!(%err, "what was known of other clusters cannot be read: it is learned anew");
+        warn!(%err, "cannot load the catalog registry; remote clusters will be rediscovered");
     }
     registry.run(gossip, &mut inbox).await;
 }
@@ -187,7 +187,7 @@ impl<E: Env> CatalogRegistry<E> {
                     if self.flush_at.is_some_and(|at| at <= self.context.env.now()) {
                         self.flush_at = None;
                         if let Err(err) = self.flush().await {
-                            warn!(%err, "what is known of other clusters was not written");
+                            warn!(%err, "cannot save the catalog registry");
                         }
                     }
                 }
@@ -211,7 +211,7 @@ impl<E: Env> CatalogRegistry<E> {
             }
             let gone = self.book.give_way(now, self.context.env.wall());
             if !gone.is_empty() {
-                info!(clusters = gone.len(), "catalogs that have no room any more are let go of");
+                info!(clusters = gone.len(), "evicting catalogs to stay within the quota");
                 self.to_evict.extend(gone);
                 self.schedule_flush();
                 continue;
@@ -288,7 +288,7 @@ impl<E: Env> CatalogRegistry<E> {
                     Verdict::Keep
                 }
                 Heard::Refused(err) => {
-                    debug!(peer = %from, %err, "gossip that is no head");
+                    debug!(peer = %from, %err, "invalid catalog head in gossip");
                     self.context.metrics.heads_refused.inc();
                     Verdict::Blame
                 }
@@ -324,7 +324,7 @@ impl<E: Env> CatalogRegistry<E> {
         self.spawn("catalog.forget", async move {
             let changes = gone.into_iter().map(IndexChange::RemoveCluster).collect();
             if let Err(err) = write(&context, &index, &write_lock, changes).await {
-                warn!(%err, "entries of forgotten clusters stay until the next start");
+                warn!(%err, "cannot remove entries of evicted clusters; will retry at the next startup");
             }
             RegistryEvent::Evicted
         });
@@ -333,7 +333,7 @@ impl<E: Env> CatalogRegistry<E> {
     fn hear(&mut self, head: &Bytes) -> Heard {
         let heard = self.book.hear(self.context.env.now(), self.context.env.wall(), head);
         if let Heard::New(cluster) = &heard {
-            debug!(%cluster, "a cluster was heard of");
+            debug!(%cluster, "new catalog head received");
         }
         self.on_head();
         heard
@@ -362,7 +362,7 @@ impl<E: Env> CatalogRegistry<E> {
         if let Some(head) = head {
             self.learn(&head);
         }
-        debug!(%cluster, ?pulled, "a catalog was pulled");
+        debug!(%cluster, ?pulled, "catalog pull finished");
         let now = (self.context.env.now(), self.context.env.wall());
         self.book.pulled(now, cluster, pulled, (held, taken));
         // Persist now, because the index already holds this version.
@@ -440,7 +440,7 @@ impl<E: Env> CatalogRegistry<E> {
                 }
                 None => {
                     batch.delete(Map::Catalogs, key);
-                    info!(%cluster, "a cluster is forgotten for others");
+                    info!(%cluster, "cluster evicted from the catalog registry");
                     self.to_evict.push(cluster);
                 }
             }

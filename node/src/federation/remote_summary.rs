@@ -75,7 +75,7 @@ async fn fetch<E: Env>(
         };
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
         if bytes > SUMMARY_BYTES_MAX || part.len() > bytes.saturating_sub(all.len()) {
-            warn!(%cluster, bytes, "the summary of a catalog is longer than it may be");
+            warn!(%cluster, bytes, "catalog summary exceeds its size limit");
             return Some(Pulled::Lied);
         }
         if of.is_some_and(|of| of != (standing, length)) || part.is_empty() {
@@ -89,7 +89,7 @@ async fn fetch<E: Env>(
         }
         of = Some((standing, length));
         if !catalogs.summaries().expect(cluster, bytes, context.env.now()) {
-            info!(%cluster, bytes, "there is no room for the summary of a catalog");
+            info!(%cluster, bytes, "catalog summary does not fit in the summary cache");
             return Some(Pulled::Crowded);
         }
         all.extend_from_slice(&part);
@@ -97,7 +97,7 @@ async fn fetch<E: Env>(
             let all = all.freeze();
             return match context.env.compute(move || Summary::decode(all)).await {
                 Ok(summary) => {
-                    debug!(%cluster, bytes, names = summary.names(), "a summary was fetched");
+                    debug!(%cluster, bytes, names = summary.names(), "catalog summary fetched");
                     let is_kept = catalogs.summaries().keep(cluster, summary, context.env.now());
                     let summed = Pulled::Summed { standing, bytes: length };
                     Some(if is_kept { summed } else { Pulled::Crowded })
@@ -105,7 +105,7 @@ async fn fetch<E: Env>(
                 // A newer format is not misbehaviour.
                 Err(FormatError::Version { .. }) => Some(Pulled::Crowded),
                 Err(err) => {
-                    warn!(%cluster, %err, "the summary of a catalog cannot be read");
+                    warn!(%cluster, %err, "cannot decode catalog summary");
                     Some(Pulled::Lied)
                 }
             };

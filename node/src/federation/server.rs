@@ -75,12 +75,12 @@ pub(crate) async fn serve<E: Env>(
                     result.await
                 }
                 Err(err) => {
-                    debug!(peer = %from, %err, "a question of another cluster that cannot be read");
+                    debug!(peer = %from, %err, "cannot decode request from remote cluster");
                     return;
                 }
             };
             let result = result.unwrap_or_else(|err| {
-                debug!(peer = %from, %err, "a question of another cluster was not answered");
+                debug!(peer = %from, %err, "request from remote cluster failed");
                 Answer::Busy { retry_after_ms: BUSY_MS }
             });
             if let Ok(bytes) = result.encode() {

@@ -171,8 +171,9 @@ async fn find_providers<E: Env>(
 ) -> Result<(), Fault> {
     let now = context.env.now();
     let not_found = || {
-        let detail =
-            format!("nobody here holds {root}, and nobody who can be found has made it public");
+        let detail = format!(
+            "content {root} was not found in this cluster, and no reachable cluster publishes it"
+        );
         Fault::new(Kind::NotFound, detail)
     };
     // A lookup needs at least one known remote peer.
@@ -181,7 +182,12 @@ async fn find_providers<E: Env>(
         return Err(not_found());
     }
     let Ok(permit) = Arc::clone(&catalogs.lookups).try_acquire_owned() else {
-        let busy = || Fault::busy("too many contents are looked for at this peer", LOOKUP_INTERVAL);
+        let busy = || {
+            Fault::busy(
+                "too many provider lookups are running on this peer; retry later",
+                LOOKUP_INTERVAL,
+            )
+        };
         return if is_needed { Err(busy()) } else { Ok(()) };
     };
     let mut found = context.env.net().providers(ProviderKey::of(&root));

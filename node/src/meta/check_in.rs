@@ -111,7 +111,7 @@ impl<E: Env> CheckIn<E> {
         let mut remembered = BTreeMap::new();
         for (key, value) in others {
             let id = key.strip_prefix(OTHERS).and_then(|id| id.try_into().ok());
-            let id = id.ok_or_else(|| corrupt(&"a mark is nobody's"))?;
+            let id = id.ok_or_else(|| corrupt(&"incarnation record has an invalid Raft ID"))?;
             let mark = decode::<Mark>("mark", &value).map_err(|error| corrupt(&error))?;
             remembered.insert(u64::from_be_bytes(id), mark);
         }
@@ -155,7 +155,10 @@ impl<E: Env> CheckIn<E> {
         patience: Duration,
     ) -> Result<(), Fault> {
         if self.inner.failure.get().is_some() {
-            return Err(Fault::new(Kind::Unavailable, "this peer takes part no more"));
+            return Err(Fault::new(
+                Kind::Unavailable,
+                "this peer has stopped participating in consensus",
+            ));
         }
         if self.lock().noted.get(&raft_id).is_some_and(|number| *number >= self.inner.start) {
             return Ok(());
@@ -173,7 +176,7 @@ impl<E: Env> CheckIn<E> {
         } else if answer == Answer::Noted {
             None
         } else {
-            let detail = format!("peer {peer} did not note this peer's mark: {answer:?}");
+            let detail = format!("peer {peer} did not record this peer's incarnation: {answer:?}");
             return Err(Fault::new(Kind::Unavailable, detail));
         };
         let mut state = self.lock();
@@ -216,7 +219,7 @@ impl<E: Env> CheckIn<E> {
         if remembered.is_none() && self.lock().remembered.len() >= META_MARKS_MAX {
             gone.extend(self.lock().remembered.keys().copied().filter(|id| !is_seated(*id)));
             if gone.is_empty() {
-                return Err(Fault::new(Kind::Busy, "this peer remembers too many others"));
+                return Err(Fault::new(Kind::Busy, "this peer's incarnation table is full"));
             }
         }
         gone.iter().for_each(|id| batch.delete(Map::RaftState, key_of(*id)));
@@ -233,11 +236,12 @@ impl<E: Env> CheckIn<E> {
     /// Returns why a mark was not written; a device that failed stops the peer.
     fn unwritten(&self, error: &DiskError) -> Fault {
         match error {
-            DiskError::Full | DiskError::Closed => {
-                Fault::new(Kind::Unavailable, format!("a mark cannot be written: {error}"))
-            }
+            DiskError::Full | DiskError::Closed => Fault::new(
+                Kind::Unavailable,
+                format!("cannot write an incarnation record: {error}"),
+            ),
             DiskError::Failed { .. } | DiskError::Corrupt { .. } | DiskError::Missing { .. } => {
-                self.inner.failure.set(format!("the marks cannot be written: {error}"));
+                self.inner.failure.set(format!("cannot write incarnation records: {error}"));
                 failed(error)
             }
         }
@@ -276,7 +280,7 @@ impl<E: Env> Meta<E> {
                 biased; // what is there beats a deadline that has just passed
                 _ = watch.next() => {}
                 () = self.env().sleep_until(end) => {
-                    let detail = "this peer has not checked in with enough others yet";
+                    let detail = "this peer has not reached enough members to finish its rollback check; retry later";
                     return Err(Fault::new(Kind::Unavailable, detail));
                 }
             }
@@ -311,7 +315,7 @@ impl<E: Env> Meta<E> {
         let is_everybody = voters.iter().flatten().all(|id| *id == own || noted.contains(id));
         let has_waited = self.env().now().since(check_in.inner.began) >= OTHERS_PATIENCE;
         if is_known && (is_everybody || has_waited && is_enough(&voters, own, &noted)) {
-            info!(voters = noted.len(), "checked in");
+            info!(voters = noted.len(), "rollback check passed");
             self.take_part();
         }
     }
@@ -338,7 +342,7 @@ impl<E: Env> Meta<E> {
             if takes_part && self.env().now() >= renewal {
                 renewal = self.env().now().after(self.settings().mark_pause);
                 if let Err(fault) = check_in.renew().await {
-                    debug!(err = %fault, "no mark drawn");
+                    debug!(err = %fault, "cannot create a new incarnation");
                 }
                 continue;
             }
@@ -350,7 +354,7 @@ impl<E: Env> Meta<E> {
                     Some((raft_id, outcome)) = answers.next() => {
                         asked.remove(&raft_id);
                         if let Err(fault) = outcome {
-                            debug!(err = %fault, "mark not noted");
+                            debug!(err = %fault, "incarnation not recorded");
                         }
                         self.take_part_if_enough();
                     }
@@ -391,9 +395,9 @@ fn key_of(raft_id: u64) -> Bytes {
 /// Returns why a peer takes part no more whose directory is an older copy, and what its owner does then.
 fn outdated(remembering: PeerId) -> String {
     format!(
-        "this data directory is an older copy of what this peer had: peer {remembering} remembers what came after \
-             it, so that votes and acknowledgements are forgotten here, and this peer takes part no more; remove it from \
-             its cluster (shoal cluster remove, at another peer), move the directory away, and let an empty one join by a \
-             new ticket"
+        "this data directory is an older copy of this peer's state: peer {remembering} \
+             has seen a newer one, so votes and acknowledged writes may be missing and this \
+             peer cannot rejoin; remove it (run `shoal cluster remove` against another peer), \
+             move the directory aside, and join with an empty directory and a new ticket"
     )
 }

@@ -70,7 +70,7 @@ async fn keep_members<E: Env>(meta: Meta<E>) {
             Ok(true) => continue,
             Ok(false) => {}
             // Another change was quicker, or this peer does not lead any more: the next round sees.
-            Err(fault) => debug!(err = %fault, "members were not changed"),
+            Err(fault) => debug!(err = %fault, "Raft membership change failed"),
         }
         meta.env().sleep_until(meta.env().now().after(ROUND)).await;
     }
@@ -96,7 +96,7 @@ async fn step<E: Env>(
     }
     let seated: BTreeSet<u64> = status.members.iter().map(|seat| seat.raft_id.0).collect();
     if let Some(new) = members.iter().find(|member| !seated.contains(&member.raft_id)) {
-        info!(raft_id = %RaftId(new.raft_id), peer = %new.peer, "member learns");
+        info!(raft_id = %RaftId(new.raft_id), peer = %new.peer, "adding Raft learner");
         meta.add_learner(RaftId(new.raft_id), new.peer).await?;
         return Ok(true);
     }
@@ -105,7 +105,7 @@ async fn step<E: Env>(
         !seat.is_voter && !wanted.contains_key(&seat.raft_id.0) && seat.raft_id != status.raft_id
     });
     if let Some(gone) = gone {
-        info!(raft_id = %gone.raft_id, "member left");
+        info!(raft_id = %gone.raft_id, "removing Raft member");
         meta.remove_node(gone.raft_id, status.membership).await?;
         return Ok(true);
     }
@@ -121,7 +121,7 @@ async fn step<E: Env>(
         return Ok(false);
     }
     let after: BTreeSet<RaftId> = change.applied(&voters).into_iter().map(RaftId).collect();
-    info!(?change, "voters change");
+    info!(?change, "changing Raft voters");
     meta.change_voters(&after, status.membership).await?;
     Ok(true)
 }

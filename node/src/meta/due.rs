@@ -33,10 +33,10 @@ pub(super) async fn purge<E: Env>(meta: Meta<E>) {
                     // There may be more right away.
                     Ok(_) if count == PURGE_ENTRIES_MAX => continue,
                     Ok(_) => {}
-                    Err(fault) => debug!(err = %fault, "what is due was not purged"),
+                    Err(fault) => debug!(err = %fault, "cannot purge expired metadata"),
                 }
             }
-            Err(fault) => debug!(err = %fault, "what is due was not read"),
+            Err(fault) => debug!(err = %fault, "cannot read expired metadata"),
         }
         meta.env().sleep_until(meta.env().now().after(ROUND)).await;
     }

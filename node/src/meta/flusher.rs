@@ -154,7 +154,7 @@ async fn run<E: Env>(
         if let Err(error) = &outcome
             && !matches!(error, DiskError::Closed)
         {
-            failure.set(format!("the Raft log cannot be written: {error}"));
+            failure.set(format!("cannot write the Raft log: {error}"));
         }
         for job in group {
             let result = match &outcome {
@@ -200,7 +200,7 @@ pub(super) async fn write_when_there_is_room<E: Env>(
 /// Waits until a full disk is worth another try. Says so at the first, and every minute: the log may be on that disk.
 pub(super) async fn wait_for_room<E: Env>(env: &E, tries: &mut u32) {
     if tries.is_multiple_of(TRIES_PER_LINE) {
-        warn!("disk is full: metadata waits for room");
+        warn!("disk is full: metadata writes are paused until space is freed");
     }
     *tries = tries.wrapping_add(1);
     env.sleep_until(env.now().after(FULL_PAUSE)).await;

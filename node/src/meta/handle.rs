@@ -145,7 +145,7 @@ impl<E: Env> Meta<E> {
         if meta.settings().controller {
             controller::start(&meta);
         }
-        info!(raft_id = %meta.raft_id(), "agreement started");
+        info!(raft_id = %meta.raft_id(), "Raft started");
         Ok(meta)
     }
 
@@ -176,7 +176,7 @@ impl<E: Env> Meta<E> {
         if self.is_initialised() {
             let voters = self.status().voters();
             if voters.len() != 1 || !voters.contains(&self.raft_id()) {
-                let detail = "this data directory is part of a cluster already";
+                let detail = "this data directory already belongs to a cluster";
                 return Err(Fault::new(Kind::Conflict, detail));
             }
         } else {
@@ -263,7 +263,7 @@ impl<E: Env> Meta<E> {
             self.hand_over(&status).await;
         }
         if let Err(error) = self.on_host(self.raft().shutdown()).await {
-            warn!(err = %error, "agreement ended badly");
+            warn!(err = %error, "Raft did not shut down cleanly");
         }
     }
 
@@ -430,5 +430,5 @@ pub(crate) fn forget_identity() -> Batch {
 }
 
 fn unreadable(error: impl ToString) -> Fault {
-    Fault::new(Kind::Internal, format!("the metadata cannot be opened: {}", error.to_string()))
+    Fault::new(Kind::Internal, format!("cannot open the metadata: {}", error.to_string()))
 }

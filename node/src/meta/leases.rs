@@ -113,7 +113,7 @@ async fn load<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) -> bool {
         let page: Vec<Lease> = match page.await {
             Ok(page) => page,
             Err(fault) => {
-                debug!(err = %fault, "leases were not read");
+                debug!(err = %fault, "cannot read leases");
                 return false;
             }
         };
@@ -153,7 +153,7 @@ async fn propose<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) {
                 }
             }
             Err(fault) => {
-                debug!(lease = %id, err = %fault, "lease was not ended");
+                debug!(lease = %id, err = %fault, "cannot expire lease");
                 let again = meta.env().now().after(RETRY);
                 countdowns.set(id, renewals, again);
             }

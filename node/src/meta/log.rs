@@ -261,7 +261,7 @@ impl<E: Env> Log<E> {
         match gap {
             None => Ok(entries),
             Some(pair) => {
-                Err(corrupt(format!("the log has a hole after entry {}", pair[0].log_id)))
+                Err(corrupt(format!("the Raft log has a gap after entry {}", pair[0].log_id)))
             }
         }
     }
@@ -305,7 +305,7 @@ impl<E: Env> Log<E> {
                 // A purge or truncation was quicker than the disk: the next round sees it.
                 Some(_) | None if self.has_lost(next, begun) => {}
                 Some(_) | None => {
-                    return Err(corrupt(format!("entry {next} is missing in the log")));
+                    return Err(corrupt(format!("entry {next} is missing from the Raft log")));
                 }
             }
         }

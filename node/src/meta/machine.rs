@@ -264,7 +264,7 @@ fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
         let answer = match content {
             Content::Blank | Content::Configuration(_) => Bytes::new(),
             Content::Command(bytes) => {
-                let stop = |error: String| format!("entry {} cannot be applied: {error}", at.index);
+                let stop = |error: String| format!("cannot apply log entry {}: {error}", at.index);
                 let command = Command::decode(&bytes).map_err(|error| stop(error.to_string()))?;
                 let outcome = apply(&mut draft, at.index, &command);
                 let answer = outcome.map_err(|error| stop(error.to_string()))?;
@@ -327,14 +327,14 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
                     generation
                 }
                 Contents::Elsewhere => {
-                    let detail = "a snapshot without contents cannot be installed".to_owned();
+                    let detail = "cannot install an empty snapshot".to_owned();
                     return Err(DiskError::Failed { detail });
                 }
             };
             self.take_over(meta, generation).await
         };
         installed.await.map_err(|error| {
-            self.failure.set(format!("a snapshot cannot be installed: {error}"));
+            self.failure.set(format!("cannot install snapshot: {error}"));
             io_error(error)
         })
     }
@@ -362,7 +362,7 @@ impl<E: Env> RaftSnapshotBuilder<Types> for Built<E> {
     type SnapshotData = Contents<E>;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot<E>, io::Error> {
-        let taken = Err(io::Error::other("a snapshot is built once"));
+        let taken = Err(io::Error::other("the snapshot has already been built"));
         let meta = std::mem::replace(&mut self.meta, taken)?;
         Ok(Snapshot { meta, snapshot: Contents::Elsewhere })
     }

@@ -34,7 +34,7 @@ impl<E: Env> Meta<E> {
         else {
             return Err(Fault::new(
                 Kind::Unavailable,
-                format!("peer {peer} gave no list of members"),
+                format!("peer {peer} did not return a member list"),
             ));
         };
         Ok(seats.into_iter().map(|(id, key)| (RaftId(id), PeerId::from_public_key(key))).collect())
@@ -70,7 +70,7 @@ impl<E: Env> Meta<E> {
     /// As [`Meta::change_voters`]; [`Kind::Invalid`] when it votes.
     pub async fn remove_node(&self, raft_id: RaftId, expected: MembershipAt) -> Changed {
         if self.status().voters().contains(&raft_id) {
-            let detail = format!("member {raft_id} votes: take its vote first");
+            let detail = format!("member {raft_id} is a voter; demote it first");
             return Err(Fault::new(Kind::Invalid, detail));
         }
         let gone = BTreeSet::from([raft_id.0]);
@@ -95,7 +95,7 @@ impl<E: Env> Meta<E> {
         if self.status().is_joint {
             self.finish_joint().await?;
             if expected.is_some() {
-                let detail = "an earlier change of the members was finished first";
+                let detail = "an earlier membership change had to finish first; retry";
                 return Err(Fault::new(Kind::Conflict, detail));
             }
         }
@@ -121,17 +121,17 @@ impl<E: Env> Meta<E> {
 }
 
 fn fault(error: &RaftError<Types, ClientWriteError<Types>>) -> Fault {
-    let text = |what: &dyn std::fmt::Display| format!("the members were not changed: {what}");
+    let text = |what: &dyn std::fmt::Display| format!("membership change failed: {what}");
     match error {
         RaftError::Fatal(fatal) => failed(fatal),
         RaftError::APIError(error) => match error {
             ClientWriteError::ForwardToLeader(_) => Fault::new(
                 Kind::Unavailable,
-                "this peer does not lead: the members are as they were",
+                "this peer is not the leader; membership is unchanged",
             ),
             ClientWriteError::LogEntryDiscarded(_) => Fault::new(
                 Kind::Unavailable,
-                "the leader changed: whether the members were changed is unknown",
+                "the leader changed; the outcome of the membership change is unknown",
             ),
             ClientWriteError::PreconditionFailed(_) => Fault::new(Kind::Conflict, text(error)),
             ClientWriteError::ChangeMembershipError(change) => {

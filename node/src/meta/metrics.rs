@@ -66,45 +66,53 @@ impl MetaMetrics {
     /// Adds these metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("meta");
-        registry.register("term", "Current term of Raft", self.term.clone());
-        registry.register("applied_entries", "Entries of the log applied", self.applied.clone());
-        registry.register("is_leader", "Whether this peer leads", self.is_leader.clone());
-        registry.register("leader_changes", "Leaders seen", self.leader_changes.clone());
-        registry.register("proposals", "Commands proposed here", self.proposals.clone());
+        registry.register("term", "Current Raft term", self.term.clone());
+        registry.register(
+            "applied_entries",
+            "Position up to which the Raft log is applied",
+            self.applied.clone(),
+        );
+        registry.register(
+            "is_leader",
+            "1 if this peer is the Raft leader, otherwise 0",
+            self.is_leader.clone(),
+        );
+        registry.register("leader_changes", "Leader changes observed", self.leader_changes.clone());
+        registry.register(
+            "proposals",
+            "Commands proposed through this peer",
+            self.proposals.clone(),
+        );
         registry.register(
             "proposals_forwarded",
-            "Attempts to have another peer propose",
+            "Attempts to forward a proposal to the leader",
             self.proposals_forwarded.clone(),
         );
         registry.register(
             "proposals_in_doubt",
-            "Commands given up with an unknown outcome",
+            "Proposals that ended with an unknown outcome",
             self.proposals_in_doubt.clone(),
         );
-        registry.register(
-            "proposal_seconds",
-            "Time from a proposal to its answer",
-            self.proposal_seconds.clone(),
-        );
-        registry.register("reads_latest", "Reads of the latest state", self.reads_latest.clone());
+        registry.register("proposal_seconds", "Proposal latency", self.proposal_seconds.clone());
+        registry.register("reads_latest", "Linearizable reads", self.reads_latest.clone());
         registry.register(
             "read_indexes",
-            "Questions to a quorum for reads",
+            "Read-index requests sent to a quorum",
             self.read_indexes.clone(),
         );
         registry.register(
             "applied_entries_counted",
-            "Entries applied since the start",
+            "Log entries applied since startup",
             self.entries_applied.clone(),
         );
         registry.register(
             "snapshots_installed",
-            "Snapshots taken over from other peers",
+            "Snapshots installed from other peers",
             self.snapshots_installed.clone(),
         );
         registry.register(
             "messages_refused",
-            "Messages for another directory or cluster, or from somebody else",
+            "Raft messages rejected for a wrong cluster, recipient or sender",
             self.messages_refused.clone(),
         );
     }

@@ -58,7 +58,7 @@ impl<E: Env> Post<E> {
     ) -> Result<Answer, Fault> {
         let Identity { raft_id: from, cluster } = self.identity;
         let internal = |error: FormatError| {
-            Fault::new(Kind::Internal, format!("a message of the agreement: {error}"))
+            Fault::new(Kind::Internal, format!("invalid Raft message: {error}"))
         };
         let body = seal("letter", &Letter { cluster, from, to, ask }).map_err(internal)?;
         let request = Request::Meta { body };
@@ -72,7 +72,7 @@ impl<E: Env> Post<E> {
             | Reply::Inventory { .. }
             | Reply::RepairStatus { .. } => Err(Fault::new(
                 Kind::Internal,
-                format!("peer {peer} answered another question than was asked"),
+                format!("peer {peer} sent a response that does not match the request"),
             )),
         }
     }
@@ -118,7 +118,7 @@ impl<E: Env> Line<E> {
         let answer = self.post.ask(self.target, self.peer, ask, patience).await;
         match answer {
             Ok(Answer::Misdelivered) => {
-                let text = format!("peer {} is not member {} any more", self.peer, self.target);
+                let text = format!("peer {} is no longer Raft member {}", self.peer, self.target);
                 Err(RPCError::Unreachable(Unreachable::from_string(text)))
             }
             Ok(answer) => Ok(answer),
@@ -168,7 +168,7 @@ impl<E: Env> Line<E> {
                 return Err(unexpected().into());
             };
             if !is_kept {
-                return Err(broken("another transfer took its place"));
+                return Err(broken("superseded by another snapshot transfer"));
             }
             number += 1;
         }
@@ -182,13 +182,13 @@ impl<E: Env> Line<E> {
         let Answer::Finished(ballot) = self.ask(ask, FINISH_PATIENCE).await? else {
             return Err(unexpected().into());
         };
-        let ballot = ballot.ok_or_else(|| broken("the receiver misses pages"))?;
+        let ballot = ballot.ok_or_else(|| broken("the receiver is missing snapshot pages"))?;
         Ok(SnapshotResponse::new(convert::vote(ballot)))
     }
 }
 
 fn unexpected() -> RPCError<Types> {
-    RPCError::Unreachable(Unreachable::from_string("the answer is to another question"))
+    RPCError::Unreachable(Unreachable::from_string("the response does not match the request"))
 }
 
 fn broken(detail: impl ToString) -> StreamingError<Types> {
@@ -205,7 +205,9 @@ impl<E: Env> RaftNetworkV2<Types> for Line<E> {
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let ballot = convert::ballot(request.vote);
         if self.quiet.is_kept_in(ballot.term) {
-            return Err(RPCError::Unreachable(Unreachable::from_string("this leader keeps quiet")));
+            return Err(RPCError::Unreachable(Unreachable::from_string(
+                "this leader has paused replication",
+            )));
         }
         let patience = if request.entries.is_empty() { option.hard_ttl() } else { APPEND_PATIENCE };
         let ask = Ask::Append {

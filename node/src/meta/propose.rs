@@ -65,7 +65,7 @@ impl<E: Env> Meta<E> {
             answer = self.attempts(bytes, end) => answer,
             reason = self.failure().wait() => {
                 // Others may have carried it out all the same.
-                let detail = format!("{}: whether this was done is unknown", failed(reason.detail).detail);
+                let detail = format!("{}: the outcome is unknown", failed(reason.detail).detail);
                 return Err(Fault::new(Kind::Unavailable, detail));
             }
         };
@@ -73,7 +73,10 @@ impl<E: Env> Meta<E> {
         self.metrics().proposal_seconds.observe(took.as_secs_f64());
         match decode_answer(&answer?) {
             Ok(answer) => answer.map_err(Fault::from),
-            Err(error) => Err(Fault::new(Kind::Internal, format!("the answer: {error}"))),
+            Err(error) => Err(Fault::new(
+                Kind::Internal,
+                format!("cannot decode the command result: {error}"),
+            )),
         }
     }
 
@@ -84,9 +87,9 @@ impl<E: Env> Meta<E> {
                 self.metrics().proposals_in_doubt.inc();
             }
             let detail = if is_in_doubt {
-                "no leader answered in time: whether this was done is unknown"
+                "timed out waiting for the leader: the outcome is unknown"
             } else {
-                "no leader was found in time: nothing was done"
+                "no leader was found before the timeout: nothing was changed"
             };
             Fault::new(Kind::Unavailable, detail)
         };

@@ -79,7 +79,7 @@ impl<E: Env> Meta<E> {
                 caught_up = self.catch_up(freshness) => caught_up?,
                 reason = self.failure().wait() => return Err(failed(reason.detail)),
                 () = self.env().sleep_until(end) => {
-                    return Err(Fault::new(Kind::Unavailable, "no leader answered in time"));
+                    return Err(Fault::new(Kind::Unavailable, "timed out waiting for the leader"));
                 }
             }
         }
@@ -177,7 +177,7 @@ impl<E: Env> Meta<E> {
                 | Answer::Outdated(_) => {}
             }
             if self.env().now() >= end {
-                return Err(Fault::new(Kind::Unavailable, "no leader answered in time"));
+                return Err(Fault::new(Kind::Unavailable, "timed out waiting for the leader"));
             }
             let resume = self.env().now().after(pause);
             pause = (2 * pause).min(PAUSE_MAX);

@@ -176,12 +176,12 @@ impl TryRng for MetaChance {
 
 /// The task went away without a result: the machine stops.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the task ended with its machine")]
+#[error("the task was cancelled at shutdown")]
 pub(super) struct TaskEnded;
 
 /// The time was up.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the time is up")]
+#[error("timed out")]
 pub(super) struct Elapsed;
 
 /// What a task will have returned.

@@ -152,6 +152,6 @@ fn malformed(error: FormatError) -> Fault {
 
 /// Returns the failure of this peer's own agreement.
 pub(super) fn failed(error: impl ToString) -> Fault {
-    let detail = format!("this peer's agreement has failed: {}", error.to_string());
+    let detail = format!("Raft has failed on this peer: {}", error.to_string());
     Fault::new(Kind::Internal, detail)
 }

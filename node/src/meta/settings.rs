@@ -160,7 +160,7 @@ impl MetaSettings {
             ..Config::default()
         };
         let config = config.validate().map_err(|error| {
-            Fault::new(Kind::Invalid, format!("the times of elections do not fit: {error}"))
+            Fault::new(Kind::Invalid, format!("invalid election timeouts: {error}"))
         })?;
         Ok(Arc::new(config))
     }

@@ -1,6 +1,4 @@
-//! How a peer comes up: its services, started in order and wired to each other.
-//!
-//! The only place that knows every service. Never: answers anybody.
+//! Peer startup: starts the services in order, then each subsystem's background tasks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,15 +29,15 @@ use crate::sessions::Sessions;
 use crate::store::{self, Store};
 use crate::work::{self, Work};
 
-/// How often a peer tells how much it holds. Others use it for display only.
+/// How often a peer gossips its disk usage. Other peers only display it.
 const USAGE_INTERVAL: Duration = Duration::from_secs(2);
 
 impl<E: Env> Node<E> {
-    /// Starts a peer and returns when its store has recovered, it is a member of its cluster, and it answers
-    /// others.
+    /// Starts a peer and returns once it has recovered its store, joined its cluster and begun
+    /// serving requests.
     ///
     /// # Errors
-    /// Why the store cannot be opened, or the cluster's refusal to let it in.
+    /// Fails if the store cannot be opened or the cluster rejects the peer.
     pub async fn start(env: E, settings: NodeSettings) -> Result<Self, Fault> {
         let home = entry::home(&env, &settings.entry).await?;
         let cluster = home.cluster;
@@ -51,9 +49,9 @@ impl<E: Env> Node<E> {
         let (heal, heal_inbox) = Heal::new();
         let (work, work_inbox, tasks) = Work::new();
         let (scrub, scrub_inbox) = Scrub::new();
-        let asked = (heal.clone(), scrub.clone());
+        let handles = (heal.clone(), scrub.clone());
         let handler =
-            PeerHandler::new(env.clone(), store.clone(), meta.clone(), asked, work.clone());
+            PeerHandler::new(env.clone(), store.clone(), meta.clone(), handles, work.clone());
         let (notices, gossip) = mpsc::channel(INBOX_FRAMES_MAX);
         for class in Class::ALL {
             let inbox = env.net().take_inbox(class).ok_or_else(taken)?;
@@ -115,7 +113,7 @@ impl<E: Env> Node<E> {
         Ok(node)
     }
 
-    /// Starts what goes on for as long as the peer runs.
+    /// Starts the membership, lock, garbage collection, drain and indexing tasks.
     fn start_background(&self, first: BTreeSet<PeerId>) -> Result<(), Fault> {
         let Subsystems { objects, repair, cluster, search, .. } = &*self.subsystems;
         let (env, meta) = (self.env(), self.meta());
@@ -130,13 +128,13 @@ impl<E: Env> Node<E> {
         Ok(())
     }
 
-    /// Starts what tells other clusters of this one, and knows of them.
+    /// Starts the tasks that exchange catalogs with remote clusters.
     fn start_federation(&self, federation: Option<Federation>) -> Result<(), Fault> {
         let context = &self.subsystems.federation;
         let (env, net) = (&context.env, context.env.net());
         let requests = net.take_guests(GuestProtocol::Overlay).ok_or_else(taken)?;
         let gossip = net.take_gossip().ok_or_else(taken)?;
-        // What nobody takes is refused.
+        // With federation off, dropping the receivers rejects remote requests.
         let Some(Federation { quota, .. }) = federation else { return Ok(()) };
         let limits = BookLimits {
             own: self.cluster,
@@ -158,7 +156,7 @@ impl<E: Env> Node<E> {
         Ok(())
     }
 
-    /// Starts what looks for rot, and what writes corrupt copies anew.
+    /// Starts the scrub and the task that rewrites corrupt replicas.
     fn start_scrub(&self, settings: ScrubSettings, inbox: ScrubInbox) -> Result<(), Fault> {
         let context = &self.subsystems.repair;
         let corrupt = context.store.take_corrupt().ok_or_else(taken)?;
@@ -169,7 +167,7 @@ impl<E: Env> Node<E> {
         Ok(())
     }
 
-    /// Starts the queue of work, and what works it off.
+    /// Starts the job queue and its executor.
     fn start_work(
         &self,
         settings: WorkSettings,
@@ -185,7 +183,7 @@ impl<E: Env> Node<E> {
 }
 
 fn taken() -> Fault {
-    Fault::new(Kind::Internal, "another peer runs over this network already")
+    Fault::new(Kind::Internal, "this network driver is already in use by another peer")
 }
 
 async fn report_usage<E: Env>(env: E, store: Store<E>, peers: Peers) {

@@ -120,7 +120,7 @@ impl<E: Env> ObjectContext<E> {
                 return Ok(placed != before);
             }
             if self.env.now() >= end {
-                let detail = "this peer has not caught up with its cluster yet: ask another one, or again soon";
+                let detail = "this peer has not caught up with its cluster yet; retry shortly or use another peer";
                 return Err(Fault::new(Kind::Unavailable, detail));
             }
             // After the first read, the local state is fresh enough.
@@ -145,7 +145,9 @@ impl<E: Env> ObjectContext<E> {
     pub(crate) fn admit(&self) -> Result<tokio::sync::OwnedSemaphorePermit, Fault> {
         Arc::clone(&self.state.transfers).try_acquire_owned().map_err(|_| {
             Fault::busy(
-                format!("{TRANSFERS_MAX} transfers are under way through this peer"),
+                format!(
+                    "this peer is at its limit of {TRANSFERS_MAX} concurrent transfers; retry later"
+                ),
                 Duration::from_secs(1),
             )
         })

@@ -227,8 +227,8 @@ impl<E: Env> DownloadTask<E> {
                 Some(()) = self.repairs.next(), if !self.repairs.is_empty() => {}
                 () = self.context.env.sleep_until(idle_deadline), if !self.ready.is_empty() => {
                     self.context.metrics.downloads_failed.inc();
-                    debug!("download ended: nothing was read of it");
-                    let detail = format!("nothing was read for {} s", UNREAD_MAX.as_secs());
+                    debug!("download cancelled: the client stopped reading");
+                    let detail = format!("download timed out: the client read nothing for {} s", UNREAD_MAX.as_secs());
                     drop(failed.send(Fault::new(Kind::Unavailable, detail)));
                     return;
                 }
@@ -345,7 +345,7 @@ impl<E: Env> DownloadTask<E> {
                 Ok(_) => {
                     context.metrics.repaired_blocks.inc();
                 }
-                Err(fault) => debug!(%peer, %cid, err = %fault, "corrupt copy not repaired"),
+                Err(fault) => debug!(%peer, %cid, err = %fault, "read repair failed"),
             }
         }));
     }

@@ -83,7 +83,7 @@ pub(super) async fn body_matches<E: Env>(
 
 /// Returns the error for a retry with a different body.
 pub(super) fn body_mismatch() -> Fault {
-    let detail = "this X-Shoal-Request was answered before, with other bytes: take a new one for each change";
+    let detail = "this X-Shoal-Request ID was already used with a different body; use a new ID for each change";
     Fault::new(Kind::Conflict, detail)
 }
 

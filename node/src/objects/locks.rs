@@ -64,7 +64,9 @@ impl<'a> WaiterGuard<'a> {
     fn new(waits: &'a LockWaits, key: WaiterKey) -> Result<Self, Fault> {
         let mut wanted = waits.waiters();
         if wanted.len() >= WAITS_MAX && !wanted.contains_key(&key) {
-            let detail = format!("{WAITS_MAX} clients wait for locks through this peer");
+            let detail = format!(
+                "this peer is at its limit of {WAITS_MAX} clients waiting for locks; retry later"
+            );
             return Err(Fault::busy(detail, Duration::from_secs(1)));
         }
         let granted = Arc::clone(wanted.entry(key.clone()).or_default());

@@ -135,8 +135,9 @@ pub async fn refer<E: Env>(
     let has_result = move |state: &dyn Source| Ok(recall(state, request)?.is_some());
     // A retry gets its original result, even after the upload has ended.
     if !context.meta.read(Freshness::Latest, has_result).await? {
-        let reference = Reference::of(&op)
-            .ok_or_else(|| Fault::new(Kind::Internal, "this change refers to no upload"))?;
+        let reference = Reference::of(&op).ok_or_else(|| {
+            Fault::new(Kind::Internal, "the command does not reference an upload")
+        })?;
         let adopting = adopt(context, reference.upload, reference.root);
         let audited = while_renewed(context, &actor, reference.upload, adopting).await?;
         reference

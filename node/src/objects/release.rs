@@ -42,7 +42,7 @@ pub(super) async fn release<E: Env>(
                 freed.blocks += one.blocks;
                 freed.bytes += one.bytes;
             }
-            Err(fault) => debug!(%owner, err = %fault, "owner not released"),
+            Err(fault) => debug!(%owner, err = %fault, "cannot release block references"),
         }
     }
     freed
@@ -67,7 +67,7 @@ async fn release_at<E: Env>(
         | Reply::Meta { .. }
         | Reply::Inventory { .. }
         | Reply::RepairStatus { .. } => {
-            Err(Fault::new(Kind::Internal, format!("peer {peer} gave an answer of another kind")))
+            Err(Fault::new(Kind::Internal, format!("peer {peer} sent an unexpected response type")))
         }
     }
 }

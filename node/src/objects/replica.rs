@@ -125,5 +125,5 @@ async fn get<E: Env>(
 
 /// Returns the error for a response of the wrong type.
 pub(crate) fn unexpected_reply(peer: PeerId) -> Fault {
-    Fault::new(Kind::Internal, format!("peer {peer} gave an answer of another kind"))
+    Fault::new(Kind::Internal, format!("peer {peer} sent an unexpected response type"))
 }

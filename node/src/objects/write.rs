@@ -162,7 +162,7 @@ pub(super) async fn roll_back<E: Env>(context: &ObjectContext<E>, upload: OwnerI
     }
     let peers = context.peers.view().peers().keys().copied().collect();
     let freed = release::release(context, upload, &peers).await;
-    debug!(%upload, blocks = freed.blocks, "blocks of an upload without a name taken back");
+    debug!(%upload, blocks = freed.blocks, "uncommitted upload rolled back");
 }
 
 /// Stores content without a key. It stays readable by CID until it is unpinned.
@@ -196,11 +196,11 @@ pub async fn pin_content<E: Env>(
 
 /// Returns the error for a command result of the wrong type.
 pub(super) fn unexpected_outcome() -> Fault {
-    Fault::new(Kind::Internal, "the cluster gave an answer of another kind")
+    Fault::new(Kind::Internal, "unexpected result type for a metadata command")
 }
 
 /// Returns the error for a write without permission.
 pub(super) fn denied(actor: &Actor, name: &ObjectName) -> Fault {
     let who = actor.user().map_or("this peer".to_owned(), |user| format!("user {user}"));
-    Fault::new(Kind::Denied, format!("{who} may not write in bucket {}", name.bucket))
+    Fault::new(Kind::Denied, format!("{who} may not write to bucket {}", name.bucket))
 }

@@ -54,7 +54,7 @@ pub(crate) async fn run_gc<E: Env>(context: RepairContext<E>) {
         let pause = match round(&context).await {
             Ok(grace) => (grace / 4).clamp(ROUND_MIN, ROUND_MAX),
             Err(fault) => {
-                warn!(err = %fault, "unreferenced blocks not looked for");
+                warn!(err = %fault, "garbage collection failed; will retry");
                 ROUND_MIN * 10
             }
         };
@@ -74,7 +74,7 @@ pub(super) async fn round<E: Env>(context: &RepairContext<E>) -> Result<Duration
         for owner in dead_owners(context, owners).await? {
             let (blocks, bytes) = context.store.release(owner).await?;
             if blocks > 0 {
-                debug!(%owner, blocks, bytes, "blocks of a dead upload freed");
+                debug!(%owner, blocks, bytes, "unreferenced blocks freed");
             }
             context.gc_metrics.collected_blocks.inc_by(blocks);
             context.gc_metrics.collected_bytes.inc_by(bytes);

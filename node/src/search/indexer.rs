@@ -101,7 +101,7 @@ impl<E: Env> Indexer<E> {
                 ControlFlow::Continue(())
             }
             Err(fault) => {
-                warn!(err = %fault, "the index of names does not follow");
+                warn!(err = %fault, "cannot update the search index; will retry");
                 self.backlog.put_back(taken);
                 self.debounce(RETRY_DELAY).await
             }
@@ -281,7 +281,7 @@ impl<E: Env> IndexUpdater<E> {
         let missing: Vec<IndexChange> =
             current.into_values().map(|NamedObject { name, object }| put(&name, &object)).collect();
         touched += missing.len();
-        debug!(objects = touched, "objects that the index did not have as they are");
+        debug!(objects = touched, "reindexing outdated objects");
         self.change(missing).await?;
         Ok(touched)
     }

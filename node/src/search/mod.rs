@@ -174,7 +174,8 @@ impl Search {
         let own = self.index.clone().ok_or_else(no_index)?;
         if page.after >= SEARCH_DEPTH_MAX || !(1..=SEARCH_HITS_MAX).contains(&page.limit) {
             let detail = format!(
-                "a search shows its {SEARCH_DEPTH_MAX} best hits, {SEARCH_HITS_MAX} at a time: say more of what you look for"
+                "page out of range: a search returns its best {SEARCH_DEPTH_MAX} hits, 1 to \
+             {SEARCH_HITS_MAX} per page; change the page or narrow the query"
             );
             return Err(Fault::new(Kind::Invalid, detail));
         }
@@ -184,7 +185,10 @@ impl Search {
         let others = catalogs.index().filter(|_| !wanted.others.is_empty()).cloned();
         let (now, wall) = (context.env.now(), context.env.wall());
         let _open = self.open.try_acquire().map_err(|_| {
-            Fault::busy(format!("{OPEN_MAX} searches are under way at this peer"), BUSY_PAUSE)
+            Fault::busy(
+                format!("this peer is at its limit of {OPEN_MAX} concurrent searches; retry later"),
+                BUSY_PAUSE,
+            )
         })?;
         // To merge several sources, fetch each one's top hits up to the end of the page.
         let is_alone = others.is_none();
@@ -207,7 +211,7 @@ impl Search {
         let local_query = self.search_local(context, indexes, query.clone(), first, wall);
         let (found, results) = tokio::join!(local_query, remote_query);
         let RemoteResults { found: theirs, parts } = results.unwrap_or_else(|err| {
-            warn!(%err, "other clusters were asked in vain");
+            warn!(%err, "remote search failed");
             RemoteResults::default()
         });
         let found = found?.into_iter().chain([theirs]);
@@ -319,7 +323,7 @@ impl Search {
     ) -> Result<Vec<u64>, Fault> {
         let index = self.index.clone().ok_or_else(no_index)?;
         if !self.status().is_built {
-            return Err(Fault::busy("the index of names is being made", BUSY_PAUSE));
+            return Err(Fault::busy("the search index is being built; retry later", BUSY_PAUSE));
         }
         let (page, wall) = (Page { after: 0, limit }, context.env.wall());
         let search = move || guarded(|| index.search_public(&query, page, wall));
@@ -353,7 +357,7 @@ impl<E: Env> PublicSearch for PublicIndex<E> {
 }
 
 fn no_index() -> Fault {
-    Fault::new(Kind::Unavailable, "this peer keeps no index of names")
+    Fault::new(Kind::Unavailable, "this peer has no search index; use another peer")
 }
 
 /// The catalog index and the clusters to search in it, or `None` for all.
@@ -395,7 +399,8 @@ fn select_clusters(
         let named: BTreeSet<ClusterId> = all.filter(is_named).map(|(cluster, _)| cluster).collect();
         if named.is_empty() {
             let detail = format!(
-                "no cluster {text:?} is known here; `shoal catalog clusters` lists those that are, and this one is {:?}",
+                "unknown cluster {text:?} (this cluster is {:?}); run `shoal catalog clusters` to \
+             list the known ones",
                 here.name
             );
             return Err(Fault::new(Kind::NotFound, detail));

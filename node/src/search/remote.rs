@@ -93,7 +93,7 @@ pub(super) async fn search_remote<E: Env>(
         biased; // prefer a result to the deadline
         chosen = choosing => chosen,
         () = context.env.sleep_until(now.after(ROUTE_PATIENCE)) => {
-            debug!(clusters = parts.len(), "there was no time to choose whom to ask");
+            debug!(clusters = parts.len(), "timed out selecting clusters to search");
             return Ok(RemoteResults { parts, ..RemoteResults::default() });
         }
     };
@@ -137,7 +137,7 @@ pub(super) async fn search_remote<E: Env>(
                 documents.extend(results);
             }
             Some(Err(err)) => {
-                debug!(%cluster, %err, "a cluster answers with what it did not sign");
+                debug!(%cluster, %err, "remote search returned an invalid entry");
                 catalogs.judge(cluster, 0, false, now);
             }
             // Prefer other clusters next time.

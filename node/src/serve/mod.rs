@@ -59,7 +59,7 @@ impl<E: Env> Handler for PeerHandler<E> {
                     let limiter = self.limiter.lock();
                     let mut limiter = limiter.unwrap_or_else(PoisonError::into_inner);
                     if limiter.may_log(from, self.env.now()) {
-                        warn!(peer = %from, %cid, "block refused: it does not hash to its name");
+                        warn!(peer = %from, %cid, "block rejected: its bytes do not match its CID");
                     }
                     return Err(Fault::new(
                         Kind::Invalid,
@@ -101,7 +101,7 @@ impl<E: Env> Handler for PeerHandler<E> {
 }
 
 fn not_held(cid: Cid) -> Fault {
-    Fault::new(Kind::NotFound, format!("block {cid} is not held here"))
+    Fault::new(Kind::NotFound, format!("block {cid} is not stored on this peer"))
 }
 
 impl From<StoreError> for Fault {

@@ -25,7 +25,7 @@ const PARTS: u32 = 12;
 const STATUS_BYTES_MAX: usize = 1 << 10;
 
 /// What is read, in errors.
-const WHAT: &str = "status of repair";
+const WHAT: &str = "repair status";
 
 /// How repair stands: answer to `GET repair`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -100,6 +100,6 @@ fn what_is_beyond_a_bound_or_of_another_version_is_refused() {
     }
     let mut later = Message::Steal { ask: 1 }.encode().unwrap().to_vec();
     later[0] = 2;
-    let refused = FormatError::Version { what: "message about work", found: 2 };
+    let refused = FormatError::Version { what: "work message", found: 2 };
     assert_eq!(Message::decode(&later), Err(refused));
 }

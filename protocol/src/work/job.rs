@@ -275,7 +275,7 @@ impl Row {
         }
         Err(FormatError::Malformed {
             what: "job",
-            detail: "a field is beyond its bound".to_owned(),
+            detail: "a field exceeds its size limit".to_owned(),
         })
     }
 }

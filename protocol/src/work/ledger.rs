@@ -57,7 +57,7 @@ impl Ledger {
         self.note(job.id, &state);
         self.subjects.insert((job.spec.kind, job.spec.subject, job.id));
         let before = self.entries.insert(job.id, Entry { job, state });
-        assert!(before.is_none(), "a number is drawn once");
+        assert!(before.is_none(), "job numbers must be unique");
     }
 
     /// Gives a job another state. Ignored for one that is not here.

@@ -138,7 +138,7 @@ impl Message {
     /// # Errors
     /// [`FormatError::TooLong`] for one with more than the bounds allow.
     pub fn encode(&self) -> Result<Bytes, FormatError> {
-        encode("message about work", self, FRAME_BODY_BYTES_MAX as usize)
+        encode("work message", self, FRAME_BODY_BYTES_MAX as usize)
     }
 
     /// Returns the message of bytes.
@@ -146,12 +146,12 @@ impl Message {
     /// # Errors
     /// Any [`FormatError`]. Memory is in proportion to the length of `bytes`.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        let what = "message about work";
+        let what = "work message";
         let message: Self = decode(what, bytes, FRAME_BODY_BYTES_MAX as usize)?;
         if message.is_valid() {
             return Ok(message);
         }
-        Err(FormatError::Malformed { what, detail: "a field is beyond its bound".to_owned() })
+        Err(FormatError::Malformed { what, detail: "a field exceeds its size limit".to_owned() })
     }
 
     /// Says whether all fields are within their bounds.

@@ -62,12 +62,13 @@ impl Queue {
 
     pub(super) fn refusal(&self, spec: &JobSpec) -> Option<Fault> {
         if !spec.is_valid() {
-            return Some(Fault::new(Kind::Invalid, "a field of the job is beyond its bound"));
+            return Some(Fault::new(Kind::Invalid, "a job field exceeds its size limit"));
         }
         // What is found again leaves room for what is urgent or is not: one peer that stands still may have ever more to be brought.
         let can_wait = spec.kind.is_found_again() && spec.priority != Priority::Urgent;
         let most = if can_wait { WORK_JOBS_MAX / 2 } else { WORK_JOBS_MAX };
-        let detail = || format!("the queue is full: it takes {most} jobs of this kind");
+        let detail =
+            || format!("the job queue is full (limit: {most} jobs of this kind); retry later");
         (self.ledger.len() >= most).then(|| Fault {
             kind: Kind::Busy,
             detail: detail(),

@@ -96,14 +96,14 @@ impl Ready {
     pub(super) fn insert(&mut self, job: &Job) {
         let waiting = Waiting { weight: job.weight(), target: job.spec.target() };
         let before = self.jobs.insert(Place::of(job), waiting);
-        assert!(before.is_none(), "a job waits in one place");
+        assert!(before.is_none(), "a job must be queued only once");
         self.bytes = self.bytes.saturating_add(job.weight());
     }
 
     /// Notes a job that is for `holder` alone.
     pub(super) fn insert_for(&mut self, holder: PeerId, job: &Job) {
         let before = self.elsewhere.insert((holder, Place::of(job)), job.weight());
-        assert!(before.is_none(), "a job waits in one place");
+        assert!(before.is_none(), "a job must be queued only once");
     }
 
     /// Takes a job out. Says whether it was there.

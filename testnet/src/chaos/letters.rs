@@ -32,7 +32,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let told = shoal(&folder, &[&url], &["queue"]).await?.expect(0)?.out;
     for letter in &given_up {
         let line = format!("given up: job {}  scrub  {}", letter.number, letter.subject);
-        ensure!(told.contains(&line) && told.contains("nobody"), "no {line:?} in {told}");
+        ensure!(
+            told.contains(&line) && told.contains("no replica of block"),
+            "no {line:?} in {told}"
+        );
     }
 
     let told = shoal(&folder, &[&url], &["repair", "status"]).await?.expect(0)?.out;

@@ -52,7 +52,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         let told: Vec<&str> = told.collect();
         let says = |words: &str| told.len() == 1 && told.iter().all(|line| line.contains(words));
         ensure!(
-            says("is an older copy of what this peer had") && says("shoal cluster remove"),
+            says("is an older copy of this peer's state") && says("shoal cluster remove"),
             "start {start}: the peer did not log why it exited: {}",
             ended.err
         );

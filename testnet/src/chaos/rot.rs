@@ -140,7 +140,7 @@ async fn not_drained_with_a_last_copy(ctx: &Ctx) -> anyhow::Result<()> {
         shoal(&folder, &[&url], &words).await?.expect(6)?;
         let log = std::fs::read_to_string(&node.log)?;
         ensure!(
-            log.contains("it has the last copy of block"),
+            log.contains("it has the last replica of block"),
             "the drain does not report what blocks it"
         );
         Ok(())
@@ -351,7 +351,7 @@ async fn without_metadata(stage: &mut Stage, victim: &str) -> anyhow::Result<()>
         bail!("{victim} started without its metadata");
     };
     let error = format!("{error:#}");
-    ensure!(error.contains("and knows of no cluster"), "{error}");
+    ensure!(error.contains("but its metadata/ is lost"), "{error}");
     Ok(())
 }
 

@@ -44,7 +44,7 @@ impl<E: Env> CatalogPull<E> {
             let standing = first.map_or(received, |first| first.min(received));
             first = Some(standing);
             let entries = self.check(entries, after).await?;
-            debug!(%cluster, new = entries.len(), "a catalog was followed");
+            debug!(%cluster, new = entries.len(), "catalog changes received");
             let before = after;
             after = entries.last().map_or(after, |(_, entry)| entry.sequence);
             let new: Vec<_> = entries.iter().map(|(id, entry)| (entry.sequence, *id)).collect();
@@ -58,7 +58,7 @@ impl<E: Env> CatalogPull<E> {
             match next {
                 Some(next) if next > before && next >= after => after = next,
                 Some(_) => {
-                    return Err(PullError::Lied("there is no end of its entries".to_owned()));
+                    return Err(PullError::Lied("pagination cursor does not advance".to_owned()));
                 }
                 None => break,
             }
@@ -81,7 +81,7 @@ impl<E: Env> CatalogPull<E> {
             Left::Runs { tally, .. } => {
                 let held = self.held().await?;
                 let Some(gone) = left.gone(&held) else { return Ok(None) };
-                debug!(cluster = %self.pull.cluster, gone = gone.len(), "entries were withdrawn");
+                debug!(cluster = %self.pull.cluster, gone = gone.len(), "catalog entries withdrawn");
                 self.queue_removals(gone.iter());
                 Ok(Some(*tally))
             }
@@ -102,7 +102,7 @@ impl<E: Env> CatalogPull<E> {
             for entry in received {
                 let (id, entry) = SignedEntry::checked(entry, &key)?;
                 if entry.sequence <= last {
-                    return Err(PullError::Lied("its entries are in no order".to_owned()));
+                    return Err(PullError::Lied("entries are out of order".to_owned()));
                 }
                 last = entry.sequence;
                 found.push((id, entry));

@@ -171,7 +171,8 @@ async fn attempt<E: Env>(
         }
         EditProgress::Refused(fault) => return Err(fault),
         EditProgress::None => {
-            let detail = "others changed the object again and again meanwhile: send the bytes again, as another request";
+            let detail =
+                "the edit kept conflicting with concurrent writes; resend it with a new request ID";
             return Err(Fault::new(Kind::Conflict, detail));
         }
     };
@@ -260,5 +261,5 @@ fn progress_of(state: &dyn Source, attempts: &[RequestId]) -> Result<EditProgres
 }
 
 fn no_object(ObjectName { bucket, key }: &ObjectName) -> Fault {
-    Fault::new(Kind::NotFound, format!("there is no object {bucket}/{key}"))
+    Fault::new(Kind::NotFound, format!("object {bucket}/{key} does not exist"))
 }

@@ -41,10 +41,7 @@ pub(super) fn pieces<E: Env>(
     if edit.offset > edit.size {
         return Err(Fault::new(
             Kind::Invalid,
-            format!(
-                "offset {} lies beyond the end of the object, which has {} bytes",
-                edit.offset, edit.size
-            ),
+            format!("offset {} is beyond the end of the object ({} bytes)", edit.offset, edit.size),
         ));
     }
     let (out, pieces) = mpsc::channel(PIECES_MAX);

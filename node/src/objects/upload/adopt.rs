@@ -100,7 +100,7 @@ impl<E: Env> UploadTask<E> {
                     .map_err(audit_fault)?;
                 }
                 else => {
-                    return Err(Fault::new(Kind::Internal, "an upload ended without a word"));
+                    return Err(Fault::new(Kind::Internal, "the upload ended without a result"));
                 }
             }
         }
@@ -127,6 +127,6 @@ fn audit_fault(error: AuditError) -> Fault {
 }
 
 fn missing_block(cid: Cid) -> Fault {
-    let detail = format!("block {cid} lies nowhere in this cluster: upload it first");
+    let detail = format!("block {cid} is not stored in this cluster: upload it first");
     Fault::new(Kind::Conflict, detail)
 }

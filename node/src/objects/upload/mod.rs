@@ -467,7 +467,7 @@ impl<E: Env> UploadTask<E> {
                     Some(PutResult { input: UploadInput::Stored { cid, peer }, bytes_len })
                 }
                 Ok(Err(fault)) => {
-                    debug!(%peer, %cid, err = %fault, "copy not placed");
+                    debug!(%peer, %cid, err = %fault, "replica write failed");
                     let input = UploadInput::Failed { cid, peer, kind: fault.kind };
                     Some(PutResult { input, bytes_len: None })
                 }

@@ -161,7 +161,7 @@ pub(super) async fn forward<E: Env>(
         relayed = copy.context.work.do_now(job) => relayed,
         () = env.sleep_until(end) => {
             timeouts.lock().ran_out(env.now(), holder);
-            debug!(%holder, %peer, cid = %copy.cid, "copy was not brought in time");
+            debug!(%holder, %peer, cid = %copy.cid, "replica relay timed out");
             return send(copy, peer, timeouts).await;
         }
     };
@@ -172,7 +172,7 @@ pub(super) async fn forward<E: Env>(
             Ok(StoredReplica { outcome: BlockOutcome::Stored, bytes_len: Some(bytes_len) })
         }
         Err(fault) => {
-            debug!(%holder, %peer, cid = %copy.cid, err = %fault, "copy was not brought");
+            debug!(%holder, %peer, cid = %copy.cid, err = %fault, "replica relay failed");
             send(copy, peer, timeouts).await
         }
     }

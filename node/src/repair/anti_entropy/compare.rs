@@ -144,7 +144,10 @@ impl<E: Env> PeerComparison<'_, E> {
             return Err(mismatched_response(self.peer));
         };
         Answer::decode(&body).map_err(|error| {
-            Fault::new(Kind::Internal, format!("answer of peer {}: {error}", self.peer))
+            Fault::new(
+                Kind::Internal,
+                format!("invalid inventory response from peer {}: {error}", self.peer),
+            )
         })
     }
 }
@@ -154,5 +157,8 @@ fn epoch_mismatch(peer: PeerId, epoch: Epoch) -> Fault {
 }
 
 fn mismatched_response(peer: PeerId) -> Fault {
-    Fault::new(Kind::Internal, format!("peer {peer} answered another question than was asked"))
+    Fault::new(
+        Kind::Internal,
+        format!("peer {peer} sent a response that does not match the request"),
+    )
 }

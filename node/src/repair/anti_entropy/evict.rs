@@ -116,7 +116,7 @@ impl<'a> SurplusPartitions<'a> {
             epoch = self.snapshot.desired.epoch().0,
             partitions = outcome.departed.partitions,
             bytes = outcome.departed.bytes,
-            "partitions dropped that others hold"
+            "surplus partitions deleted"
         );
         Ok(outcome)
     }

@@ -71,7 +71,7 @@ impl Heal {
         self.requests.try_send(InventoryRequest { from, body, reply }).map_err(
             |error| match error {
                 mpsc::error::TrySendError::Full(_) => {
-                    Fault::busy("this peer is asked too much about its inventory", RETRY_AFTER)
+                    Fault::busy("too many inventory requests are queued on this peer", RETRY_AFTER)
                 }
                 mpsc::error::TrySendError::Closed(_) => stopping(),
             },

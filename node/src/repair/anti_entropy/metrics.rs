@@ -48,30 +48,34 @@ impl HealMetrics {
     /// Adds these metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         let rows = [
-            ("repair_blocks", "Blocks copied to peers that lacked them", &self.blocks),
-            ("repair_bytes", "Bytes of blocks copied to peers that lacked them", &self.bytes),
+            ("repair_blocks", "Blocks copied to restore missing replicas", &self.blocks),
+            ("repair_bytes", "Bytes copied to restore missing replicas", &self.bytes),
             (
                 "repair_references",
-                "References given to peers that held the block",
+                "References restored on peers that already had the block",
                 &self.references,
             ),
-            ("repair_failures", "Jobs that copy blocks that failed", &self.failures),
-            ("repair_rounds", "Comparisons with all other peers", &self.rounds),
+            ("repair_failures", "Failed background jobs", &self.failures),
+            ("repair_rounds", "Completed anti-entropy rounds", &self.rounds),
             (
                 "repair_rounds_incomplete",
-                "Comparisons that did not reach every peer",
+                "Anti-entropy rounds that did not reach every peer",
                 &self.rounds_incomplete,
             ),
-            ("repair_scans", "Scans of the inventory of this peer", &self.scans),
+            ("repair_scans", "Scans of the local inventory", &self.scans),
             (
                 "repair_dropped_partitions",
-                "Partitions dropped that others hold in this peer's stead",
+                "Surplus partitions deleted after handoff",
                 &self.dropped_partitions,
             ),
-            ("repair_dropped_blocks", "Blocks dropped that others hold", &self.dropped_blocks),
+            (
+                "repair_dropped_blocks",
+                "Surplus replicas deleted after handoff",
+                &self.dropped_blocks,
+            ),
             (
                 "repair_dropped_bytes",
-                "Bytes of blocks dropped that others hold",
+                "Bytes of surplus replicas deleted after handoff",
                 &self.dropped_bytes,
             ),
         ];

@@ -276,7 +276,7 @@ async fn hand_off<E: Env>(
             }
             Err(fault) => {
                 round.is_complete = false;
-                debug!(err = %fault, "partitions that others hold were not dropped");
+                debug!(err = %fault, "cannot delete surplus partitions");
             }
         }
     }
@@ -305,5 +305,5 @@ fn note(
 fn record_failure(round: &mut RoundReport, peer: PeerId, fault: &Fault, took: Duration) {
     round.is_complete = false;
     round.silent.extend((took >= UNRESPONSIVE_AFTER).then_some(peer));
-    debug!(%peer, err = %fault, "inventories not compared");
+    debug!(%peer, err = %fault, "inventory comparison failed");
 }

@@ -59,8 +59,9 @@ async fn answer<E: Env>(
     from: PeerId,
     body: &[u8],
 ) -> Result<Bytes, Fault> {
-    let question = Question::decode(body)
-        .map_err(|error| Fault::new(Kind::Invalid, format!("no question: {error}")))?;
+    let question = Question::decode(body).map_err(|error| {
+        Fault::new(Kind::Invalid, format!("invalid inventory request: {error}"))
+    })?;
     let (own, placement) = {
         let view = context.peers.view();
         (view.own(), Arc::clone(view.placement()))

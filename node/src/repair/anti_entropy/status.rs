@@ -52,7 +52,7 @@ pub(crate) async fn cluster_repair_status<E: Env>(
         match response {
             Ok(status) => total = total.and(&status),
             Err(fault) => {
-                debug!(%peer, err = %fault, "peer does not say how repair stands");
+                debug!(%peer, err = %fault, "cannot get repair status from peer");
                 total.is_more = true;
             }
         }

@@ -162,7 +162,7 @@ impl<E: Env> AntiEntropyTask<E> {
         let round = match outcome {
             Ok(round) => round,
             Err(fault) => {
-                debug!(err = %fault, "inventory not compared");
+                debug!(err = %fault, "anti-entropy round failed");
                 self.metrics.rounds_incomplete.inc();
                 self.note_unreadable(&fault);
                 let scan = Duration::ZERO;
@@ -190,11 +190,7 @@ impl<E: Env> AntiEntropyTask<E> {
         self.metrics.dropped_bytes.inc_by(departed.bytes);
         let found = repairs.len() + hand_overs.len();
         if found > 0 {
-            info!(
-                epoch = desired.epoch().0,
-                references = found,
-                "references found that peers lack"
-            );
+            info!(epoch = desired.epoch().0, references = found, "found under-replicated blocks");
         }
         let own = self.context.peers.view().own();
         let is_own = |partition| desired.steward(partition) == Some(own);
@@ -280,7 +276,7 @@ impl<E: Env> AntiEntropyTask<E> {
             }
             Err(fault) => {
                 let cid = id.row.cid;
-                debug!(peer = %id.target, %cid, err = %fault, "copy not restored");
+                debug!(peer = %id.target, %cid, err = %fault, "replica repair failed");
                 self.next.repair_failed(self.context.env.now());
             }
         }

@@ -65,7 +65,7 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
                 match has_quorum_without(&context.cluster(), raft_id).await {
                     Ok(true) => {}
                     Ok(false) => {
-                        info!("not drained yet: without this peer too few voters are there");
+                        info!("not drained yet: too few voters would be online without this peer");
                         continue;
                     }
                     Err(fault) => {
@@ -75,11 +75,13 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
                 }
                 let op = Op::Drained { raft_id };
                 match context.meta.propose(op, Actor::System, TIMEOUT).await {
-                    Ok(_) => info!("this peer is drained: it can be switched off"),
-                    Err(fault) => debug!(err = %fault, "not noted as drained yet"),
+                    Ok(_) => info!("this peer is drained and can be shut down"),
+                    Err(fault) => {
+                        debug!(err = %fault, "cannot commit the drained state; will retry")
+                    }
                 }
             }
-            Ok(copied) => info!(copies = copied, "blocks given to other peers"),
+            Ok(copied) => info!(copies = copied, "drain pass copied blocks to other peers"),
             Err(fault) => info!(err = %fault, "not drained yet"),
         }
     }

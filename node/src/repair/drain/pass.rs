@@ -42,7 +42,9 @@ pub(super) async fn pass<E: Env>(
     // ownerless block may still be needed.
     let is_only_copy = context.peers.view().placement().topology().copies().get() == 1;
     if is_only_copy && !context.store.owned_after(OwnerId::REPAIR, None, 1).await?.is_empty() {
-        let detail = "this peer's index was made anew, and blocks have one copy: nobody can tell which of them are wanted. Download what is needed and upload it anew, then remove the peer by force";
+        let detail = "this peer's index was rebuilt and the replication factor is 1, so it is unknown \
+             which blocks are still needed; download and re-upload the data to keep, then \
+             remove the peer with --force";
         return Err(Fault::new(Kind::Conflict, detail));
     }
     let mut drain = DrainPass {
@@ -105,7 +107,9 @@ async fn ensure_no_last_copy<E: Env>(context: &RepairContext<E>) -> Result<(), F
             let others = view.besides(&leaving);
             if replica::find(&context.objects, cid, others, BLOCK_REQUEST_TIMEOUT).await.is_none() {
                 let detail = format!(
-                    "this peer's index was made anew, and it has the last copy of block {cid}: those who knew whether it is wanted are away. Bring them back, or download what is needed and upload it anew, then remove the peer by force"
+                    "this peer's index was rebuilt and it has the last replica of block {cid}, but \
+             the peers that know whether it is needed are offline; restart them, or download \
+             and re-upload the data to keep and remove the peer with --force"
                 );
                 return Err(Fault::new(Kind::Conflict, detail));
             }
@@ -223,12 +227,13 @@ impl<E: Env> DrainPass<'_, E> {
             if lost_files == 0 {
                 // The local replica is corrupt, so removing this peer loses nothing. Do not wait
                 // for a block that may be lost everywhere.
-                warn!(%cid, %peer, err = %fault, "a block that is damaged here could not be given");
+                warn!(%cid, %peer, err = %fault, "drain skipped a block that is corrupt locally and could not be copied from another peer");
                 return;
             }
             // The block may be on an unmounted disk.
             fault.detail = format!(
-                "{}; {lost_files} segment files are missing here: mount their disk and start this peer anew, or remove it by force",
+                "{}; {lost_files} segment files are missing: mount their disk and restart this \
+             peer, or remove it with --force",
                 fault.detail
             );
         }
@@ -294,7 +299,7 @@ fn targets<E: Env>(
     let view = context.peers.view();
     let topology = view.placement().topology();
     if topology.epoch() != epoch {
-        return Err(Fault::new(Kind::Conflict, "the topology changed meanwhile; beginning anew"));
+        return Err(Fault::new(Kind::Conflict, "the topology changed; restarting the drain pass"));
     }
     let copies = topology.copies();
     let mut targets = Targets::new();
@@ -307,7 +312,8 @@ fn targets<E: Env>(
             available.take(copies.get()).map(|candidate| candidate.peer).collect();
         if available.len() < copies.write_quorum() {
             let detail = format!(
-                "{} of the {} peers that should hold {cid} are there and have room: too few to be safe without this one",
+                "only {} of the {} peers needed for block {cid} are online with free space, which \
+             is below the write quorum; start or add peers, or free space",
                 available.len(),
                 copies.get()
             );

@@ -170,5 +170,5 @@ async fn run_relay<E: Env>(context: &RepairContext<E>, spec: &JobSpec) -> Result
 
 fn unknown(spec: &JobSpec) -> Fault {
     let kind = spec.kind.name();
-    Fault::new(Kind::Invalid, format!("this release knows no {kind} job of this form"))
+    Fault::new(Kind::Invalid, format!("this version does not support this form of {kind} job"))
 }

@@ -57,15 +57,15 @@ pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, s
         Ok(()) => {}
         // This peer can no longer repair its partitions, but other peers would keep relying on it.
         Err(err @ DiskError::Corrupt { .. }) => {
-            error!(%err, "the queue of work ends");
+            error!(%err, "job queue stopped");
             // Keep serving until it is safe to stop. Just after startup, no other peer is known
             // yet.
             while !context.cluster().can_stop_safely() {
                 context.env.sleep_until(context.env.now().after(PEER_POLL_INTERVAL)).await;
             }
-            context.store.give_up(format!("the queue of work cannot be read: {err}"));
+            context.store.give_up(format!("cannot read the job queue: {err}"));
         }
-        Err(err) => error!(%err, "the queue of work ends"),
+        Err(err) => error!(%err, "job queue stopped"),
     }
 }
 

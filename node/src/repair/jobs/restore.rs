@@ -84,7 +84,10 @@ pub(crate) async fn restore<E: Env>(
     if !is_rewrite {
         place_fallbacks(context, &cid, copy).await;
     }
-    Err(Fault::new(Kind::Full, format!("peer {target} has no room for its copy of block {cid}")))
+    Err(Fault::new(
+        Kind::Full,
+        format!("peer {target} has no room for a replica of block {cid}; free space or add a peer"),
+    ))
 }
 
 /// Reaches the replication factor on peers with free space, as an upload would. They keep their
@@ -115,7 +118,7 @@ async fn place_fallbacks<E: Env>(
                 if fault.kind == Kind::Full {
                     context.note_full(peer);
                 }
-                debug!(%peer, %cid, err = %fault, "no copy in the place of a full peer's");
+                debug!(%peer, %cid, err = %fault, "cannot write fallback replica for a full peer");
             }
         }
     }
@@ -131,7 +134,8 @@ async fn fetch<E: Env>(
     cid: Cid,
     sources: &[PeerId],
 ) -> Result<Bytes, Fault> {
-    let no_source = || Fault::new(Kind::NotFound, format!("nobody who had block {cid} has it"));
+    let no_source =
+        || Fault::new(Kind::NotFound, format!("no replica of block {cid} is available"));
     let mut sources = sources.to_vec();
     let last_online = {
         let view = context.peers.view();
@@ -145,7 +149,7 @@ async fn fetch<E: Env>(
         match fetch_from(context, cid, source, timeout).await {
             Ok(bytes) => return Ok(bytes),
             Err(fault) => {
-                debug!(peer = %source, %cid, err = %fault, "no copy to repair from");
+                debug!(peer = %source, %cid, err = %fault, "cannot read repair source");
                 last = Some(fault);
             }
         }
@@ -161,7 +165,8 @@ async fn fetch_from<E: Env>(
 ) -> Result<Bytes, Fault> {
     let is_own = source == context.peers.view().own();
     let bytes = if is_own {
-        let missing = || Fault::new(Kind::NotFound, format!("block {cid} is not held here"));
+        let missing =
+            || Fault::new(Kind::NotFound, format!("block {cid} is not stored on this peer"));
         context.store.get(cid).await?.ok_or_else(missing)?
     } else {
         let get = Request::GetBlock { cid };
@@ -177,5 +182,8 @@ async fn fetch_from<E: Env>(
     if is_own {
         context.store.mark_corrupt(cid).await;
     }
-    Err(Fault::new(Kind::Corrupt, format!("the copy of block {cid} at peer {source} is corrupt")))
+    Err(Fault::new(
+        Kind::Corrupt,
+        format!("the replica of block {cid} on peer {source} is corrupt"),
+    ))
 }

@@ -24,18 +24,18 @@ impl ScrubMetrics {
     /// Adds these metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         let rows = [
-            ("scrub_blocks", "Blocks read again to see whether they rotted", &self.blocks),
-            ("scrub_bytes", "Bytes of blocks read again", &self.bytes),
-            ("scrub_corrupt_blocks", "Blocks that a scrub found corrupt", &self.corrupt_blocks),
-            ("scrub_passes", "Passes over everything that is held", &self.passes),
+            ("scrub_blocks", "Blocks verified by scrub", &self.blocks),
+            ("scrub_bytes", "Bytes verified by scrub", &self.bytes),
+            ("scrub_corrupt_blocks", "Corrupt blocks found by scrub", &self.corrupt_blocks),
+            ("scrub_passes", "Completed scrub passes", &self.passes),
             (
                 "scrub_repaired_blocks",
-                "Corrupt copies written anew from another holder",
+                "Corrupt replicas rewritten from another peer",
                 &self.repaired_blocks,
             ),
             (
                 "scrub_repair_failures",
-                "Corrupt copies that could not be written anew at once",
+                "Corrupt replicas that could not be rewritten immediately",
                 &self.repair_failures,
             ),
         ];

@@ -39,13 +39,13 @@ pub(crate) async fn rewrite<E: Env>(
                 match outcome {
                     Ok(true) => {
                         metrics.repaired_blocks.inc();
-                        debug!(%cid, "corrupt copy written anew");
+                        debug!(%cid, "corrupt replica rewritten");
                     }
                     // The block is no longer referenced.
                     Ok(false) => {}
                     Err(fault) => {
                         metrics.repair_failures.inc();
-                        debug!(%cid, err = %fault, "corrupt copy not written anew");
+                        debug!(%cid, err = %fault, "cannot rewrite corrupt replica");
                         // Anti-entropy also finds misplaced replicas, and retries until one
                         // appears.
                         heal.call();

@@ -99,7 +99,7 @@ impl<E: Env> Scrubber<E> {
 
     async fn save_cursor(&self) {
         if let Err(error) = self.context.store.keep_scrub_place(self.machine.encode()).await {
-            debug!(err = %error, "place of the scrub was not kept");
+            debug!(err = %error, "cannot save the scrub cursor");
         }
     }
 
@@ -110,7 +110,7 @@ impl<E: Env> Scrubber<E> {
             ScrubRequest::Pass(reply) => {
                 self.machine.hurry(self.context.env.now());
                 self.ahead.clear();
-                info!("scrub begun because somebody asked for it");
+                info!("scrub started on request");
                 reply.send(()).ok();
             }
         }

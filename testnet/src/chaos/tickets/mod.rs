@@ -71,8 +71,8 @@ async fn tickets(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         bad("expired", &invite(ctx, &home, Some(1)).await?, 1, "the ticket expired"),
         bad("mistyped", &mistyped(&invite(ctx, &home, None).await?), 2, "the ticket is damaged"),
         bad("forged", &forged.to_text(), 1, "the ticket is unknown"),
-        bad("led-here", &led_here.to_text(), 1, "the ticket is meant for cluster"),
-        bad("gone", &other, 1, "no peer of the ticket answers"),
+        bad("led-here", &led_here.to_text(), 1, "but this peer belongs to cluster"),
+        bad("gone", &other, 1, "cannot reach any peer in the ticket"),
     ];
     let refusals = all.iter().map(|bad| async {
         refused(&folder, bad).await.with_context(|| bad.directory)?;

@@ -82,7 +82,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
 /// Returns how often the log of the peer that is asked says that somebody was not let in.
 fn refusals(stage: &Stage) -> anyhow::Result<usize> {
     let log = std::fs::read_to_string(&stage.node("a0")?.log)?;
-    Ok(log.lines().filter(|line| line.contains("peer not let in")).count())
+    Ok(log.lines().filter(|line| line.contains("join request rejected")).count())
 }
 
 /// Returns a question for a block, as members ask it.
