@@ -1,6 +1,4 @@
-//! `shoal`, the client: what people ask a Shoal cluster.
-//!
-//! Never: decides anything about the cluster; it asks a peer over HTTP and checks what it gets.
+//! `shoal`, the command-line client. It calls a peer's HTTP API and verifies the content it receives.
 
 mod args;
 mod client;
@@ -11,11 +9,10 @@ mod transfer;
 
 use std::process::ExitCode;
 
-use clap::Parser;
 use clap::error::ErrorKind;
 use protocol::{Fault, Kind};
 
-use crate::args::{Cli, Command};
+use crate::args::{Action, Command, parse};
 use crate::failure::Failure;
 
 /// Threads that move bytes; hashing and files have their own.
@@ -28,15 +25,22 @@ const SHOWS_HELP: ErrorKind = ErrorKind::DisplayHelpOnMissingArgumentOrSubcomman
 const INTERRUPTED: u8 = 130;
 
 fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
+    let words: Vec<_> = std::env::args_os().collect();
+    let cli = match parse::parse(&words) {
         Ok(cli) => cli,
         // Help and version are printed as they are.
         Err(error) if error.exit_code() == 0 || error.kind() == SHOWS_HELP => error.exit(),
         Err(error) => {
-            output::usage(&error);
+            output::fault(&Fault::new(Kind::Invalid, parse::usage_message(&error, &words)));
             return ExitCode::from(Kind::Invalid.exit_status());
         }
     };
+    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for warning in parse::misspelled_variables(&variables.collect::<Vec<_>>()) {
+        output::warning(&warning);
+    }
+    let is_lock =
+        matches!(&cli.action, Action::Remote(command) if matches!(**command, Command::Lock(_)));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(WORKER_THREADS)
         .max_blocking_threads(BLOCKING_THREADS_MAX)
@@ -55,7 +59,7 @@ fn main() -> ExitCode {
             ended = commands::run(&cli) => Some(ended),
             // What was running is dropped, and removes what it left half done.
             // A command that runs under a lock is told first; that is done where it runs.
-            _ = tokio::signal::ctrl_c(), if !matches!(cli.command, Command::Lock(_)) => None,
+            _ = tokio::signal::ctrl_c(), if !is_lock => None,
         }
     });
     // A thread may wait for standard input for ever; nobody needs it now.

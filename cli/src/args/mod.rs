@@ -1,18 +1,18 @@
-//! The command line: what can be asked, and with which options.
-//!
-//! Every option that stands here does something. Never: acts, or reads more than arguments and the
-//! environment variables that `--help` names.
+//! Command-line definitions. Their doc comments are the `--help` text and the source of `docs/cli.md`.
 
 mod admin;
 mod object;
+pub(crate) mod parse;
+#[cfg(test)]
+mod reference;
 pub(crate) mod target;
 mod value;
 
 use clap::{Args, Parser, Subcommand};
 
 pub(crate) use admin::{
-    BucketCommand, BucketSettings, CatalogCommand, ClusterCommand, Invite, KeyCommand, Letters,
-    Lock, PeerChange, QueueCommand, RepairCommand, ScrubCommand, UserCommand,
+    BucketCommand, BucketSettings, CatalogCommand, ClusterCommand, Invite, JobSelection,
+    KeyCommand, Lock, PeerChange, QueueCommand, RepairCommand, ScrubCommand, UserCommand,
 };
 pub(crate) use object::{
     Append, Cat, ChunkerName, Copy, Download, Labels, List, Move, Preconditions, Publish, Remove,
@@ -20,43 +20,88 @@ pub(crate) use object::{
 };
 pub(crate) use value::{Match, Range, Tag};
 
-/// Keep files in a Shoal cluster and get them back.
+/// Store, retrieve and search files in a Shoal cluster
 #[derive(Debug, Parser)]
 #[command(
     name = "shoal",
     version,
     arg_required_else_help = true,
     after_help = "Example: shoal upload photo.jpg --to photos/oslo.jpg\n\n\
-                  TARGET is the name of an object, BUCKET/KEY, or a CID.\n\n\
-                  Exit status: 0 done, 1 internal, 2 usage, 3 not found, 4 conflict or precondition failed, \
+                  TARGET is an object name (BUCKET/KEY) or a CID.\n\n\
+                  Exit status: 0 success, 1 internal error, 2 usage, 3 not found, 4 conflict or precondition failed, \
                   5 denied, 6 unavailable or timed out, 7 corrupt"
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) common: Common,
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub(crate) action: Action,
 }
 
-/// What every command takes.
+/// Options that every command accepts.
 #[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Global options")]
 pub(crate) struct Common {
-    /// Address of a peer's HTTP interface; repeat it to name others that are tried in turn
+    /// HTTP or HTTPS address of a peer; repeat for failover [default: from the profile, or `http://127.0.0.1:4780`]
     #[arg(
         long = "endpoint",
         value_name = "URL",
         global = true,
         env = "SHOAL_ENDPOINT",
-        value_delimiter = ',',
-        default_value = "http://127.0.0.1:4780"
+        value_delimiter = ','
     )]
     pub(crate) endpoints: Vec<String>,
-    /// Who asks; without it, and only at loopback addresses, the administrator's token of this user's daemon
+    /// API token [default: from the profile, or the local daemon's admin token for loopback endpoints]
     #[arg(long, value_name = "TOKEN", global = true, env = "SHOAL_TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
+    /// Profile saved by `shoal login` [default: default]
+    #[arg(long, value_name = "NAME", global = true, env = "SHOAL_PROFILE")]
+    pub(crate) profile: Option<String>,
+    /// PEM file with the certificates to trust for HTTPS, instead of the system's
+    #[arg(long, value_name = "FILE", global = true, env = "SHOAL_CA_CERT", value_hint = clap::ValueHint::FilePath)]
+    pub(crate) ca_cert: Option<String>,
     /// Print JSON with a stable schema
     #[arg(long, global = true)]
     pub(crate) json: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Action {
+    #[command(flatten)]
+    Remote(Box<Command>),
+    #[command(flatten)]
+    Local(LocalCommand),
+}
+
+// Commands that set up the client, and so run without an existing profile.
+#[derive(Debug, Subcommand)]
+pub(crate) enum LocalCommand {
+    /// Verify a token and save it, with its endpoints, as a profile
+    #[command(
+        after_help = "Examples:\n  shoal login https://a0.example:4780 https://a1.example:4780\n  \
+                      shoal login https://lab.example:4780 --profile lab --ca-cert ca.pem < token.txt\n\n\
+                      Without --token or SHOAL_TOKEN, the token is read from a hidden prompt or from standard input. \
+                      Profiles are stored in ~/.config/shoal/profiles.toml with mode 0600."
+    )]
+    Login {
+        /// Addresses of one or more peers of the cluster [default: as for --endpoint]
+        #[arg(value_name = "URL", value_delimiter = ',')]
+        urls: Vec<String>,
+    },
+    /// Delete a saved profile
+    #[command(after_help = "Example: shoal logout --profile lab\n\n\
+                      The token stays valid until you revoke it with `shoal key revoke`.")]
+    Logout,
+    /// List saved profiles
+    #[command(after_help = "Example: shoal profiles")]
+    Profiles,
+    /// Print a shell completion script
+    #[command(after_help = "Examples:\n  source <(shoal completions bash)\n  \
+                      shoal completions fish > ~/.config/fish/completions/shoal.fish")]
+    Completions {
+        /// Shell to generate the script for
+        shell: clap_complete::Shell,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -87,24 +132,24 @@ pub(crate) enum Command {
         after_help = "Examples:\n  shoal cat notes/todo.txt | less\n  shoal cat bafy... --range 100-199"
     )]
     Cat(Cat),
-    /// Show what an object or a CID is: size, tags, blocks
+    /// Show the size, tags and blocks of an object or CID
     #[command(after_help = "Example: shoal stat photos/oslo.jpg --json\n\n\
-                      Blocks are counted once each; those of a version are also compared with the version before it.")]
+                      Duplicate blocks are counted once. `new blocks` are those that the previous version lacks.")]
     Stat(Stat),
-    /// List buckets, or the objects of one
+    /// List buckets, or the objects in a bucket
     #[command(
         after_help = "Examples:\n  shoal ls\n  shoal ls photos/2024/\n  shoal ls photos --recursive --json\n  \
                       shoal ls --owner ann\n\n\
-                      PREFIX is what keys begin with; what they have in common up to the next slash is listed once, \
-                      unless --recursive. With --limit, `next` of the JSON is what --after goes on from."
+                      Keys are grouped at the next slash after PREFIX unless --recursive is given. \
+                      To continue after --limit, pass the JSON's `next` value to --after."
     )]
     Ls(List),
-    /// Find objects by words of their names and tags, the best first; a typing error or two are forgiven
+    /// Search object names and tags, tolerating typos
     #[command(
         after_help = "Examples:\n  shoal search holiday oslo\n  shoal search 'oslo -draft type:image size:>1MB'\n  \
                       shoal search 'tag:place=Oslo' --json\n\n\
-                      All words must be found. word* finds what begins with it, quotes keep words together, and - before one \
-                      leaves out what has it. A shell needs quotes around signs such as > and *."
+                      Every term must match. `word*` matches a prefix, double quotes match a phrase, and `-word` \
+                      excludes a term. Quote the query in the shell if it contains `>`, `*` or `-word`."
     )]
     Search(Search),
     /// Remove objects, versions of them, or content that has no name; blocks that others share stay
@@ -123,85 +168,84 @@ pub(crate) enum Command {
     /// Rename an object, in one step
     #[command(after_help = "Example: shoal mv photos/oslo.jpg photos/2024/")]
     Mv(Move),
-    /// Replace an object with a file, atomically; keeps its tags and media type, and its old versions
+    /// Atomically replace an object's content, keeping its tags and media type
     #[command(after_help = "Example: shoal update photo.jpg photos/oslo.jpg --if-match 17\n\n\
-                      There must be such an object; `shoal upload` makes new ones.")]
+                      The object must exist. Use `shoal upload` to create one.")]
     Update(Update),
-    /// Overwrite a range of an object; a new version that shares every unchanged block
+    /// Overwrite a byte range, creating a version that shares unchanged blocks
     #[command(after_help = "Example: printf 2025 | shoal write notes/todo.txt --offset 100")]
     Write(Write),
-    /// Add bytes at the end of an object; a new version that shares every unchanged block
+    /// Append to an object, creating a version that shares unchanged blocks
     #[command(after_help = "Example: date | shoal append logs/today.txt")]
     Append(Append),
     /// List the versions of an object, newest first
     #[command(after_help = "Example: shoal versions photos/oslo.jpg")]
     Versions(Versions),
-    /// Bring back an older version, or an object that was removed
+    /// Restore an older version or a deleted object
     #[command(
-        after_help = "Example: shoal restore photos/oslo.jpg 17\n\nIt is private until it is published."
+        after_help = "Example: shoal restore photos/oslo.jpg 17\n\nThe restored object is private until you publish it."
     )]
     Restore(Restore),
-    /// Set or remove tags of an object; without any, show them
+    /// Show, set or remove an object's tags
     #[command(after_help = "Examples:\n  shoal tag photos/oslo.jpg place=Oslo year=2024\n  \
                       shoal tag photos/oslo.jpg --remove year\n\n\
-                      The current version gets a new number, and its old one is gone; older versions stay. So it is with `publish`.")]
+                      Changing tags renumbers the current version, as `publish` does. Older versions are unaffected.")]
     Tag(Tags),
-    /// Make objects public: whoever reaches a peer of this cluster can find and read them
+    /// Make objects searchable and readable by anyone who can reach a peer
     #[command(
         after_help = "Examples:\n  shoal publish photos/oslo.jpg\n  shoal publish --recursive photos/2024/\n\n\
-                      What `update`, `write`, `append` and `tag` make of a public object is public too, and so is \
-                      a public object under a new name. `shoal upload` over it takes it back unless --public is given; \
-                      a copy, an older version that becomes current again, and what is added below a prefix or to a \
-                      bucket later are private."
+                      An object stays public after `update`, `write`, `append`, `tag` and `mv`. Uploading over it \
+                      makes it private unless --public is given. Copies, restored versions and objects added \
+                      later under the same prefix are private."
     )]
     Publish(Publish),
-    /// Take public objects back: nobody outside reads them any more, and others forget them once they hear of it
+    /// Make public objects private again
     #[command(
         after_help = "Examples:\n  shoal unpublish photos/oslo.jpg\n  shoal unpublish --recursive photos\n\n\
-                      What somebody has downloaded already stays with them."
+                      Other clusters drop the objects from their search results at the next catalog update. \
+                      Copies that were already downloaded are unaffected."
     )]
     Unpublish(Publish),
-    /// Look at the other clusters that publish something
+    /// Inspect the catalogs that other clusters publish
     #[command(subcommand, after_help = "Example: shoal catalog clusters")]
     Catalog(CatalogCommand),
-    /// Run a command while holding a lock; without a command, show the lock
+    /// Run a command while holding a cluster-wide lock, or show a lock
     #[command(
         after_help = "Examples:\n  shoal lock nightly -- ./backup.sh\n  shoal lock nightly --wait 10m --ttl 60 -- make deploy\n  \
                       shoal lock nightly\n\n\
-                      Locks are granted in the order of asking. The command finds the fencing token, which rises with \
-                      every grant, in SHOAL_FENCE. Signals are passed on to it. If the lock is lost, it gets SIGTERM \
-                      and, 5 s later, SIGKILL, and the exit status is 4; else the exit status is the command's.\n\n\
-                      If this client itself is killed (SIGKILL), its command goes on although the lock passes on when \
-                      --ttl is over: let what the command changes refuse a lower SHOAL_FENCE than it has seen."
+                      Locks are granted in request order. SHOAL_FENCE gives the command a fencing token that \
+                      increases with every grant. Signals are forwarded, and the exit status is the command's. \
+                      If the lock is lost, the command gets SIGTERM, then SIGKILL after 5 s, and the exit status is 4.\n\n\
+                      If the client is killed (SIGKILL), its command keeps running and the lock expires after --ttl. \
+                      Make the protected resource reject fencing tokens lower than the highest it has seen."
     )]
     Lock(Lock),
-    /// Make, list, change and remove buckets
+    /// Manage buckets
     #[command(subcommand, after_help = "Example: shoal bucket create photos")]
     Bucket(BucketCommand),
-    /// Make, list and remove users
+    /// Manage users
     #[command(subcommand, after_help = "Example: shoal user create ann")]
     User(UserCommand),
-    /// Make, list and revoke tokens, by which requests are a user's
+    /// Manage API tokens
     #[command(subcommand, after_help = "Example: shoal key create --user ann --label laptop")]
     Key(KeyCommand),
-    /// Look at the cluster, and change who is in it
+    /// Show cluster health and manage peers
     #[command(subcommand, after_help = "Example: shoal cluster status")]
     Cluster(ClusterCommand),
-    /// See how lost copies come back
+    /// Show the progress of replica repair
     #[command(subcommand, after_help = "Example: shoal repair status")]
     Repair(RepairCommand),
-    /// Read everything again that a peer holds, to find what rotted
+    /// Verify stored blocks and repair corrupt ones
     #[command(subcommand, after_help = "Example: shoal scrub status")]
     Scrub(ScrubCommand),
-    /// Free now what nothing refers to any more, at every peer
+    /// Start garbage collection on every peer
     #[command(after_help = "Example: shoal gc\n\n\
-                      Peers do so by themselves too. What was deleted is kept for the grace period all the same, so \
-                      that it can be brought back.")]
+                      Peers also collect garbage automatically. Deleted objects remain restorable until the \
+                      grace period ends.")]
     Gc,
-    /// Show the work that waits at a peer, who took some of it, and what was given up
+    /// Show a peer's job queue, and retry or discard failed jobs
     #[command(after_help = "Example: shoal queue --json\n\n\
-                      Each peer has a queue of its own, and the one that answers tells of its: name each with \
-                      --endpoint to see its own.")]
+                      Each peer has its own queue. Select the peer with --endpoint.")]
     Queue {
         #[command(subcommand)]
         what: Option<QueueCommand>,
@@ -212,7 +256,7 @@ pub(crate) enum Command {
 mod tests {
     use clap::{CommandFactory, Parser};
 
-    use super::{Cli, Command};
+    use super::{Action, Cli, Command};
 
     fn is_read(line: &str) -> bool {
         Cli::try_parse_from(line.split(' ')).is_ok()
@@ -339,7 +383,8 @@ mod tests {
     fn everything_behind_the_dashes_is_the_commands() {
         let cli = Cli::try_parse_from(["shoal", "lock", "n", "--", "x", "--json", "--ttl", "9"]);
         let cli = cli.unwrap();
-        let Command::Lock(lock) = cli.command else { panic!("not a lock") };
+        let Action::Remote(command) = cli.action else { panic!("not a lock") };
+        let Command::Lock(lock) = *command else { panic!("not a lock") };
         assert_eq!(lock.command, ["x", "--json", "--ttl", "9"]);
         assert!(!cli.common.json && lock.ttl.as_secs() == 30);
     }

@@ -96,8 +96,16 @@ impl FromStr for Match {
         if is_name || text == "*" {
             return Ok(Self(text.to_owned()));
         }
-        Err("expected a version as `shoal versions` prints it, a CID, or *".to_owned())
+        Err("expected a version from `shoal versions`, a CID, or *".to_owned())
     }
+}
+
+/// Accepts a name that becomes a URL path segment. The rejected ones would select another route.
+pub(crate) fn identifier(text: &str) -> Result<String, String> {
+    if matches!(text, "" | "." | "..") {
+        return Err("a name cannot be empty, `.` or `..`".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 /// Reads a number of bytes: `1000000`, `500GB` or `2TiB`.
@@ -108,9 +116,9 @@ pub(crate) fn bytes(text: &str) -> Result<u64, String> {
 
 /// Reads a time: `90` and `90s` are seconds; `500ms`, `10m`, `24h` and `7d`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    with_unit(text, &TIME_UNITS, 1_000)
-        .map(Duration::from_millis)
-        .ok_or_else(|| "expected a time, such as 30 (seconds), 500ms, 10m, 24h or 7d".to_owned())
+    with_unit(text, &TIME_UNITS, 1_000).map(Duration::from_millis).ok_or_else(|| {
+        "expected a duration, such as 30 (seconds), 500ms, 10m, 24h or 7d".to_owned()
+    })
 }
 
 fn with_unit(text: &str, units: &[(&str, u64)], unit_without: u64) -> Option<u64> {

@@ -11,6 +11,7 @@
 
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -24,14 +25,18 @@ use tokio::time::{Instant, sleep};
 
 use crate::client::refusal::{BUSY_WAIT_MAX, Refusal};
 use crate::client::request::Question;
-use crate::client::response::{answer, body, verified};
+use crate::client::response::{answer, body, innermost, verified};
 use crate::client::token::Token;
+use crate::client::{address, tls};
+use crate::output;
 
 /// How long a connection is silent before it is looked whether the other side is there.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// How long a connection may take to be made. A peer that takes longer costs more than it brings.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Replaces the connect and probe timeouts for HTTPS, to leave time for the handshake.
+const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a peer may take to answer a question without bytes: longer than it looks for a leader, and then another
 /// one is asked.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
@@ -74,6 +79,8 @@ pub(crate) struct Endpoint {
     url: Url,
     /// What it is sent as `Authorization`. Printed as "Sensitive".
     token: Option<HeaderValue>,
+    /// The message for a 401 response.
+    pub(super) rejection: &'static str,
     /// Whether it answered once: another one need not be probed for it.
     is_known: AtomicBool,
     has_failed: AtomicBool,
@@ -91,21 +98,37 @@ pub(crate) struct Endpoints {
 }
 
 impl Endpoints {
-    /// Returns the peers at `urls`, which are asked with `token`. Connects to none.
-    ///
-    /// # Errors
-    /// [`Kind::Invalid`] if one is not the address of an HTTP interface.
+    #[cfg(test)]
     pub(crate) fn new(urls: &[String], token: &Token) -> Result<Self, Fault> {
-        let named = urls.iter().map(|url| url.trim()).filter(|url| !url.is_empty());
-        let peers = named.map(|url| Endpoint::parse(url, token)).collect::<Result<Vec<_>, _>>()?;
+        Self::with_ca_cert(urls, token, None)
+    }
+
+    /// Creates the client without connecting. Loads trust roots only if an endpoint uses HTTPS.
+    pub(crate) fn with_ca_cert(
+        urls: &[String],
+        token: &Token,
+        ca_cert: Option<&Path>,
+    ) -> Result<Self, Fault> {
+        let peers: Vec<_> =
+            address::parse_all(urls)?.into_iter().map(|url| Endpoint::new(url, token)).collect();
         if peers.is_empty() || peers.len() > ENDPOINTS_MAX {
-            let detail = format!("{} endpoints given, expected 1 to {ENDPOINTS_MAX}", peers.len());
+            let count = peers.len();
+            let detail = format!(
+                "--endpoint or SHOAL_ENDPOINT lists {count} endpoints; expected 1 to {ENDPOINTS_MAX}"
+            );
             return Err(Fault::new(Kind::Invalid, detail));
         }
-        let http = reqwest::Client::builder()
+        let mut builder = reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT);
+        if peers.iter().any(Endpoint::is_https) {
+            builder = builder
+                .use_preconfigured_tls(tls::config(ca_cert)?)
+                .connect_timeout(TLS_CONNECT_TIMEOUT);
+        } else if ca_cert.is_some() {
+            output::warning("--ca-cert has no effect because no endpoint starts with https://");
+        }
+        let http = builder
             // Who waits for long finds out that the other machine has gone.
             .tcp_keepalive(KEEPALIVE)
-            .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             // Peers are named directly; a proxy of the environment is meant for the web.
             .no_proxy()
@@ -183,7 +206,8 @@ impl Endpoints {
     async fn probe(&self, peer: &Endpoint) -> Result<(), Refusal> {
         if self.peers.len() > 1 && !peer.is_known.load(Ordering::Relaxed) {
             let request = self.http.get(peer.url_of("readyz"));
-            match answer(peer, "ask", request, PROBE_TIMEOUT).await {
+            let timeout = if peer.is_https() { TLS_CONNECT_TIMEOUT } else { PROBE_TIMEOUT };
+            match answer(peer, "connect", request, timeout).await {
                 // Whatever it says of its health, it says something.
                 Ok(_) | Err(Refusal::Final(_) | Refusal::Answered(_)) => {}
                 Err(refusal @ Refusal::Unreachable(_)) => return Err(refusal),
@@ -214,13 +238,17 @@ impl Endpoints {
     /// Returns what failed, and what to do about it.
     fn advised(&self, refusal: Refusal) -> Fault {
         let advice = match &refusal {
-            Refusal::Unreachable(_) => {
-                "; is shoald running there? name another peer with --endpoint"
+            Refusal::Unreachable(fault) if fault.kind == Kind::Unavailable => {
+                "; check that shoald is running there, or name another peer with --endpoint"
             }
-            Refusal::Answered(fault) if matches!(fault.kind, Kind::Busy | Kind::Unavailable) => {
+            // The server puts its own advice after a semicolon.
+            Refusal::Answered(fault)
+                if matches!(fault.kind, Kind::Busy | Kind::Unavailable)
+                    && !fault.detail.contains("; ") =>
+            {
                 "; try again later"
             }
-            Refusal::Answered(_) | Refusal::Final(_) => "",
+            Refusal::Unreachable(_) | Refusal::Answered(_) | Refusal::Final(_) => "",
         };
         let mut fault = refusal.into_fault();
         if self.peers.len() > 1 {
@@ -242,7 +270,7 @@ impl Endpoints {
     /// Says whether `peer` answers and takes requests.
     pub(crate) async fn is_ready(&self, peer: &Endpoint) -> Result<(), Refusal> {
         let request = self.http.get(peer.url_of("readyz"));
-        answer(peer, "ask", request, ANSWER_TIMEOUT).await.map(drop)
+        answer(peer, "connect", request, ANSWER_TIMEOUT).await.map(drop)
     }
 
     /// Returns the bytes of a block, verified. A corrupt copy is asked for elsewhere.
@@ -286,27 +314,18 @@ impl Endpoints {
 }
 
 impl Endpoint {
-    fn parse(text: &str, token: &Token) -> Result<Self, Fault> {
-        let wrong = |why: &dyn Display| {
-            let expected = "expected an address such as http://127.0.0.1:4780";
-            Fault::new(Kind::Invalid, format!("endpoint {text:?}: {why}; {expected}"))
-        };
-        let full = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
-        let mut url: Url = full.parse().map_err(|error| wrong(&error))?;
-        if url.scheme() != "http" || url.host().is_none() {
-            return Err(wrong(&"only http is spoken"));
-        }
-        url.set_query(None);
-        url.set_fragment(None);
-        if !url.path().ends_with('/') {
-            url.set_path(&format!("{}/", url.path()));
-        }
-        Ok(Self {
+    fn new(url: Url, token: &Token) -> Self {
+        Self {
             token: token.of(&url),
+            rejection: token.rejection(&url),
             url,
             is_known: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
-        })
+        }
+    }
+
+    fn is_https(&self) -> bool {
+        self.url.scheme() == "https"
     }
 
     /// Returns the address of `path`, percent-encoded, below this one.
@@ -316,14 +335,21 @@ impl Endpoint {
         url
     }
 
-    /// Returns what to do when this peer does not know who asks.
-    pub(crate) fn token_advice(&self) -> &'static str {
-        match self.token {
-            Some(_) => {
-                "; the token that was sent is not one of this cluster: give another with --token or SHOAL_TOKEN"
-            }
-            None => "; give it with --token or SHOAL_TOKEN",
+    /// Classifies a request that got no response. TLS errors are `Denied`: a retry cannot fix them.
+    pub(crate) fn request_failed(&self, doing: &str, error: &reqwest::Error) -> Refusal {
+        if let Some(why) = tls::handshake_failure(error) {
+            let detail = format!("cannot {doing}: {self}: {why}");
+            return Refusal::Unreachable(Fault::new(Kind::Denied, detail));
         }
+        let why = innermost(error);
+        let hint = if error.is_connect() && self.url.port().is_none() {
+            " (the URL has no port; shoald listens on 4780 by default)"
+        } else if !self.is_https() && why.contains("invalid HTTP") {
+            " (if the peer uses TLS, use https://)"
+        } else {
+            ""
+        };
+        self.broken(doing, &format!("{why}{hint}"))
     }
 
     /// Returns the refusal of a peer that broke off. `doing`: what was tried.
@@ -369,7 +395,7 @@ mod tests {
         let peers = endpoints(&["127.0.0.1:4780", "http://[::1]:1/", "http://host/below"]).peers;
         let shown: Vec<_> = peers.iter().map(ToString::to_string).collect();
         assert_eq!(shown, ["http://127.0.0.1:4780", "http://[::1]:1", "http://host/below"]);
-        for wrong in ["https://host", "ftp://host", "http://", ""] {
+        for wrong in ["ftp://host", "http://", ""] {
             let refused = Endpoints::new(&[wrong.to_owned()], &Token::default()).unwrap_err();
             assert_eq!(refused.kind, Kind::Invalid, "{wrong}");
         }

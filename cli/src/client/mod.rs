@@ -1,7 +1,10 @@
 //! The HTTP client: requests, authentication, retries and failover between peers.
 
+pub(crate) mod address;
 pub(crate) mod endpoint;
+pub(crate) mod profile;
 pub(crate) mod refusal;
 pub(crate) mod request;
 pub(crate) mod response;
+mod tls;
 pub(crate) mod token;

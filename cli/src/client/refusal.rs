@@ -38,18 +38,19 @@ impl Refusal {
     /// Orders refusals by how much they say; the most telling one is reported.
     pub(crate) fn weight(&self) -> u8 {
         match self {
-            Self::Unreachable(_) => 0,
+            // A TLS error says more than a refused connection.
+            Self::Unreachable(fault) => u8::from(fault.kind == Kind::Denied),
             Self::Answered(fault) => match fault.kind {
-                Kind::NotFound => 1,
-                Kind::Internal => 2,
+                Kind::NotFound => 2,
+                Kind::Internal => 3,
                 // Whoever misses peers cannot say that something does not exist.
-                Kind::Unavailable | Kind::Busy => 3,
-                Kind::Corrupt => 4,
+                Kind::Unavailable | Kind::Busy => 4,
+                Kind::Corrupt => 5,
                 Kind::Invalid | Kind::Denied | Kind::Conflict | Kind::Precondition | Kind::Full => {
-                    5
+                    6
                 }
             },
-            Self::Final(_) => 6,
+            Self::Final(_) => 7,
         }
     }
 

@@ -66,8 +66,8 @@ impl Question {
     /// Returns the question what is said of an object.
     pub(crate) fn about(name: &Name, version: Option<&str>) -> Self {
         let doing = match version {
-            Some(version) => format!("look at version {version} of {name}"),
-            None => format!("look at {name}"),
+            Some(version) => format!("read version {version} of {name}"),
+            None => format!("read {name}"),
         };
         Self::get(name.path("objects"), doing)
             .flag("meta")

@@ -15,7 +15,7 @@ use reqwest::{RequestBuilder, Response, StatusCode};
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use crate::client::endpoint::{CONNECT_TIMEOUT, Endpoint, IDLE_TIMEOUT};
+use crate::client::endpoint::{Endpoint, IDLE_TIMEOUT};
 use crate::client::refusal::Refusal;
 
 /// Largest answer other than a block, in bytes: 10,000 peers of a cluster with their addresses.
@@ -32,8 +32,10 @@ pub(crate) async fn answer(
 ) -> Result<Response, Refusal> {
     match timeout(within, request.send()).await {
         Ok(Ok(response)) => accepted(peer, doing, response).await,
-        Ok(Err(error)) => Err(peer.broken(doing, &innermost(&error))),
-        Err(_) => Err(peer.broken(doing, &format!("no answer in {} s", within.as_secs_f32()))),
+        Ok(Err(error)) => Err(peer.request_failed(doing, &error)),
+        Err(_) => {
+            Err(peer.broken(doing, &format!("no response within {} s", within.as_secs_f32())))
+        }
     }
 }
 
@@ -52,13 +54,18 @@ pub(crate) async fn accepted(
     }
     let seconds = response.headers().get(reqwest::header::RETRY_AFTER);
     let seconds = seconds.and_then(|value| value.to_str().ok()?.parse().ok());
+    let location = response.headers().get(reqwest::header::LOCATION);
+    let redirect = location.and_then(|value| value.to_str().ok()).map(|location| {
+        format!(" (redirect to {location:.200}); redirects are not followed, so correct --endpoint")
+    });
     // The status alone tells enough if the document does not arrive.
     let document = body(peer, response, ANSWER_BYTES_MAX).await.unwrap_or_default();
     let mut fault = fault_of(status, &document);
     fault.retry_after = fault.retry_after.or(seconds.map(Duration::from_secs));
     fault.detail = format!("cannot {doing}: {peer}: {}", fault.detail);
+    fault.detail.extend(redirect);
     if status == StatusCode::UNAUTHORIZED {
-        fault.detail.push_str(peer.token_advice());
+        fault.detail = format!("{}; {}", fault.detail, peer.rejection);
         // Another peer may be one that gets a token.
         return Err(Refusal::Answered(fault));
     }
@@ -101,7 +108,7 @@ pub(crate) async fn body(
     mut response: Response,
     bytes_max: usize,
 ) -> Result<Bytes, Refusal> {
-    let doing = "read the answer";
+    let doing = "read the response";
     let expected = response.content_length().and_then(|bytes| usize::try_from(bytes).ok());
     let mut whole = BytesMut::with_capacity(expected.unwrap_or(0).min(bytes_max));
     loop {
@@ -109,10 +116,10 @@ pub(crate) async fn body(
             Ok(Ok(Some(piece))) => piece,
             Ok(Ok(None)) => return Ok(whole.freeze()),
             Ok(Err(error)) => return Err(peer.broken(doing, &innermost(&error))),
-            Err(_) => return Err(peer.broken(doing, &"it stands still")),
+            Err(_) => return Err(peer.broken(doing, &"the transfer stalled")),
         };
         if whole.len() + piece.len() > bytes_max {
-            return Err(peer.broken(doing, &format!("it has more than {bytes_max} bytes")));
+            return Err(peer.broken(doing, &format!("the response exceeds {bytes_max} bytes")));
         }
         whole.extend_from_slice(&piece);
     }
@@ -130,7 +137,7 @@ pub(crate) async fn json_body<T: serde::de::DeserializeOwned>(
     let bytes = body(peer, response, ANSWER_BYTES_MAX).await?;
     let text: &[u8] = if bytes.is_empty() { b"null" } else { &bytes };
     serde_json::from_slice(text).map_err(|error| {
-        let detail = format!("cannot {doing}: {peer} does not answer as shoald does: {error}");
+        let detail = format!("cannot {doing}: unexpected response from {peer}: {error}; check that the endpoint is a Shoal peer");
         Refusal::Answered(Fault::new(Kind::Internal, detail))
     })
 }
@@ -155,7 +162,7 @@ pub(crate) fn innermost(error: &reqwest::Error) -> String {
         cause = below;
     }
     if error.is_connect() && error.is_timeout() {
-        return format!("no connection in {} s", CONNECT_TIMEOUT.as_secs());
+        return "the connection timed out".to_owned();
     }
     cause.to_string()
 }

@@ -1,11 +1,7 @@
-//! The token that says who asks, and where it may be sent.
-//!
-//! A token that was given goes to every endpoint. One that was found, the administrator's of this user's own
-//! daemon, goes to loopback addresses only: whoever listens elsewhere would learn it. Never: prints it.
+//! API tokens, and the endpoints that each may be sent to.
 
 use std::fs::File;
 use std::io::Read;
-use std::net::IpAddr;
 use std::path::Path;
 
 use etcetera::BaseStrategy;
@@ -13,38 +9,41 @@ use protocol::{Fault, Kind};
 use reqwest::Url;
 use reqwest::header::HeaderValue;
 
+use crate::client::address::is_loopback;
+
 /// Name of the file in a daemon's data directory.
 const FILE_NAME: &str = "admin-token";
-/// Bytes of that file that are read: a token is shorter, and anything longer is none.
-const FILE_BYTES_MAX: u64 = 4096;
+/// Most bytes read from a file or prompt that should hold a token.
+pub(crate) const TOKEN_BYTES_MAX: u64 = 4096;
 
-/// Who asks.
+/// An `Authorization` header and its origin.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Token {
-    /// Nobody in particular.
     #[default]
     None,
-    /// Whoever was named on the command line or in the environment.
+    /// From the command line or the environment. Sent to every endpoint.
     Given(HeaderValue),
-    /// The administrator, as long as it stays on this machine.
+    /// From a profile. Sent only to that profile's endpoints.
+    Saved(HeaderValue, Vec<Url>),
+    /// The local daemon's admin token. Sent only to loopback endpoints.
     Found(HeaderValue),
 }
 
 impl Token {
-    /// Returns the token that was given, or else the one in the default data directory of a daemon.
-    ///
-    /// # Errors
-    /// [`Kind::Invalid`] if it has characters that no token has.
+    pub(crate) fn given(token: &str) -> Result<Self, Fault> {
+        validate(token).map(Self::Given)
+    }
+
+    pub(crate) fn saved(token: &str, endpoints: Vec<Url>) -> Result<Self, Fault> {
+        Ok(Self::Saved(validate(token)?, endpoints))
+    }
+
+    /// Returns the given token, or else the one in the daemon's default data directory.
     pub(crate) fn choose(given: Option<&str>) -> Result<Self, Fault> {
-        if let Some(given) = given.map(str::trim).filter(|given| !given.is_empty()) {
-            let header = header(given).ok_or_else(|| {
-                let detail = "the token has characters that no token has; copy it again";
-                Fault::new(Kind::Invalid, detail)
-            })?;
-            return Ok(Self::Given(header));
+        if let Some(given) = given {
+            return Self::given(given);
         }
         let directory = etcetera::choose_base_strategy().map(|dirs| dirs.data_dir().join("shoal"));
-        // Whoever has no home directory, or no daemon, has no file either, and may not need one.
         let found = directory.ok().and_then(|directory| read(&directory.join(FILE_NAME)));
         Ok(found.map_or(Self::None, Self::Found))
     }
@@ -55,13 +54,35 @@ impl Token {
             Self::None => None,
             Self::Given(header) => Some(header.clone()),
             Self::Found(header) => is_loopback(url).then(|| header.clone()),
+            Self::Saved(header, endpoints) => endpoints.contains(url).then(|| header.clone()),
+        }
+    }
+
+    /// Explains a 401 response from `url`: which token was sent, and what to do.
+    pub(crate) fn rejection(&self, url: &Url) -> &'static str {
+        match (self, self.of(url).is_some()) {
+            (Self::Given(_), _) => {
+                "the token is invalid or revoked; pass another with --token or SHOAL_TOKEN"
+            }
+            (Self::Saved(..), true) => {
+                "the profile's token is invalid or revoked; run `shoal login` again"
+            }
+            (Self::Saved(..), false) => {
+                "the profile's token was not sent because this endpoint is not in the profile; run `shoal login` for it, or use --token or SHOAL_TOKEN"
+            }
+            (Self::Found(_), true) => {
+                "the local daemon's admin token is not valid here; run `shoal login`, or use --token or SHOAL_TOKEN"
+            }
+            (Self::Found(_) | Self::None, _) => {
+                "run `shoal login`, or give it with --token or SHOAL_TOKEN"
+            }
         }
     }
 }
 
 fn read(path: &Path) -> Option<HeaderValue> {
     let mut text = String::new();
-    File::open(path).ok()?.take(FILE_BYTES_MAX).read_to_string(&mut text).ok()?;
+    File::open(path).ok()?.take(TOKEN_BYTES_MAX).read_to_string(&mut text).ok()?;
     let token = text.trim();
     if token.is_empty() { None } else { header(token) }
 }
@@ -73,12 +94,14 @@ fn header(token: &str) -> Option<HeaderValue> {
     is_token.then_some(header)
 }
 
-/// Says whether `url` cannot lead to another machine.
-fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    // `localhost` is not asked of a name server; see `Endpoints::new`.
-    host == "localhost" || address.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+fn validate(token: &str) -> Result<HeaderValue, Fault> {
+    let token = token.trim();
+    if token.is_empty() {
+        return Err(Fault::new(Kind::Invalid, "the token is empty; `shoal key create` issues one"));
+    }
+    header(token).ok_or_else(|| {
+        Fault::new(Kind::Invalid, "the token contains spaces or invalid characters; copy it again")
+    })
 }
 
 #[cfg(test)]

@@ -26,11 +26,11 @@ pub(crate) async fn users(
     match what {
         UserCommand::Create { name, admin } => {
             let body = CreateUser { name: name.clone(), admin: *admin };
-            let question = Question::change(Method::POST, "users", format!("make user {name}"));
+            let question = Question::change(Method::POST, "users", format!("create user {name}"));
             show(&question.json(&body).ask(endpoints).await?, json)
         }
         UserCommand::Ls => {
-            let question = Question::get("users", "list the users");
+            let question = Question::get("users", "list users");
             let mut pages = Pages::new(endpoints, question, None, None);
             let mut users = Users { users: Vec::new(), next: None };
             while let Some(page) = pages.next::<Users>().await? {
@@ -52,7 +52,7 @@ pub(crate) async fn users(
             output::line(&output::plain(&format!("removed user {name}")))
         }
         UserCommand::Whoami => {
-            show(&Question::get("whoami", "ask who this is").ask(endpoints).await?, json)
+            show(&Question::get("whoami", "identify the current user").ask(endpoints).await?, json)
         }
     }
 }
@@ -76,7 +76,7 @@ pub(crate) async fn keys(
     match what {
         KeyCommand::Create { user, label } => {
             let body = CreateToken { user: user.clone(), label: label.clone() };
-            let question = Question::change(Method::POST, "tokens", "make a token");
+            let question = Question::change(Method::POST, "tokens", "create a token");
             let secret: Secret = question.json(&body).ask(endpoints).await?;
             if json {
                 return output::json(&secret);
@@ -85,7 +85,7 @@ pub(crate) async fn keys(
             output::line(&output::plain(&secret.token))
         }
         KeyCommand::Ls => {
-            let question = Question::get("tokens", "list the tokens");
+            let question = Question::get("tokens", "list tokens");
             let mut pages = Pages::new(endpoints, question, None, None);
             let mut tokens = Tokens { tokens: Vec::new(), next: None };
             while let Some(page) = pages.next::<Tokens>().await? {

@@ -27,7 +27,7 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     match what {
         BucketCommand::Create { name, settings } => {
-            let question = question(Method::PUT, name, "make");
+            let question = question(Method::PUT, name, "create");
             let bucket = question.json(&set_bucket(settings)).ask(endpoints).await?;
             show(&bucket, json)
         }
@@ -35,7 +35,7 @@ pub(crate) async fn run(
             let wanted = set_bucket(settings);
             if wanted == SetBucket::default() {
                 let detail = format!(
-                    "nothing to change about {name}: give --owner, --keep-versions, --quota or --quota-objects"
+                    "nothing to change in bucket {name}; pass --owner, --keep-versions, --quota or --quota-objects"
                 );
                 return Err(Fault::new(Kind::Invalid, detail).into());
             }

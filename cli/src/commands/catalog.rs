@@ -18,14 +18,49 @@ pub(crate) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     let CatalogCommand::Clusters = what;
-    let question = Question::get("catalog/clusters", "list the clusters that are known");
+    let question = Question::get("catalog/clusters", "list known clusters");
     let found: Clusters = question.ask(endpoints).await?;
     if json {
         return output::json(&found);
     }
+    if output::is_terminal() {
+        return show(&found);
+    }
     lines(&found).iter().try_for_each(|line| output::line(&output::plain(line)))
 }
 
+fn show(found: &Clusters) -> Result<(), Failure> {
+    let own = &found.own;
+    let note = if own.told { "" } else { " (no catalog is announced until you publish)" };
+    output::fields(&[
+        ("This cluster", format!("{} ({})", own.name, own.id)),
+        ("Public objects", format!("{}{note}", own.entries)),
+    ])?;
+    output::line("")?;
+    if found.clusters.is_empty() {
+        return output::line("No other clusters have been discovered.");
+    }
+    let rows = found.clusters.iter().map(|cluster| {
+        let state = match cluster.state {
+            SearchState::Searched => "cached",
+            SearchState::Building => "syncing",
+            SearchState::Unreachable => "unreachable",
+            SearchState::TooLarge => "too large to cache",
+            SearchState::Asked | SearchState::Unanswered | SearchState::PassedOver => {
+                "searched remotely"
+            }
+            SearchState::CutOff => "blocked: invalid data",
+        };
+        let [name, id, peers, entries, cached, age, _] = cells(cluster);
+        [name, id, peers, entries, cached, age, state.to_owned()]
+    });
+    output::table(
+        ["CLUSTER", "ID", "PEERS", "ENTRIES", "CACHED", "AGE", "STATE"],
+        &rows.collect::<Vec<_>>(),
+    )
+}
+
+/// Returns the piped format, which scripts rely on.
 fn lines(found: &Clusters) -> Vec<String> {
     let own = &found.own;
     let told = match (own.told, own.entries) {

@@ -50,7 +50,7 @@ pub(crate) async fn run(
         }
         ClusterCommand::Invite(args) => invite(endpoints, args, json).await,
         ClusterCommand::Invites => {
-            let question = Question::get("cluster/invites", "list the tickets");
+            let question = Question::get("cluster/invites", "list join tickets");
             let invites: Invites = question.ask(endpoints).await?;
             if json {
                 return output::json(&invites);
@@ -62,7 +62,7 @@ pub(crate) async fn run(
         }
         ClusterCommand::Uninvite { id } => {
             let path = format!("cluster/invites/{}", segment(id));
-            let question = Question::change(Method::DELETE, path, format!("withdraw ticket {id}"));
+            let question = Question::change(Method::DELETE, path, format!("revoke ticket {id}"));
             question.tell(endpoints).await?;
             if json {
                 return output::json(&json!({ "id": id }));
@@ -85,12 +85,12 @@ pub(crate) async fn run(
 }
 
 async fn read(endpoints: &Endpoints) -> Result<Cluster, Fault> {
-    Question::get("cluster", "read the cluster").ask(endpoints).await
+    Question::get("cluster", "read the cluster status").ask(endpoints).await
 }
 
 async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), Failure> {
     let body = CreateInvite { valid_ms: args.valid_for.map(millis), label: args.label.clone() };
-    let question = Question::change(Method::POST, "cluster/invites", "make a ticket");
+    let question = Question::change(Method::POST, "cluster/invites", "create a join ticket");
     let invited: Invited = question.json(&body).ask(endpoints).await?;
     if json {
         return output::json(&invited);
@@ -139,7 +139,7 @@ async fn drain(
         let asked = question.ask_status::<Option<Peer>>(endpoints).await;
         let (status, answer) = asked.map_err(|mut fault| {
             if is_accepted {
-                fault.detail += "; the peer goes on draining: run the command again to wait on";
+                fault.detail += "; draining continues, so run the command again to keep waiting";
             }
             fault
         })?;
@@ -149,9 +149,9 @@ async fn drain(
         }
         if left.is_some_and(|left| left.is_zero()) {
             let detail = format!(
-                "peer {} is still being drained; do not switch it off, run the command again to wait on{}",
+                "peer {} is still draining{}; do not switch it off, and run the command again to keep waiting",
                 peer.peer_id,
-                away(&read(endpoints).await?)
+                offline_note(&read(endpoints).await?)
             );
             return Err(Fault::new(Kind::Unavailable, detail).into());
         }
@@ -165,13 +165,13 @@ async fn drain(
 }
 
 /// Returns what a drain may be waiting for: copies need peers to hold them.
-fn away(cluster: &Cluster) -> String {
-    let away =
+fn offline_note(cluster: &Cluster) -> String {
+    let offline =
         cluster.peers.iter().filter(|peer| peer.state != "alive" && peer.state != "draining");
-    let names: Vec<&str> = away.map(|peer| peer.name.as_str()).collect();
+    let names: Vec<&str> = offline.map(|peer| peer.name.as_str()).collect();
     match names.as_slice() {
         [] => String::new(),
-        names => format!(" (its blocks need enough others, and {} are away)", names.join(", ")),
+        names => format!(" (it may be waiting for offline peers: {})", names.join(", ")),
     }
 }
 
@@ -190,7 +190,7 @@ fn choose(peers: Vec<Peer>, named: &str) -> Result<Peer, Fault> {
         |peer, named| peer.peer_id.starts_with(named),
     ];
     if named.is_empty() {
-        return Err(Fault::new(Kind::Invalid, "the name of the peer is empty"));
+        return Err(Fault::new(Kind::Invalid, "the peer name is empty"));
     }
     for is_meant in is_meant {
         let mut found = peers.iter().filter(|peer| is_meant(peer, named));
@@ -200,14 +200,13 @@ fn choose(peers: Vec<Peer>, named: &str) -> Result<Peer, Fault> {
             return Ok(peer.clone());
         }
         let detail = format!(
-            "{named:?} can be peer {} or {}; name it by its id",
+            "peer {named:?} is ambiguous; use a full ID: {} or {}",
             peer.peer_id,
             others.join(" or ")
         );
         return Err(Fault::new(Kind::Conflict, detail));
     }
-    let detail =
-        format!("no peer {named:?} in the cluster; `shoal cluster peers` lists those there are");
+    let detail = format!("no peer {named:?} in the cluster; list peers with `shoal cluster peers`");
     Err(Fault::new(Kind::NotFound, detail))
 }
 

@@ -30,7 +30,12 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
         (None, Some(owner)) => Question::get("objects", format!("list the objects of {owner}"))
             .parameter("owner", owner),
         (None, None) if args.pinned => Question::get("content", "list content"),
-        (None, None) => return buckets(endpoints, args.limit, args.after.clone(), json).await,
+        (None, None) => {
+            if args.recursive {
+                output::warning("--recursive has no effect without a bucket; listing buckets");
+            }
+            return buckets(endpoints, args.limit, args.after.clone(), json).await;
+        }
     };
     let mut pages = Pages::new(endpoints, question, args.limit, args.after.clone());
     let has_bucket = args.place.is_some();
@@ -66,7 +71,7 @@ pub(crate) async fn buckets(
     after: Option<String>,
     json: bool,
 ) -> Result<(), Failure> {
-    let question = Question::get("buckets", "list the buckets");
+    let question = Question::get("buckets", "list buckets");
     let mut pages = Pages::new(endpoints, question, limit, after);
     let mut rows = json.then(|| JsonRows::open("buckets"));
     let mut table = Vec::new();
@@ -240,7 +245,8 @@ impl<'a> Pages<'a> {
         let next = page.next().cloned();
         // A peer may give fewer rows than asked for, also none, but it must get on.
         if next.is_some() && next == self.after {
-            let detail = format!("cannot {}: the peer answers with the same page", question.doing);
+            let detail =
+                format!("cannot {}: the peer returned the same page twice", question.doing);
             return Err(Fault::new(Kind::Internal, detail));
         }
         self.rows_left = self.rows_left.map(|left| left.saturating_sub(row_count));
@@ -257,7 +263,9 @@ impl<'a> Pages<'a> {
     /// Says on standard error that there is more, where --limit ended the listing.
     fn tell_rest(&self) -> Result<(), Failure> {
         if let (false, Some(after)) = (self.has_ended, &self.after) {
-            output::warning(&format!("there is more: --after {after:?}"));
+            output::warning(&format!(
+                "more results are available; continue with --after {after:?}"
+            ));
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ pub(crate) mod download;
 pub(crate) mod import;
 pub(crate) mod list;
 pub(crate) mod lock;
+pub(crate) mod login;
 pub(crate) mod object;
 pub(crate) mod patch;
 pub(crate) mod publish;
@@ -18,16 +19,34 @@ pub(crate) mod search;
 pub(crate) mod stat;
 pub(crate) mod upload;
 
-use crate::args::{Cli, Command};
+use clap::CommandFactory;
+
+use crate::args::{Action, Cli, Command, LocalCommand};
 use crate::client::endpoint::Endpoints;
-use crate::client::token::Token;
+use crate::client::profile;
 use crate::failure::Failure;
+use crate::output;
 
 pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
-    let token = Token::choose(cli.common.token.as_deref())?;
-    let endpoints = &Endpoints::new(&cli.common.endpoints, &token)?;
-    let json = cli.common.json;
-    match &cli.command {
+    let options = &cli.common;
+    match &cli.action {
+        Action::Remote(command) => {
+            remote(&profile::endpoints(options)?, command, options.json).await
+        }
+        Action::Local(LocalCommand::Login { .. }) => login::login(options).await,
+        Action::Local(LocalCommand::Logout) => login::logout(options),
+        Action::Local(LocalCommand::Profiles) => login::list(options),
+        Action::Local(LocalCommand::Completions { shell }) => {
+            // Buffered because the generator panics on a closed pipe.
+            let mut script = Vec::new();
+            clap_complete::generate(*shell, &mut Cli::command(), "shoal", &mut script);
+            output::text(&String::from_utf8_lossy(&script))
+        }
+    }
+}
+
+async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<(), Failure> {
+    match command {
         Command::Upload(args) => upload::run(endpoints, args, json).await,
         Command::Download(args) => download::run(endpoints, args, json).await,
         Command::Cat(args) => download::cat(endpoints, args, json).await,

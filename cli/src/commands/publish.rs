@@ -73,10 +73,7 @@ async fn all(
         // All are read before one is changed: a slip in the last one costs nothing.
         let targets = args.names.iter().map(|text| {
             text.parse::<Target>().map_err(|why| {
-                invalid(
-                    text,
-                    format!("{why}; --recursive is for buckets and what is below a prefix"),
-                )
+                invalid(text, format!("{why}; use --recursive for a bucket or prefix"))
             })
         });
         for target in targets.collect::<Result<Vec<Target>, Fault>>()? {
@@ -122,7 +119,8 @@ async fn all(
             }
         }
         if found == 0 {
-            let detail = format!("cannot {} {place}: there is nothing in it", doing(is_public));
+            let detail =
+                format!("cannot {} {place}: no objects match this prefix", doing(is_public));
             return Err(Fault::new(Kind::NotFound, detail).into());
         }
     }
@@ -136,5 +134,5 @@ async fn set(endpoints: &Endpoints, name: &Name, is_public: bool) -> Result<Obje
 }
 
 const fn doing(is_public: bool) -> &'static str {
-    if is_public { "publish" } else { "withdraw" }
+    if is_public { "publish" } else { "unpublish" }
 }

@@ -1,10 +1,10 @@
-//! `shoal queue`: the work that waits at a peer, who took some of it, what was given up, and what becomes of that.
+//! `shoal queue`: shows a peer's job queue, and retries or discards failed jobs.
 
 use protocol::Kind;
 use protocol::api::{DeadLetter, Moved, Queue};
 use reqwest::Method;
 
-use crate::args::{Letters, QueueCommand};
+use crate::args::{JobSelection, QueueCommand};
 use crate::client::endpoint::Endpoints;
 use crate::client::request::Question;
 use crate::commands::repair::seconds;
@@ -26,21 +26,24 @@ pub(crate) async fn run(
             if json {
                 return output::json(&queue);
             }
+            if output::is_terminal() {
+                return show(&queue);
+            }
             lines(&queue).iter().try_for_each(|line| output::line(&output::plain(line)))
         }
-        Some(QueueCommand::Retry(letters)) => {
+        Some(QueueCommand::Retry(selection)) => {
             let retry = |job| {
-                let (path, doing) = (format!("queue/{job}/retry"), format!("try job {job} again"));
+                let (path, doing) = (format!("queue/{job}/retry"), format!("retry job {job}"));
                 Question::change(Method::POST, path, doing)
             };
-            settle(endpoints, letters, retry, json).await
+            settle(endpoints, selection, retry, json).await
         }
-        Some(QueueCommand::Forget(letters)) => {
+        Some(QueueCommand::Forget(selection)) => {
             let forget = |job| {
-                let (path, doing) = (format!("queue/{job}"), format!("forget job {job}"));
+                let (path, doing) = (format!("queue/{job}"), format!("discard job {job}"));
                 Question::change(Method::DELETE, path, doing)
             };
-            settle(endpoints, letters, forget, json).await
+            settle(endpoints, selection, forget, json).await
         }
     }
 }
@@ -56,16 +59,16 @@ pub(crate) async fn queue(endpoints: &Endpoints) -> Result<Queue, Failure> {
 /// Asks for something for each of the jobs, and shows the queue after that where JSON is wanted.
 async fn settle(
     endpoints: &Endpoints,
-    letters: &Letters,
+    selection: &JobSelection,
     question: impl Fn(u64) -> Question,
     json: bool,
 ) -> Result<(), Failure> {
     // Each peer counts its own jobs: no other one may take its place from here on.
     let dead = queue(endpoints).await?.dead_letters;
-    let jobs = if letters.all {
+    let jobs = if selection.all {
         dead.into_iter().map(|letter| letter.number).collect()
     } else {
-        letters.jobs.clone()
+        selection.jobs.clone()
     };
     // One that is refused holds up none of the others.
     let mut refused = None;
@@ -74,20 +77,51 @@ async fn settle(
         match question(*job).tell_it(endpoints).await {
             Ok(()) => settled += 1,
             // All that are left: this one was settled by somebody else meanwhile.
-            Err(fault) if letters.all && fault.kind == Kind::NotFound => {}
+            Err(fault) if selection.all && fault.kind == Kind::NotFound => {}
             Err(fault) => refused = refused.or(Some(fault)),
         }
     }
     if let Some(mut fault) = refused {
         if jobs.len() > 1 {
             fault.detail =
-                format!("{}; {settled} of {} jobs were settled", fault.detail, jobs.len());
+                format!("{}; {settled} of {} jobs were processed", fault.detail, jobs.len());
         }
         return Err(fault.into());
     }
     if json { output::json(&queue(endpoints).await?) } else { Ok(()) }
 }
 
+fn show(queue: &Queue) -> Result<(), Failure> {
+    let mut fields = vec![
+        ("Waiting", queue.ready.to_string()),
+        ("Running", queue.running.to_string()),
+        ("Awaiting retry", queue.pausing.to_string()),
+        ("Failed", queue.dead.to_string()),
+        ("Leased to other peers", queue.granted.to_string()),
+        ("Leased from other peers", queue.taken.to_string()),
+        ("Data to transfer", output::bytes_text(queue.bytes)),
+        ("Rate", format!("{}/s", output::bytes_text(queue.rate_bytes_per_s))),
+    ];
+    fields.extend(queue.oldest_ms.map(|age| ("Oldest job", output::duration_text(age))));
+    let kinds = queue.by_kind.iter().filter(|(_, jobs)| **jobs > 0);
+    fields.extend(kinds.map(|(kind, jobs)| ("Jobs of kind", format!("{kind}: {jobs}"))));
+    for (label, totals) in [("Stolen from", &queue.got), ("Stolen by", &queue.given)] {
+        fields.extend(
+            totals.iter().map(|total| (label, format!("{}: {}", total.peer, moved(total)))),
+        );
+    }
+    output::fields(&fields)?;
+    if queue.dead_letters.is_empty() {
+        return Ok(());
+    }
+    let rows = queue.dead_letters.iter().cloned().map(|job| {
+        [job.number.to_string(), job.kind, job.subject, job.attempts.to_string(), job.reason]
+    });
+    output::line("\nFailed jobs (`shoal queue retry` runs them again):")?;
+    output::table(["JOB", "KIND", "SUBJECT", "ATTEMPTS", "ERROR"], &rows.collect::<Vec<_>>())
+}
+
+/// Returns the piped format, which scripts rely on.
 fn lines(queue: &Queue) -> Vec<String> {
     let mut lines = vec![counts(queue), amount(queue)];
     let kinds = queue.by_kind.iter().filter(|(_, jobs)| **jobs > 0);

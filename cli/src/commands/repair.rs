@@ -1,5 +1,4 @@
-//! `shoal repair`: how lost copies come back. They do so without being told. `shoal scrub`: how everything is read again
-//! to find what rotted. `shoal gc`: that what nothing refers to is freed now.
+//! `shoal repair`, `shoal scrub` and `shoal gc`.
 
 use protocol::api::{RepairStatus, ScrubProgress};
 use reqwest::Method;
@@ -26,6 +25,11 @@ pub(crate) async fn run(
             if json {
                 return output::json(&status);
             }
+            if output::is_terminal() {
+                return output::fields(
+                    &[repair_fields(&status), scrub_fields(&status.scrub)].concat(),
+                );
+            }
             output::line(&summary(&status))?;
             output::line(&scrub_summary(&status.scrub))
         }
@@ -49,7 +53,13 @@ pub(crate) async fn scrub(
         }
         ScrubCommand::Status => {
             let progress = status(endpoints, Of::One).await?.scrub;
-            if json { output::json(&progress) } else { output::line(&scrub_summary(&progress)) }
+            if json {
+                output::json(&progress)
+            } else if output::is_terminal() {
+                output::fields(&scrub_fields(&progress))
+            } else {
+                output::line(&scrub_summary(&progress))
+            }
         }
     }
 }
@@ -59,7 +69,7 @@ pub(crate) async fn scrub(
 /// # Errors
 /// The most telling of the peers' refusals.
 pub(crate) async fn collect(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
-    let question = Question::change(Method::POST, "repair/collect", "free what nothing refers to");
+    let question = Question::change(Method::POST, "repair/collect", "start garbage collection");
     question.tell(endpoints).await?;
     if json { output::json(&queue::queue(endpoints).await?) } else { Ok(()) }
 }
@@ -75,10 +85,60 @@ enum Of {
 
 async fn status(endpoints: &Endpoints, of: Of) -> Result<RepairStatus, Failure> {
     let own = (of == Of::One).then_some(true);
-    let question = Question::get("repair", "read how repair stands").parameter_if("own", own);
+    let question = Question::get("repair", "read the repair status").parameter_if("own", own);
     Ok(question.ask(endpoints).await?)
 }
 
+fn repair_fields(status: &RepairStatus) -> Vec<(&'static str, String)> {
+    let partial = if status.is_more { " (the count may be incomplete)" } else { "" };
+    let mut fields =
+        vec![("Under-replicated blocks", format!("{}{partial}", status.blocks_missing_copies))];
+    if status.blocks_missing_copies > 0 {
+        let groups =
+            status.blocks_by_missing_copies.iter().zip(1..).filter(|(blocks, _)| **blocks > 0);
+        let groups: Vec<_> =
+            groups.map(|(blocks, lost)| format!("{blocks} missing {lost}")).collect();
+        fields.extend([
+            ("By missing replicas", groups.join(", ")),
+            ("Data to copy", output::bytes_text(status.bytes_missing)),
+            ("Rate", format!("{}/s", output::bytes_text(status.rate_bytes_per_s))),
+            ("Time remaining", status.left_ms.map_or("unknown".to_owned(), output::duration_text)),
+        ]);
+    }
+    if status.peers_away > 0 {
+        fields.push((
+            "Offline peers",
+            format!("{} (their replicas are not counted)", status.peers_away),
+        ));
+    }
+    if status.copies_given_up > 0 {
+        fields.push(("Failed repairs", format!("{} (see `shoal queue`)", status.copies_given_up)));
+    }
+    fields
+}
+
+fn scrub_fields(progress: &ScrubProgress) -> Vec<(&'static str, String)> {
+    let left = output::duration_text(progress.left_ms);
+    let state = match progress.rate_bytes_per_s {
+        0 => format!("idle, next pass in {left}"),
+        rate => {
+            let percent = progress.done_millionths / 10_000;
+            format!("{percent}% at {}/s, {left} remaining", output::bytes_text(rate))
+        }
+    };
+    vec![
+        ("Scrub", state),
+        ("Completed passes", progress.passes.to_string()),
+        (
+            "Verified blocks",
+            format!("{} ({})", progress.blocks, output::bytes_text(progress.bytes)),
+        ),
+        ("Corrupt blocks", progress.blocks_corrupt.to_string()),
+        ("Repaired blocks", progress.blocks_repaired.to_string()),
+    ]
+}
+
+/// Returns the piped format, which scripts rely on.
 fn scrub_summary(progress: &ScrubProgress) -> String {
     let left = seconds(progress.left_ms);
     let present = if progress.rate_bytes_per_s == 0 {
@@ -107,6 +167,7 @@ pub(crate) fn seconds(millis: u64) -> String {
     format!("{} s", millis.div_ceil(1000))
 }
 
+/// Returns the piped format, which scripts rely on.
 fn summary(status: &RepairStatus) -> String {
     const NONE: &str = "no block is known to lack copies";
     let mut more = if status.is_more { "  there may be more" } else { "" }.to_owned();

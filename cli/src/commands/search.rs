@@ -63,7 +63,8 @@ fn query(args: &Search) -> Result<String, Fault> {
     for tag in &args.tags {
         let text = format!("{}={}", tag.name, tag.value);
         if text.contains('"') {
-            let detail = format!("--tag {text}: a tag with quotes in it cannot be searched for");
+            let detail =
+                format!("--tag {text}: cannot search for a tag that contains double quotes");
             return Err(Fault::new(Kind::Invalid, detail));
         }
         words.push(format!("tag:\"{text}\""));
@@ -111,7 +112,10 @@ fn remarks(found: &Found) -> Vec<String> {
     }
     let shown = found.hits.len();
     if let Some(next) = &found.next {
-        remarks.push(format!("{shown} of {} are shown; --after {next} goes on", found.total));
+        remarks.push(format!(
+            "showing {shown} of {} results; continue with --after {next}",
+            found.total
+        ));
     }
     let (before, old_ms) = (remarks.len(), old_ms(found));
     let told =
@@ -127,8 +131,7 @@ fn remarks(found: &Found) -> Vec<String> {
     let untold = states.len() - (remarks.len() - before);
     if untold > 0 || found.clusters_total > named {
         let others = untold as u64 + found.clusters_total.saturating_sub(named);
-        remarks
-            .push(format!("{others} more clusters: `shoal catalog clusters` tells how they stand"));
+        remarks.push(format!("{others} more clusters are not shown; see `shoal catalog clusters`"));
     }
     remarks
 }
@@ -145,34 +148,34 @@ fn remark(part: &Searched, shown: usize, old_ms: u64) -> Option<String> {
     let seconds = age_ms.map(|age| age / 1000);
     Some(match (state, seconds) {
         (SearchState::Building, _) => {
-            format!("the index of {name} is not up to date yet: there may be more")
+            format!("the index of {name} is not up to date yet; results may be incomplete")
         }
         (SearchState::Unreachable, Some(seconds)) => {
-            format!("{name} does not answer: what is known of it is {seconds} s old")
+            format!("{name} is unreachable; its cached catalog is {seconds} s old")
         }
         (SearchState::Unreachable, None) => {
-            format!("{name} does not answer, and nothing is known of it")
+            format!("{name} is unreachable and its catalog is not cached")
         }
         (SearchState::TooLarge, _) => {
-            format!("the catalog of {name} is too large to be kept here, and was not searched")
+            format!("the catalog of {name} is too large to cache and was not searched")
         }
         (SearchState::Unanswered, _) => {
-            format!("{name} did not answer in time: its hits are missing")
+            format!("{name} timed out; its results are missing")
         }
         (SearchState::PassedOver, _) if shown > 0 => {
-            format!("{name} was not asked: others promised better hits")
+            format!("{name} was skipped because other clusters are likely to match better")
         }
         (SearchState::CutOff, _) => {
-            format!("{name} told what cannot be true, and is left alone for a while")
+            format!("{name} sent invalid catalog data and is temporarily blocked")
         }
         (SearchState::Searched, Some(seconds)) if seconds >= old_ms / 1000 => {
-            format!("what is known of {name} is {seconds} s old")
+            format!("the catalog of {name} is {seconds} s old")
         }
         (SearchState::Searched | SearchState::Asked | SearchState::PassedOver, _) => return None,
     })
 }
 
-/// Returns what is said where nothing was found: somebody may look for what was written a moment ago.
+/// Returns what is said where no results: somebody may look for what was written a moment ago.
 fn nothing(found: &Found) -> String {
     let searched = found.clusters.iter().filter(|part| part.state == SearchState::Searched);
     // Older ones are told of one by one.
@@ -181,9 +184,9 @@ fn nothing(found: &Found) -> String {
     match ages.max() {
         Some(age) => {
             let seconds = age.div_ceil(1000);
-            format!("nothing was found; what was written in the last {seconds} s may be missing")
+            format!("no results; objects written in the last {seconds} s may not be indexed yet")
         }
-        None => "nothing was found".to_owned(),
+        None => "no results".to_owned(),
     }
 }
 
@@ -263,16 +266,16 @@ mod tests {
             "--after 1",
             "home is 70 s old",
             "not up to date",
-            "does not answer: what is known of it is 5 s",
+            "is unreachable; its cached catalog is 5 s",
         ] {
             assert!(told.contains(part), "{told}");
         }
-        assert_eq!(remarks(&Found::default()), ["nothing was found"]);
+        assert_eq!(remarks(&Found::default()), ["no results"]);
         // Anybody can found many clusters, and give them any name.
         let clusters = vec![of(None, SearchState::Unreachable); 5];
         let many = Found { clusters, clusters_total: 90, ..found.clone() };
         let told = remarks(&many);
-        assert_eq!(told.iter().filter(|told| told.contains("does not answer")).count(), 3);
+        assert_eq!(told.iter().filter(|told| told.contains("is unreachable")).count(), 3);
         assert!(told.last().is_some_and(|last| last.starts_with("87 more clusters")), "{told:?}");
         let [own, other] = ["00", "5d1f01f354c2"]
             .map(|id| Hit { cluster_id: id.to_owned(), ..found.hits[0].clone() });
@@ -284,6 +287,6 @@ mod tests {
             of(Some(9_000), SearchState::Asked),
         ];
         let told = remarks(&Found { clusters, ..Found::default() });
-        assert_eq!(told, ["nothing was found; what was written in the last 2 s may be missing"]);
+        assert_eq!(told, ["no results; objects written in the last 2 s may not be indexed yet"]);
     }
 }

@@ -12,6 +12,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use protocol::api::Object;
 use protocol::{Cid, Fault};
 use serde::Serialize;
+use unicode_width::UnicodeWidthStr;
 
 use crate::failure::{Failure, stdout_failure};
 
@@ -200,12 +201,16 @@ pub(crate) fn table<const N: usize>(
 ) -> Result<(), Failure> {
     let shown = |row: &[String; N]| row.clone().map(|cell| plain(&cell));
     let rows: Vec<[String; N]> = rows.iter().map(shown).collect();
+    // Wide characters take two columns on a terminal.
+    let is_terminal = is_terminal();
+    let width_of = |cell: &str| if is_terminal { cell.width() } else { cell.chars().count() };
     let widths: [usize; N] = std::array::from_fn(|column| {
-        let cells = rows.iter().map(|row| row[column].chars().count());
+        let cells = rows.iter().map(|row| width_of(&row[column]));
         cells.chain([headings[column].len()]).max().unwrap_or(0)
     });
     for row in std::iter::once(&headings.map(str::to_owned)).chain(&rows) {
-        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
+        let cells = row.iter().zip(widths);
+        let cells = cells.map(|(cell, width)| cell.clone() + &" ".repeat(width - width_of(cell)));
         line(cells.collect::<Vec<_>>().join("  ").trim_end())?;
     }
     Ok(())
@@ -217,13 +222,25 @@ pub(crate) fn fault(fault: &Fault) {
     drop(writeln!(io::stderr().lock(), "shoal: {}", plain(&fault.detail)));
 }
 
-/// Prints what is wrong with the command line, as one line on standard error.
-pub(crate) fn usage(error: &clap::Error) {
-    let text = error.to_string();
-    // What is wrong stands in the first paragraph, over several lines if several arguments are missing.
-    let wrong = text.split("\n\n").next().unwrap_or(&text);
-    let words: Vec<_> = wrong.trim_start_matches("error: ").split_whitespace().collect();
-    drop(writeln!(io::stderr().lock(), "shoal: {}; see --help", plain(&words.join(" "))));
+/// Prints a prompt on standard error, without a line break.
+pub(crate) fn prompt(text: &str) {
+    drop(write!(io::stderr().lock(), "{}", plain(text)));
+}
+
+/// Returns whether standard output is a terminal. Piped output has a stable format for scripts.
+pub(crate) fn is_terminal() -> bool {
+    io::stdout().is_terminal()
+}
+
+/// Prints one labelled value per line, with the values aligned. Errors as [`line()`].
+pub(crate) fn fields(fields: &[(&str, String)]) -> Result<(), Failure> {
+    let width = fields.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+    fields.iter().try_for_each(|(label, value)| line(&plain(&format!("{label:width$}  {value}"))))
+}
+
+/// Formats a duration approximately: `3 minutes`.
+pub(crate) fn duration_text(millis: u64) -> String {
+    indicatif::HumanDuration(Duration::from_millis(millis)).to_string()
 }
 
 /// Prints what somebody should know although all went well, as one line on standard error.

@@ -61,7 +61,7 @@ fn the_token_of_this_machine_is_found_and_stays_here() {
     assert_exit(&told.env("SHOAL_TOKEN", "told").output().unwrap(), 0, "");
     assert_eq!(peer.seen("GET /api/v1/cluster")[3].headers["authorization"], "Bearer told");
     let wrong = shoal(&[&peer.url], &["cluster", "status", "--token", "a b"], home.path());
-    assert_exit(&wrong, 2, "characters that no token has");
+    assert_exit(&wrong, 2, "invalid characters");
     let mut help = command(&[&peer.url], &["--help"], home.path());
     let help = help.env("SHOAL_TOKEN", "very-secret").output().unwrap();
     assert!(text(&help).contains("SHOAL_TOKEN") && !text(&help).contains("very-secret"));

@@ -389,7 +389,7 @@ fn what_is_asked_wrongly_is_told_with_status_2() {
     }
     let cid = Cid::of(Codec::Raw, b"").to_string();
     assert_exit(&run(&["cat", &cid, "--json"]), 2, "no JSON");
-    assert_exit(&run(&["stat", &cid, "--endpoint", "https://x"]), 2, "only http is spoken");
+    assert_exit(&run(&["stat", &cid, "--endpoint", "ftp://x"]), 2, "http:// or https://");
     for args in [
         &["upload"][..],
         &["cat", &cid, "--range", "9-1"],

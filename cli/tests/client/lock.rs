@@ -76,7 +76,7 @@ fn a_place_in_the_queue_is_asked_for_again_by_the_same_owner() {
     assert_eq!(asked[0].1["wait_ms"], 3000, "shorter than the lease of its place");
     peer.state.lock().unwrap().seen.clear();
     peer.script(LOCK, &[(LOST, "")]);
-    assert_exit(&locked(&peer, &[], "true", home.path()), 6, "is shoald running there?");
+    assert_exit(&locked(&peer, &[], "true", home.path()), 6, "check that shoald is running");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn whoever_waited_long_enough_gives_the_place_up() {
     let (peer, home) = (Fake::start(), home());
     peer.script(LOCK, &[(202, QUEUED), (200, RELEASED)]);
     let late = locked(&peer, &["--wait", "0"], "echo ran", home.path());
-    assert_exit(&late, 6, "lock n was not granted in 0 s, 2 before it");
+    assert_exit(&late, 6, "lock n was not granted in 0 s, 2 ahead in the queue");
     assert_eq!(
         (text(&late), ops(&peer)),
         (String::new(), vec!["acquire".into(), "release".into()])
@@ -138,7 +138,7 @@ fn a_lease_that_was_over_before_the_release_is_told() {
     assert_exit(&locked(&peer, &["--ttl", "60"], "true", home.path()), 4, "the lease is over");
     peer.script(LOCK, &[(200, GRANTED_LONG), (LOST, "")]);
     let left = locked(&peer, &["--ttl", "60"], "exit 3", home.path());
-    assert_exit(&left, 3, "the lock passes on when its lease of 60 s is over");
+    assert_exit(&left, 3, "the lock is released when its 60 s lease expires");
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn the_help_says_what_becomes_of_the_command_when_the_client_is_killed() {
     let home = home();
     let help = text(&shoal(&["http://h"], &["lock", "--help"], home.path()));
     let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(help.contains("killed (SIGKILL), its command goes on"), "{help}");
+    assert!(help.contains("killed (SIGKILL), its command keeps running"), "{help}");
 }
 
 fn interrupt(child: &Child) {
@@ -225,5 +225,5 @@ fn without_a_command_the_lock_is_shown() {
     let shown = shoal(&[&peer.url], &["lock", "n"], home.path());
     assert_eq!(text(&shown), "lock n  free  waiting 0\n");
     let run = ["lock", "n", "--json", "--", "true"];
-    assert_exit(&shoal(&[&peer.url], &run, home.path()), 2, "no JSON");
+    assert_exit(&shoal(&[&peer.url], &run, home.path()), 2, "--json cannot be combined");
 }

@@ -5,8 +5,11 @@ mod cluster;
 mod conditions;
 mod content;
 mod fake;
+mod https;
 mod lock;
+mod login;
 mod names;
+mod usage;
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -43,8 +46,17 @@ fn home() -> TempDir {
 fn command(peers: &[&str], args: &[&str], directory: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_shoal"));
     command.args(args).current_dir(directory).env("SHOAL_ENDPOINT", peers.join(","));
-    // A daemon of whoever runs the tests is none of theirs.
-    command.env("XDG_DATA_HOME", directory.join("data-home")).env_remove("SHOAL_TOKEN");
+    // Keep the developer's daemon, profiles and trust settings out of the tests.
+    command.env("XDG_DATA_HOME", directory.join("data-home"));
+    command.env("XDG_CONFIG_HOME", directory.join("config-home"));
+    for variable in
+        ["SHOAL_TOKEN", "SHOAL_PROFILE", "SHOAL_CA_CERT", "SSL_CERT_FILE", "SSL_CERT_DIR"]
+    {
+        command.env_remove(variable);
+    }
+    if peers.is_empty() {
+        command.env_remove("SHOAL_ENDPOINT");
+    }
     command
 }
 

@@ -277,7 +277,7 @@ fn listings_come_page_by_page() {
     let listing = json_of(&run(&["ls", "b", "-r", "--owner", "ann", "--limit", "2", "--json"]));
     assert_eq!((listing["objects"].as_array().unwrap().len(), &listing["next"]), (2, &json!("b")));
     let listed = run(&["ls", "b", "-r", "--owner", "ann", "--limit", "2"]);
-    assert_exit(&listed, 0, "there is more: --after \"b\"");
+    assert_exit(&listed, 0, "continue with --after \"b\"");
 
     peer.script("GET /api/v1/objects?owner=ann&limit=1000", &[(200, &page(&["k"], &[], None))]);
     assert!(

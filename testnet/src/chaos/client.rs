@@ -70,6 +70,7 @@ pub(super) fn start(name: &str, dir: &Path, arguments: &[&str]) -> anyhow::Resul
     command
         .args(arguments)
         .current_dir(dir)
+        .env("XDG_CONFIG_HOME", std::path::absolute(dir.join("config-home"))?)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -81,7 +81,7 @@ impl<'a> Lease<'a> {
         let question = self.question(&request, "renew").within(within);
         let answer: LockAnswer = question.ask(self.endpoints).await?;
         if answer.state != LockState::Granted || answer.fence.is_some_and(|held| held != fence) {
-            let detail = format!("lock {} is not held under fence {fence} any more", self.name);
+            let detail = format!("lock {} is no longer held with fencing token {fence}", self.name);
             return Err(Fault::new(Kind::Conflict, detail));
         }
         Ok(self.grant(fence, asked_at, &answer))
@@ -124,7 +124,7 @@ impl<'a> Lease<'a> {
         }
         // A holder is refused without its fence, which nobody told us; and what we asked for last may come in after
         // the place was given up.
-        let asked = Question::get(self.path(), format!("look at lock {}", self.name));
+        let asked = Question::get(self.path(), format!("read lock {}", self.name));
         let seen = asked.within(ANSWER_MAX).impatient().ask::<LockView>(self.endpoints).await;
         let held = seen.ok().filter(|lock| lock.owner.as_ref() == Some(&self.owner));
         if let Some(fence) = held.and_then(|lock| lock.fence) {

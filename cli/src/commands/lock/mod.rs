@@ -49,10 +49,14 @@ const SIGNAL_STATUS: i32 = 128;
 /// lost; [`Kind::Unavailable`] if it was not granted in time.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Lock, json: bool) -> Result<(), Failure> {
     if args.command.is_empty() {
+        if args.wait.is_some() {
+            output::warning("--wait has no effect without a command; showing the lock");
+        }
         return show(endpoints, &args.name, json).await;
     }
     if json {
-        let detail = "standard output is the command's, so there is no JSON beside it; `shoal lock NAME --json` shows the lock";
+        let detail =
+            "--json cannot be combined with a command; `shoal lock NAME --json` shows the lock";
         return Err(Fault::new(Kind::Invalid, detail).into());
     }
     let mut signals = Signals::listen()?;
@@ -68,7 +72,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Lock, json: bool) -> Resul
         // It was over before the command was.
         Err(fault) if fault.kind == Kind::Conflict => return Err(fault.into()),
         Err(fault) => output::warning(&format!(
-            "{}; the lock passes on when its lease of {} s is over",
+            "{}; the lock is released when its {} s lease expires",
             fault.detail,
             args.ttl.as_secs_f32()
         )),
@@ -82,7 +86,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Lock, json: bool) -> Resul
 
 async fn show(endpoints: &Endpoints, name: &str, json: bool) -> Result<(), Failure> {
     let path = format!("locks/{}", segment(name));
-    let lock: LockView = Question::get(path, format!("look at lock {name}")).ask(endpoints).await?;
+    let lock: LockView = Question::get(path, format!("read lock {name}")).ask(endpoints).await?;
     if json {
         return output::json(&lock);
     }
@@ -141,7 +145,7 @@ async fn acquire(
                     if left.is_some_and(|left| left.is_zero()) {
                         lease.withdraw().await;
                         let ahead = answer.position.map_or(String::new(), |position| {
-                            format!(", {} before it", position.saturating_sub(1))
+                            format!(", {} ahead in the queue", position.saturating_sub(1))
                         });
                         let detail = format!(
                             "lock {} was not granted in {} s{ahead}; wait longer with --wait",
@@ -153,7 +157,7 @@ async fn acquire(
                 }
                 (LockState::Granted | LockState::Released, _) => {
                     let detail = format!(
-                        "cannot acquire lock {}: the peer says neither yes nor wait",
+                        "cannot acquire lock {}: the response neither grants the lock nor queues the request",
                         lease.name
                     );
                     return Err(Fault::new(Kind::Internal, detail).into());
@@ -215,7 +219,7 @@ async fn hold(
         }
     };
     command.end().await?;
-    let detail = format!("lost lock {}: {why}; the command was ended", lease.name);
+    let detail = format!("lost lock {}: {why}; the command was terminated", lease.name);
     Err(Fault::new(Kind::Conflict, detail))
 }
 

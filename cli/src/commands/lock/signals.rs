@@ -60,7 +60,7 @@ impl Signals {
     pub(super) fn listen() -> Result<Self, Fault> {
         let listen = |kind| {
             unix::signal(kind).map_err(|error| {
-                Fault::new(Kind::Internal, format!("cannot listen to signals: {error}"))
+                Fault::new(Kind::Internal, format!("cannot install signal handlers: {error}"))
             })
         };
         Ok(Self {

@@ -1,0 +1,155 @@
+//! Parses the command line, resolves flags against environment variables, and words usage errors.
+
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::parser::ValueSource;
+use clap::{CommandFactory, FromArgMatches};
+
+use super::{Action, Cli, LocalCommand};
+
+/// Commands, each with the names that other tools use for it.
+const SYNONYMS: [(&str, &[&str]); 13] = [
+    ("ls", &["list", "dir"]),
+    ("rm", &["remove", "delete", "del"]),
+    ("remove", &["rm", "delete"]),
+    ("revoke", &["rm", "remove", "delete"]),
+    ("peers", &["ls", "list", "members"]),
+    ("create", &["add", "new", "make"]),
+    ("cp", &["copy"]),
+    ("mv", &["move", "rename"]),
+    ("upload", &["put", "add", "push"]),
+    ("download", &["get", "pull"]),
+    ("search", &["find"]),
+    ("key", &["token", "tokens"]),
+    ("bucket create", &["mb", "mkdir"]),
+];
+
+/// Parses `words`, the program name first.
+pub(crate) fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
+    let matches = match Cli::command().try_get_matches_from(words) {
+        Err(error) if error.kind() == ErrorKind::UnknownArgument => {
+            Cli::command().try_get_matches_from(join_negative_values(words))
+        }
+        parsed => parsed,
+    }?;
+    let mut cli = Cli::from_arg_matches(&matches)?;
+    let common = &mut cli.common;
+    let is_flag = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
+    let login_urls = match &cli.action {
+        Action::Local(LocalCommand::Login { urls }) => Some(urls),
+        Action::Local(_) | Action::Remote(_) => None,
+    };
+    // `--profile` selects a cluster, so variables exported for another one must not redirect it.
+    let ignore_variables = is_flag("profile") && login_urls.is_none();
+    for (id, value) in [
+        ("token", &mut common.token),
+        ("profile", &mut common.profile),
+        ("ca_cert", &mut common.ca_cert),
+    ] {
+        let is_blank = value.as_ref().is_some_and(|value| value.trim().is_empty());
+        if is_flag(id) && is_blank {
+            let message = format!("the value of --{} is empty", id.replace('_', "-"));
+            return Err(clap::Error::raw(ErrorKind::InvalidValue, message));
+        }
+        if !is_flag(id) && (is_blank || ignore_variables) {
+            *value = None;
+        }
+    }
+    let mut endpoints = login_urls.cloned().unwrap_or_default();
+    endpoints.extend(endpoint_flags(words));
+    if !endpoints.is_empty() || ignore_variables {
+        common.endpoints = endpoints;
+    }
+    Ok(cli)
+}
+
+/// Rewrites `--ttl -5s` as `--ttl=-5s`, so that the error names the option.
+fn join_negative_values(words: &[OsString]) -> Vec<OsString> {
+    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    let mut joined: Vec<OsString> = Vec::new();
+    for word in &words[..end] {
+        let is_negative = matches!(word.as_encoded_bytes(), [b'-', b'0'..=b'9', ..]);
+        let is_option = |word: &str| word.starts_with("--") && !word.contains('=');
+        match joined.last_mut() {
+            Some(last) if is_negative && last.to_str().is_some_and(is_option) => {
+                last.push("=");
+                last.push(word);
+            }
+            _ => joined.push(word.clone()),
+        }
+    }
+    joined.extend_from_slice(&words[end..]);
+    joined
+}
+
+/// Collects every `--endpoint`. clap drops those before a subcommand if more follow it.
+fn endpoint_flags(words: &[OsString]) -> Vec<String> {
+    let mut words = words.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
+    let mut values = Vec::new();
+    while let Some(word) = words.next() {
+        values.extend(if word == "--endpoint" {
+            words.next()
+        } else {
+            word.strip_prefix("--endpoint=")
+        });
+    }
+    values.iter().flat_map(|value| value.split(',')).map(str::to_owned).collect()
+}
+
+/// Condenses a usage error to one line, with a suggestion if there is one.
+pub(crate) fn usage_message(error: &clap::Error, words: &[OsString]) -> String {
+    let text = error.to_string();
+    let problem = text.split("\n\n").next().unwrap_or(&text).trim_start_matches("error: ");
+    let problem = problem.split_whitespace().collect::<Vec<_>>().join(" ");
+    let suggestion = match error.get(ContextKind::InvalidSubcommand) {
+        Some(ContextValue::String(typed)) => similar_command(typed, words),
+        _ => None,
+    };
+    let tip = text.lines().find_map(|line| line.trim().strip_prefix("tip: "));
+    match (suggestion, tip) {
+        (Some(command), _) => format!("{problem} (did you mean `{command}`?); see --help"),
+        (None, Some(tip)) => format!("{problem} ({tip}); see --help"),
+        (None, None) => format!("{problem}; see --help"),
+    }
+}
+
+/// Looks for a synonym, then for a nested command of that name, then for a one-letter typo.
+fn similar_command(typed: &str, words: &[OsString]) -> Option<String> {
+    let root = Cli::command();
+    let (mut parent, mut path) = (&root, "shoal".to_owned());
+    for word in words.iter().skip(1).take_while(|word| *word != typed) {
+        if let Some(command) = parent.find_subcommand(word) {
+            parent = command;
+            path = format!("{path} {command}");
+        }
+    }
+    let typed = typed.to_lowercase();
+    let exists = |name: &str| {
+        name.split(' ').try_fold(parent, |command, word| command.find_subcommand(word)).is_some()
+    };
+    let synonym = SYNONYMS.iter().find(|(name, others)| others.contains(&&*typed) && exists(name));
+    let commands = || parent.get_subcommands().map(ToString::to_string);
+    let distance = |name: &String| strsim::damerau_levenshtein(name, &typed);
+    let name = synonym
+        .map(|(name, _)| (*name).to_owned())
+        .or_else(|| commands().find(|name| *name == typed))
+        .or_else(|| commands().map(|name| format!("{name} {typed}")).find(|name| exists(name)))
+        .or_else(|| commands().find(|name| distance(name) == 1))?;
+    Some(format!("{path} {name}"))
+}
+
+/// Returns a warning for each variable in `names` that looks like a misspelled client variable.
+pub(crate) fn misspelled_variables(names: &[String]) -> Vec<String> {
+    let command = Cli::command();
+    let known = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str());
+    let unset = known.filter(|known| !names.iter().any(|name| name == known));
+    unset
+        .filter_map(|known| {
+            let is_close =
+                |name: &&String| strsim::damerau_levenshtein(&name.to_uppercase(), known) <= 1;
+            let name = names.iter().find(is_close)?;
+            Some(format!("ignoring the environment variable {name}; did you mean {known}?"))
+        })
+        .collect()
+}

@@ -1,0 +1,171 @@
+//! Saved logins, and how they combine with flags and environment variables.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use etcetera::BaseStrategy;
+use protocol::{Fault, Kind};
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+
+use crate::args::Common;
+use crate::client::address;
+use crate::client::endpoint::Endpoints;
+use crate::client::token::Token;
+use crate::failure::io_fault;
+use crate::output;
+
+/// The profile used when none is named.
+pub(crate) const DEFAULT: &str = "default";
+
+/// One saved login. Not `Debug`, to keep the token out of messages.
+#[derive(Clone, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(expecting = "a table with endpoints and token")]
+pub(crate) struct Profile {
+    pub(crate) endpoints: Vec<String>,
+    pub(crate) token: String,
+    #[serde(alias = "ca_cert")]
+    pub(crate) ca_cert: Option<PathBuf>,
+}
+
+/// The contents of `profiles.toml`: one table per profile.
+#[derive(Default)]
+pub(crate) struct Profiles {
+    pub(crate) path: PathBuf,
+    pub(crate) by_name: BTreeMap<String, Profile>,
+}
+
+impl Profiles {
+    /// Reads the file, and warns if other users can read it too.
+    pub(crate) fn load() -> Result<Self, Fault> {
+        let Some(path) = path() else { return Ok(Self::default()) };
+        if fs::metadata(&path).is_ok_and(|file| file.mode() & 0o077 != 0) {
+            let path = path.display();
+            output::warning(&format!("other users can access your tokens; run `chmod 600 {path}`"));
+        }
+        Self::read(path)
+    }
+
+    fn read(path: PathBuf) -> Result<Self, Fault> {
+        // Also covers a service account that cannot enter its home directory.
+        if !path.exists() {
+            return Ok(Self { path, ..Self::default() });
+        }
+        let invalid = |why: &str| {
+            let detail =
+                format!("cannot read {}: {why}; correct or remove the file", path.display());
+            Fault::new(Kind::Invalid, detail)
+        };
+        let bytes = fs::read(&path).map_err(|error| io_fault("cannot read", &path, &error))?;
+        let text = String::from_utf8(bytes).map_err(|_| invalid("the encoding is not UTF-8"))?;
+        let by_name = toml::from_str(&text).map_err(|error| invalid(&describe(&error, &text)))?;
+        Ok(Self { path, by_name })
+    }
+
+    /// Applies `change` under a lock, and replaces the file atomically. Returns the file's path.
+    pub(crate) fn update(
+        change: impl FnOnce(&mut Self) -> Result<(), Fault>,
+    ) -> Result<PathBuf, Fault> {
+        let path = path().ok_or_else(|| {
+            Fault::new(Kind::Invalid, "cannot save profiles without a home directory; set HOME")
+        })?;
+        // If the file is a symlink, replace its target.
+        let path = fs::canonicalize(&path).unwrap_or(path);
+        let failed = |error: io::Error| io_fault("cannot write", &path, &error);
+        let parent = path.parent().unwrap_or(Path::new("."));
+        DirBuilder::new().recursive(true).mode(0o700).create(parent).map_err(failed)?;
+        let directory = File::open(parent).map_err(failed)?;
+        // NFS cannot lock a directory. There, the last of two concurrent updates wins.
+        flock(&directory, FlockOperation::LockExclusive).unwrap_or(());
+        let mut profiles = Self::read(path.clone())?;
+        change(&mut profiles)?;
+        let text = toml::to_string(&profiles.by_name).map_err(io::Error::other).map_err(failed)?;
+        // Created with mode 0600.
+        let mut file = tempfile::NamedTempFile::new_in(parent).map_err(failed)?;
+        file.write_all(text.as_bytes()).and_then(|()| file.as_file().sync_all()).map_err(failed)?;
+        file.persist(&path).map_err(|error| failed(error.error))?;
+        directory.sync_all().map_err(failed)?;
+        Ok(path)
+    }
+
+    /// Returns the profile `name`, or an error that lists the existing ones.
+    pub(crate) fn require(&self, name: &str) -> Result<&Profile, Fault> {
+        self.by_name.get(name).ok_or_else(|| {
+            let names: Vec<_> = self.by_name.keys().map(String::as_str).collect();
+            let advice = if names.is_empty() {
+                "`shoal login` creates one".to_owned()
+            } else {
+                format!("choose one with --profile: {}", names.join(", "))
+            };
+            let detail = format!("no profile {name:?} in {}; {advice}", self.path.display());
+            Fault::new(Kind::Invalid, detail)
+        })
+    }
+
+    /// Resolves the profile's CA path against `~/` or the directory of the file.
+    pub(crate) fn ca_cert(&self, profile: &Profile) -> Option<PathBuf> {
+        let path = profile.ca_cert.as_ref()?;
+        Some(match (path.strip_prefix("~"), etcetera::home_dir()) {
+            (Ok(rest), Ok(home)) => home.join(rest),
+            _ => self.path.with_file_name("").join(path),
+        })
+    }
+}
+
+fn path() -> Option<PathBuf> {
+    Some(etcetera::choose_base_strategy().ok()?.config_dir().join("shoal/profiles.toml"))
+}
+
+/// Describes a TOML error without quoting string values, which may be tokens.
+fn describe(error: &toml::de::Error, text: &str) -> String {
+    let start = error.span().map_or(0, |span| span.start);
+    let line = 1 + text.bytes().take(start).filter(|byte| *byte == b'\n').count();
+    let message = error.message();
+    match (message.split_once(" \""), message.rsplit_once('"')) {
+        (Some((before, _)), Some((_, after))) => format!("line {line}: {before}{after}"),
+        _ => format!("line {line}: {message}"),
+    }
+}
+
+/// Builds the client from the global options. The profile supplies whatever they leave out.
+pub(crate) fn endpoints(options: &Common) -> Result<Endpoints, Fault> {
+    let mut urls = options.endpoints.clone();
+    let mut token = Token::choose(options.token.as_deref())?;
+    let mut ca_cert = options.ca_cert.clone().map(PathBuf::from);
+    let is_named = options.profile.is_some();
+    // A script that sets both endpoint and token must not depend on the user's saved logins.
+    if is_named || urls.is_empty() || options.token.is_none() {
+        let profiles = Profiles::load()?;
+        let name = options.profile.as_deref().unwrap_or(DEFAULT);
+        if is_named || profiles.by_name.contains_key(name) {
+            let profile = profiles.require(name)?;
+            let invalid = |why: &str| {
+                let detail = format!("profile {name:?} in {}: {why}", profiles.path.display());
+                Fault::new(Kind::Invalid, detail)
+            };
+            let saved =
+                address::parse_all(&profile.endpoints).map_err(|fault| invalid(&fault.detail))?;
+            if saved.is_empty() {
+                return Err(invalid("`endpoints` is empty"));
+            }
+            if urls.is_empty() {
+                urls.clone_from(&profile.endpoints);
+            }
+            if is_named || address::parse_all(&urls)?.iter().any(|url| saved.contains(url)) {
+                ca_cert = ca_cert.or_else(|| profiles.ca_cert(profile));
+                if options.token.is_none() {
+                    token = Token::saved(&profile.token, saved)
+                        .map_err(|fault| invalid(&fault.detail))?;
+                }
+            }
+        }
+    }
+    if urls.is_empty() {
+        urls.push(address::DEFAULT.to_owned());
+    }
+    Endpoints::with_ca_cert(&urls, &token, ca_cert.as_deref())
+}
