@@ -118,6 +118,7 @@ pub fn router(api: Arc<Api>) -> Router {
     guarded
         .merge(described)
         .merge(watched)
+        .merge(super::console::router())
         .fallback(problem::no_such_path)
         .method_not_allowed_fallback(problem::no_such_method)
         .layer(middleware::map_response(problem::documented))

@@ -1,0 +1,50 @@
+// Cluster membership, maintenance and locks.
+
+import { apiUrl, request } from "./client.js";
+
+/** @import { Invite, Lock, PageOf, Peer } from "./types.js" */
+
+/** @param {Peer} peer */
+export function drainPeer(peer) {
+  return request("POST", apiUrl(["cluster", "peers", peer.peer_id, "drain"]));
+}
+
+/** @param {Peer} peer */
+export function removePeer(peer) {
+  return request("DELETE", apiUrl(["cluster", "peers", peer.peer_id]));
+}
+
+/** Starts a scrub on the peer that serves the console. */
+export function startScrub() {
+  return request("POST", apiUrl(["repair", "scrub"]));
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @returns {Promise<{ invites: Invite[] }>}
+ */
+export function listInvites(signal) {
+  return request("GET", apiUrl(["cluster", "invites"]), { signal });
+}
+
+/**
+ * @param {{ label: string, valid_ms: number }} body
+ * @returns {Promise<{ ticket: string }>}
+ */
+export function createInvite(body) {
+  return request("POST", apiUrl(["cluster", "invites"]), { body });
+}
+
+/** @param {string} id */
+export function revokeInvite(id) {
+  return request("DELETE", apiUrl(["cluster", "invites", id]));
+}
+
+/**
+ * @param {string | undefined} after
+ * @param {AbortSignal} signal
+ * @returns {Promise<PageOf<"locks", Lock>>}
+ */
+export function listLocks(after, signal) {
+  return request("GET", apiUrl(["locks"], { after, limit: 20 }), { signal });
+}

@@ -1,0 +1,189 @@
+// Buckets, objects and versions. Every change to an object carries a precondition.
+
+import { PAGE_ROWS, apiUrl, isAddressable, request, segment } from "./client.js";
+
+/** @import { Bucket, BucketSettings, Hit, Listing, ObjectName, PageOf, StoredObject, Tags } from "./types.js" */
+/** @import { Query } from "../lib/routes.js" */
+
+/**
+ * @param {string | undefined} after
+ * @param {AbortSignal} signal
+ * @returns {Promise<PageOf<"buckets", Bucket>>}
+ */
+export function listBuckets(after, signal) {
+  return request("GET", apiUrl(["buckets"], { after, limit: PAGE_ROWS }), { signal });
+}
+
+/**
+ * @param {string} name
+ * @param {AbortSignal} signal
+ * @returns {Promise<Bucket>}
+ */
+export function getBucket(name, signal) {
+  return request("GET", apiUrl(["buckets", name]), { signal });
+}
+
+/** @param {string} name */
+export function createBucket(name) {
+  return request("PUT", apiUrl(["buckets", name]));
+}
+
+/**
+ * @param {string} name
+ * @param {BucketSettings} body
+ */
+export function updateBucket(name, body) {
+  return request("PATCH", apiUrl(["buckets", name]), { body });
+}
+
+/** @param {string} name */
+export function deleteBucket(name) {
+  return request("DELETE", apiUrl(["buckets", name]));
+}
+
+/**
+ * The key is sent as one path segment, because browsers resolve `..` between slashes.
+ * @param {ObjectName} name
+ * @param {Query} [query]
+ */
+export function objectUrl({ bucket, key }, query) {
+  return apiUrl(["objects", bucket, key], query);
+}
+
+/**
+ * Keeps the slashes of a key readable where that is unambiguous.
+ * @param {ObjectName} name
+ */
+export function publicUrl({ bucket, key }) {
+  const parts = key.split("/");
+  const path = parts.every(isAddressable) ? parts : [key];
+  return `${location.origin}/public/${[bucket, ...path].map(segment).join("/")}`;
+}
+
+/**
+ * Requires an object to be at the version that the user saw, or else to be absent.
+ * @param {StoredObject} [expected]
+ * @returns {Record<string, string>}
+ */
+export function precondition(expected) {
+  return expected ? { "If-Match": `"${expected.version}"` } : { "If-None-Match": "*" };
+}
+
+/**
+ * @param {string} bucket
+ * @param {{ prefix: string, delimiter?: string, owner?: string, after?: string | null, limit?: number }} query
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Listing>}
+ */
+export function listObjects(bucket, query, signal) {
+  return request("GET", apiUrl(["objects", bucket], { limit: PAGE_ROWS, ...query }), { signal });
+}
+
+/**
+ * Yields every object below a prefix, holding one page at a time.
+ * @param {string} bucket
+ * @param {{ prefix: string, owner?: string }} query
+ * @param {AbortSignal} signal
+ */
+export async function* walkObjects(bucket, query, signal) {
+  /** @type {string | null} */
+  let after = null;
+  do {
+    const page = await listObjects(bucket, { ...query, after }, signal);
+    yield* page.objects;
+    after = page.next;
+  } while (after);
+}
+
+/**
+ * Returns the current version, if any. A key sorts first among the keys that start with it.
+ * @param {ObjectName} name
+ * @param {AbortSignal} [signal]
+ */
+export async function findObject({ bucket, key }, signal) {
+  const { objects } = await listObjects(bucket, { prefix: key, limit: 1 }, signal);
+  return objects.find((object) => object.key === key);
+}
+
+/**
+ * @param {ObjectName} name
+ * @param {string | undefined} after
+ * @param {AbortSignal} signal
+ * @returns {Promise<PageOf<"versions", StoredObject>>}
+ */
+export function listVersions({ bucket, key }, after, signal) {
+  return request("GET", apiUrl(["versions", bucket, key], { after, limit: 20 }), { signal });
+}
+
+/**
+ * @param {ObjectName} name
+ * @param {StoredObject | undefined} expected
+ * @param {object} body
+ */
+function change(name, expected, body) {
+  return request("POST", objectUrl(name), { body, headers: precondition(expected) });
+}
+
+/**
+ * @param {StoredObject} object
+ * @param {{ tags?: Tags, public?: boolean }} fields
+ */
+export function updateObject(object, fields) {
+  return change(object, object, { op: "set", ...fields });
+}
+
+/**
+ * @param {ObjectName} from
+ * @param {ObjectName} to
+ * @param {StoredObject} [replaced]
+ */
+export function moveObject({ bucket, key }, to, replaced) {
+  return change(to, replaced, { op: "move", from: { bucket, key } });
+}
+
+/**
+ * @param {StoredObject} old
+ * @param {StoredObject} [current]
+ */
+export function restoreVersion(old, current) {
+  return change(old, current, { op: "restore", version: old.version });
+}
+
+/** @param {StoredObject} object */
+export function deleteObject(object) {
+  return request("DELETE", objectUrl(object), { headers: precondition(object) });
+}
+
+/** @param {StoredObject} object */
+export function deleteVersion(object) {
+  return request("DELETE", objectUrl(object, { version: object.version }));
+}
+
+/**
+ * Has the peer copy another cluster's object. The bytes do not pass through the browser.
+ * @param {Hit} hit
+ * @param {ObjectName} to
+ * @param {StoredObject | undefined} replaced
+ * @param {AbortSignal} signal
+ */
+export async function importHit({ cid, tags, content_type }, to, replaced, signal) {
+  /** @type {{ upload: string }} */
+  const { upload } = await request("POST", apiUrl(["uploads"]));
+  try {
+    /** @type {{ size: number }} */
+    const { size } = await request("POST", apiUrl(["content", cid, "import"], { upload }), {
+      signal,
+    });
+    await change(to, replaced, {
+      op: "name",
+      cid,
+      upload,
+      size,
+      tags,
+      content_type: content_type || undefined,
+    });
+  } finally {
+    // An upload that cannot be ended now expires by itself.
+    await request("DELETE", apiUrl(["uploads", upload])).catch(() => {});
+  }
+}

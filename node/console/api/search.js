@@ -1,0 +1,28 @@
+// Search and the catalogs of other clusters.
+
+import { apiUrl, request } from "./client.js";
+
+/** @import { Catalogs, SearchResults } from "./types.js" */
+
+const ENDS_IN_PLAIN_WORD = /(^|\s)[\p{L}\p{N}]{2,}$/u;
+
+/**
+ * If nothing matches, the last word may be unfinished, so it is tried again as a prefix.
+ * @param {{ q: string, cluster: string, after?: string }} query
+ * @param {AbortSignal} signal
+ * @returns {Promise<SearchResults>}
+ */
+export async function search(query, signal) {
+  /** @type {SearchResults} */
+  const results = await request("GET", apiUrl(["search"], query), { signal });
+  if (results.total || !ENDS_IN_PLAIN_WORD.test(query.q)) return results;
+  return search({ ...query, q: `${query.q}*` }, signal);
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @returns {Promise<Catalogs>}
+ */
+export function listCatalogs(signal) {
+  return request("GET", apiUrl(["catalog", "clusters"]), { signal });
+}

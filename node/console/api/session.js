@@ -1,0 +1,68 @@
+// The signed-in user. The peer enforces permissions; the console only hides what would be refused.
+
+import { apiEvents, apiUrl, request } from "./client.js";
+
+/** @import { Bucket, ClusterName, User } from "./types.js" */
+/** @typedef {{ user: User, cluster: ClusterName }} Session */
+
+/** Dispatches `change` when a session starts or ends. */
+export const sessionEvents = new EventTarget();
+
+/** @type {Session | undefined} */
+let session;
+let expired = false;
+
+apiEvents.addEventListener("unauthorized", expire);
+
+export function currentSession() {
+  return session;
+}
+
+/** Whether the last session ended without the user signing out. */
+export function hasExpired() {
+  return expired;
+}
+
+export function isAdmin() {
+  return session?.user.role === "admin";
+}
+
+/** @param {Bucket} bucket */
+export function canWrite(bucket) {
+  return isAdmin() || bucket.owner === session?.user.name;
+}
+
+/** @param {Session | undefined} next */
+function setSession(next) {
+  session = next;
+  sessionEvents.dispatchEvent(new Event("change"));
+}
+
+function expire() {
+  if (!session) return;
+  expired = true;
+  setSession(undefined);
+}
+
+/** Finds out whether the cookie holds a session. Works without quorum. */
+export async function checkSession() {
+  /** @type {{ user: User | null }} */
+  const { user } = await request("GET", apiUrl(["session"]));
+  if (!user) expire();
+  else if (!session) setSession({ user, cluster: await request("GET", apiUrl(["cluster"])) });
+  return user;
+}
+
+/** @param {string} token */
+export async function signIn(token) {
+  await request("POST", apiUrl(["session"]), { body: { token } });
+  if (!(await checkSession())) {
+    throw new Error("The browser did not keep the session. Allow cookies for this site.");
+  }
+}
+
+export async function signOut() {
+  await request("DELETE", apiUrl(["session"]));
+  expired = false;
+  setSession(undefined);
+}

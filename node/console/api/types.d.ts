@@ -1,0 +1,183 @@
+// The fields of the HTTP API's documents that the console uses. See protocol/src/api.
+
+export type PageOf<Field extends string, Row> = Record<Field, Row[]> & { next: string | null };
+export type Tags = Record<string, string>;
+
+export interface User {
+  name: string;
+  role: "admin" | "user";
+  created: string;
+}
+
+export interface Token {
+  id: string;
+  user: string;
+  label: string;
+  created: string;
+}
+
+export interface BucketSettings {
+  owner?: string;
+  keep_versions?: number;
+  quota_bytes?: number;
+  quota_objects?: number;
+}
+
+export interface Bucket {
+  name: string;
+  owner: string;
+  objects: number;
+  bytes: number;
+  keep_versions: number | null;
+  quota_bytes: number | null;
+  quota_objects: number | null;
+}
+
+export interface ObjectName {
+  bucket: string;
+  key: string;
+}
+
+interface ObjectFields extends ObjectName {
+  size: number;
+  content_type: string;
+  owner: string;
+  tags: Tags;
+  modified: string;
+}
+
+export interface StoredObject extends ObjectFields {
+  cid: string | null;
+  version: string;
+  public: boolean;
+  current: boolean;
+  deleted: boolean;
+}
+
+export type Listing = PageOf<"objects", StoredObject> & { prefixes: string[] };
+
+export interface Mark {
+  part: "bucket" | "key" | "tag_name" | "tag_value" | "content_type";
+  tag?: string;
+  start: number;
+  end: number;
+}
+
+export interface Hit extends ObjectFields {
+  cid: string;
+  cluster: string;
+  cluster_id: string;
+  age_ms: number | null;
+  marks: Mark[];
+}
+
+export type CatalogState =
+  | "searched"
+  | "building"
+  | "unreachable"
+  | "too_large"
+  | "cut_off"
+  | "asked"
+  | "unanswered"
+  | "passed_over";
+
+export interface ClusterName {
+  id: string;
+  name: string;
+}
+
+export interface SearchedCluster extends ClusterName {
+  age_ms: number | null;
+  state: CatalogState;
+}
+
+export interface SearchResults extends PageOf<"hits", Hit> {
+  clusters: SearchedCluster[];
+  total: number;
+  took_ms: number;
+}
+
+export interface Catalogs {
+  own: ClusterName;
+  clusters: (SearchedCluster & { peers: number; entries: number })[];
+}
+
+export interface Status {
+  time_ms: number;
+  peer_id: string;
+  leader: string | null;
+  replicas: number;
+  health: Health;
+  repair: Repair;
+  peers: Peer[];
+}
+
+export interface Health {
+  state: "healthy" | "degraded" | "unavailable";
+  summary: string;
+  quorum: boolean;
+  voters: number;
+  voters_online: number;
+  peers: number;
+  peers_online: number;
+}
+
+export interface Peer {
+  peer_id: string;
+  name: string;
+  zone: string;
+  capacity: number;
+  used: number;
+  state: "alive" | "suspect" | "dead" | "draining";
+  raft: "voter" | "learner";
+  drained: boolean;
+  reachable: boolean;
+  repair: Repair | null;
+  stats: PeerStats | null;
+}
+
+export interface PeerStats {
+  version: string;
+  uptime_s: number;
+  requests_per_s: number;
+  peer_requests_per_s: number;
+  bytes_in_per_s: number;
+  bytes_out_per_s: number;
+  queue_depth: number;
+  jobs_failed: number;
+  jobs_stolen: number;
+  cache_hit_rate: number | null;
+}
+
+export interface Repair {
+  blocks_missing_copies: number;
+  bytes_missing: number;
+  rate_bytes_per_s: number;
+  left_ms: number | null;
+  copies_given_up: number;
+  is_more: boolean;
+  scrub: Scrub;
+}
+
+export interface Scrub {
+  passes: number;
+  done_millionths: number;
+  left_ms: number;
+  rate_bytes_per_s: number;
+  bytes: number;
+  blocks_corrupt: number;
+  blocks_repaired: number;
+}
+
+export interface Invite {
+  id: string;
+  label: string;
+  expires: string;
+}
+
+export interface Lock {
+  name: string;
+  owner: string;
+  fence: number;
+  waiting: number;
+}

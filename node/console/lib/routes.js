@@ -1,0 +1,44 @@
+// Hash routes of the form `#/page?name=value`. Keys travel as parameters, so any key is safe.
+
+/** @typedef {Record<string, string | number | boolean | null | undefined>} Query */
+
+/**
+ * Opens a page. The signal aborts when the user leaves it.
+ * @typedef {(params: URLSearchParams, signal: AbortSignal) => import("./view.js").View} Page
+ */
+
+/**
+ * Appends the parameters that have a value.
+ * @param {string} path
+ * @param {Query} query
+ */
+export function withQuery(path, query = {}) {
+  const params = new URLSearchParams();
+  for (const [name, value] of Object.entries(query)) {
+    if (value || value === 0) params.set(name, String(value));
+  }
+  return params.size ? `${path}?${params}` : path;
+}
+
+export function currentRoute() {
+  const [name, ...query] = location.hash.slice(2).split("?");
+  return { name: name || "files", params: new URLSearchParams(query.join("?")) };
+}
+
+/**
+ * Records filters in the address without reopening the page.
+ * @param {Query} query
+ */
+export function saveQuery(query) {
+  history.replaceState(history.state, "", withQuery(`#/${currentRoute().name}`, query));
+}
+
+/** @param {string} bucket */
+export function folderLink(bucket, prefix = "", owner = "") {
+  return withQuery("#/folder", { bucket, prefix, owner });
+}
+
+/** @param {import("../api/types.js").ObjectName} name */
+export function objectLink({ bucket, key }) {
+  return withQuery("#/object", { bucket, key });
+}

@@ -1,0 +1,97 @@
+// Entry point: restores the session and opens the page that the address names.
+
+import { checkSession, currentSession, isAdmin, sessionEvents } from "./api/session.js";
+import { html, keyed } from "./lib/lit.js";
+import { currentRoute } from "./lib/routes.js";
+import { restoreTheme } from "./lib/theme.js";
+import { mount } from "./lib/view.js";
+import { bucketsPage } from "./pages/admin/buckets.js";
+import { tokensPage } from "./pages/admin/tokens.js";
+import { usersPage } from "./pages/admin/users.js";
+import { clusterPage } from "./pages/cluster/page.js";
+import { filesPage } from "./pages/files/buckets.js";
+import { folderPage } from "./pages/files/folder.js";
+import { objectPage } from "./pages/object/page.js";
+import { searchPage } from "./pages/search/page.js";
+import { signInPage } from "./pages/sign-in.js";
+import { shell } from "./shell.js";
+import { closeDialogs } from "./ui/dialog.js";
+import { emptyState, pageHeader, spinner } from "./ui/elements.js";
+import { toastError, toastView } from "./ui/toast.js";
+import { unfinishedUploads } from "./uploads/queue.js";
+import { refuseStrayDrops } from "./uploads/sources.js";
+
+/** @typedef {{ section: string, page: import("./lib/routes.js").Page, adminOnly?: boolean }} Route */
+
+/** @type {Map<string, Route>} */
+const ROUTES = new Map([
+  ["files", { section: "Files", page: filesPage }],
+  ["folder", { section: "Files", page: folderPage }],
+  ["object", { section: "Files", page: objectPage }],
+  ["search", { section: "Search", page: searchPage }],
+  ["cluster", { section: "Cluster", page: clusterPage }],
+  ["buckets", { section: "Buckets", page: bucketsPage }],
+  ["users", { section: "Users", page: usersPage, adminOnly: true }],
+  ["tokens", { section: "Tokens", page: tokensPage }],
+]);
+
+const root = document.body.appendChild(document.createElement("div"));
+let pageLifetime = new AbortController();
+
+/**
+ * @param {string} section
+ * @param {string} reason
+ * @returns {Route}
+ */
+function errorRoute(section, reason) {
+  const message = emptyState("warning", reason, html`<a href="#/files">Go to files</a>`);
+  return {
+    section,
+    page: () => () =>
+      html`${pageHeader(section, "")}
+        <div class="card">${message}</div>`,
+  };
+}
+
+/**
+ * @param {string} name
+ * @returns {Route}
+ */
+function findRoute(name) {
+  if (!currentSession()) return { section: "Sign in", page: signInPage };
+  const route = ROUTES.get(name) ?? errorRoute("Not found", "There is no page at this address");
+  return route.adminOnly && !isAdmin()
+    ? errorRoute(route.section, "This page is for administrators")
+    : route;
+}
+
+function openPage() {
+  closeDialogs();
+  pageLifetime.abort();
+  pageLifetime = new AbortController();
+
+  const session = currentSession();
+  const { name, params } = currentRoute();
+  const { section, page } = findRoute(name);
+  const view = page(params, pageLifetime.signal);
+  document.title = `${section} · Shoal`;
+  mount(root, () => {
+    const content = keyed(view, view());
+    return [session ? shell(session, section, content) : content, toastView()];
+  });
+
+  window.scrollTo(0, 0);
+  const start = root.querySelector("[data-initial-focus]") ?? root.querySelector("main");
+  if (start instanceof HTMLElement) start.focus({ preventScroll: true });
+}
+
+restoreTheme();
+refuseStrayDrops();
+mount(root, spinner);
+await checkSession().catch((error) => toastError("Cannot restore your session", error));
+openPage();
+sessionEvents.addEventListener("change", openPage);
+window.addEventListener("hashchange", openPage);
+window.addEventListener("beforeunload", (event) => {
+  if (unfinishedUploads().length) event.preventDefault();
+});

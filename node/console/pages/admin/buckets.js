@@ -1,0 +1,143 @@
+// Bucket administration: owners, quotas and version retention.
+
+import { deleteBucket, listBuckets, updateBucket } from "../../api/objects.js";
+import { canWrite, isAdmin } from "../../api/session.js";
+import { BYTE_UNITS, bytes, number } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { PagedResource } from "../../lib/resource.js";
+import { folderLink } from "../../lib/routes.js";
+import { formDialog } from "../../ui/dialog.js";
+import { iconButton, loaded, pageHeader, usageBar } from "../../ui/elements.js";
+import { field, select } from "../../ui/forms.js";
+import { icon } from "../../ui/icons.js";
+import { pager, table } from "../../ui/table.js";
+import { newBucketButton, noBuckets } from "../files/buckets.js";
+
+/** @import { Bucket, BucketSettings } from "../../api/types.js" */
+
+/** @type {import("../../lib/routes.js").Page} */
+export function bucketsPage(_params, signal) {
+  const pages = new PagedResource(signal, listBuckets);
+
+  /** @param {Bucket} bucket */
+  function controls(bucket) {
+    if (!canWrite(bucket)) return nothing;
+    return [
+      iconButton("edit", `Edit ${bucket.name}`, () => settingsDialog(bucket).then(pages.reload)),
+      iconButton("trash", `Delete ${bucket.name}`, () => deleteDialog(bucket).then(pages.reload)),
+    ];
+  }
+
+  /** @type {import("../../ui/table.js").Column<Bucket>[]} */
+  const columns = [
+    {
+      title: "Name",
+      kind: "name",
+      cell: ({ name }) =>
+        html`<div class="entry">${icon("bucket")}<a href=${folderLink(name)}>${name}</a></div>`,
+    },
+    { title: "Owner", cell: (bucket) => bucket.owner },
+    {
+      title: "Size",
+      kind: "number",
+      cell: (bucket) => usage(bucket.bytes, bucket.quota_bytes, bytes),
+    },
+    {
+      title: "Files",
+      kind: "number",
+      cell: (bucket) => usage(bucket.objects, bucket.quota_objects, number),
+    },
+    { title: "Versions kept", kind: "number", cell: (bucket) => bucket.keep_versions ?? "All" },
+    { title: "Actions", kind: "controls", cell: controls },
+  ];
+
+  return () => html`
+    ${pageHeader("Buckets", "Owners, quotas and version retention. Sizes include old versions.", newBucketButton(pages.reload))}
+    <div class="card">
+      ${loaded(pages, "buckets", ({ buckets }) => (buckets.length ? table(buckets, ({ name }) => name, columns) : noBuckets()))}
+      ${pager(pages)}
+    </div>
+  `;
+}
+
+/**
+ * @param {number} used
+ * @param {number | null} quota
+ * @param {(value: number) => string} format
+ */
+function usage(used, quota, format) {
+  if (quota === null) return format(used);
+  return [`${format(used)} of ${format(quota)}`, usageBar("Quota used", used, quota)];
+}
+
+/** @param {Bucket} bucket */
+function adminFields({ owner, quota_bytes, quota_objects }) {
+  // The largest unit that shows the quota exactly, so that saving does not round it.
+  const power = quota_bytes
+    ? BYTE_UNITS.findLastIndex((_, power) => quota_bytes % 1024 ** power === 0)
+    : BYTE_UNITS.indexOf("GiB");
+  const limit = /** @type {const} */ ({ type: "number", optional: true, placeholder: "Unlimited" });
+  return html`
+    ${field("Owner", "owner", { value: owner })}
+    <div class="field-row">
+      ${field("Size quota", "size", { ...limit, step: "any", value: quota_bytes && quota_bytes / 1024 ** power })}
+      ${select("Unit", "power", [...BYTE_UNITS.entries()], power)}
+    </div>
+    ${field("File quota", "objects", { ...limit, value: quota_objects })}
+  `;
+}
+
+/**
+ * The API reads 0 as "no limit", which is not what a user who types 0 expects.
+ * @param {string} text
+ */
+function parseLimit(text, unit = 1) {
+  if (!text) return 0;
+  const limit = Math.ceil(Number(text) * unit);
+  if (limit <= 0) {
+    throw new Error("A limit must be greater than zero. Leave it empty for no limit.");
+  }
+  return limit;
+}
+
+/** @param {Bucket} bucket */
+function settingsDialog(bucket) {
+  return formDialog({
+    title: `Edit ${bucket.name}`,
+    action: "Save",
+    body: () => [
+      isAdmin() ? adminFields(bucket) : nothing,
+      field("Versions to keep", "versions", {
+        type: "number",
+        optional: true,
+        placeholder: "All",
+        value: bucket.keep_versions,
+        hint: "Older versions of a file are deleted permanently when it is next written.",
+      }),
+    ],
+    submit(value) {
+      /** @type {BucketSettings} */
+      const settings = { keep_versions: parseLimit(value("versions")) };
+      if (isAdmin()) {
+        settings.owner = value("owner").trim();
+        settings.quota_bytes = parseLimit(value("size"), 1024 ** Number(value("power")));
+        settings.quota_objects = parseLimit(value("objects"));
+      }
+      return updateBucket(bucket.name, settings);
+    },
+  });
+}
+
+/** @param {Bucket} bucket */
+function deleteDialog({ name }) {
+  return formDialog({
+    title: "Delete bucket",
+    action: "Delete",
+    danger: true,
+    body: () =>
+      html`<p>
+        Delete <b>${name}</b>? It must be empty. Deleted files count until their grace period ends.
+      </p>`,
+    submit: () => deleteBucket(name),
+  });
+}

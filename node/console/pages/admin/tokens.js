@@ -1,0 +1,94 @@
+// API tokens. Administrators manage all tokens, and other users their own.
+
+import { createToken, listTokens, revokeToken } from "../../api/access.js";
+import { currentSession, isAdmin } from "../../api/session.js";
+import { date } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { PagedResource } from "../../lib/resource.js";
+import { formDialog, secretDialog } from "../../ui/dialog.js";
+import { button, loaded, pageHeader, userText } from "../../ui/elements.js";
+import { field } from "../../ui/forms.js";
+import { icon } from "../../ui/icons.js";
+import { pager, table } from "../../ui/table.js";
+
+/** @import { Token } from "../../api/types.js" */
+
+/** @type {import("../../lib/routes.js").Page} */
+export function tokensPage(_params, signal) {
+  const pages = new PagedResource(signal, listTokens);
+  const create = () => newTokenDialog(currentSession()?.user.name ?? "").then(pages.reload);
+
+  /** @type {import("../../ui/table.js").Column<Token>[]} */
+  const columns = [
+    {
+      title: "Label",
+      kind: "name",
+      cell: (token) => html`<div class="entry">${icon("key")}${labelOf(token)}</div>`,
+    },
+    { title: "ID", cell: (token) => token.id },
+    { title: "User", cell: (token) => token.user },
+    { title: "Created", cell: (token) => date(token.created) },
+    {
+      title: "Actions",
+      kind: "controls",
+      cell: (token) =>
+        button("Revoke", () => revokeDialog(token).then(pages.reload), { style: "small" }),
+    },
+  ];
+
+  return () => html`
+    ${pageHeader("Tokens", "A token gives access to the console, the CLI and the HTTP API.", button("New token", create, { icon: "plus", style: "primary" }))}
+    <div class="card">
+      ${loaded(pages, "tokens", ({ tokens }) => table(tokens, ({ id }) => id, columns))}
+      ${pager(pages)}
+    </div>
+  `;
+}
+
+/** @param {Token} token */
+function labelOf({ label, id }) {
+  return userText(label || `Token ${id}`);
+}
+
+/** @param {string} user */
+export async function newTokenDialog(user) {
+  let secret = "";
+  await formDialog({
+    title: "New token",
+    action: "Create",
+    body: () => [
+      field("Label", "label", {
+        optional: true,
+        hint: "Where it is used, such as a laptop or a backup job.",
+      }),
+      isAdmin() ? field("User", "user", { value: user }) : nothing,
+    ],
+    async submit(value) {
+      const owner = isAdmin() ? value("user").trim() : user;
+      secret = (await createToken({ user: owner, label: value("label") })).token;
+    },
+  });
+  if (secret) {
+    await secretDialog({
+      title: "Token created",
+      hint: "Treat this token like a password.",
+      label: "Token",
+      secret,
+    });
+  }
+}
+
+/** @param {Token} token */
+function revokeDialog(token) {
+  return formDialog({
+    title: "Revoke token",
+    action: "Revoke",
+    danger: true,
+    body: () =>
+      html`<p>
+        Revoke <b>${labelOf(token)}</b>, which belongs to ${token.user}? Programs and console
+        sessions that use it lose access.
+      </p>`,
+    submit: () => revokeToken(token.id),
+  });
+}

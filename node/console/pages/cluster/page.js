@@ -1,0 +1,144 @@
+// Cluster health and load. Only locks and invitations need quorum to load.
+
+import { listInvites, listLocks } from "../../api/cluster.js";
+import { isAdmin } from "../../api/session.js";
+import { bytes, count, visible } from "../../lib/format.js";
+import { html, nothing, repeat } from "../../lib/lit.js";
+import { PagedResource, Resource } from "../../lib/resource.js";
+import { every } from "../../lib/view.js";
+import {
+  button,
+  card,
+  loaded,
+  notice,
+  pageHeader,
+  spinner,
+  usageBar,
+  userText,
+} from "../../ui/elements.js";
+import { icon } from "../../ui/icons.js";
+import { pager, table } from "../../ui/table.js";
+import { METRICS, chart, figure } from "./charts.js";
+import { StatusFeed } from "./feed.js";
+import { inviteDialog, inviteTable } from "./invites.js";
+import { repairCard, scrubCard } from "./maintenance.js";
+import { peerCard } from "./peers.js";
+
+/** @import { Health, Lock, Peer, Status } from "../../api/types.js" */
+
+const HEALTH_TONES = { healthy: "good", degraded: "warn", unavailable: "bad" };
+
+/** @type {import("../../lib/routes.js").Page} */
+export function clusterPage(_params, signal) {
+  const feed = new StatusFeed(signal);
+  const locks = new PagedResource(signal, listLocks);
+  const invites = isAdmin() ? new Resource(signal, listInvites) : undefined;
+  const hasQuorum = () => feed.latest?.health.quorum && !feed.disconnected;
+  every(3000, signal, () => {
+    if (!hasQuorum()) return;
+    locks.poll();
+    invites?.poll();
+  });
+
+  /** @param {Status} status */
+  function content(status) {
+    /** @type {(title: string, body: unknown) => unknown} */
+    const quorumCard = (title, body) =>
+      card(
+        title,
+        status.health.quorum
+          ? body
+          : html`<p class="padded muted">Unavailable until quorum is restored.</p>`,
+      );
+    return html`
+      ${feed.disconnected ? nothing : healthBanner(status.health)} ${totals(status, feed.history)}
+      <div class="tiles">
+        ${repeat(
+          status.peers,
+          (peer) => peer.peer_id,
+          (peer) => peerCard(peer, status, feed.history),
+        )}
+      </div>
+      <div class="halves">
+        ${repairCard(status)} ${scrubCard(status)}
+        ${quorumCard("Locks", [loaded(locks, "locks", lockTable), pager(locks)])}
+        ${
+          invites &&
+          quorumCard(
+            "Invitations",
+            loaded(invites, "invitations", (list) => inviteTable(list.invites, invites.reload)),
+          )
+        }
+      </div>
+    `;
+  }
+
+  return () => {
+    const invite =
+      invites &&
+      button("Invite a peer", () => inviteDialog().then(invites.reload), {
+        icon: "plus",
+        style: "primary",
+        disabled: !hasQuorum(),
+      });
+    const parts = [
+      pageHeader("Cluster", "Live status. Charts cover up to the last minute.", invite),
+    ];
+    if (feed.disconnected) {
+      parts.push(
+        notice(
+          "bad",
+          "Live updates from this peer have stopped, so this page is out of date. Reconnecting…",
+        ),
+      );
+    }
+    return [parts, feed.latest ? content(feed.latest) : spinner()];
+  };
+}
+
+/** @param {Health} health */
+function healthBanner({ state, summary }) {
+  return html`<div class="notice health ${HEALTH_TONES[state]}" role="status" aria-label="Health">
+    ${icon(state === "healthy" ? "check" : "warning")}${visible(summary)}
+  </div>`;
+}
+
+/**
+ * @param {Peer[]} peers
+ * @param {(peer: Peer) => number | null} valueOf
+ */
+function sum(peers, valueOf) {
+  return peers.reduce((total, peer) => total + (valueOf(peer) ?? 0), 0);
+}
+
+/**
+ * @param {Status} status
+ * @param {Status[]} history
+ */
+function totals({ health, peers, replicas }, history) {
+  const used = sum(peers, (peer) => peer.used);
+  const capacity = sum(peers, (peer) => peer.capacity);
+  const charts = [METRICS.clientRequests, METRICS.throughput].map((metric) =>
+    chart(
+      metric,
+      history.map((status) => sum(status.peers, ({ stats }) => stats && metric.of(stats))),
+    ),
+  );
+  const voters = `${health.voters_online} of ${count(health.voters, "voter")} · ${count(replicas, "replica")}`;
+  return html`<section class="totals" aria-label="Totals">
+    ${figure("Peers online", `${health.peers_online} of ${health.peers}`, html`<small>${voters}</small>`)}
+    ${figure("Storage used", bytes(used), html`<small>of ${bytes(capacity)}</small>${usageBar("Storage used", used, capacity)}`)}
+    ${charts}
+  </section>`;
+}
+
+/** @param {{ locks: Lock[] }} page */
+function lockTable({ locks }) {
+  if (!locks.length) return html`<p class="padded muted">No locks are held.</p>`;
+  return table(locks, (lock) => lock.name, [
+    { title: "Name", kind: "name", cell: (lock) => userText(lock.name) },
+    { title: "Holder", cell: (lock) => userText(lock.owner) },
+    { title: "Fence", kind: "number", cell: (lock) => lock.fence },
+    { title: "Waiting", kind: "number", cell: (lock) => lock.waiting },
+  ]);
+}

@@ -1,0 +1,121 @@
+// One peer's state and load, with drain and remove.
+
+import { drainPeer, removePeer } from "../../api/cluster.js";
+import { isAdmin } from "../../api/session.js";
+import { bytes, count, duration, visible } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { formDialog } from "../../ui/dialog.js";
+import { badge, button, usageBar } from "../../ui/elements.js";
+import { METRICS, chart } from "./charts.js";
+
+/** @import { Peer, Status } from "../../api/types.js" */
+
+/** @param {Peer} peer */
+export function peerName(peer) {
+  return visible(peer.name) || peer.peer_id.slice(-8);
+}
+
+/** @param {Peer} peer */
+function stateBadge({ state, drained, reachable }) {
+  if (state === "dead") return badge("Offline", "bad");
+  if (state === "suspect" || !reachable) return badge("Not responding", "warn");
+  if (state === "draining") return badge(drained ? "Drained" : "Draining", "info");
+  return badge("Online", "good");
+}
+
+/**
+ * @param {Peer} peer
+ * @param {Status} status
+ * @param {Status[]} history
+ */
+export function peerCard(peer, status, history) {
+  const { peer_id: id, stats } = peer;
+  const samples = history.map(
+    ({ peers }) => peers.find((other) => other.peer_id === id)?.stats ?? null,
+  );
+  const charts = Object.values(METRICS).map((metric) =>
+    chart(
+      metric,
+      samples.map((sample) => sample && metric.of(sample)),
+    ),
+  );
+  const traits = [
+    peer.zone ? `Zone ${visible(peer.zone)}` : "No zone",
+    id === status.leader ? "leader" : peer.raft,
+  ];
+  if (id === status.peer_id) traits.push("this peer");
+  return html`<section
+    class="card peer ${stats ? "" : "silent"}"
+    aria-label="Peer ${peerName(peer)}"
+  >
+    <header>
+      <div class="grow">
+        <h2 title=${id}>${peerName(peer)}</h2>
+        <small>${traits.join(" · ")}</small>
+      </div>
+      ${stats?.jobs_failed ? badge(count(stats.jobs_failed, "failed job"), "warn") : nothing}
+      ${stateBadge(peer)}
+    </header>
+    <div class="padded stack">
+      <div>
+        <small>${bytes(peer.used)} of ${bytes(peer.capacity)} used</small
+        >${usageBar("Capacity used", peer.used, peer.capacity)}
+      </div>
+      <div class="figures">${charts}</div>
+      <div class="actions">
+        <small class="grow"
+          >${stats ? `Version ${stats.version} · up ${duration(stats.uptime_s * 1000)}` : "No statistics"}</small
+        >
+        ${isAdmin() ? control(peer, status.health.quorum) : nothing}
+      </div>
+    </div>
+  </section>`;
+}
+
+/**
+ * A running peer must be drained before it can be removed.
+ * @param {Peer} peer
+ * @param {boolean} hasQuorum
+ */
+function control(peer, hasQuorum) {
+  if (peer.drained || peer.state === "dead") {
+    return button("Remove", () => removeDialog(peer), { style: "small", disabled: !hasQuorum });
+  }
+  return button("Drain", () => drainDialog(peer), {
+    style: "small",
+    disabled: !hasQuorum || peer.state === "draining",
+  });
+}
+
+/** @param {Peer} peer */
+function drainDialog(peer) {
+  return formDialog({
+    title: `Drain ${peerName(peer)}`,
+    action: "Drain",
+    danger: true,
+    body: () =>
+      html`<p>
+        The peer moves its data to the other peers and takes no new data. You can remove it
+        afterwards. Draining cannot be cancelled.
+      </p>`,
+    submit: () => drainPeer(peer),
+  });
+}
+
+/** @param {Peer} peer */
+function removeDialog(peer) {
+  const data = peer.drained
+    ? "Its data has been moved."
+    : "It was not drained, so any data that only this peer holds is lost.";
+  return formDialog({
+    title: `Remove ${peerName(peer)}`,
+    action: "Remove",
+    danger: true,
+    body: () =>
+      html`<p>
+        The peer leaves the cluster permanently. ${data} To rejoin, it needs an empty data directory
+        and a new invitation.
+      </p>`,
+    submit: () => removePeer(peer),
+  });
+}

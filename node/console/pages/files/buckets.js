@@ -1,0 +1,62 @@
+// The start page: buckets to browse.
+
+import { createBucket, listBuckets } from "../../api/objects.js";
+import { canWrite } from "../../api/session.js";
+import { bytes, count } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { PagedResource } from "../../lib/resource.js";
+import { folderLink } from "../../lib/routes.js";
+import { formDialog } from "../../ui/dialog.js";
+import { badge, button, emptyState, loaded, pageHeader } from "../../ui/elements.js";
+import { field } from "../../ui/forms.js";
+import { icon } from "../../ui/icons.js";
+import { pager } from "../../ui/table.js";
+
+/** @type {import("../../lib/routes.js").Page} */
+export function filesPage(_params, signal) {
+  const pages = new PagedResource(signal, listBuckets);
+  const create = newBucketButton((name) => location.assign(folderLink(name)));
+  return () => html`
+    ${pageHeader("Files", "Choose a bucket to browse or upload files.", create)}
+    ${loaded(pages, "buckets", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noBuckets()}</div>`))}
+    ${pager(pages)}
+  `;
+}
+
+/** @param {import("../../api/types.js").Bucket} bucket */
+function tile(bucket) {
+  return html`<a class="card bucket" href=${folderLink(bucket.name)}>
+    ${icon("bucket")}
+    <div class="grow">
+      <strong>${bucket.name}</strong>
+      <small>${count(bucket.objects, "file")} · ${bytes(bucket.bytes)}</small>
+      <small>Owned by ${bucket.owner}</small>
+    </div>
+    ${canWrite(bucket) ? nothing : badge("Read-only")}
+  </a>`;
+}
+
+export function noBuckets() {
+  return emptyState(
+    "bucket",
+    "No buckets",
+    "Files are stored in buckets. Create one to start uploading.",
+  );
+}
+
+/** @param {(name: string) => void} onCreated */
+export function newBucketButton(onCreated) {
+  const open = () =>
+    formDialog({
+      title: "New bucket",
+      action: "Create",
+      body: () =>
+        field("Name", "name", { hint: "3 to 63 lower-case letters, digits, dots and hyphens." }),
+      async submit(value) {
+        const name = value("name").trim();
+        await createBucket(name);
+        onCreated(name);
+      },
+    });
+  return button("New bucket", open, { icon: "plus", style: "primary" });
+}

@@ -1,0 +1,104 @@
+// One search result, with its download and import actions.
+
+import { apiUrl } from "../../api/client.js";
+import { importHit, listBuckets, objectUrl } from "../../api/objects.js";
+import { canWrite, currentSession } from "../../api/session.js";
+import { bytes, date, duration, visible } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { Resource } from "../../lib/resource.js";
+import { objectLink } from "../../lib/routes.js";
+import { formDialog } from "../../ui/dialog.js";
+import { download, downloadAs } from "../../ui/download.js";
+import { badge, button, iconButton, userText } from "../../ui/elements.js";
+import { field } from "../../ui/forms.js";
+import { fileIcon } from "../../ui/icons.js";
+import { toast } from "../../ui/toast.js";
+import { confirmOverwrite } from "../files/dialogs.js";
+
+/** @import { Hit, Mark } from "../../api/types.js" */
+
+/**
+ * Mark offsets count code points, whereas string indexes count UTF-16 units.
+ * @param {string} text
+ * @param {Mark[]} marks
+ */
+function highlight(text, marks) {
+  const chars = [...text];
+  let position = 0;
+  /** @param {number} end */
+  function takeUntil(end) {
+    const start = position;
+    position = Math.max(start, end);
+    return visible(chars.slice(start, position).join(""));
+  }
+  const parts = marks.map(({ start, end }) => [
+    takeUntil(start),
+    html`<mark>${takeUntil(end)}</mark>`,
+  ]);
+  return html`<bdi>${parts}${takeUntil(chars.length)}</bdi>`;
+}
+
+/** @param {Hit} hit */
+export function hitView(hit) {
+  const isLocal = hit.cluster_id === currentSession()?.cluster.id;
+  /** @type {(part: Mark["part"], text: string, tag?: string) => unknown} */
+  const marked = (part, text, tag) =>
+    highlight(
+      text,
+      hit.marks.filter((mark) => mark.part === part && mark.tag === tag),
+    );
+  /** @param {string} download */
+  const urlFor = (download) =>
+    isLocal ? objectUrl(hit, { download }) : apiUrl(["content", hit.cid], { download });
+
+  const path = [marked("bucket", hit.bucket), "/", marked("key", hit.key)];
+  const tags = Object.entries(hit.tags).map(([name, value]) =>
+    badge([marked("tag_name", name, name), value && "=", marked("tag_value", value, name)]),
+  );
+  const age = hit.age_ms === null ? "catalog age unknown" : `catalog ${duration(hit.age_ms)} old`;
+  const source = isLocal
+    ? badge("This cluster", "good")
+    : badge(["Cluster ", userText(hit.cluster), ` · ${age}`], "info");
+  return html`<li>
+    ${fileIcon(hit.content_type)}
+    <div class="grow">
+      <strong>${isLocal ? html`<a href=${objectLink(hit)}>${path}</a>` : path}</strong>
+      <small
+        >${bytes(hit.size)} · ${marked("content_type", hit.content_type)} ·
+        ${date(hit.modified)}</small
+      >
+      <div class="tags">${source}${tags}</div>
+    </div>
+    <div class="actions">
+      ${isLocal ? nothing : button("Import", () => importDialog(hit), { style: "small" })}
+      ${button("Download as…", () => downloadAs(hit.key, urlFor), { style: "small" })}
+      ${iconButton("download", `Download ${hit.key}`, () => download(hit.key, urlFor))}
+    </div>
+  </li>`;
+}
+
+/** @param {Hit} hit */
+async function importDialog(hit) {
+  const closed = new AbortController();
+  const suggestions = new Resource(closed.signal, async (signal) => {
+    const { buckets } = await listBuckets(undefined, signal);
+    return buckets.filter(canWrite).map(({ name }) => name);
+  });
+  await formDialog({
+    title: "Import file",
+    action: "Import",
+    body: () =>
+      html`<p>Store a private copy (${bytes(hit.size)}) in this cluster.</p>
+        ${field("Bucket", "bucket", { list: "buckets", hint: "An existing bucket that you can write to." })}
+        <datalist id="buckets">
+          ${suggestions.value?.map((name) => html`<option>${name}</option>`)}
+        </datalist>
+        ${field("Path", "key", { value: hit.key })}`,
+    async submit(value, signal) {
+      const to = { bucket: value("bucket").trim(), key: value("key") };
+      await importHit(hit, to, await confirmOverwrite(to, signal), signal);
+      toast(`Imported as ${to.bucket}/${to.key}`);
+    },
+  });
+  closed.abort();
+}

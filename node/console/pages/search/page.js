@@ -1,0 +1,114 @@
+// Search as you type, across this cluster and the catalogs of others.
+
+import { listCatalogs, search } from "../../api/search.js";
+import { count, visible } from "../../lib/format.js";
+import { html } from "../../lib/lit.js";
+import { PagedResource, Resource } from "../../lib/resource.js";
+import { saveQuery } from "../../lib/routes.js";
+import { debounce, every, withInput } from "../../lib/view.js";
+import { card, emptyState, loaded, pageHeader } from "../../ui/elements.js";
+import { pager } from "../../ui/table.js";
+import { catalogTable, incompleteNotice } from "./catalogs.js";
+import { hitView } from "./hit.js";
+
+const EXAMPLES = [
+  '"exact phrase"',
+  "-excluded",
+  "tag:year=2024",
+  "type:image",
+  "size:>1MB",
+  "owner:admin",
+];
+
+/** @type {import("../../api/types.js").SearchResults} */
+const NOT_SEARCHED = { hits: [], clusters: [], total: 0, next: null, took_ms: 0 };
+
+/** @type {import("../../lib/routes.js").Page} */
+export function searchPage(params, signal) {
+  const query = { q: params.get("q") ?? "", cluster: params.get("cluster") ?? "" };
+  const catalogs = new Resource(signal, listCatalogs);
+  every(5000, signal, catalogs.poll);
+  const pages = new PagedResource(signal, async (after, signal) =>
+    query.q.trim() || query.cluster ? search({ ...query, after }, signal) : NOT_SEARCHED,
+  );
+
+  const run = debounce(150, signal, () => {
+    saveQuery(query);
+    void pages.first();
+  });
+
+  /** @param {keyof typeof query} name */
+  const update = (name) =>
+    withInput(({ value }) => {
+      query[name] = value;
+      run();
+    });
+
+  /** @param {Event} event */
+  function onSubmit(event) {
+    event.preventDefault();
+    run();
+  }
+
+  function clusterOptions() {
+    const known = catalogs.value ? [catalogs.value.own, ...catalogs.value.clusters] : [];
+    return known.map(
+      ({ id, name }) =>
+        html`<option value=${id} .selected=${id === query.cluster}>${visible(name)}</option>`,
+    );
+  }
+
+  return () => html`
+    ${pageHeader("Search", "Find files in this cluster and files that other clusters have published.")}
+    <form class="search" role="search" @submit=${onSubmit}>
+      <input
+        type="search"
+        aria-label="Search terms"
+        placeholder="Search names and tags"
+        data-initial-focus
+        autocapitalize="off"
+        .value=${query.q}
+        @input=${update("q")}
+      />
+      <select aria-label="Cluster" @change=${update("cluster")}>
+        <option value="">All clusters</option>
+        ${clusterOptions()}
+      </select>
+    </form>
+    <section class="card" aria-label="Results">
+      ${loaded(pages, "results", resultsView)} ${pager(pages)}
+    </section>
+    ${card("Known clusters", loaded(catalogs, "clusters", catalogTable))}
+  `;
+}
+
+/** @param {import("../../api/types.js").SearchResults} results */
+function resultsView(results) {
+  if (results === NOT_SEARCHED) {
+    const examples = html`<div class="tags">
+      ${EXAMPLES.map((text) => html`<code class="badge neutral">${text}</code>`)}
+    </div>`;
+    return emptyState(
+      "search",
+      "Type to search",
+      "Small typos are tolerated. Narrow the results with filters such as these.",
+      examples,
+    );
+  }
+  const { hits, total, took_ms, clusters } = results;
+  return html`
+    <p class="toolbar muted" role="status">${count(total, "result")} in ${took_ms} ms</p>
+    ${incompleteNotice(clusters)}
+    ${
+      hits.length
+        ? html`<ul class="hits">
+            ${hits.map(hitView)}
+          </ul>`
+        : emptyState(
+            "search",
+            "No matching files",
+            "Try fewer words. New files take a few seconds to appear.",
+          )
+    }
+  `;
+}

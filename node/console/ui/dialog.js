@@ -1,0 +1,111 @@
+// Modal dialogs. The native element traps focus, closes on Escape and returns focus to its opener.
+
+import { errorText } from "../lib/format.js";
+import { html, nothing } from "../lib/lit.js";
+import { mount, redraw } from "../lib/view.js";
+import { button, notice } from "./elements.js";
+import { copyField, submitted } from "./forms.js";
+import { toastError } from "./toast.js";
+
+/**
+ * @param {string} title
+ * @param {(close: () => void) => unknown} view
+ * @returns {Promise<void>} Resolves when the dialog closes.
+ */
+function open(title, view) {
+  const dialog = document.body.appendChild(document.createElement("dialog"));
+  dialog.ariaLabel = title;
+  mount(
+    dialog,
+    () =>
+      html`<h2>${title}</h2>
+        ${view(() => dialog.close())}`,
+  );
+  dialog.showModal();
+  return new Promise((resolve) => {
+    dialog.addEventListener("close", () => resolve(dialog.remove()));
+  });
+}
+
+export function closeDialogs() {
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+}
+
+/**
+ * @typedef {object} FormDialog
+ * @property {string} title
+ * @property {() => unknown} body
+ * @property {string} action Label of the submit button.
+ * @property {boolean} [danger]
+ * @property {(value: (name: string) => string, signal: AbortSignal) => unknown} [submit]
+ *   If it throws, the dialog stays open and shows the error. Closing the dialog aborts the signal.
+ */
+
+/**
+ * Shows a form or a confirmation.
+ * @param {FormDialog} options
+ * @returns {Promise<boolean>} Whether the action completed. Resolves once nothing is in flight.
+ */
+export async function formDialog({ title, body, action, danger, submit }) {
+  const closed = new AbortController();
+  let pending = Promise.resolve();
+  let busy = false;
+  let completed = false;
+  let failure = "";
+
+  /**
+   * @param {(name: string) => string} value
+   * @param {() => void} close
+   */
+  async function run(value, close) {
+    busy = true;
+    failure = "";
+    redraw();
+    try {
+      await submit?.(value, closed.signal);
+      completed = true;
+      close();
+    } catch (error) {
+      if (!closed.signal.aborted) failure = errorText(error);
+      else if (error !== closed.signal.reason) toastError(`${title} failed`, error);
+    }
+    busy = false;
+    redraw();
+  }
+
+  await open(title, (close) => {
+    /** @param {Event} event */
+    const onSubmit = (event) => {
+      const value = submitted(event);
+      if (!busy) pending = run(value, close);
+    };
+    return html`<form class="stack" @submit=${onSubmit}>
+      ${body()} ${failure && notice("bad", failure)}
+      <footer class="actions">
+        ${button("Cancel", close)}
+        <button class=${danger ? "danger" : "primary"} aria-disabled=${busy}>
+          ${busy ? html`<span class="spinner"></span>` : nothing}${action}
+        </button>
+      </footer>
+    </form>`;
+  });
+  closed.abort();
+  await pending;
+  return completed;
+}
+
+/**
+ * Shows a secret that cannot be retrieved again.
+ * @param {{ title: string, hint: string, label: string, secret: string }} options
+ */
+export function secretDialog({ title, hint, label, secret }) {
+  return open(
+    title,
+    (close) =>
+      html`<div class="stack">
+        <p>${hint} Copy it now: it is shown only once.</p>
+        ${copyField(label, secret)}
+        <footer class="actions">${button("Done", close, { style: "primary" })}</footer>
+      </div>`,
+  );
+}

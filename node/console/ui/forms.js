@@ -1,0 +1,85 @@
+// Labelled form controls.
+
+import { html, nothing } from "../lib/lit.js";
+import { icon } from "./icons.js";
+
+/**
+ * @param {string} label
+ * @param {string} name
+ * @param {{ value?: string | number | null, hint?: string, placeholder?: string, optional?: boolean,
+ *   type?: "number", step?: "any", list?: string }} options
+ */
+export function field(label, name, options = {}) {
+  const id = `field-${name}`;
+  return html`<div class="field">
+    <label for=${id}>${label}</label>
+    <input
+      id=${id}
+      name=${name}
+      type=${options.type ?? "text"}
+      .defaultValue=${options.value ?? ""}
+      min=${options.type === "number" ? 0 : nothing}
+      step=${options.step ?? nothing}
+      list=${options.list ?? nothing}
+      placeholder=${options.placeholder ?? nothing}
+      ?required=${!options.optional}
+      aria-describedby=${options.hint ? `${id}-hint` : nothing}
+      autocomplete="off"
+      autocapitalize="off"
+      spellcheck="false"
+    />
+    ${options.hint && html`<small id="${id}-hint">${options.hint}</small>`}
+  </div>`;
+}
+
+/**
+ * @param {string} label
+ * @param {string} name
+ * @param {[value: string | number, label: string][]} choices
+ * @param {string | number} [selected]
+ */
+export function select(label, name, choices, selected) {
+  const options = choices.map(
+    ([value, text]) =>
+      html`<option value=${value} ?selected=${value === selected}>${text}</option>`,
+  );
+  return html`<div class="field">
+    <label for="field-${name}">${label}</label>
+    <select id="field-${name}" name=${name}>
+      ${options}
+    </select>
+  </div>`;
+}
+
+/**
+ * Takes over a submit event and returns a reader for the form's fields.
+ * @param {Event} event
+ * @returns {(name: string) => string}
+ */
+export function submitted(event) {
+  event.preventDefault();
+  const data = new FormData(/** @type {HTMLFormElement} */ (event.currentTarget));
+  return (name) => String(data.get(name) ?? "");
+}
+
+/**
+ * @param {string} label
+ * @param {string} value
+ */
+export function copyField(label, value) {
+  return html`<form class="copy" @submit=${copy}>
+    <input readonly aria-label=${label} .value=${value} />
+    <button>${icon("copy")}Copy</button>
+    <output></output>
+  </form>`;
+}
+
+/** @param {Event} event */
+function copy(event) {
+  event.preventDefault();
+  const form = /** @type {HTMLFormElement} */ (event.currentTarget);
+  form.querySelector("input")?.select();
+  // navigator.clipboard does not exist on plain HTTP, except on localhost.
+  const copied = document.execCommand("copy");
+  form.querySelector("output")?.replaceChildren(copied ? "Copied" : "Press Ctrl+C to copy");
+}

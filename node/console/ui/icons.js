@@ -1,0 +1,50 @@
+// Line icons on a 20 by 20 grid.
+
+import { html } from "../lib/lit.js";
+
+const CIRCLE = "M10 2.5a7.5 7.5 0 1 0 0 15a7.5 7.5 0 1 0 0-15";
+
+const PATHS = {
+  audio: "M3 9v2M6.5 6v8M10 3v14M13.5 7v6M17 9v2",
+  bucket: "M3 5c0-3 14-3 14 0s-14 3-14 0l2 11c1 2 9 2 10 0l2-11",
+  check: `${CIRCLE}M6.5 10l2.5 2.5 4.5-5`,
+  close: "M5 5l10 10M15 5L5 15",
+  cluster: "M3 3h14v5.5H3zM3 11.5h14V17H3zM6 5.8h1M6 14.3h1",
+  collapse: "M5 8l5 5 5-5",
+  copy: "M7 7h10v10H7zM13 4V3H3v10h1",
+  download: "M10 3v10M6 9l4 4 4-4M3 14v3h14v-3",
+  edit: "M3 17l1-4L14 3l3 3L7 16zM12 5l3 3",
+  expand: "M5 12l5-5 5 5",
+  file: "M4.5 2.5h7l4 4v11h-11zM11.5 2.5v4h4",
+  folder: "M2.5 4h5l2 2.5h8V16h-15z",
+  globe: `${CIRCLE}c-4.5 4-4.5 11 0 15c4.5-4 4.5-11 0-15M2.5 10h15`,
+  image: "M3 3.5h14v13H3zM3 14l4.5-5 4 4.5 2-2L17 15M13 7h.5",
+  key: "M6.5 10a3.5 3.5 0 1 0 0 7a3.5 3.5 0 1 0 0-7M9 11l8-8M14.5 5.5L17 8M12 8l1.5 1.5",
+  menu: "M3 5h14M3 10h14M3 15h14",
+  moon: "M8.5 3A7.2 7.2 0 1 0 17 11.5 6.2 6.2 0 0 1 8.5 3",
+  plus: "M10 4v12M4 10h12",
+  refresh: "M16.5 12a6.8 6.8 0 1 1-.5-5M16.5 3v4h-4",
+  search: "M8.5 3a5.5 5.5 0 1 0 0 11a5.5 5.5 0 1 0 0-11M12.5 12.5L17 17",
+  signOut: "M8 3H3.5v14H8M8 10h9M13.5 6.5L17 10l-3.5 3.5",
+  sun: "M10 7a3 3 0 1 0 0 6a3 3 0 1 0 0-6M10 2v2M10 16v2M2 10h2M16 10h2M4.5 4.5l1 1M14.5 14.5l1 1M4.5 15.5l1-1M14.5 5.5l1-1",
+  trash: "M3 5.5h14M7.5 5.5V3h5v2.5M5 5.5L6 17h8l1-11.5",
+  upload: "M10 13V3M6 7l4-4 4 4M3 14v3h14v-3",
+  user: "M10 3a3 3 0 1 0 0 6a3 3 0 1 0 0-6M3.5 17c0-7 13-7 13 0",
+  video: "M2.5 4h15v12h-15zM8.5 7.5l4 2.5-4 2.5z",
+  warning: "M10 2.5L18 17H2zM10 8v3.5M10 14.2v.1",
+};
+
+/** @typedef {keyof typeof PATHS} IconName */
+
+/** @param {IconName} name */
+export function icon(name) {
+  return html`<svg class="icon icon-${name}" viewBox="0 0 20 20" aria-hidden="true">
+    <path d=${PATHS[name]}></path>
+  </svg>`;
+}
+
+/** @param {string} contentType */
+export function fileIcon(contentType) {
+  const [kind] = contentType.split("/");
+  return icon(kind === "image" || kind === "audio" || kind === "video" ? kind : "file");
+}

@@ -1,0 +1,143 @@
+// The panel that shows upload progress and asks before a file is overwritten.
+
+import { bytes, count, date, number, visible } from "../lib/format.js";
+import { html, nothing, repeat } from "../lib/lit.js";
+import { redraw } from "../lib/view.js";
+import { button, iconButton, notice, userText } from "../ui/elements.js";
+import { icon } from "../ui/icons.js";
+import {
+  cancel,
+  clearUploads,
+  replace,
+  retry,
+  unfinishedUploads,
+  uploads,
+  uploadsIn,
+} from "./queue.js";
+
+/** @import { Upload, UploadState } from "./queue.js" */
+
+const ROWS_MAX = 50;
+/** @type {UploadState[]} */
+const ROW_ORDER = ["conflict", "failed", "sending", "queued", "cancelled", "skipped", "done"];
+
+let collapsed = false;
+
+function toggle() {
+  collapsed = !collapsed;
+  redraw();
+}
+
+export function uploadPanel() {
+  if (!uploads.length) return nothing;
+  const unfinished = unfinishedUploads();
+  return html`<section class="card uploads" aria-label="Uploads">
+    <header>
+      <h2 aria-live="polite">
+        ${number(uploadsIn("done").length)} of ${count(uploads.length, "file")} uploaded
+      </h2>
+      <div class="actions">
+        ${iconButton(collapsed ? "expand" : "collapse", collapsed ? "Show files" : "Hide files", toggle)}
+        ${unfinished.length ? control("Cancel all", unfinished, cancel) : iconButton("close", "Close uploads", clearUploads)}
+      </div>
+    </header>
+    ${unfinished.length ? progress("All uploads", uploadsIn("queued", "sending", "done")) : nothing}
+    ${conflictNotice()} ${failureNotice()} ${collapsed ? nothing : list()}
+  </section>`;
+}
+
+/**
+ * @param {string} label
+ * @param {Upload[]} targets
+ * @param {(upload: Upload) => void} action
+ */
+function control(label, targets, action) {
+  return button(label, () => targets.forEach(action), { style: "small" });
+}
+
+/**
+ * @param {string} label
+ * @param {Upload[]} parts
+ */
+function progress(label, parts) {
+  const sent = parts.reduce((sum, upload) => sum + upload.sentBytes, 0);
+  const total = parts.reduce((sum, upload) => sum + upload.file.size, 0);
+  return html`<progress aria-label=${visible(label)} max=${total || 1} value=${sent}></progress>`;
+}
+
+function conflictNotice() {
+  const conflicts = uploadsIn("conflict");
+  if (!conflicts.length) return nothing;
+  return notice(
+    "warn",
+    html`<p>
+        ${count(conflicts.length, "file")} would be overwritten. A replacement starts private and
+        without tags.
+      </p>
+      <div class="actions">
+        ${control("Replace all", conflicts, replace)} ${control("Skip all", conflicts, cancel)}
+      </div>`,
+  );
+}
+
+function failureNotice() {
+  const failures = uploadsIn("failed");
+  if (!failures.length) return nothing;
+  return notice(
+    "bad",
+    html`<div class="actions">
+      ${count(failures.length, "upload")} failed. ${control("Retry all", failures, retry)}
+    </div>`,
+  );
+}
+
+function list() {
+  const shown = ROW_ORDER.flatMap((state) => uploadsIn(state)).slice(0, ROWS_MAX);
+  const more = uploads.length - shown.length;
+  return html`<ul tabindex="0" aria-label="Files">
+    ${repeat(shown, (upload) => upload, row)}
+    ${more ? html`<li class="muted">and ${number(more)} more</li>` : nothing}
+  </ul>`;
+}
+
+/** @param {Upload} upload */
+function row(upload) {
+  const [status, controls] = describe(upload);
+  return html`<li>
+    <div class="grow">
+      ${userText(upload.key)}<small>${status}</small>
+      ${upload.state === "sending" ? progress(upload.key, [upload]) : nothing}
+    </div>
+    ${controls}
+  </li>`;
+}
+
+/**
+ * @param {Upload} upload
+ * @returns {[status: string | undefined, controls: unknown]}
+ */
+function describe(upload) {
+  const { existing, file } = upload;
+  switch (upload.state) {
+    case "queued":
+      return ["Waiting", control("Cancel", [upload], cancel)];
+    case "sending":
+      return [
+        `${bytes(upload.sentBytes)} of ${bytes(file.size)}`,
+        control("Cancel", [upload], cancel),
+      ];
+    case "conflict":
+      return [
+        existing && `Already exists: ${bytes(existing.size)}, ${date(existing.modified)}`,
+        [control("Replace", [upload], replace), control("Skip", [upload], cancel)],
+      ];
+    case "failed":
+      return [upload.error, control("Retry", [upload], retry)];
+    case "cancelled":
+      return ["Cancelled", control("Retry", [upload], retry)];
+    case "skipped":
+      return ["Skipped", nothing];
+    case "done":
+      return [bytes(file.size), icon("check")];
+  }
+}

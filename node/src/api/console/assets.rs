@@ -1,0 +1,100 @@
+//! The console's files. The browser tests check that this list matches `node/console`.
+
+use protocol::{Cid, Codec};
+
+/// A file embedded in the binary.
+pub(super) struct Asset {
+    /// Relative to `node/console`.
+    path: &'static str,
+    pub(super) bytes: &'static [u8],
+}
+
+impl Asset {
+    pub(super) fn url(&self) -> String {
+        match self.path {
+            "index.html" => "/".to_owned(),
+            path => format!("/console/{path}"),
+        }
+    }
+
+    pub(super) fn etag(&self) -> String {
+        format!("\"{}\"", Cid::of(Codec::Raw, self.bytes))
+    }
+
+    pub(super) fn content_type(&self) -> &'static str {
+        match self.path.rsplit('.').next() {
+            Some("html") => "text/html; charset=utf-8",
+            Some("js") => "text/javascript; charset=utf-8",
+            Some("css") => "text/css; charset=utf-8",
+            Some("svg") => "image/svg+xml",
+            _ => "text/plain; charset=utf-8",
+        }
+    }
+}
+
+macro_rules! embed {
+    ($($path:literal,)*) => {
+        &[$(Asset { path: $path, bytes: include_bytes!(concat!("../../../console/", $path)) }),*]
+    };
+}
+
+pub(super) static ASSETS: &[Asset] = embed![
+    "api/access.js",
+    "api/client.js",
+    "api/cluster.js",
+    "api/objects.js",
+    "api/search.js",
+    "api/session.js",
+    "index.html",
+    "lib/format.js",
+    "lib/lit.js",
+    "lib/resource.js",
+    "lib/routes.js",
+    "lib/theme.js",
+    "lib/view.js",
+    "logo.svg",
+    "main.js",
+    "pages/admin/buckets.js",
+    "pages/admin/tokens.js",
+    "pages/admin/users.js",
+    "pages/cluster/charts.js",
+    "pages/cluster/feed.js",
+    "pages/cluster/invites.js",
+    "pages/cluster/maintenance.js",
+    "pages/cluster/page.js",
+    "pages/cluster/peers.js",
+    "pages/files/buckets.js",
+    "pages/files/dialogs.js",
+    "pages/files/entries.js",
+    "pages/files/folder.js",
+    "pages/files/location.js",
+    "pages/object/page.js",
+    "pages/object/preview.js",
+    "pages/object/tags.js",
+    "pages/object/versions.js",
+    "pages/search/catalogs.js",
+    "pages/search/hit.js",
+    "pages/search/page.js",
+    "pages/sign-in.js",
+    "shell.js",
+    "styles/base.css",
+    "styles/components.css",
+    "styles/pages.css",
+    "ui/dialog.js",
+    "ui/download.js",
+    "ui/elements.js",
+    "ui/forms.js",
+    "ui/icons.js",
+    "ui/table.js",
+    "ui/toast.js",
+    "uploads/panel.js",
+    "uploads/queue.js",
+    "uploads/sources.js",
+    "vendor/lit-html/LICENSE",
+    "vendor/lit-html/directive-helpers.js",
+    "vendor/lit-html/directive.js",
+    "vendor/lit-html/directives/keyed.js",
+    "vendor/lit-html/directives/live.js",
+    "vendor/lit-html/directives/repeat.js",
+    "vendor/lit-html/lit-html.js",
+];
