@@ -7,7 +7,11 @@ const systemDark = matchMedia("(prefers-color-scheme: dark)");
 const { dataset } = document.documentElement;
 
 export function restoreTheme() {
-  dataset.theme = localStorage.getItem(STORAGE_KEY) ?? "";
+  try {
+    dataset.theme = localStorage.getItem(STORAGE_KEY) ?? "";
+  } catch {
+    // Site data is blocked. Signing in reports that.
+  }
   systemDark.addEventListener("change", redraw);
 }
 

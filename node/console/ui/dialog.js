@@ -22,6 +22,7 @@ function open(title, view) {
         ${view(() => dialog.close())}`,
   );
   dialog.showModal();
+  dialog.querySelector("input")?.select();
   return new Promise((resolve) => {
     dialog.addEventListener("close", () => resolve(dialog.remove()));
   });

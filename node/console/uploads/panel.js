@@ -8,6 +8,7 @@ import { icon } from "../ui/icons.js";
 import {
   cancel,
   clearUploads,
+  isCommitting,
   replace,
   retry,
   unfinishedUploads,
@@ -122,6 +123,7 @@ function describe(upload) {
     case "queued":
       return ["Waiting", control("Cancel", [upload], cancel)];
     case "sending":
+      if (isCommitting(upload)) return ["Saving…", nothing];
       return [
         `${bytes(upload.sentBytes)} of ${bytes(file.size)}`,
         control("Cancel", [upload], cancel),

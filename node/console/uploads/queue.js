@@ -75,8 +75,16 @@ export function replace(upload) {
 export function cancel(upload) {
   if (waiting.delete(upload)) upload.state = "cancelled";
   else if (upload.state === "conflict") upload.state = "skipped";
-  else upload.controller?.abort();
+  else if (!isCommitting(upload)) upload.controller?.abort();
   redraw();
+}
+
+/**
+ * Once the last byte is sent, closing the connection may no longer stop the write.
+ * @param {Upload} upload
+ */
+export function isCommitting({ sentBytes, file }) {
+  return sentBytes > 0 && sentBytes === file.size;
 }
 
 export function clearUploads() {
@@ -123,6 +131,7 @@ async function sendWithRetries(upload, signal) {
       // After a 412, the next attempt finds the other writer's version and reports the conflict.
       if (!(error instanceof ApiError && [412, 429, 503, 504].includes(error.status))) throw error;
     }
+    upload.sentBytes = 0;
     await new Promise((resolve) => {
       setTimeout(resolve, delayMs);
       signal.addEventListener("abort", resolve);

@@ -43,7 +43,7 @@ function scrubProgress({ rate_bytes_per_s, done_millionths, left_ms }) {
 /** @param {Status} status */
 export function scrubCard({ repair: { scrub }, peers, peer_id }) {
   const details = facts({
-    "Slowest peer": scrubProgress(scrub),
+    Progress: scrubProgress(scrub),
     Verified: bytes(scrub.bytes),
     "Completed passes": number(scrub.passes),
     "Corrupt blocks": `${number(scrub.blocks_corrupt)} found, ${number(scrub.blocks_repaired)} repaired`,

@@ -81,9 +81,7 @@ export function clusterPage(_params, signal) {
         style: "primary",
         disabled: !hasQuorum(),
       });
-    const parts = [
-      pageHeader("Cluster", "Live status. Charts cover up to the last minute.", invite),
-    ];
+    const parts = [pageHeader("Cluster", "Live health and load, as this peer sees them.", invite)];
     if (feed.disconnected) {
       parts.push(
         notice(
@@ -124,9 +122,9 @@ function totals({ health, peers, replicas }, history) {
       history.map((status) => sum(status.peers, ({ stats }) => stats && metric.of(stats))),
     ),
   );
-  const voters = `${health.voters_online} of ${count(health.voters, "voter")} · ${count(replicas, "replica")}`;
+  const voters = `${health.voters_online} of ${count(health.voters, "voter")}`;
   return html`<section class="totals" aria-label="Totals">
-    ${figure("Peers online", `${health.peers_online} of ${health.peers}`, html`<small>${voters}</small>`)}
+    ${figure("Peers online", `${health.peers_online} of ${health.peers}`, html`<small>${voters}</small> <small>Replication factor ${replicas}</small>`)}
     ${figure("Storage used", bytes(used), html`<small>of ${bytes(capacity)}</small>${usageBar("Storage used", used, capacity)}`)}
     ${charts}
   </section>`;

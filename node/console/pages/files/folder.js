@@ -22,6 +22,8 @@ import { deleteDialog, newFolderDialog } from "./dialogs.js";
 import { entriesOf, entryId, entryTable } from "./entries.js";
 import { breadcrumbs, isWritable } from "./location.js";
 
+const DROP_HINT = html`<small class="drop-hint">Drop files or folders here to upload them.</small>`;
+
 /** @type {import("../../lib/routes.js").Page} */
 export function folderPage(params, signal) {
   const bucket = params.get("bucket") ?? "";
@@ -115,6 +117,7 @@ export function folderPage(params, signal) {
       ${loaded(pages, "this folder", ({ entries, writable }) => (entries.length ? entryTable(entries, { prefix, writable, selection, reload: pages.reload }) : empty()))}
       ${pager(pages)}
     </div>
+    ${canUpload() && pages.value?.entries.length ? DROP_HINT : nothing}
     ${isDragging() ? html`<div class="drop-target">${emptyState("upload", "Drop to upload", userText(`${bucket}/${prefix}`))}</div>` : nothing}
   `;
 }
