@@ -131,7 +131,7 @@ impl MetaSettings {
         }
     }
 
-    /// Returns the library's settings. Why each is as it is: `protocol/decisions/0010-raft-settings.md`.
+    /// Returns the library's settings. Why each is as it is: `docs/design-decisions.md`.
     pub(super) fn config(&self) -> Result<Arc<Config>, Fault> {
         let config = Config {
             cluster_name: self.cluster.to_string(),

@@ -1,7 +1,7 @@
 //! The bytes of everything that is stored or sent, as they were and shall stay.
 //!
 //! `golden.txt` has a line for each kind of command, answer and value. A change of a line is a change of the format:
-//! peers of two versions would apply one log to two states. It takes a new version, and a decision record. Lines are
+//! peers of two versions would apply one log to two states. It takes a new version, and an entry in `docs/design-decisions.md`. Lines are
 //! only added. `golden_bytes_are_as_they_were` prints what it found where it differs.
 
 use std::collections::BTreeMap;

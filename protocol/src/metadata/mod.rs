@@ -4,7 +4,7 @@
 //! over it. Every peer applies the same commands in the same order to the same bytes, so all peers have the same
 //! state. What comes from outside, the time and chance, comes in the command. A command costs a bounded number of
 //! reads and writes, however much there is; queries page. Tables, commands and why they are safe:
-//! `protocol/README.md`, "Metadata".
+//! `docs/protocol.md`, "Metadata".
 //! Never: IO of its own, clocks, chance; loads or scans a whole table; says who is alive.
 
 mod apply;

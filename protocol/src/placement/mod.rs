@@ -4,7 +4,7 @@
 //! for one [`crate::topology::Topology`]: weighted rendezvous hashing, distinct zones while zones last, and
 //! weights tuned until no peer holds more than a twentieth above its fair share. Every peer computes the
 //! same table from the same topology, so placement needs no messages. Why it is done so, with the
-//! measurements behind it: `protocol/decisions/0003-placement.md`.
+//! measurements behind it: `docs/design-decisions.md` and `docs/benchmarks.md`.
 //! Never: IO, clocks, floating point (ties would differ between machines), who is alive.
 //! Source: Thaler & Ravishankar, "Using name-based mappings to increase hit rates", 1998;
 //! Mirrokni, Thorup & Zadimoghaddam, "Consistent hashing with bounded loads", 2016.

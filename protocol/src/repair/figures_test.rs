@@ -1,4 +1,4 @@
-//! What comparisons cost. Prints the figures of the decision record:
+//! What comparisons cost. Prints the figures in `docs/benchmarks.md`:
 //! `cargo test --release -p protocol --lib repair::figures -- --nocapture`.
 
 use super::Row;

@@ -3,7 +3,7 @@
 //! Two peers compare [`Summary`]s ([`Comparison`]), then the rows of what differs ([`RowComparison`]) in the order of an [`Agenda`];
 //! [`Findings`] turn the answers of all holders into repairs, a [`Plan`] orders them, each becomes a job ([`Restore`]) of the queue of
 //! work, a [`Budget`] says when the next may start, [`Rounds`] when the next comparison may. [`may_drop`] says when a peer that should no longer hold a partition may let go of it,
-//! [`Scrub`] what to read again. Why it is done so: `protocol/decisions/0014-repair.md`.
+//! [`Scrub`] what to read again. Why it is done so: `docs/design-decisions.md`.
 //! Never: IO, clocks; moves a block; decides which owners are dead (the metadata does).
 
 mod absence;

@@ -1,6 +1,6 @@
 //! What peers say to each other: frames, messages, versions.
 //!
-//! `protocol/README.md` is the specification of the same. Decoders refuse before they allocate, and
+//! `docs/protocol.md` is the specification of the same. Decoders refuse before they allocate, and
 //! never panic. Never: IO; the drivers move the bytes.
 
 mod class;

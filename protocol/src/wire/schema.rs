@@ -1,4 +1,4 @@
-//! The Protobuf form of messages, as `protocol/README.md` specifies it.
+//! The Protobuf form of messages, as `docs/protocol.md` specifies it.
 //!
 //! Plain fields, nothing checked; only `encoding.rs` touches them. A field number is never used
 //! again for another purpose, and unknown fields are skipped. Lists of messages are declared as

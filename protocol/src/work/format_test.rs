@@ -1,7 +1,7 @@
 //! The bytes of what a queue stores and sends, and what is refused of them.
 //!
 //! `golden.txt` has a line for each kind of message and row. A change of a line is a change of the format: it takes a new
-//! version, and a decision record. Lines are only added.
+//! version, and an entry in `docs/design-decisions.md`. Lines are only added.
 
 use super::testing::{Desk, id, lent};
 use super::{

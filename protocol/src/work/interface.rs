@@ -31,7 +31,7 @@ pub enum Share {
 }
 
 /// How a peer looks for work, and hands it over. The defaults are what simulation chose: see
-/// `decisions/0013-stealing.md`.
+/// `docs/design-decisions.md`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
     /// Jobs worked on at a time that somebody waits for: 1..=[`WORK_SLOTS_MAX`](crate::limits::WORK_SLOTS_MAX).

@@ -94,7 +94,7 @@ fn an_empty_summary_is_one() {
 fn the_bytes_are_as_they_were() {
     let bytes = bytes_of(&NAMES[..2]);
     let text: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    // Made by another program, after the description in the README.
+    // Made by another program, after the description in `docs/protocol.md`.
     let expected = concat!(
         "010200000006000000bf0cb45b74b19aae19704f089bcb1349eba627966bda693d1100000034080a79a23693",
         "f2c470d20ddc13cf17843c01",

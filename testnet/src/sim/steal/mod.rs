@@ -3,7 +3,7 @@
 //!
 //! Uses `protocol` alone: the queues are the machines themselves, on a network of virtual time where every message takes the same
 //! time and every peer handles one after the other. A seed decides everything.
-//! Never: decides anything; the targets are those of `protocol/decisions/0013-stealing.md`.
+//! The results are in `docs/benchmarks.md`.
 
 mod table;
 mod ways;
