@@ -100,7 +100,8 @@ fn verify_crc(path: &Path) -> io::Result<()> {
     let mut tail = vec![0; length.min(FOOTER_BYTES_MAX) as usize];
     let tail_start = length - tail.len() as u64;
     file.read_exact_at(&mut tail, tail_start)?;
-    let (footer, body_end) = Footer::extract_footer(FileSlice::from(tail))?;
+    let (footer, body_end) = Footer::extract_footer(FileSlice::from(tail))
+        .map_err(|_| io::Error::new(ErrorKind::InvalidData, "invalid footer"))?;
     let mut crc = crc32fast::Hasher::new();
     let mut body = BufReader::with_capacity(READ_BUFFER_BYTES, file.take(tail_start));
     while !body.fill_buf()?.is_empty() {

@@ -306,6 +306,19 @@ fn an_index_is_there_again_after_a_start_and_one_that_is_damaged_is_made_anew() 
 
 #[test]
 fn an_entry_of_another_cluster_takes_a_bounded_part_of_the_disk() {
+    assert_entry_size(|_, letter| letter, 4 << 10);
+}
+
+#[test]
+fn an_entry_made_of_compound_words_takes_a_bounded_part_of_the_disk() {
+    assert_entry_size(
+        |at, letter| if at % 3 == 0 { letter.to_ascii_uppercase() } else { letter },
+        9 << 10,
+    );
+}
+
+/// Indexes the largest entries allowed, made of random letters whose case `recase` chooses.
+fn assert_entry_size(recase: fn(usize, char) -> char, bytes_max: u64) {
     const ENTRIES: u64 = 2_000;
     let mut prng = Prng::new(1);
     // Words that nobody else has, and nothing can be said in short of.
@@ -313,7 +326,7 @@ fn an_entry_of_another_cluster_takes_a_bounded_part_of_the_disk() {
         let letter = |at| {
             if at % 9 == 8 { ' ' } else { char::from(b'a' + prng.next_u64().to_le_bytes()[0] % 26) }
         };
-        (0..bytes).map(letter).collect()
+        (0..bytes).map(letter).enumerate().map(|(at, letter)| recase(at, letter)).collect()
     };
     for (key_bytes, tags) in [(1_024, 16), (200, 16), (1, 16), (1, 2)] {
         let folder = tempfile::tempdir().expect("there is room");
@@ -340,7 +353,7 @@ fn an_entry_of_another_cluster_takes_a_bounded_part_of_the_disk() {
         index.commit(0).expect("it is written");
         index.close();
         let each = bytes_of(folder.path()) / ENTRIES;
-        assert!(each <= 4 << 10, "{each} bytes with {key_bytes} of the key and {tags} tags");
+        assert!(each <= bytes_max, "{each} bytes with {key_bytes} of the key and {tags} tags");
     }
 }
 
