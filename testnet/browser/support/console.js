@@ -1,0 +1,131 @@
+// Drives the console as a user does, by roles and labels.
+
+import { readFile } from "node:fs/promises";
+import { expect } from "@playwright/test";
+import axe from "axe-core";
+
+export class Console {
+  constructor(page, cluster) {
+    this.page = page;
+    this.cluster = cluster;
+    this.dialog = page.getByRole("dialog").last();
+    this.uploads = this.region("Uploads");
+    this.health = page.getByRole("status", { name: "Health" });
+  }
+
+  open(route, query = {}) {
+    return this.page.goto(`${this.cluster.url}/#/${route}?${new URLSearchParams(query)}`);
+  }
+
+  async enterToken(token) {
+    await this.page.getByLabel("API token").fill(token);
+    await this.click("Sign in");
+  }
+
+  async signIn(route = "files", query = {}, token = this.cluster.token) {
+    await this.open(route, query);
+    await this.enterToken(token);
+    await expect(this.page.getByRole("banner")).toBeVisible();
+  }
+
+  region(name) {
+    return this.page.getByRole("region", { name, exact: true });
+  }
+
+  link(name) {
+    return this.page.getByRole("link", { name, exact: true });
+  }
+
+  row(text) {
+    return this.page.getByRole("row").filter({ hasText: text });
+  }
+
+  button(name, scope = this.page) {
+    return scope.getByRole("button", { name, exact: true });
+  }
+
+  click(name, scope) {
+    return this.button(name, scope).click();
+  }
+
+  /** Fills in the top dialog and presses one of its buttons. */
+  async submit(action, fields = {}) {
+    for (const [label, value] of Object.entries(fields)) {
+      await this.dialog.getByLabel(label, { exact: true }).fill(value);
+    }
+    await this.click(action, this.dialog);
+  }
+
+  /** Submits the dialog and waits for it to close. */
+  async complete(action, fields) {
+    await this.submit(action, fields);
+    await expect(this.dialog).toBeHidden();
+  }
+
+  async choose(button, files) {
+    const [chooser] = await Promise.all([
+      this.page.waitForEvent("filechooser"),
+      this.click(button),
+    ]);
+    await chooser.setFiles(files);
+  }
+
+  upload(name, content, mimeType = "text/plain") {
+    return this.choose("Upload files", { name, mimeType, buffer: Buffer.from(content) });
+  }
+
+  /** Drops files or folders from disk, as a file manager does. */
+  async drop(...files) {
+    await expect(this.button("Upload files")).toBeVisible();
+    const session = await this.page.context().newCDPSession(this.page);
+    const data = { items: [], files, dragOperationsMask: 1 };
+    for (const type of ["dragEnter", "dragOver", "drop"]) {
+      await session.send("Input.dispatchDragEvent", { type, x: 700, y: 300, data });
+    }
+  }
+
+  /** Holds back matching uploads. Returns a function that lets them through. */
+  async holdUploads(url) {
+    let release;
+    const released = new Promise((resolve) => (release = resolve));
+    await this.page.route(url, async (route, request) => {
+      if (request.method() === "PUT") await released;
+      await route.continue();
+    });
+    return release;
+  }
+
+  async download(start) {
+    const [download] = await Promise.all([this.page.waitForEvent("download"), start()]);
+    return { name: download.suggestedFilename(), bytes: await readFile(await download.path()) };
+  }
+
+  async expectAccessible() {
+    await expect(this.page.locator('.spinner, [aria-busy="true"]')).toHaveCount(0);
+    if (!(await this.page.evaluate(() => "axe" in window))) await this.page.evaluate(axe.source);
+    const findings = await this.page.evaluate(async () => {
+      const { violations } = await window.axe.run({
+        iframes: false,
+        preload: false,
+        resultTypes: ["violations"],
+      });
+      return violations
+        .filter(({ impact }) => impact === "serious" || impact === "critical")
+        .flatMap(({ id, nodes }) =>
+          nodes.map((node) => `${id}: ${node.target}: ${node.failureSummary}`),
+        );
+    });
+    expect.soft(findings).toEqual([]);
+  }
+
+  async expectNoOverflow() {
+    const overflowing = await this.page
+      .locator("html, .card, dialog")
+      .evaluateAll((boxes) =>
+        boxes
+          .filter((box) => box.scrollWidth > box.clientWidth)
+          .map((box) => box.cloneNode().outerHTML),
+      );
+    expect.soft(overflowing).toEqual([]);
+  }
+}

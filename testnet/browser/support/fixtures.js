@@ -1,0 +1,50 @@
+// Fixtures. Every test fails on an uncaught exception, an alert or an unexpected console error.
+
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { test as base, expect } from "@playwright/test";
+import { withClusters } from "./network.js";
+import { Console } from "./console.js";
+
+export const SOURCE_DIR = fileURLToPath(new URL("../../../node/console", import.meta.url));
+
+export { expect };
+
+export const test = base.extend({
+  // Shared by all tests, which must use their own buckets and leave every peer running.
+  clusters: [({}, use) => withClusters([3, 1], 0, use), { scope: "worker" }],
+  cluster: ({ clusters }, use) => use(clusters[0]),
+  remote: ({ clusters }, use) => use(clusters[1]),
+
+  /** Patterns of the console errors that a test provokes on purpose. */
+  expectedErrors: ({}, use) => use([]),
+
+  async ui({ cluster, context, page, expectedErrors }, use) {
+    const errors = [];
+    context.on("console", (message) => {
+      if (message.type() !== "error") return;
+      const text = `${message.text()} (${message.location().url})`;
+      if (!expectedErrors.some((pattern) => pattern.test(text))) errors.push(text);
+    });
+    context.on("weberror", (failure) => errors.push(failure.error().stack));
+    context.on("dialog", (dialog) => {
+      errors.push(`${dialog.type()}: ${dialog.message()}`);
+      return dialog.dismiss();
+    });
+    if (process.env.CONSOLE_FROM_DISK) {
+      await context.route(`${cluster.url}/console/**`, (route, request) => {
+        const path = new URL(request.url()).pathname.replace("/console", "");
+        return route.fulfill({ path: join(SOURCE_DIR, path) });
+      });
+    }
+    await use(new Console(page, cluster));
+    expect(errors).toEqual([]);
+  },
+});
+
+/** Returns a `test` whose every case gets a new cluster that it may damage. */
+export function testWithOwnCluster(peers) {
+  return test.extend({
+    cluster: ({}, use) => withClusters([peers], 50, ([cluster]) => use(cluster)),
+  });
+}

@@ -1,0 +1,86 @@
+// Real clusters from `testnet up`, and an API client to prepare and verify their contents.
+
+import { execFile } from "node:child_process";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+/** Acts as the administrator, through the cluster's first peer. */
+class Cluster {
+  constructor({ nodes, admin_token }, testnet) {
+    this.nodes = nodes;
+    this.url = nodes[0].http;
+    this.token = admin_token;
+    this.kill = (name) => testnet("kill", name);
+    this.restart = (name) => testnet("restart", name);
+  }
+
+  async send(method, path, body, type) {
+    const headers = {
+      Authorization: `Bearer ${this.token}`,
+      ...(type && { "Content-Type": type }),
+    };
+    const response = await fetch(`${this.url}/api/v1/${path}`, { method, body, headers });
+    if (!response.ok) throw new Error(`${method} ${path}: ${await response.text()}`);
+    return Buffer.from(await response.arrayBuffer());
+  }
+
+  async api(method, path, document) {
+    const body = await this.send(
+      method,
+      path,
+      JSON.stringify(document),
+      document && "application/json",
+    );
+    return JSON.parse(body.toString() || "null");
+  }
+
+  put(bucket, key, body, { type = "text/plain", tags = [], publish = false } = {}) {
+    const query = new URLSearchParams([["public", publish], ...tags.map((tag) => ["tag", tag])]);
+    return this.send("PUT", `objects/${bucket}/${encodeURIComponent(key)}?${query}`, body, type);
+  }
+
+  read(bucket, key) {
+    return this.send("GET", `objects/${bucket}/${encodeURIComponent(key)}`);
+  }
+
+  async text(bucket, key) {
+    return (await this.read(bucket, key)).toString();
+  }
+
+  async keys(bucket) {
+    return (await this.api("GET", `objects/${bucket}`)).objects.map(({ key }) => key);
+  }
+
+  async hitCount(words) {
+    return (await this.api("GET", `search?q=${encodeURIComponent(words)}`)).total;
+  }
+
+  /** Names of the peers that neither serve the console nor lead. */
+  async followers() {
+    const { leader } = await this.api("GET", "cluster");
+    return this.nodes
+      .slice(1)
+      .filter(({ peer_id }) => peer_id !== leader)
+      .map(({ name }) => name);
+  }
+}
+
+/** Starts clusters of the given sizes, passes them to `use`, and removes them afterwards. */
+export async function withClusters(sizes, portOffset, use) {
+  const { CONSOLE_BIN_DIR, CONSOLE_BASE_PORT } = process.env;
+  const scratch = await mkdtemp(join(tmpdir(), "shoal-browser-"));
+  const dir = join(scratch, "net");
+  const testnet = (command, ...args) =>
+    promisify(execFile)(join(CONSOLE_BIN_DIR, "testnet"), [command, "--dir", dir, ...args]);
+  const ports = CONSOLE_BASE_PORT ? [`--base-port=${Number(CONSOLE_BASE_PORT) + portOffset}`] : [];
+  try {
+    await testnet("up", `--clusters=${sizes.length}`, `--nodes=${sizes}`, "--zones=3", ...ports);
+    const { clusters } = JSON.parse(await readFile(join(dir, "testnet.json")));
+    await use(clusters.map((state) => new Cluster(state, testnet)));
+  } finally {
+    await testnet("down").catch((error) => console.error(error.message));
+    await rm(scratch, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,118 @@
+// Sessions, users, tokens, buckets and quotas.
+
+import { expect, test } from "../support/fixtures.js";
+
+test("the session is hidden from scripts and needs the CSRF header", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  expectedErrors.push(/status of 401.*session/, /status of 403.*forged/);
+  await ui.open("files");
+  await ui.enterToken("wrong");
+  await expect(page.getByRole("alert")).toContainText("not valid");
+  await ui.enterToken(cluster.token);
+  await ui.click("Use dark theme");
+  await page.reload();
+  await expect(ui.button("Use light theme")).toBeVisible();
+
+  const stored = await page.context().storageState();
+  expect(stored.cookies).toMatchObject([{ httpOnly: true, sameSite: "Strict" }]);
+  expect(JSON.stringify(stored)).not.toContain(cluster.token);
+  const status = await page.evaluate(
+    async () => (await fetch("/api/v1/buckets/forged", { method: "PUT" })).status,
+  );
+  expect(status).toBe(403);
+});
+
+test("an administrator manages users, tokens and buckets", async ({ ui, page, cluster }) => {
+  await ui.signIn("users");
+  await ui.click("New user");
+  await ui.complete("Create", { Name: "builder" });
+  await ui.click("New token", ui.row("builder"));
+  await ui.submit("Create", { Label: "pipeline" });
+  const headers = {
+    Authorization: `Bearer ${await page.getByLabel("Token", { exact: true }).inputValue()}`,
+  };
+  const whoami = async () => (await fetch(`${cluster.url}/api/v1/whoami`, { headers })).json();
+  await ui.click("Copy");
+  await expect(ui.dialog).toContainText("Copied");
+  await ui.complete("Done");
+  expect(await whoami()).toMatchObject({ name: "builder", role: "user" });
+
+  await ui.link("Buckets").click();
+  await ui.click("New bucket");
+  await ui.complete("Create", { Name: "artifacts" });
+  await ui.click("Edit artifacts");
+  await ui.submit("Save", { Owner: "builder", "Size quota": "1.5", "File quota": "0" });
+  await expect(ui.dialog).toContainText("greater than zero");
+  await ui.complete("Save", { "File quota": "7" });
+  await expect(ui.row("artifacts")).toContainText("0 B of 1.5 GiB");
+  await ui.click("Edit artifacts");
+  await ui.complete("Save", { "File quota": "", "Versions to keep": "3" });
+  expect(await cluster.api("GET", "buckets/artifacts")).toMatchObject({
+    owner: "builder",
+    quota_bytes: 1.5 * 2 ** 30,
+    quota_objects: null,
+    keep_versions: 3,
+  });
+  await ui.click("Delete artifacts");
+  await ui.complete("Delete");
+  await expect(ui.row("artifacts")).toBeHidden();
+
+  await ui.link("Tokens").click();
+  await ui.click("Revoke", ui.row("pipeline"));
+  await ui.complete("Revoke");
+  expect(await whoami()).toMatchObject({ status: 401 });
+  await ui.link("Users").click();
+  await ui.click("Delete builder");
+  await ui.complete("Delete");
+  await expect(ui.row("builder")).toBeHidden();
+});
+
+test("a user sees only the controls they may use", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  await cluster.api("POST", "users", { name: "analyst" });
+  const { token, id } = await cluster.api("POST", "tokens", { user: "analyst" });
+  await cluster.put("reference", "guide.txt", "read me");
+  await cluster.put("analysis", "runs/seed.txt", "by the administrator");
+  await cluster.api("PATCH", "buckets/analysis", { owner: "analyst", quota_objects: 1 });
+  const buttons = page.getByRole("main").getByRole("button");
+
+  await ui.signIn("cluster", {}, token);
+  await expect(ui.health).toBeVisible();
+  await expect(buttons).toHaveCount(0);
+  await expect(ui.link("Users")).toBeHidden();
+  await ui.open("folder", { bucket: "reference" });
+  await expect(page.getByText("Read-only")).toBeVisible();
+  await expect(buttons.and(page.getByRole("button", { name: /Upload|Delete|Rename/ }))).toHaveCount(
+    0,
+  );
+
+  expectedErrors.push(/Failed to load.*result\.txt/);
+  await ui.open("folder", { bucket: "analysis", prefix: "runs/" });
+  await ui.upload("result.txt", "42");
+  await expect(ui.uploads).toContainText("1 upload failed");
+  await cluster.api("PATCH", "buckets/analysis", { quota_objects: 2 });
+  await ui.click("Retry all");
+  await expect(ui.link("result.txt")).toBeVisible();
+
+  // The owner filter also limits what deleting a folder removes.
+  await page.getByLabel("Owner").fill("analyst");
+  await expect(ui.link("seed.txt")).toBeHidden();
+  await ui.link("analysis").click();
+  await ui.click("Delete runs/");
+  await ui.complete("Delete");
+  await expect(page.getByText("No matching files")).toBeVisible();
+  expect(await cluster.keys("analysis")).toEqual(["runs/seed.txt"]);
+
+  expectedErrors.push(/status of 401/);
+  await cluster.api("DELETE", `tokens/${id}`);
+  await ui.link("Tokens").click();
+  await expect(page.getByRole("alert")).toContainText("Your session has ended");
+});

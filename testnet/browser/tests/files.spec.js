@@ -1,0 +1,174 @@
+// Browsing, uploading and changing files.
+
+import { expect, test } from "../support/fixtures.js";
+import { svg, wav, webm, writeTree } from "../support/samples.js";
+
+test("overwrite, restore, tag, publish, and open the link signed out", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  await cluster.put("drafts", "plan.txt", "first");
+  await ui.signIn("folder", { bucket: "drafts" });
+  await ui.upload("plan.txt", "second");
+  await expect(ui.uploads).toContainText("1 file would be overwritten");
+  expect(await cluster.text("drafts", "plan.txt")).toBe("first");
+  await ui.click("Replace");
+  await expect(ui.uploads).toContainText("1 of 1 file uploaded");
+  await ui.click("Close uploads");
+
+  await ui.link("plan.txt").click();
+  await expect(ui.region("Preview")).toContainText("second");
+  await ui.click("Restore");
+  await ui.complete("Restore");
+  await expect(ui.region("Preview")).toContainText("first");
+  await ui.click("Download as…");
+  const saved = await ui.download(() => ui.complete("Download", { "File name": "Plän 2.txt" }));
+  expect(saved).toEqual({ name: "Plän 2.txt", bytes: Buffer.from("first") });
+  await page.getByRole("button", { name: "Delete version" }).first().click();
+  await ui.complete("Delete");
+  await expect(ui.button("Restore")).toHaveCount(1);
+
+  await ui.click("Edit tags");
+  await ui.complete("Save", { "Tag 1 name": "stage", "Tag 1 value": "final" });
+  await expect(ui.region("Tags")).toContainText("stage=final");
+  await ui.click("Publish");
+  await ui.complete("Publish");
+  const link = await page.getByLabel("Public link").inputValue();
+  await ui.click("Sign out");
+  await expect(ui.button("Sign in")).toBeVisible();
+  expect(await page.context().cookies()).toEqual([]);
+  expect(await (await page.goto(link)).text()).toBe("first");
+
+  await ui.signIn("object", { bucket: "drafts", key: "plan.txt" });
+  await ui.click("Unpublish");
+  await ui.complete("Unpublish");
+  expect((await page.request.get(link)).status()).toBe(404);
+});
+
+test("uploads can be cancelled and retried, and never replace an unseen write", async ({
+  ui,
+  cluster,
+  expectedErrors,
+}, info) => {
+  await cluster.api("PUT", "buckets/races");
+  await ui.signIn("folder", { bucket: "races" });
+  const started = ui.page.waitForRequest(/slow\.txt$/);
+  let release = await ui.holdUploads(/slow\.txt$/);
+  await ui.choose(
+    "Upload folder",
+    await writeTree(info.outputPath("picked"), { "slow.txt": "slow" }),
+  );
+  await started;
+  await ui.click("Cancel");
+  await expect(ui.uploads).toContainText("Cancelled");
+  release();
+  expect(await cluster.keys("races")).toEqual([]);
+  await ui.click("Retry");
+  await expect(ui.link("picked/")).toBeVisible();
+  expect(await cluster.text("races", "picked/slow.txt")).toBe("slow");
+
+  expectedErrors.push(/status of 412/);
+  release = await ui.holdUploads(/raced\.txt$/);
+  await Promise.all([ui.page.waitForRequest(/raced\.txt$/), ui.upload("raced.txt", "mine")]);
+  await cluster.put("races", "raced.txt", "theirs");
+  release();
+  await expect(ui.uploads).toContainText("Already exists: 6 B");
+  await cluster.put("races", "raced.txt", "theirs again");
+  await ui.click("Replace");
+  await expect(ui.uploads).toContainText("Already exists: 12 B");
+  await ui.click("Skip");
+  expect(await cluster.text("races", "raced.txt")).toBe("theirs again");
+});
+
+test("a folder is listed with one request per page", async ({ ui, page, cluster }) => {
+  for (let start = 100; start < 205; start += 15) {
+    await Promise.all(
+      Array.from({ length: 15 }, (_, index) => cluster.put("paged", `n${start + index}`, "x")),
+    );
+  }
+  const listings = [];
+  page.on("request", (request) => request.url().includes("/objects/") && listings.push(request));
+  await ui.signIn("folder", { bucket: "paged" });
+  const rows = page.locator("tbody tr");
+  await expect(rows).toHaveCount(100);
+  await ui.click("Next");
+  await expect(rows).toHaveCount(5);
+  expect(listings).toHaveLength(2);
+
+  await ui.link("n204").click();
+  await expect(ui.region("Details")).toBeVisible();
+  await page.goBack();
+  await expect(rows).toHaveCount(5);
+  await ui.click("Previous");
+  await expect(rows).toHaveCount(100);
+  await page.getByLabel("Name starts with").fill("n11");
+  await expect(rows).toHaveCount(10);
+});
+
+test("rename and delete ask first and touch only what was chosen", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  for (const key of ["a", "b", "dir/1", "dir/sub/2", "dir2/1"]) await cluster.put("tidy", key, key);
+  await ui.signIn("folder", { bucket: "tidy" });
+  await ui.click("Rename a");
+  await ui.submit("Rename", { "New path": "b" });
+  await expect(ui.dialog).toContainText("already exists");
+  expect(await cluster.text("tidy", "b")).toBe("b");
+  await ui.complete("Replace");
+  expect(await cluster.text("tidy", "b")).toBe("a");
+
+  await ui.click("Rename dir/");
+  await ui.submit("Rename", { "New path": "dir/inner" });
+  await expect(ui.dialog).toContainText("inside the folder being moved");
+  await ui.submit("Rename", { "New path": "dir2" });
+  await expect(ui.dialog).toContainText("dir2/1 already exists");
+  await ui.complete("Rename", { "New path": "new" });
+
+  await ui.button("Delete new/").press("Enter");
+  await expect(ui.button("Cancel")).toBeFocused();
+  await page.keyboard.press("Escape");
+  await expect(ui.button("Delete new/")).toBeFocused();
+  expect(await cluster.keys("tidy")).toEqual(["b", "dir2/1", "new/1", "new/sub/2"]);
+
+  await page.getByLabel("Select all").check();
+  await page.getByLabel("Select dir2/").uncheck();
+  await ui.click("Delete 2 selected");
+  await ui.complete("Delete");
+  expect(await cluster.keys("tidy")).toEqual(["dir2/1"]);
+
+  await ui.open("object", { bucket: "tidy", key: "new/1" });
+  await expect(page.getByRole("alert")).toContainText("This file was deleted");
+  await ui.click("Restore");
+  await ui.complete("Restore");
+  expect(await cluster.text("tidy", "new/1")).toBe("dir/1");
+});
+
+test("images, audio, video, text and PDF have previews", async ({ ui, page, cluster }) => {
+  await page.setContent("<h1>Tide tables</h1>");
+  const [pdf, video] = [await page.pdf(), await webm(page)];
+  await ui.signIn();
+  const preview = ui.region("Preview");
+  async function show(key, body, type = "application/octet-stream") {
+    await cluster.put("media", key, body, { type });
+    await ui.open("object", { bucket: "media", key });
+  }
+
+  await show("drawing", svg(), "image/svg+xml");
+  await expect(preview.locator("img")).toHaveJSProperty("naturalWidth", 640);
+  await show("sound.wav", wav());
+  await expect(preview.locator("audio")).toHaveJSProperty("duration", 1);
+  await show("clip", video, "video/webm");
+  await expect(preview.locator("video")).toHaveJSProperty("videoWidth", 300);
+  await show("long.log", "fifteen letters\n".repeat(65_536));
+  await expect(preview).toContainText("Showing the first 128 KiB of 1 MiB");
+  expect((await preview.locator("pre").textContent()).length).toBe(128 * 1024);
+  await show("program", Buffer.alloc(64));
+  await expect(preview).toContainText("binary file");
+  await show("tides.pdf", pdf);
+  const viewer = () => page.frame({ url: /^chrome-extension:/ });
+  await expect.poll(() => viewer() !== null).toBe(true);
+  await expect(viewer().locator("#pagelength")).toHaveText("1");
+});
