@@ -34,7 +34,7 @@ async function fill(cluster) {
     }
   }
   await Promise.all(Array.from({ length: 32 }, writer));
-  await expect.poll(() => cluster.hitCount(""), { timeout: 0 }).toBe(OBJECTS);
+  await expect.poll(() => cluster.hitCount(""), { timeout: 600_000 }).toBe(OBJECTS);
 }
 
 /** Runs in the page. Resolves with the time at which a frame with rows has been rendered. */
