@@ -22,7 +22,7 @@ pub enum StoreError {
         free: u64,
     },
     /// The peer is being drained, and what came now would be missed: store elsewhere.
-    #[error("this peer is leaving, and takes no new blocks")]
+    #[error("this peer is draining and accepts no new blocks")]
     Leaving,
     /// Longer than any block may be.
     #[error("block has {bytes} bytes, at most {BLOCK_BYTES_MAX} are allowed")]
@@ -37,13 +37,13 @@ pub enum StoreError {
         cid: Cid,
     },
     /// A repair of a block that nobody refers to here, or never did.
-    #[error("nobody refers to block {cid} here")]
+    #[error("block {cid} is not referenced on this peer")]
     Unreferenced {
         /// Which.
         cid: Cid,
     },
     /// The disk failed. After [`DiskError::Failed`] the peer must stop.
-    #[error("store cannot use its disk")]
+    #[error("cannot access block storage")]
     Disk(#[from] DiskError),
     /// The store was stopped: the peer shuts down.
     #[error("the store has stopped")]

@@ -70,7 +70,7 @@ impl Member {
         match (self, verdict) {
             (Self::Put(put), Verdict::Put(outcome)) => {
                 if put.owner == OwnerId::REPAIR && outcome == BlockOutcome::Stored {
-                    tracing::debug!(cid = %put.cid, "corrupt copy written anew");
+                    tracing::debug!(cid = %put.cid, "corrupt replica repaired");
                 }
                 put.answer(Ok(outcome));
             }
@@ -394,7 +394,7 @@ impl<E: Env> Writer<E> {
         match active.file.truncate(end).await {
             Ok(()) => Ok(()),
             Err(error) => {
-                let detail = format!("segment could not be cut back: {error}");
+                let detail = format!("cannot truncate a segment: {error}");
                 Err(self.fatal(DiskError::Failed { detail }))
             }
         }

@@ -66,7 +66,7 @@ impl<E: Env> Shared<E> {
     /// Counts and tells that a block was found corrupt.
     pub(super) fn found_corrupt(&self, cid: Cid) {
         self.metrics.corrupt_blocks.inc();
-        tracing::warn!(%cid, "block was corrupt");
+        tracing::warn!(%cid, "corrupt block detected");
         self.tell_corrupt(cid);
     }
 
@@ -256,7 +256,7 @@ impl<E: Env> Store<E> {
         // A stopped store serves nothing any more, so that there is nothing to keep it from.
         let marked = self.ask(|reply| Command::MarkCorrupt { cid, seen: None, reply }).await;
         if let Err(error) = marked {
-            tracing::debug!(%cid, err = %error, "corrupt block was not marked");
+            tracing::debug!(%cid, err = %error, "cannot mark a block as corrupt");
         }
     }
 

@@ -50,7 +50,7 @@ impl<E: Env> Store<E> {
         }
         let marked = self.ask(|reply| Command::MarkCorrupt { cid, seen, reply }).await;
         if let Err(error) = marked {
-            tracing::debug!(%cid, err = %error, "corrupt block was not marked");
+            tracing::debug!(%cid, err = %error, "cannot mark a block as corrupt");
         }
         Err(StoreError::Corrupt { cid })
     }

@@ -82,7 +82,7 @@ impl<E: Env> Writer<E> {
         self.freed_small_bytes = 0;
         if let Err(error) = self.shared.env.disk().settle(Home::Blocks).await {
             let error = self.fatal(error);
-            tracing::warn!(err = %error, "the index was not cleared of what was freed");
+            tracing::warn!(err = %error, "cannot compact the block index");
         }
     }
 
@@ -100,7 +100,7 @@ impl<E: Env> Writer<E> {
             Ok(false) => self.blocked = true,
             Err(error) => {
                 self.blocked = true;
-                tracing::warn!(err = %error, "space was not regained");
+                tracing::warn!(err = %error, "cannot reclaim space");
             }
         }
     }

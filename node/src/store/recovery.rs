@@ -136,7 +136,7 @@ impl<E: Env> Writer<E> {
         let known = self.table.segments.get(&number).copied();
         let from = known.map_or(0, |segment| segment.indexed);
         if length < from {
-            tracing::error!(number, length, indexed = from, "segment was shorter than its index");
+            tracing::error!(number, length, indexed = from, "segment file is truncated");
             self.give_up_behind(number, length).await?;
             let mut draft = Draft::new(&self.table);
             draft.indexed(number, length);
@@ -147,6 +147,9 @@ impl<E: Env> Writer<E> {
         if length > from {
             let file = self.shared.segment_file(number).await;
             let file = file.map_err(|error| self.shared.noted(error))?;
+            // After a process kill the tail may exist only in the page cache. Once it is indexed, a
+            // retried put is acknowledged without another write, so it must be durable first.
+            file.sync().await.map_err(|error| self.fatal(error))?;
             let index_lost = known.is_none();
             let tail = Tail { number, file, from, until: length, index_lost };
             self.recover_tail(&tail).await?;
@@ -303,7 +306,11 @@ impl<E: Env> Writer<E> {
         for number in lost {
             let Segment { indexed, live: bytes, .. } = self.table.segment(number);
             if bytes > 0 {
-                tracing::error!(number, bytes, "segment file was lost: is its disk mounted?");
+                tracing::error!(
+                    number,
+                    bytes,
+                    "segment file is missing; check that its disk is mounted"
+                );
                 self.give_up_behind(number, 0).await?;
             }
             if indexed > 0 {
@@ -352,7 +359,7 @@ impl<E: Env> Writer<E> {
         tracing::error!(
             number,
             blocks = given_up,
-            "blocks of a segment are gone: others give them back"
+            "blocks of a segment were lost and will be repaired from other replicas"
         );
         Ok(())
     }

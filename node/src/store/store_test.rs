@@ -474,3 +474,22 @@ async fn a_block_beyond_the_limit_is_refused() {
     store.stop().await;
     assert!(matches!(put(&store, &block(1, 1), A).await, Err(StoreError::Stopped)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_put_retried_after_a_process_kill_survives_power_loss() {
+    let block = block(1, 4000);
+    // The disk yields at every call, so this kills the process at each step of the put in turn.
+    for steps in 0..40 {
+        let bench = Bench::new();
+        let store = bench.start().await;
+        assert!(futures::FutureExt::now_or_never(put(&store, &block, A)).is_none());
+        for _ in 0..steps {
+            tokio::task::yield_now().await;
+        }
+        let store = bench.restart().await;
+        put(&store, &block, A).await.unwrap();
+        bench.env.kill().await;
+        bench.disk.crash_losing_all();
+        all_are_whole(&bench.start().await, std::slice::from_ref(&block)).await;
+    }
+}

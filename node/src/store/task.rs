@@ -289,7 +289,7 @@ impl<E: Env> Writer<E> {
         self.write(batch, Durability::Synced).await?;
         self.table.segments.insert(number, Segment::default());
         self.active = Some(Active { number, file });
-        tracing::debug!(number, "segment begun");
+        tracing::debug!(number, "segment created");
         Ok(())
     }
 
@@ -323,7 +323,7 @@ impl<E: Env> Writer<E> {
         if self.shared.check().is_ok() {
             let changes = Draft::new(&self.table).finish();
             if let Err(error) = self.commit(changes, Durability::Synced).await {
-                tracing::warn!(err = %error, "index was not synced at the end");
+                tracing::warn!(err = %error, "cannot sync the block index at shutdown");
             }
         }
         self.shared.stop();

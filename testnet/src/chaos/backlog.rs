@@ -225,7 +225,7 @@ fn damage_all(stage: &Stage) -> anyhow::Result<BTreeMap<Cid, Record>> {
 fn once_each(log: &[u8]) -> anyhow::Result<()> {
     let log = String::from_utf8_lossy(log);
     let mut written: BTreeMap<&str, usize> = BTreeMap::new();
-    for line in log.lines().filter(|line| line.contains("corrupt copy written anew")) {
+    for line in log.lines().filter(|line| line.contains("corrupt replica repaired")) {
         let (_, cid) = line.rsplit_once("cid=").with_context(|| format!("no cid in {line:?}"))?;
         *written.entry(cid.trim()).or_default() += 1;
     }
