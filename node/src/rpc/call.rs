@@ -107,7 +107,7 @@ impl<E: Env> Rpc<E> {
                 self.shared.metrics.requests_timed_out.inc();
                 Err(Fault::new(
                     Kind::Unavailable,
-                    format!("peer {to} did not answer within {} ms", patience.as_millis()),
+                    format!("peer {to} did not respond within {} ms", patience.as_millis()),
                 ))
             }
         }

@@ -37,47 +37,47 @@ impl RpcMetrics {
         );
         registry.register(
             "requests_timed_out",
-            "Requests to other peers without an answer in time",
+            "Requests to other peers that timed out",
             self.requests_timed_out.clone(),
         );
         registry.register(
             "requests_served",
-            "Requests of other peers answered",
+            "Requests from other peers served",
             self.requests_served.clone(),
         );
         registry.register(
             "reads_served",
-            "Blocks read for peers whose clients wait for them",
+            "Blocks read for client requests on other peers",
             self.reads_served.requests.clone(),
         );
         registry.register(
             "reads_served_microseconds",
-            "What reading them took",
+            "Time spent reading blocks for client requests on other peers",
             self.reads_served.micros.clone(),
         );
         registry.register(
             "writes_served",
-            "Blocks written for peers whose clients wait for that",
+            "Blocks written for client requests on other peers",
             self.writes_served.requests.clone(),
         );
         registry.register(
             "writes_served_microseconds",
-            "What writing them took",
+            "Time spent writing blocks for client requests on other peers",
             self.writes_served.micros.clone(),
         );
         registry.register(
             "requests_refused",
-            "Requests of other peers refused as busy",
+            "Requests from other peers rejected as busy",
             self.requests_refused.clone(),
         );
         registry.register(
             "requests_dropped",
-            "Requests of peers that ignore every bound, left unanswered",
+            "Requests dropped without a response because the sender exceeded its limits",
             self.requests_dropped.clone(),
         );
         registry.register(
             "malformed_messages",
-            "Frames of other peers that were no message",
+            "Messages from other peers that could not be decoded",
             self.malformed.clone(),
         );
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::limits::{REQUESTS_IN_FLIGHT_MAX, REQUESTS_SERVED_MAX};
 use protocol::wire::{Class, Message, Notice, Reply, Request};
-use protocol::{Fault, PeerId};
+use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tracing::debug;
 
@@ -83,19 +83,25 @@ impl Admission {
     }
 
     fn admit(&mut self, from: PeerId) -> Admitted {
-        let Slots { serving, refusing } = self.peers.entry(from).or_insert_with(Slots::new);
+        let Slots { serving, .. } = self.peers.entry(from).or_insert_with(Slots::new);
         let detail = match Arc::clone(serving).try_acquire_owned() {
-            Err(_) => "this peer serves too many requests of yours",
+            Err(_) => "too many concurrent requests from one peer",
             Ok(own) => match self.all.as_ref().map(|all| Arc::clone(all).try_acquire_owned()) {
                 None => return Admitted::Serve((own, None)),
                 Some(Ok(place)) => return Admitted::Serve((own, Some(place))),
-                Some(Err(_)) => "this peer serves too many requests",
+                Some(Err(_)) => "the peer has too many concurrent requests",
             },
         };
-        match Arc::clone(refusing).try_acquire_owned() {
-            Ok(place) => Admitted::Refuse(Fault::busy(detail, RETRY_AFTER), place),
-            Err(_) => Admitted::Drop,
+        match self.refusal_slot(from) {
+            Some(slot) => Admitted::Refuse(Fault::busy(detail, RETRY_AFTER), slot),
+            None => Admitted::Drop,
         }
+    }
+
+    /// Reserves one of the error responses that may be in flight to a peer.
+    fn refusal_slot(&mut self, from: PeerId) -> Option<OwnedSemaphorePermit> {
+        let slots = self.peers.entry(from).or_insert_with(Slots::new);
+        Arc::clone(&slots.refusing).try_acquire_owned().ok()
     }
 }
 
@@ -112,6 +118,13 @@ pub async fn dispatch<E: Env>(
     notices: mpsc::Sender<(PeerId, Notice)>,
 ) {
     let mut admission = Admission::new(class);
+    let refuse = |to, id, fault, slot: OwnedSemaphorePermit| {
+        let sender = env.clone();
+        env.spawn("rpc.refuse", async move {
+            answer(&sender, to, class, id, Err(fault)).await;
+            drop(slot);
+        });
+    };
     while let Some(Inbound { from, frame }) = inbox.recv().await {
         match Message::decode(&frame) {
             Ok(Message::Reply { id, outcome }) => rpc.answered(from, class, id, outcome),
@@ -140,11 +153,7 @@ pub async fn dispatch<E: Env>(
                     }
                     Admitted::Refuse(fault, place) => {
                         metrics.requests_refused.inc();
-                        let env = env.clone();
-                        env.clone().spawn("rpc.refuse", async move {
-                            answer(&env, from, class, id, Err(fault)).await;
-                            drop(place);
-                        });
+                        refuse(from, id, fault, place);
                     }
                     Admitted::Drop => {
                         metrics.requests_dropped.inc();
@@ -153,7 +162,14 @@ pub async fn dispatch<E: Env>(
             }
             Err(error) => {
                 rpc.metrics().malformed.inc();
-                debug!(peer = %from, err = %error, "message refused");
+                debug!(peer = %from, err = %error, "cannot decode a message");
+                let Some(id) = Message::request_id(&frame) else { continue };
+                if let Some(slot) = admission.refusal_slot(from) {
+                    let detail = format!("unsupported or malformed request: {error}");
+                    refuse(from, id, Fault::new(Kind::Invalid, detail), slot);
+                } else {
+                    rpc.metrics().requests_dropped.inc();
+                }
             }
         }
     }
@@ -175,10 +191,10 @@ async fn answer<E: Env>(env: &E, to: PeerId, class: Class, id: u64, outcome: Res
     match message.encode() {
         Ok(frame) => {
             if let Err(error) = env.net().send(to, class, frame).await {
-                debug!(peer = %to, err = %error, "answer not sent");
+                debug!(peer = %to, err = %error, "cannot send a response");
             }
         }
-        Err(error) => debug!(peer = %to, err = %error, "answer not encoded"),
+        Err(error) => debug!(peer = %to, err = %error, "cannot encode a response"),
     }
 }
 

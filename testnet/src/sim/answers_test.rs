@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use node::env::{Env as _, Membership, Net as _, NetEvent};
 use node::rpc::{Handler, Rpc, RpcMetrics, dispatch};
-use protocol::wire::{Class, Reply, Request};
+use protocol::wire::{Class, Frame, Message, Reply, Request};
 use protocol::{ClusterId, Fault, Kind, PeerId};
 use tokio::sync::mpsc;
 
@@ -75,4 +75,32 @@ fn an_answer_to_an_earlier_process_is_nobodys() {
     for seed in 1..=3 {
         world::run(seed, false, asks_twice).unwrap();
     }
+}
+
+async fn sends_unknown_request(world: World) {
+    let (client, server) = (Machine::new(&world, 0), Machine::new(&world, 1));
+    let _server = boot(&server, &client).await;
+    let env = client.boot();
+    let mut inbox = env.net().take_inbox(Class::Control).unwrap();
+    let mut events = env.net().take_events().unwrap();
+    let members = [client.peer(), server.peer()].into();
+    env.net().set_membership(Some(Membership { cluster: ClusterId::from_bytes([7; 16]), members }));
+    env.net().dial(server.peer(), vec![server.address().to_owned()]);
+    while !matches!(events.recv().await, Some(NetEvent::Connected(_))) {}
+
+    // Request 42 with the unassigned kind 99, and then as a GetBlock without a CID.
+    for head in [&[0x0a, 5, 0x08, 42, 0x9a, 0x06, 0][..], &[0x0a, 4, 0x08, 42, 0x2a, 0]] {
+        let frame = Frame { head: Bytes::from_static(head), body: Bytes::new() };
+        env.net().send(server.peer(), Class::Control, frame).await.unwrap();
+        let response = env.within(PATIENCE, inbox.recv()).await.flatten().expect("no response");
+        let Ok(Message::Reply { id, outcome }) = Message::decode(&response.frame) else {
+            panic!("not a reply");
+        };
+        assert_eq!((id, outcome.unwrap_err().kind), (42, Kind::Invalid));
+    }
+}
+
+#[test]
+fn an_unknown_or_malformed_request_gets_an_invalid_response() {
+    world::run(1, false, sends_unknown_request).unwrap();
 }
