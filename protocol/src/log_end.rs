@@ -66,15 +66,94 @@ pub fn log_end(log: &[u8]) -> LogEnd {
     LogEnd::Torn
 }
 
+/// A position in the write-ahead log (WAL) files of a database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WalPosition {
+    /// The number of the WAL file.
+    pub number: u64,
+    /// Bytes of that file before the position.
+    pub length: u64,
+}
+
+impl WalPosition {
+    const VERSION: u32 = 1;
+
+    /// Returns the version, number, length and their CRC-32C, all little-endian.
+    #[must_use]
+    pub fn encode(self) -> Vec<u8> {
+        let mut bytes = Self::VERSION.to_le_bytes().to_vec();
+        bytes.extend(self.number.to_le_bytes());
+        bytes.extend(self.length.to_le_bytes());
+        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+        bytes
+    }
+
+    /// Returns `None` if the bytes are corrupt or have another version.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let field = |at: usize| Some(u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?));
+        let position = Self { number: field(4)?, length: field(12)? };
+        (position.encode() == bytes).then_some(position)
+    }
+}
+
+/// Returns the length of the longest prefix of `log` that consists of valid records.
+#[must_use]
+pub fn valid_length(log: &[u8]) -> usize {
+    let mut at = 0;
+    while at < log.len()
+        && let Place::Record(end) | Place::Rest(end) = place_at(log, at)
+    {
+        at = end;
+    }
+    at
+}
+
+/// Like [`log_end`], for a log whose first `synced` bytes are known to have been synced.
+///
+/// Unsynced pages reach the disk in any order, so beyond that point valid records may follow a
+/// zeroed sector. The caller must truncate such a log to its [`valid_length`], because RocksDB
+/// would skip the gap and replay later records. Before that point, zeros are corruption.
+#[must_use]
+pub fn log_end_after_sync(log: &[u8], synced: usize) -> LogEnd {
+    let at = valid_length(log);
+    if at == log.len() {
+        return LogEnd::Torn;
+    }
+    let is_zeroed_from = |start: usize| {
+        let sector_end = (start + 1).next_multiple_of(SECTOR_BYTES).min(log.len());
+        log[start..sector_end].iter().all(|byte| *byte == 0)
+    };
+    // Unwritten bytes begin at a sector, or where an earlier writeback ended: at a record.
+    let sectors = (at.next_multiple_of(SECTOR_BYTES)..record_end(log, at)).step_by(SECTOR_BYTES);
+    let gap = core::iter::once(at).chain(sectors).find(|start| is_zeroed_from(*start));
+    match (gap, place_at(log, at)) {
+        // A sync can overlap the write of a record. It then ends at a sector inside that record.
+        (Some(gap), _)
+            if at >= synced || (gap >= synced && synced.is_multiple_of(SECTOR_BYTES)) =>
+        {
+            LogEnd::Torn
+        }
+        (_, Place::Unreadable) if at < synced => {
+            LogEnd::Damaged { offset: at, records: records_behind(log, at) + 1 }
+        }
+        _ => log_end(log),
+    }
+}
+
+/// Returns where the record at `at` ends according to its header, within the log.
+fn record_end(log: &[u8], at: usize) -> usize {
+    let length = log
+        .get(at + 4..at + 6)
+        .map_or(0, |bytes| usize::from(bytes[0]) | usize::from(bytes[1]) << 8);
+    (at + HEAD_BYTES + length).min(log.len())
+}
+
 /// Says whether nothing but zeros follows, from a place on or from a sector that begins in the record there: the length of a file may be
 /// durable before its last bytes are.
 fn is_left_out(log: &[u8], at: usize) -> bool {
     let written = log.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    let length = log
-        .get(at + 4..at + 6)
-        .map_or(0, |bytes| usize::from(bytes[0]) | usize::from(bytes[1]) << 8);
-    let end = (at + HEAD_BYTES + length).min(log.len());
-    written <= at || written.next_multiple_of(SECTOR_BYTES) < end
+    written <= at || written.next_multiple_of(SECTOR_BYTES) < record_end(log, at)
 }
 
 /// Returns where the part ends that a place is in, or the log.
@@ -130,7 +209,10 @@ fn records_behind(log: &[u8], unreadable: usize) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{HEAD_BYTES, LogEnd, PART_BYTES, SECTOR_BYTES, log_end};
+    use super::{
+        HEAD_BYTES, LogEnd, PART_BYTES, SECTOR_BYTES, WalPosition, log_end, log_end_after_sync,
+        valid_length,
+    };
 
     fn record(kind: u8, payload: &[u8]) -> Vec<u8> {
         let summed = [&[kind], payload].concat();
@@ -186,6 +268,42 @@ mod tests {
                 let end = log_end(&log);
                 assert!(matches!(end, LogEnd::Damaged { .. }), "bit {bit} of {byte}: {end:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_zeroed_sector_is_corruption_only_if_it_was_synced() {
+        let (log, _) = log();
+        for from in (0..log.len()).step_by(SECTOR_BYTES) {
+            let mut torn = log.clone();
+            torn[from..log.len().min(from + SECTOR_BYTES)].fill(0);
+            for synced in [0, valid_length(&torn), from] {
+                assert_eq!(log_end_after_sync(&torn, synced), LogEnd::Torn, "{from} {synced}");
+            }
+            for synced in [from + SECTOR_BYTES, usize::MAX] {
+                assert_ne!(log_end_after_sync(&torn, synced), LogEnd::Torn, "{from} {synced}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_flipped_bit_is_corruption_even_if_the_sync_mark_lags() {
+        let (mut log, _) = log();
+        log[407 * 3 + 100] ^= 1;
+        assert_eq!(log_end_after_sync(&log, 0), LogEnd::Damaged { offset: 407 * 3, records: 197 });
+    }
+
+    #[test]
+    fn a_wal_position_has_a_fixed_checksummed_encoding() {
+        let position = WalPosition { number: 7, length: 0x0102 };
+        let bytes = position.encode();
+        assert_eq!(bytes[..20], [1, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(WalPosition::decode(&bytes), Some(position));
+        for index in 0..24 {
+            let mut corrupt = bytes.clone();
+            corrupt[index] ^= 1;
+            assert_eq!(WalPosition::decode(&corrupt), None);
+            assert_eq!(WalPosition::decode(&bytes[..index]), None);
         }
     }
 

@@ -16,7 +16,7 @@ use rocksdb::Cache;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::file::{RealFile, space_at};
-use super::index::{self, Index, new_cache};
+use super::index::{self, Index, TABLE_FILES_MAX, new_cache};
 use super::lane::{Health, Lane};
 use super::metrics::IndexMemory;
 use super::view::RealView;
@@ -120,7 +120,7 @@ impl Database {
             let shared = Arc::clone(&shared);
             let name = format!("{writer}-{number}");
             let thread = thread::Builder::new().name(name).spawn(move || shared.run());
-            threads.push(thread.map_err(|error| health.of_write("thread", &error))?);
+            threads.push(thread.map_err(|error| health.of_write("start a thread", &error))?);
         }
         Ok(Self { index, dir, writes, queued: Queued::default(), reads })
     }
@@ -132,16 +132,27 @@ impl RealDisk {
     /// # Errors
     /// [`DiskError::Full`]; [`DiskError::Failed`] also when another process has it open.
     pub fn open(dir: &Path) -> Result<Self, DiskError> {
+        Self::open_with_file_limit(dir, TABLE_FILES_MAX)
+    }
+
+    /// Like [`Self::open`], keeping at most `table_files` open in each of the two databases.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_with_file_limit(dir: &Path, table_files: usize) -> Result<Self, DiskError> {
         let health = Health::default();
         let (index_dir, files_dir) = (dir.join("index"), dir.join("segments"));
         let metadata_dir = dir.join("metadata");
-        for dir in [&index_dir, &metadata_dir, &files_dir] {
-            fs::create_dir_all(dir).map_err(|error| health.of_write("create", &error))?;
+        // Existing directories are synced too: a killed process may have left unsynced entries.
+        for dir in [index_dir.as_path(), &metadata_dir, &files_dir, dir] {
+            fs::create_dir_all(dir)
+                .and_then(|()| File::open(dir)?.sync_all())
+                .map_err(|error| health.of_write(&format!("create {}", dir.display()), &error))?;
         }
-        sync_dir(dir).map_err(|error| health.of_write("sync", &error))?;
         let cache = new_cache();
-        let metadata = Index::open(Home::Metadata, &metadata_dir, &cache, health.clone())?;
-        let blocks = Index::open(Home::Blocks, &index_dir, &cache, health.clone())?;
+        let metadata =
+            Index::open(Home::Metadata, &metadata_dir, &cache, table_files, health.clone())?;
+        let blocks = Index::open(Home::Blocks, &index_dir, &cache, table_files, health.clone())?;
         let mut threads = Vec::new();
         let blocks = Database::start(Home::Blocks, blocks, index_dir, &health, &mut threads)?;
         let metadata =
@@ -158,7 +169,8 @@ impl RealDisk {
 
     /// Adds what the disk counts to `registry`.
     pub fn register_metrics(&self, registry: &mut Registry) {
-        let help = "Records, at least, cut off with the damaged log of the index at the last start: a small block each, or a part of one";
+        let help =
+            "Lower bound on the block index WAL records lost to corruption at the last start";
         registry.register("disk_cut_records", help, self.opened.inner.cut_records.clone());
         let memory = IndexMemory(Arc::downgrade(&self.opened.inner));
         registry.register_collector(Box::new(memory));
@@ -347,21 +359,22 @@ impl Disk for RealDisk {
 
     async fn list(&self) -> Result<Vec<(String, u64)>, DiskError> {
         let dir = self.opened.inner.files_dir.clone();
-        let list = move |health: &Health| {
-            list_files(&dir).map_err(|error| health.fail(format!("list: {error}")))
-        };
+        let list =
+            move |health: &Health| list_files(&dir).map_err(|error| health.of_open(&dir, &error));
         self.opened.read(list).await
     }
 
     async fn remove(&self, name: &str) -> Result<(), DiskError> {
         let dir = self.opened.inner.files_dir.clone();
         let name = name.to_owned();
-        let remove = move |health: &Health| match fs::remove_file(dir.join(&name)) {
-            Ok(()) => sync_dir(&dir).map_err(|error| health.fail(format!("sync: {error}"))),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Err(DiskError::Missing { name })
-            }
-            Err(error) => Err(health.of_write("remove", &error)),
+        let remove = move |health: &Health| {
+            change_directory(health, &dir, || match fs::remove_file(dir.join(&name)) {
+                Ok(()) => Ok(()),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    Err(DiskError::Missing { name })
+                }
+                Err(error) => Err(health.of_write(&format!("remove {name}"), &error)),
+            })
         };
         self.opened.change(remove).await
     }
@@ -384,13 +397,26 @@ fn open_file(health: &Health, dir: &Path, name: String, create: bool) -> Result<
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Err(DiskError::Missing { name });
         }
-        Err(error) => return Err(health.of_write("open", &error)),
+        Err(error) => return Err(health.of_open(&path, &error)),
     }
-    let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
-    let file = file.map_err(|error| health.of_write("create", &error))?;
-    // The name too must outlive a power cut, or the synced bytes have none.
-    sync_dir(dir).map_err(|error| health.fail(format!("sync: {error}")))?;
-    Ok(file)
+    change_directory(health, dir, || {
+        let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
+        file.map_err(|error| health.of_open(&path, &error))
+    })
+}
+
+/// Creates or removes a file durably. The directory is opened first, so that running out of file
+/// descriptors cannot leave the change unsynced.
+fn change_directory<T>(
+    health: &Health,
+    dir: &Path,
+    change: impl FnOnce() -> Result<T, DiskError>,
+) -> Result<T, DiskError> {
+    let directory = File::open(dir).map_err(|error| health.of_open(dir, &error))?;
+    let value = change()?;
+    let synced = directory.sync_all();
+    synced.map_err(|error| health.fail(format!("cannot sync {}: {error}", dir.display())))?;
+    Ok(value)
 }
 
 fn list_files(dir: &Path) -> io::Result<Vec<(String, u64)>> {
@@ -404,8 +430,4 @@ fn list_files(dir: &Path) -> io::Result<Vec<(String, u64)>> {
     }
     files.sort();
     Ok(files)
-}
-
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
 }

@@ -38,7 +38,8 @@ impl DiskFile for RealFile {
         let file = Arc::clone(&self.file);
         self.opened
             .change(move |health| {
-                write_parts(&file, offset, &parts).map_err(|e| health.of_write("write", &e))
+                write_parts(&file, offset, &parts)
+                    .map_err(|e| health.of_write("write a segment file", &e))
             })
             .await
     }
@@ -55,7 +56,8 @@ impl DiskFile for RealFile {
         // Even a sync that fails for want of room may have dropped dirty pages: in doubt for ever.
         self.opened
             .change(move |health| {
-                file.sync_data().map_err(|error| health.fail(format!("sync: {error}")))
+                file.sync_data()
+                    .map_err(|error| health.fail(format!("cannot sync a segment file: {error}")))
             })
             .await
     }
@@ -74,8 +76,10 @@ impl DiskFile for RealFile {
         let file = Arc::clone(&self.file);
         self.opened
             .change(move |health| {
-                file.set_len(len).map_err(|error| health.of_write("truncate", &error))?;
-                file.sync_all().map_err(|error| health.fail(format!("sync: {error}")))
+                file.set_len(len)
+                    .map_err(|error| health.of_write("truncate a segment file", &error))?;
+                file.sync_all()
+                    .map_err(|error| health.fail(format!("cannot sync a segment file: {error}")))
             })
             .await
     }
@@ -83,8 +87,8 @@ impl DiskFile for RealFile {
 
 /// Returns the room on the device of `path`.
 pub(super) fn space_at(path: &Path, health: &Health) -> Result<Space, DiskError> {
-    let device =
-        rustix::fs::statvfs(path).map_err(|error| health.of_write("space", &error.into()))?;
+    let device = rustix::fs::statvfs(path)
+        .map_err(|error| health.of_write("read the free space", &error.into()))?;
     Ok(Space {
         free_bytes: device.f_bavail.saturating_mul(device.f_frsize),
         total_bytes: device.f_blocks.saturating_mul(device.f_frsize),
@@ -96,7 +100,7 @@ fn of_read(health: &Health, error: &io::Error) -> DiskError {
     if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) {
         return DiskError::Corrupt { detail: error.to_string() };
     }
-    health.fail(format!("read: {error}"))
+    health.fail(format!("cannot read a segment file: {error}"))
 }
 
 /// Writes all parts without joining them first.

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use rocksdb::perf::get_memory_usage_stats;
@@ -12,7 +13,8 @@ use rocksdb::{
 };
 
 use super::lane::Health;
-use super::recovery::{self, Damage, Recovered, Refused};
+use super::recovery::{self, InvalidTail, OpenError, Recovered, TRUNCATED_MARKER};
+use super::sync_mark::SyncMark;
 use crate::env::{Batch, Change, DiskError, Home, Map, MapReader};
 
 /// Bytes of the cache that all maps share. Memory of a daemon is dear: indexes of a TB of large blocks are some 200 MB, of which the hot
@@ -31,13 +33,18 @@ const LOG_BYTES_MAX: u64 = 128 << 20;
 const INDEX_PART_BYTES: usize = 4 << 10;
 /// Rows that a question may read on its caller's thread: some microseconds each.
 const GLANCE_ROWS_MAX: usize = 64;
-/// Table files kept open.
-const FILES_OPEN_MAX: i32 = 256;
+/// Table files that each database keeps open by default.
+pub const TABLE_FILES_MAX: usize = 256;
+
+/// The remedy for corrupt metadata.
+const REPLACE_PEER: &str =
+    "remove this peer from the cluster and join again with an empty data directory";
 
 /// An open index: the database of one home.
 pub(super) struct Index {
     home: Home,
     db: DB,
+    sync_mark: Mutex<SyncMark>,
     cut_records: u64,
     health: Health,
 }
@@ -74,14 +81,21 @@ impl Index {
         home: Home,
         dir: &Path,
         cache: &Cache,
+        table_files: usize,
         health: Health,
     ) -> Result<Self, DiskError> {
-        match recovery::open(home, dir, cache) {
-            Ok(Recovered { db, cut_records }) => Ok(Self { home, db, cut_records, health }),
-            Err(Refused::Error(error)) if is_full(&error) => Err(DiskError::Full),
-            Err(Refused::Error(error)) => Err(health.fail(told(home, "cannot be opened", error))),
-            Err(Refused::Io(error)) => Err(health.of_write("read the log of an index", &error)),
-            Err(Refused::Forgotten(damage)) => Err(health.fail(forgotten(&damage))),
+        match recovery::open(home, dir, cache, table_files) {
+            Ok(Recovered { db, sync_mark, cut_records }) => {
+                Ok(Self { home, db, sync_mark: Mutex::new(sync_mark), cut_records, health })
+            }
+            Err(OpenError::RocksDb(error)) if is_full(&error) => Err(DiskError::Full),
+            Err(OpenError::RocksDb(error)) => {
+                Err(health.fail(told(home, "cannot be opened", error)))
+            }
+            Err(OpenError::Io(error)) => {
+                Err(health.of_write(&format!("recover the WAL in {}", dir.display()), &error))
+            }
+            Err(OpenError::CorruptRaftLog(tail)) => Err(health.fail(corrupt_raft_log(&tail))),
         }
     }
 
@@ -186,7 +200,8 @@ impl Index {
     /// by itself would not let them.
     pub(super) fn sync(&self) -> Result<(), DiskError> {
         // Also on a full device: what a sync that failed left out is not told by the next one that succeeds.
-        let synced = self.db.flush_wal(true);
+        let mut mark = self.sync_mark.lock().unwrap_or_else(PoisonError::into_inner);
+        let synced = mark.advance(|| self.db.flush_wal(true));
         synced.map_err(|error| self.health.fail(told(self.home, "cannot be synced", error)))
     }
 
@@ -207,7 +222,7 @@ impl Index {
 
     fn family(&self, map: Map) -> Result<&ColumnFamily, DiskError> {
         let family = self.db.cf_handle(map.name());
-        let detail = || format!("no map {} in the home {:?}", map.name(), self.home);
+        let detail = || format!("no column family {} in the {:?} database", map.name(), self.home);
         family.ok_or_else(|| DiskError::Failed { detail: detail() })
     }
 
@@ -222,6 +237,9 @@ impl Index {
 
     /// Returns the error of a read: damage in one place leaves the others readable.
     fn of_read(&self, error: rocksdb::Error) -> DiskError {
+        if error.as_ref().contains("Too many open files") {
+            return DiskError::Closed;
+        }
         let is_damaged = error.kind() == ErrorKind::Corruption
             || error.to_string().contains("Input/output error");
         let detail = told(self.home, "cannot be read", error);
@@ -234,26 +252,23 @@ fn told(home: Home, what: &str, error: rocksdb::Error) -> String {
     let (folder, remedy) = match home {
         Home::Blocks => (
             "index",
-            "move it away and start again: it is made anew from the segments, but small blocks come back only from other peers",
+            "move the directory aside and restart to rebuild it from the segments; small blocks can be restored only from other peers",
         ),
-        Home::Metadata => (
-            "metadata",
-            "remove this peer from its cluster, and let an empty directory join in its place: other peers have its copies",
-        ),
+        Home::Metadata => ("metadata", REPLACE_PEER),
     };
     let is_damaged = error.kind() == ErrorKind::Corruption;
     let text = format!("{folder}/ {what}: {}", error.into_string());
-    if is_damaged { format!("{text}; {folder}/ is damaged: {remedy}") } else { text }
+    if is_damaged { format!("{text}; {folder}/ is corrupt: {remedy}") } else { text }
 }
 
-/// Returns what to say where a part of what this peer agreed to is lost, and what to do.
-fn forgotten(Damage { path, offset, later, .. }: &Damage) -> String {
-    let later: String = later.iter().map(|path| format!(" and rm {}", path.display())).collect();
-    let path = path.display();
+/// Describes a corrupt Raft log and how to recover from it.
+fn corrupt_raft_log(InvalidTail { path, offset, later, .. }: &InvalidTail) -> String {
+    let later: String = later.iter().map(|path| format!(" && rm {}", path.display())).collect();
+    let marker = path.with_file_name(TRUNCATED_MARKER);
+    let (path, marker) = (path.display(), marker.display());
     format!(
-        "{path} is damaged at byte {offset}, and this peer has forgotten something that it agreed to: remove it from its \
-         cluster, and let an empty directory join in its place: other peers have its copies. Only where no other peer \
-         is left: truncate -s {offset} {path}{later} gives up what was changed last"
+        "the Raft log {path} is corrupt at byte {offset}; {REPLACE_PEER}. If no other peer is left, you can discard the \
+         most recent metadata changes with: truncate -s {offset} {path}{later} && touch {marker}"
     )
 }
 
@@ -306,7 +321,7 @@ impl Glance<'_> {
 
     fn miss(&self) -> DiskError {
         self.has_missed.set(true);
-        DiskError::Failed { detail: "it does not lie in memory".to_owned() }
+        DiskError::Failed { detail: "the data is not cached".to_owned() }
     }
 
     /// Returns the error of a read; one that only a file could answer is a miss.
@@ -371,17 +386,20 @@ fn is_full(error: &rocksdb::Error) -> bool {
 }
 
 /// Returns the options of every index, but for how its log is read.
-pub(super) fn index_options() -> Options {
+pub(super) fn index_options(table_files: usize) -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
     // All maps go to tables together: what is in none of them is a prefix of the log that remains, and short.
     options.set_atomic_flush(true);
-    options.set_track_and_verify_wals_in_manifest(true);
     options.set_db_write_buffer_size(WRITE_BUFFERS_BYTES);
     options.set_max_total_wal_size(LOG_BYTES_MAX);
-    options.set_max_open_files(FILES_OPEN_MAX);
+    options.set_max_open_files(i32::try_from(table_files).unwrap_or(i32::MAX));
+    if table_files < TABLE_FILES_MAX {
+        // Each shard rounds its share up, so the default of 64 shards would exceed a small limit.
+        options.set_table_cache_num_shard_bits(2);
+    }
     options.set_max_background_jobs(2);
     options.set_bytes_per_sync(1 << 20);
     options.set_log_level(LogLevel::Warn);

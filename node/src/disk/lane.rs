@@ -1,10 +1,12 @@
 //! Lanes: threads that run blocking calls, one bounded queue in front of each kind.
 
 use std::io;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 
 use protocol::limits::DISK_LANE_CALLS_MAX;
+use rustix::io::Errno;
 use tokio::sync::oneshot;
 
 use crate::env::DiskError;
@@ -37,7 +39,17 @@ impl Health {
         if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
             DiskError::Full
         } else {
-            self.fail(format!("{what}: {error}"))
+            self.fail(format!("cannot {what}: {error}"))
+        }
+    }
+
+    /// Returns the error of opening a file. A shortage of descriptors or memory changed nothing on
+    /// disk, so the call can be retried.
+    pub(super) fn of_open(&self, path: &Path, error: &io::Error) -> DiskError {
+        if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM)) {
+            DiskError::Closed
+        } else {
+            self.of_write(&format!("open {}", path.display()), error)
         }
     }
 }
@@ -65,7 +77,9 @@ impl Lane {
                 }
             };
             let thread = thread::Builder::new().name(format!("{name}-{number}")).spawn(run);
-            let detail = |error| DiskError::Failed { detail: format!("thread {name}: {error}") };
+            let detail = |error| DiskError::Failed {
+                detail: format!("cannot start thread {name}: {error}"),
+            };
             threads.push(thread.map_err(detail)?);
         }
         Ok(Self { calls })

@@ -25,12 +25,8 @@ impl Collector for IndexMemory {
         let Some(disk) = self.0.upgrade() else { return Ok(()) };
         let Some((buffers, cache)) = disk.index_memory() else { return Ok(()) };
         for (name, help, bytes) in [
-            (
-                "disk_write_buffers_bytes",
-                "Memory of index entries that are in no table yet",
-                buffers,
-            ),
-            ("disk_cache_bytes", "Memory of what was read of the indexes' tables", cache),
+            ("disk_write_buffers_bytes", "Memory used by RocksDB write buffers", buffers),
+            ("disk_cache_bytes", "Memory used by the RocksDB block cache", cache),
         ] {
             let gauge = ConstGauge::new(i64::try_from(bytes).unwrap_or(i64::MAX));
             let told = encoder.encode_descriptor(name, help, None, gauge.metric_type())?;

@@ -11,9 +11,11 @@ mod index;
 mod lane;
 mod metrics;
 mod recovery;
+mod sync_mark;
 mod view;
 mod writer;
 
 pub use driver::RealDisk;
 pub use file::RealFile;
+pub use index::TABLE_FILES_MAX;
 pub use view::RealView;

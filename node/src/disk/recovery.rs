@@ -1,120 +1,142 @@
-//! Opening an index, whatever happened to its log.
+//! Opens a database after checking its write-ahead log (WAL).
 //!
-//! What a crash tore off the end of a log was promised to nobody, and RocksDB leaves it out. Damage before that is found
-//! by [`protocol::log_end`] before RocksDB looks. In the log of the blocks it takes what stands behind it along, which is counted, and healing
-//! brings back; a peer that forgot what it agreed to does not start. Never: keeps what stands behind damage, since the
-//! store counts on a prefix of what it wrote.
+//! An incomplete unsynced tail was never acknowledged and is dropped. Corruption in the block index
+//! is truncated and counted, and repair restores the lost blocks. Corruption in the Raft log
+//! prevents startup. Records after a gap are never kept, because callers rely on a prefix of their
+//! writes surviving.
 
+use std::cmp::Ordering;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use protocol::log_end::{LogEnd, log_end};
+use protocol::log_end::{LogEnd, log_end, log_end_after_sync, valid_length};
 use rocksdb::{Cache, ColumnFamilyDescriptor, DB, DBRecoveryMode, Error};
 
 use super::index::{index_options, map_options};
+use super::sync_mark::{SyncMark, wal_numbers, wal_path};
 use crate::env::{Home, Map};
 
-/// An index that was opened.
+/// While this file exists, synced WAL data was discarded on purpose and the WAL sizes in RocksDB's
+/// manifest are out of date. It is a file so that it survives a crash during recovery.
+pub(super) const TRUNCATED_MARKER: &str = "wal-truncated";
+
+/// An open database.
 pub(super) struct Recovered {
     pub(super) db: DB,
-    /// Records, at least, that were cut off with the damaged part of the log. Each has a block or more, or a part of one.
+    pub(super) sync_mark: SyncMark,
+    /// A lower bound on the WAL records lost to corruption.
     pub(super) cut_records: u64,
 }
 
-/// Why an index was not opened.
-pub(super) enum Refused {
-    /// RocksDB does not open it.
-    Error(Error),
-    /// Its logs cannot be read or changed.
+/// Why a database was not opened.
+pub(super) enum OpenError {
+    RocksDb(Error),
     Io(io::Error),
-    /// The log of agreement is damaged: without what is lost the peer would break its promises to others.
-    Forgotten(Damage),
+    /// Starting without these records could undo a vote or a committed entry.
+    CorruptRaftLog(InvalidTail),
 }
 
-impl From<io::Error> for Refused {
+impl From<io::Error> for OpenError {
     fn from(error: io::Error) -> Self {
         Self::Io(error)
     }
 }
 
-/// Opens the index of `home` in `dir`, creating it where it is missing. Cost: reads its logs twice.
-pub(super) fn open(home: Home, dir: &Path, cache: &Cache) -> Result<Recovered, Refused> {
-    let cut_records = match damage_in(dir)? {
-        None => 0,
-        Some(damage) if home == Home::Metadata => return Err(Refused::Forgotten(damage)),
-        Some(damage) => {
-            cut(dir, &damage)?;
-            tracing::error!(
-                log = %damage.path.display(),
-                offset = damage.offset,
-                records = damage.records,
-                "the log of index/ is damaged: small blocks that were stored last are missing here; \
-                 other peers that have them give them back"
-            );
-            damage.records
-        }
-    };
-    let mut options = index_options();
-    // After a crash the log is good up to where it was synced, and perhaps beyond: a prefix either way.
-    options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-    let families = families(home, cache);
-    let db = DB::open_cf_descriptors(&options, dir, families).map_err(Refused::Error)?;
-    Ok(Recovered { db, cut_records })
+/// The part of a WAL from its first unreadable record onwards.
+#[derive(Debug)]
+pub(super) struct InvalidTail {
+    pub(super) path: PathBuf,
+    pub(super) offset: u64,
+    /// Newer WAL files, oldest first.
+    pub(super) later: Vec<PathBuf>,
+    end: LogEnd,
 }
 
-/// Ends the log before the damage.
-fn cut(dir: &Path, damage: &Damage) -> io::Result<()> {
-    for later in damage.later.iter().rev() {
+/// Opens or creates the database of `home` in `dir`.
+///
+/// RocksDB writes the replayed WAL to synced tables before it returns, so records that a killed
+/// process left in the page cache are durable before they can be read.
+pub(super) fn open(
+    home: Home,
+    dir: &Path,
+    cache: &Cache,
+    table_files: usize,
+) -> Result<Recovered, OpenError> {
+    let marker = dir.join(TRUNCATED_MARKER);
+    let mut cut_records = 0;
+    if let Some(tail) = invalid_tail(dir)? {
+        let (log, offset) = (tail.path.display(), tail.offset);
+        match tail.end {
+            LogEnd::Torn => tracing::info!(%log, offset, "dropping an incomplete WAL tail"),
+            LogEnd::Damaged { .. } if home == Home::Metadata => {
+                return Err(OpenError::CorruptRaftLog(tail));
+            }
+            LogEnd::Damaged { records, .. } => {
+                tracing::error!(
+                    %log,
+                    offset,
+                    records,
+                    "the block index WAL is corrupt; recent small blocks were lost on this peer \
+                     and will be repaired from other replicas"
+                );
+                cut_records = records;
+                File::create(&marker)?;
+                File::open(dir)?.sync_all()?;
+            }
+        }
+        truncate(dir, &tail)?;
+    }
+    let open = |verifies_wals| {
+        let mut options = index_options(table_files);
+        options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+        options.set_track_and_verify_wals_in_manifest(verifies_wals);
+        DB::open_cf_descriptors(&options, dir, families(home, cache)).map_err(OpenError::RocksDb)
+    };
+    if marker.try_exists()? {
+        // Opening without verification clears the WAL sizes from the manifest.
+        drop(open(false)?);
+        fs::remove_file(&marker)?;
+    }
+    let db = open(true)?;
+    Ok(Recovered { db, sync_mark: SyncMark::create(dir)?, cut_records })
+}
+
+fn truncate(dir: &Path, tail: &InvalidTail) -> io::Result<()> {
+    for later in tail.later.iter().rev() {
         fs::remove_file(later)?;
     }
-    let log = OpenOptions::new().write(true).open(&damage.path)?;
-    log.set_len(damage.offset)?;
-    log.sync_all()?;
-    File::open(dir)?.sync_all()
+    // The newer files must be gone for good before the evidence of the gap is.
+    File::open(dir)?.sync_all()?;
+    let log = OpenOptions::new().write(true).open(&tail.path)?;
+    log.set_len(tail.offset)?;
+    log.sync_all()
 }
 
-/// A log that is damaged.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Damage {
-    /// The file.
-    pub(super) path: PathBuf,
-    /// Where the first record stands that cannot be read.
-    pub(super) offset: u64,
-    /// Logs that were begun after it, in order.
-    pub(super) later: Vec<PathBuf>,
-    /// Records, at least, that cannot be read or stand behind one that cannot.
-    pub(super) records: u64,
-}
-
-/// Returns the first damage in the logs of a database. Cost: reads all of them, some tens of MiB at most.
-///
-/// # Errors
-/// A file cannot be read.
-fn damage_in(dir: &Path) -> io::Result<Option<Damage>> {
-    let mut logs = logs_in(dir)?.into_iter();
-    while let Some(path) = logs.next() {
+/// Finds the first WAL data that must not be replayed. Reads every WAL: tens of MiB at most.
+fn invalid_tail(dir: &Path) -> io::Result<Option<InvalidTail>> {
+    let mark = SyncMark::read(dir)?;
+    let mut numbers = wal_numbers(dir)?.into_iter();
+    while let Some(number) = numbers.next() {
+        let path = wal_path(dir, number);
         let log = fs::read(&path)?;
-        if let LogEnd::Damaged { offset, records } = log_end(&log) {
-            let later = logs.collect();
-            return Ok(Some(Damage { path, offset: offset as u64, later, records }));
+        let offset = valid_length(&log);
+        if offset == log.len() {
+            continue;
+        }
+        let synced = mark.map(|mark| match number.cmp(&mark.number) {
+            Ordering::Less => usize::MAX,
+            Ordering::Equal => usize::try_from(mark.length).unwrap_or(usize::MAX),
+            Ordering::Greater => 0,
+        });
+        let end = synced.map_or_else(|| log_end(&log), |synced| log_end_after_sync(&log, synced));
+        // If newer files may hold synced data, RocksDB checks a short WAL against its manifest.
+        if end != LogEnd::Torn || mark.is_some_and(|mark| number >= mark.number) {
+            let later = numbers.map(|number| wal_path(dir, number)).collect();
+            return Ok(Some(InvalidTail { path, offset: offset as u64, later, end }));
         }
     }
     Ok(None)
-}
-
-/// Returns the logs of a database, in the order in which they were begun.
-fn logs_in(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut logs = Vec::new();
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|end| end == "log") {
-            logs.push(path);
-        }
-    }
-    // Their names are numbers of one width.
-    logs.sort();
-    Ok(logs)
 }
 
 fn families(home: Home, cache: &Cache) -> Vec<ColumnFamilyDescriptor> {

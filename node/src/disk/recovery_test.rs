@@ -8,9 +8,10 @@ use bytes::Bytes;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use protocol::index::Place;
+use rocksdb::{DB, Options};
 use tempfile::TempDir;
 
-use crate::disk::RealDisk;
+use crate::disk::{RealDisk, sync_mark};
 use crate::env::{Batch, Disk, DiskError, Durability, Map};
 
 /// Bytes of a value: with ten of them to a part of the log.
@@ -70,6 +71,36 @@ impl Case {
             }
         }
         panic!("no log has value {number}");
+    }
+
+    /// Zeroes one sector inside a value.
+    fn zero_sector(&self, number: u8) {
+        self.harm(number, |log, at| log[at.next_multiple_of(512)..][..512].fill(0));
+    }
+
+    fn database(&self) -> PathBuf {
+        self.dir.path().join(self.folder)
+    }
+
+    /// Writes values 1 to 80 to several WAL files whose sizes the manifest records, as after a
+    /// crash between a WAL switch and the flush that follows it.
+    fn write_tracked_wals(&self) {
+        let mut options = Options::default();
+        options.create_if_missing(true);
+        options.create_missing_column_families(true);
+        options.set_track_and_verify_wals_in_manifest(true);
+        options.set_write_buffer_size(64 << 10);
+        options.set_max_write_buffer_number(64);
+        options.set_min_write_buffer_number_to_merge(32);
+        let families = [(self.map.name(), options.clone())];
+        let db = DB::open_cf_with_opts(&options, self.database(), families).unwrap();
+        let mut mark = sync_mark::SyncMark::create(&self.database()).unwrap();
+        for value in 1..=80 {
+            db.put_cf(db.cf_handle(self.map.name()).unwrap(), [value], [value; VALUE_BYTES])
+                .unwrap();
+            mark.advance(|| db.flush_wal(true)).unwrap();
+        }
+        assert!(logs(&self.database()).len() > 1);
     }
 
     fn flip(&self, number: u8) {
@@ -138,7 +169,7 @@ async fn a_peer_does_not_go_on_without_what_it_agreed_to() {
         case.write(1..9, 1..9).await;
         case.flip(damaged);
         let error = case.open().unwrap_err().to_string();
-        assert!(error.contains("let an empty directory join in its place"), "{error}");
+        assert!(error.contains("join again with an empty data directory"), "{error}");
         // Nothing was changed by the attempt: with the bit as it was all is there.
         case.harm(damaged, |log, at| log[at - 1] ^= 1);
         assert_eq!(case.found().await.0, [1, 2, 3, 4, 5, 6, 7, 8]);
@@ -157,4 +188,80 @@ async fn a_peer_that_is_alone_goes_on_when_it_is_told_to() {
     let log = fs::OpenOptions::new().write(true).open(words.next().unwrap()).unwrap();
     log.set_len(length).unwrap();
     assert_eq!(case.found().await.0, [1, 2, 3]);
+}
+
+#[tokio::test]
+async fn a_gap_in_the_unsynced_tail_is_a_normal_power_cut() {
+    for synced in [0..0, 1..4] {
+        for case in [Case::blocks(), Case::metadata()] {
+            case.write(1..40, synced.clone()).await;
+            case.zero_sector(4);
+            assert_eq!(case.found().await, (vec![1, 2, 3], 0));
+        }
+    }
+}
+
+#[tokio::test]
+async fn no_record_after_a_gap_is_replayed() {
+    let case = Case::metadata();
+    case.write(1..40, 1..4).await;
+    let mark = sync_mark::SyncMark::read(&case.database()).unwrap().unwrap();
+    let synced = usize::try_from(mark.length).unwrap();
+    case.harm(4, |log, _| log[synced..synced.next_multiple_of(4096)].fill(0));
+    assert_eq!(case.found().await, (vec![1, 2, 3], 0));
+}
+
+#[tokio::test]
+async fn zeros_in_raft_records_that_may_have_been_synced_are_refused() {
+    let corruptions: [fn(&Case); 3] = [
+        |case| case.zero_sector(4),
+        |case| case.harm(4, |log, at| log[at..].fill(0)),
+        |case| {
+            case.zero_sector(6);
+            fs::remove_file(case.database().join(sync_mark::FILE)).unwrap();
+        },
+    ];
+    for corrupt in corruptions {
+        let case = Case::metadata();
+        case.write(1..9, 1..5).await;
+        corrupt(&case);
+        assert!(case.open().unwrap_err().to_string().contains("is corrupt at byte"));
+    }
+}
+
+#[tokio::test]
+async fn the_sync_mark_follows_a_wal_switch() {
+    for value in [4, 79] {
+        let case = Case::metadata();
+        case.write_tracked_wals();
+        case.zero_sector(value);
+        assert!(case.open().unwrap_err().to_string().contains("is corrupt at byte"));
+    }
+}
+
+#[tokio::test]
+async fn a_corrupt_wal_that_the_manifest_tracks_can_be_truncated() {
+    let [blocks, metadata] = [Case::blocks(), Case::metadata()];
+    for case in [&blocks, &metadata] {
+        case.write_tracked_wals();
+        case.flip(4);
+    }
+    let error = metadata.open().unwrap_err().to_string();
+    let remedy = &error[error.find("truncate -s").unwrap()..];
+    assert!(std::process::Command::new("sh").args(["-c", remedy]).status().unwrap().success());
+    for case in [blocks, metadata] {
+        assert_eq!(case.found().await.0, [1, 2, 3]);
+        assert!(!case.database().join(super::TRUNCATED_MARKER).exists());
+    }
+}
+
+#[tokio::test]
+async fn unsynced_records_replayed_after_a_kill_no_longer_depend_on_the_wal() {
+    for case in [Case::blocks(), Case::metadata()] {
+        case.write(1..4, 0..0).await;
+        assert_eq!(case.found().await.0, [1, 2, 3]);
+        // No WAL was ever synced, so a power cut may empty all of them.
+        logs(&case.database()).iter().for_each(|log| fs::write(log, []).unwrap());
+        assert_eq!(case.found().await.0, [1, 2, 3]);
+    }
 }

@@ -111,8 +111,9 @@ pub enum DiskError {
     /// What lies there does not read as it was written. Other entries and files are not affected.
     #[error("disk returned corrupt data: {detail}")]
     Corrupt { detail: String },
-    /// The disk was closed: the peer shuts down.
-    #[error("the disk is closed")]
+    /// The disk is unavailable but intact: the peer is shutting down, or is temporarily out of file
+    /// descriptors or memory.
+    #[error("the peer is shutting down or is out of file descriptors or memory; try again")]
     Closed,
 }
 
@@ -171,7 +172,10 @@ impl Batch {
         match self.changes.iter().find(|change| change.map().home() != home) {
             None => Ok(home),
             Some(other) => Err(DiskError::Failed {
-                detail: format!("a batch reaches into another home, to map {}", other.map().name()),
+                detail: format!(
+                    "a batch spans two databases at column family {}",
+                    other.map().name()
+                ),
             }),
         }
     }

@@ -63,7 +63,7 @@ pub trait Env: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<T, Fault>> + Send {
         async move {
             self.within(time, done).await.unwrap_or_else(|| {
-                let detail = format!("it was not done within {} s", time.as_secs());
+                let detail = format!("the operation timed out after {} s", time.as_secs());
                 Err(Fault::new(Kind::Unavailable, detail))
             })
         }

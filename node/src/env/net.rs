@@ -20,7 +20,7 @@ pub enum NetError {
     #[error("peer {peer} is not reachable")]
     Unreachable { peer: PeerId },
     /// None of the addresses led to the peer they name and to an answer of it.
-    #[error("none of {addresses} addresses answered")]
+    #[error("no response from any of {addresses} addresses")]
     Unanswered { addresses: usize },
     /// The network has stopped: the peer shuts down.
     #[error("the network has stopped")]

@@ -1,11 +1,19 @@
 //! `log_end::log_end`: what stands before damage is a log of its own that is whole.
 #![no_main]
 
-use protocol::log_end::{LogEnd, log_end};
+use protocol::log_end::{LogEnd, WalPosition, log_end, log_end_after_sync, valid_length};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let LogEnd::Damaged { offset, records } = log_end(input) {
         assert!(records > 0);
         assert_eq!(log_end(&input[..offset]), LogEnd::Torn);
+    }
+    for synced in [0, input.len() / 2, usize::MAX] {
+        if let LogEnd::Damaged { offset, .. } = log_end_after_sync(input, synced) {
+            assert_eq!(offset, valid_length(input));
+        }
+    }
+    if let Some(position) = WalPosition::decode(input) {
+        assert_eq!(position.encode(), input);
     }
 });
