@@ -1,190 +1,127 @@
-//! The command line of `shoald`: every flag is a setting, and overrides file and environment.
+//! The command line of `shoald`. The flags are generated from the settings table.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args as ClapArgs, Parser, Subcommand};
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use etcetera::BaseStrategy;
-use node::config::{self, Layer, Settings, Source};
+use node::config::{self, Config, Layer, SETTINGS, Source};
 use toml::Value;
 
-/// A peer of a Shoal cluster: stores blocks, finds the other peers, serves HTTP.
-///
-/// Without any argument it founds a cluster of one peer in the user's data directory and serves it, with HTTP on
-/// 127.0.0.1:4780 and peers on port 4779.
-#[derive(Debug, Parser)]
-#[command(
-    name = "shoald",
-    version,
-    after_help = "Example, a second peer on another machine:\n  shoald --join TICKET --zone attic --capacity 500GB\n(shoal cluster invite, run on the first, prints a ticket)"
-)]
-pub(super) struct Args {
-    /// A file of settings (TOML). `shoald config` prints one to begin with.
-    #[arg(long, value_name = "FILE", env = "SHOAL_CONFIG", global = true)]
-    config: Option<PathBuf>,
-    /// The data directory was moved or restored: this is the only copy, and the latest.
-    #[arg(long)]
-    moved: bool,
-    #[command(flatten)]
-    flags: Flags,
-    #[command(subcommand)]
-    pub(super) command: Option<Command>,
+const ABOUT: &str = "Run a Shoal storage peer.
+
+With no arguments, shoald creates a single-peer cluster in the user's data directory. It serves the \
+HTTP API on 127.0.0.1:4780 and listens for peers on port 4779.";
+
+const AFTER_HELP: &str =
+    "Each setting can also be given in the configuration file (data-dir = \"...\") \
+or the environment (SHOAL_DATA_DIR). Flags override the environment, which overrides the file.
+
+To add a peer, run `shoal cluster invite` to get a ticket, then on the new machine:
+  shoald --join TICKET --zone rack2 --capacity 500GB";
+
+/// The parsed command line.
+#[derive(Debug)]
+pub(super) struct Args(ArgMatches);
+
+fn command() -> Command {
+    let file = Arg::new("config")
+        .long("config")
+        .value_name("FILE")
+        .value_parser(value_parser!(PathBuf))
+        .env("SHOAL_CONFIG")
+        .global(true)
+        .help("TOML configuration file. `shoald config` prints a template");
+    let moved = Arg::new("moved")
+        .long("moved")
+        .action(ArgAction::SetTrue)
+        .help("Confirm that a moved or restored data directory is the only copy and is up to date");
+    let settings = SETTINGS.iter().map(|setting| {
+        Arg::new(setting.name)
+            .long(setting.name)
+            .value_name(setting.value_name)
+            .value_parser(value_parser!(OsString))
+            .action(if setting.is_list() { ArgAction::Append } else { ArgAction::Set })
+            .global(true)
+            .help_heading("Settings")
+            .help(setting.summary())
+            .long_help(setting.help)
+    });
+    let print = Command::new("config")
+        .about("Validate the settings and print them as a commented configuration file");
+    Command::new("shoald")
+        .version(env!("CARGO_PKG_VERSION"))
+        .about(ABOUT)
+        .after_help(AFTER_HELP)
+        .args([file, moved])
+        .args(settings)
+        .subcommand(print)
 }
 
-/// What else `shoald` can do than serve.
-#[derive(Debug, Subcommand)]
-pub(super) enum Command {
-    /// Print the effective settings, with comments, as a file that gives the same.
-    Config,
-}
-
-#[derive(Debug, ClapArgs)]
-struct Flags {
-    /// Where everything of this peer lies.
-    #[arg(long, value_name = "DIR", global = true)]
-    data_dir: Option<String>,
-    /// Name of the cluster that this peer founds.
-    #[arg(long, value_name = "NAME", global = true)]
-    cluster: Option<String>,
-    /// Ticket to join a cluster with, as `shoal cluster invite` prints it.
-    #[arg(long, value_name = "TICKET", global = true)]
-    join: Option<String>,
-    /// Name of this peer for people.
-    #[arg(long, value_name = "NAME", global = true)]
-    name: Option<String>,
-    /// What fails together with this peer; copies go to distinct zones.
-    #[arg(long, value_name = "NAME", global = true)]
-    zone: Option<String>,
-    /// Bytes of blocks to hold, such as 500GB; 0 for a gateway.
-    #[arg(long, value_name = "BYTES", global = true)]
-    capacity: Option<String>,
-    /// Bytes of memory for blocks that clients read, such as 512MiB; 0 for none.
-    #[arg(long, value_name = "BYTES", global = true)]
-    cache: Option<String>,
-    /// Copies of every block in the cluster that this peer founds.
-    #[arg(long, value_name = "N", global = true)]
-    replicas: Option<String>,
-    /// How long what was deleted can be restored in the cluster that this peer founds, such as 1h.
-    #[arg(long, value_name = "TIME", global = true)]
-    grace: Option<String>,
-    /// How long a peer may be away before others take its place, such as 10m.
-    #[arg(long, value_name = "TIME", global = true)]
-    away: Option<String>,
-    /// In what time to read everything again, to find what rotted, such as 30d.
-    #[arg(long, value_name = "TIME", global = true)]
-    scrub_within: Option<String>,
-    /// Bytes per second at most that this peer copies to restore and move blocks, beside what others do, such as 50MiB.
-    #[arg(long, value_name = "BYTES", global = true)]
-    repair_rate: Option<String>,
-    /// Whether to take work from busy peers.
-    #[arg(long, value_name = "BOOL", global = true)]
-    steal: Option<String>,
-    /// Whether to take part among other clusters: to tell them what is public, and to know what they publish.
-    #[arg(long, value_name = "BOOL", global = true)]
-    federate: Option<String>,
-    /// Entries of one other cluster's catalog to keep at most.
-    #[arg(long, value_name = "N", global = true)]
-    catalog_quota: Option<String>,
-    /// Entries of all other clusters' catalogs to keep at most.
-    #[arg(long, value_name = "N", global = true)]
-    catalogs_quota: Option<String>,
-    /// Id of another cluster whose catalog to keep; all when none is given.
-    #[arg(long, value_name = "ID", global = true)]
-    allow_clusters: Vec<String>,
-    /// Id of another cluster whose catalog not to keep.
-    #[arg(long, value_name = "ID", global = true)]
-    block_clusters: Vec<String>,
-    /// Bytes per second at most that other clusters may take of what is public, such as 32MiB.
-    #[arg(long, value_name = "BYTES", global = true)]
-    guest_rate: Option<String>,
-    /// Address to listen on for peers.
-    #[arg(long, value_name = "MULTIADDR", global = true)]
-    listen: Vec<String>,
-    /// Address of a peer to find the others by.
-    #[arg(long, value_name = "MULTIADDR", global = true)]
-    bootstrap: Vec<String>,
-    /// Whether to find peers on the local network.
-    #[arg(long, value_name = "BOOL", global = true)]
-    mdns: Option<String>,
-    /// Address of the HTTP API.
-    #[arg(long, value_name = "ADDR", global = true)]
-    http: Option<String>,
-    /// Whether /metrics, /healthz and /readyz too want a token.
-    #[arg(long, value_name = "BOOL", global = true)]
-    private_metrics: Option<String>,
-    /// What to log, such as info or info,node::net=debug.
-    #[arg(long, value_name = "FILTER", global = true)]
-    log: Option<String>,
-    /// How to log: text or json.
-    #[arg(long, value_name = "FORMAT", global = true)]
-    log_format: Option<String>,
-}
-
-impl Flags {
-    fn layer(&self) -> Layer {
-        let one = [
-            ("data-dir", &self.data_dir),
-            ("cluster", &self.cluster),
-            ("join", &self.join),
-            ("name", &self.name),
-            ("zone", &self.zone),
-            ("capacity", &self.capacity),
-            ("cache", &self.cache),
-            ("replicas", &self.replicas),
-            ("grace", &self.grace),
-            ("away", &self.away),
-            ("scrub-within", &self.scrub_within),
-            ("repair-rate", &self.repair_rate),
-            ("steal", &self.steal),
-            ("federate", &self.federate),
-            ("catalog-quota", &self.catalog_quota),
-            ("catalogs-quota", &self.catalogs_quota),
-            ("guest-rate", &self.guest_rate),
-            ("mdns", &self.mdns),
-            ("http", &self.http),
-            ("private-metrics", &self.private_metrics),
-            ("log", &self.log),
-            ("log-format", &self.log_format),
-        ];
-        let many = [
-            ("allow-clusters", &self.allow_clusters),
-            ("block-clusters", &self.block_clusters),
-            ("listen", &self.listen),
-            ("bootstrap", &self.bootstrap),
-        ];
-        let list =
-            |texts: &[String]| Value::Array(texts.iter().cloned().map(Value::String).collect());
-        let one = one.into_iter().filter_map(|(key, text)| {
-            Some((key.to_owned(), (Value::String(text.clone()?), Source::Flag)))
-        });
-        let many = many
-            .into_iter()
-            .filter(|(_, texts)| !texts.is_empty())
-            .map(|(key, texts)| (key.to_owned(), (list(texts), Source::Flag)));
-        one.chain(many).collect()
+/// Rewrites `--cache -5MB` as `--cache=-5MB`, so that the error names the setting instead of an
+/// unknown flag `-5`.
+fn attach_negative_values(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
+    let is_setting = |flag: &OsString| {
+        let name = flag.to_str().and_then(|flag| flag.strip_prefix("--"));
+        SETTINGS.iter().any(|setting| Some(setting.name) == name)
+    };
+    let mut attached: Vec<OsString> = Vec::new();
+    for argument in arguments {
+        let is_negative = matches!(argument.as_encoded_bytes(), [b'-', b'0'..=b'9' | b'.', ..]);
+        match attached.last_mut() {
+            Some(flag) if is_negative && is_setting(flag) => flag.extend(["=".into(), argument]),
+            Some(_) | None => attached.push(argument),
+        }
     }
+    attached
 }
 
 impl Args {
-    /// Returns the settings of file, environment and flags together.
+    /// Parses the arguments of this process.
+    pub(super) fn parse() -> Result<Self, clap::Error> {
+        command().try_get_matches_from(attach_negative_values(std::env::args_os())).map(Self)
+    }
+
+    /// Whether the command is `shoald config`.
+    pub(super) fn prints_config(&self) -> bool {
+        self.0.subcommand_name() == Some("config")
+    }
+
+    /// The path of the configuration file.
+    pub(super) fn file(&self) -> Option<&PathBuf> {
+        self.0.get_one("config")
+    }
+
+    /// Combines the file, the environment and the flags.
     ///
     /// # Errors
-    /// Every fault, one line each.
-    pub(super) fn settings(&self) -> Result<Settings, Vec<String>> {
+    /// One line for each invalid setting.
+    pub(super) fn config(&self) -> Result<Config, Vec<String>> {
         let mut layers = Vec::new();
-        if let Some(path) = &self.config {
-            layers.push(config::file(path).map_err(|fault| vec![fault])?);
+        if let Some(path) = self.file() {
+            layers.push(config::file(path).map_err(|error| vec![error])?);
         }
-        let variables = std::env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-            .filter(|(name, _)| name != "SHOAL_CONFIG");
-        layers.push(config::environment(variables));
-        layers.push(self.flags.layer());
+        let variables = std::env::vars_os().map(|(name, value)| (lossy(&name), lossy(&value)));
+        layers.extend([config::environment(variables), self.flags()]);
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-        let data_home =
-            etcetera::choose_base_strategy().map(|dirs| dirs.data_dir().join("shoal")).map_err(
-                |error| vec![format!("data-dir: there is no home directory ({error}); set it")],
-            )?;
-        let settings = Settings::read(layers, &host, data_home)?;
-        Ok(Settings { moved: self.moved, ..settings })
+        let home = etcetera::choose_base_strategy().ok().map(|dirs| dirs.data_dir().join("shoal"));
+        let mut config = Config::read(layers, &host, home)?;
+        config.settings.moved = self.0.get_flag("moved");
+        Ok(config)
     }
+
+    fn flags(&self) -> Layer {
+        let given = SETTINGS.iter().filter_map(|setting| {
+            let mut values = self.0.get_many(setting.name)?.map(lossy).map(Value::String);
+            let value =
+                if setting.is_list() { Value::Array(values.collect()) } else { values.next()? };
+            Some((setting.name.to_owned(), (value, Source::Flag)))
+        });
+        given.collect()
+    }
+}
+
+/// Invalid UTF-8 becomes U+FFFD, which every setting refuses by name.
+fn lossy(text: &OsString) -> String {
+    text.to_string_lossy().into_owned()
 }

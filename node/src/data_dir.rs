@@ -11,11 +11,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use node::access;
 use node::net::identity::{self, SecretKey};
+use rustix::fs::Mode;
 
 /// How often, and how far apart, a lock is tried that somebody holds: a second in all.
 const LOCK_TRIES: u32 = 20;
 /// The file of the administrator's token, which the client on this machine looks for.
-const ADMIN_TOKEN: &str = "admin-token";
+pub(super) const ADMIN_TOKEN: &str = "admin-token";
 
 /// See [`LOCK_TRIES`].
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
@@ -37,18 +38,23 @@ impl DataDir {
             .recursive(true)
             .mode(0o700)
             .create(path)
-            .with_context(|| format!("cannot make the data directory {}", path.display()))?;
+            .with_context(|| format!("cannot create the data directory {}", path.display()))?;
+        sync_parents(path)
+            .with_context(|| format!("cannot sync the directories above {}", path.display()))?;
+        for secret in ["key", ADMIN_TOKEN] {
+            warn_if_accessible(&path.join(secret), Mode::RWXG | Mode::RWXO);
+        }
         let lock = OpenOptions::new()
             .create(true)
             .truncate(false)
             .write(true)
             .mode(0o600)
             .open(path.join("lock"))
-            .with_context(|| format!("cannot open the lock in {}", path.display()))?;
+            .with_context(|| format!("cannot open the lock file in {}", path.display()))?;
         match lock_patiently(&lock) {
             Ok(()) => Ok(Self { path: path.to_owned(), _lock: lock }),
             Err(TryLockError::WouldBlock) => bail!(
-                "another daemon uses the data directory {}; stop it, or give this one its own with --data-dir",
+                "another daemon uses the data directory {}; stop it, or choose another directory with --data-dir",
                 path.display()
             ),
             Err(TryLockError::Error(error)) => {
@@ -72,7 +78,7 @@ impl DataDir {
             Ok(bytes) => {
                 let bytes: [u8; 32] = bytes.as_slice().try_into().map_err(|_| {
                     anyhow::anyhow!(
-                        "{} is no key: it has {} bytes, not 32",
+                        "{} is not a valid peer key: it has {} bytes instead of 32",
                         path.display(),
                         bytes.len()
                     )
@@ -104,6 +110,9 @@ impl DataDir {
     fn known_admin_token(&self) -> anyhow::Result<Option<String>> {
         let path = self.path.join(ADMIN_TOKEN);
         match fs::read_to_string(&path) {
+            Ok(text) if text.trim().is_empty() => {
+                bail!("{} is empty; delete it to generate a new admin token", path.display())
+            }
             Ok(text) => Ok(Some(text.trim().to_owned())),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
@@ -128,10 +137,9 @@ impl DataDir {
         match fs::read_to_string(&path) {
             Ok(known) if known == here => Ok(()),
             Ok(_) if !is_moved => bail!(
-                "the data directory {} is a copy of another one, or was restored from one: a peer that ran twice, or \
-                 came back from the past, would lose what its cluster acknowledged. If the original is gone for good \
-                 and this is its latest state, start once with --moved; else give this peer an empty directory and a \
-                 new ticket",
+                "the data directory {} is a copy of another one or was restored from a backup. A duplicate or \
+                 outdated peer can lose acknowledged writes. If this is the only copy and it is up to date, start once \
+                 with --moved. Otherwise, join with an empty directory and a new ticket",
                 self.path.display()
             ),
             Ok(_) => self.write_new("place", here.as_bytes()),
@@ -159,6 +167,35 @@ impl DataDir {
         };
         write().with_context(|| format!("cannot write {}", path.display()))
     }
+}
+
+/// Warns if a file that holds a secret grants any of the `forbidden` permissions.
+pub(super) fn warn_if_accessible(path: &Path, forbidden: Mode) {
+    if let Ok(metadata) = fs::metadata(path)
+        && Mode::from_raw_mode(metadata.mode()).intersects(forbidden)
+    {
+        tracing::warn!(
+            path = %path.display(),
+            mode = %format_args!("{:o}", metadata.mode() & 0o777),
+            "a secret file is accessible to other users; restrict its permissions with chmod 600"
+        );
+    }
+}
+
+/// Makes the path to a directory durable. This runs at every start, because the process that
+/// created the directory may have been killed before syncing it.
+fn sync_parents(path: &Path) -> std::io::Result<()> {
+    let path = path.canonicalize()?;
+    let own = fs::metadata(&path)?;
+    for parent in path.ancestors().skip(1) {
+        // The daemon cannot have created anything above an unreadable directory or a mount point.
+        let Ok(directory) = File::open(parent) else { break };
+        if directory.metadata()?.dev() != own.dev() {
+            break;
+        }
+        directory.sync_all()?;
+    }
+    Ok(())
 }
 
 /// Locks a file, allowing a daemon that was just killed the moment in which the kernel ends its threads.
@@ -204,7 +241,7 @@ mod tests {
         let mode = std::fs::metadata(dir.path().join("admin-token")).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         std::fs::write(dir.path().join("key"), b"short").unwrap();
-        assert!(data.key().unwrap_err().to_string().contains("is no key"));
+        assert!(data.key().unwrap_err().to_string().contains("is not a valid peer key"));
     }
 
     #[test]

@@ -19,7 +19,7 @@ const KEY: &[u8] = b"home";
 const SEED: &[u8] = b"seed";
 
 /// What errors call it.
-const WHAT: &str = "the record of this directory's cluster";
+const WHAT: &str = "the cluster membership record";
 
 /// Bytes of the record, at most: more than a welcome has.
 const BYTES_MAX: usize = 2 * GUEST_ANSWER_BYTES_MAX;

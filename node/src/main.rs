@@ -6,17 +6,19 @@
 
 mod args;
 mod data_dir;
+mod file_budget;
 mod run;
 
+use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
 
-use clap::Parser;
+use rustix::fs::Mode;
 use tikv_jemallocator::Jemalloc;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use node::config::{Settings, describe};
+use node::config::{Config, Settings, Source, redact};
 
 // Returns what transfers free to the system, where the C library's allocator keeps it.
 #[global_allocator]
@@ -27,23 +29,32 @@ const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
     // What peers store is nobody else's business on this machine.
-    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
-    let args = args::Args::parse();
-    let prints = matches!(args.command, Some(args::Command::Config));
-    let settings = match args.settings() {
-        Ok(settings) => settings,
-        Err(faults) => {
-            for fault in faults {
-                complain(&fault);
-            }
+    rustix::process::umask(Mode::from_raw_mode(0o077));
+    let args = match args::Args::parse() {
+        Ok(args) => args,
+        Err(error) if error.use_stderr() => {
+            complain(error.to_string().trim_start_matches("error: ").trim_end());
+            return ExitCode::from(USAGE);
+        }
+        Err(help) => help.exit(),
+    };
+    let config = match args.config() {
+        Ok(config) => config,
+        Err(errors) => {
+            errors.iter().for_each(|error| complain(error));
             return ExitCode::from(USAGE);
         }
     };
-    if prints {
-        print(&describe(&settings));
-        return ExitCode::SUCCESS;
+    if args.prints_config() {
+        return print_config(&config);
     }
-    log_by(&settings);
+    log_by(&config.settings);
+    for warning in &config.warnings {
+        tracing::warn!("{warning}");
+    }
+    if let (Some(file), Some(Source::File)) = (args.file(), config.sources.get("join")) {
+        data_dir::warn_if_accessible(file, Mode::RWXO);
+    }
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(fault) => {
@@ -51,7 +62,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let outcome = runtime.block_on(run::run(settings));
+    let outcome = runtime.block_on(run::run(config));
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -85,10 +96,22 @@ fn log_by(settings: &Settings) {
     reason = "before the log exists, standard error is where people look"
 )]
 fn complain(fault: &str) {
-    eprintln!("shoald: {fault}");
+    eprintln!("shoald: {}", redact(fault));
 }
 
-#[expect(clippy::print_stdout, reason = "the settings are what was asked for")]
-fn print(text: &str) {
-    println!("{text}");
+fn print_config(config: &Config) -> ExitCode {
+    for warning in &config.warnings {
+        complain(&format!("warning: {warning}"));
+    }
+    // Without the ticket, the printed file would create a new cluster instead of joining one.
+    if config.settings.join.is_some() {
+        complain("warning: the output contains the join ticket; keep it private");
+    }
+    match writeln!(std::io::stdout(), "{}", config.describe()) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            complain(&format!("cannot write to standard output: {error}"));
+            ExitCode::FAILURE
+        }
+        Ok(()) | Err(_) => ExitCode::SUCCESS,
+    }
 }

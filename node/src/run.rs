@@ -1,12 +1,13 @@
 //! One life of the daemon, from a free data directory to a clean end.
 
+use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use node::api::http::{self, Api};
-use node::config::Settings;
+use node::api::http::{self, Api, ServerCertificate};
+use node::config::Config;
 use node::disk::RealDisk;
 use node::env::Disk;
 use node::env::real::RealEnv;
@@ -23,15 +24,14 @@ use protocol::metadata::DisplayName;
 use protocol::repair::{BudgetSettings, ScrubSettings};
 use protocol::transfer::SpreadRule;
 use protocol::{Fault, Kind, byte_count};
+use rustix::fs::Mode;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::data_dir::{DataDir, new_cluster_name};
-
-/// Connections to other peers, of any cluster.
-const CONNECTIONS_MAX: u32 = 512;
+use crate::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
+use crate::file_budget::FileBudget;
 
 /// Other clusters that are known at a time: some 2 KiB each.
 const CLUSTERS_MAX: usize = 10_000;
@@ -46,33 +46,49 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 ///
 /// # Errors
 /// Whatever keeps the daemon from starting, and a failed disk or a defect that ends it.
-pub(super) async fn run(settings: Settings) -> anyhow::Result<()> {
+pub(super) async fn run(config: Config) -> anyhow::Result<()> {
+    let Config { settings, tls, print_admin_token, sources, .. } = config;
+    let FileBudget { http: mut server_options, peer_connections, table_files } =
+        FileBudget::acquire();
+    if let Some(files) = &tls {
+        let certificate = ServerCertificate::watch(files.clone()).await;
+        server_options.certificate = Some(certificate.map_err(anyhow::Error::msg)?);
+        // Sharing a TLS key with a group is common practice.
+        warn_if_accessible(&files.key, Mode::RWXO);
+    }
     let data_dir = DataDir::take(&settings.data_dir)?;
     let key = data_dir.key()?;
     data_dir.check_place(settings.moved)?;
-    let listener = TcpListener::bind(settings.http).await.with_context(|| {
-        format!("cannot listen for HTTP on {}: choose another with --http", settings.http)
-    })?;
+    let listener = TcpListener::bind(settings.http)
+        .await
+        .with_context(|| format!("cannot listen for HTTP on {} (set by --http)", settings.http))?;
     // Where any port would do, the one that was taken.
     let http = listener.local_addr().context("the HTTP listener has no address")?;
-    let disk = RealDisk::open(data_dir.path())
-        .with_context(|| format!("cannot open what lies in {}", data_dir.path().display()))?;
+    let disk = RealDisk::open_with_file_limit(data_dir.path(), table_files)
+        .with_context(|| format!("cannot open the data directory {}", data_dir.path().display()))?;
     let capacity_bytes = match settings.capacity_bytes {
         Some(bytes) => bytes,
-        None => disk.space().await.context("cannot measure the disk")?.total_bytes / 10 * 9,
+        None => {
+            disk.space()
+                .await
+                .context("cannot read the size of the file system; set --capacity")?
+                .total_bytes
+                / 10
+                * 9
+        }
     };
     let net = RealNet::start(&NetSettings {
         key,
         listen: settings.listen.clone(),
         bootstrap: settings.bootstrap.clone(),
         mdns: settings.mdns,
-        connections_max: CONNECTIONS_MAX,
+        connections_max: u32::try_from(peer_connections)?,
         memory_bytes_max: usize::try_from(settings.cache_bytes)
             .map_or(usize::MAX, |cache_bytes| MEMORY_BYTES_MAX.saturating_add(cache_bytes)),
         guest_rate: settings.guest_rate,
         agent_version: concat!("shoal/", env!("CARGO_PKG_VERSION")).to_owned(),
     })
-    .context("cannot listen for peers")?;
+    .context("cannot listen for peers (set by --listen)")?;
 
     let failed = CancellationToken::new();
     let runtime = tokio::runtime::Handle::current();
@@ -87,6 +103,7 @@ pub(super) async fn run(settings: Settings) -> anyhow::Result<()> {
             grace_ms: u64::try_from(settings.grace.as_millis()).unwrap_or(u64::MAX),
         }),
     };
+    let is_member = matches!(entry, Entry::Stay);
     let founds = matches!(entry, Entry::Found(_));
     let index = Index::open(&data_dir.path().join("names"))
         .map_err(|fault| anyhow::anyhow!("{}", fault.detail))?;
@@ -139,21 +156,31 @@ pub(super) async fn run(settings: Settings) -> anyhow::Result<()> {
         private_metrics: settings.private_metrics,
     });
     let stop = CancellationToken::new();
-    let server = tokio::spawn(http::serve(listener, http::router(Arc::clone(&api)), stop.clone()));
+    let router = http::router(Arc::clone(&api));
+    let server = tokio::spawn(http::serve_with(listener, router, server_options, stop.clone()));
     info!(
         cluster = %node.cluster(),
         peer = %node.peers().view().own(),
         %http,
+        tls = tls.is_some(),
         capacity = %byte_count::format(capacity_bytes),
         used = %byte_count::format(node.usage().used_bytes),
         "daemon started"
     );
 
     if founds {
-        tell_founder(&data_dir.admin_token()?);
+        announce_admin_token(&data_dir, print_admin_token)?;
+    } else {
+        let unused =
+            ["cluster", "replicas", "grace"].into_iter().chain(is_member.then_some("zone"));
+        let unused: Vec<_> = unused.filter(|name| sources.contains_key(name)).collect();
+        if !unused.is_empty() {
+            let settings = unused.join(",");
+            info!(%settings, "ignoring initial settings; the values stored in the cluster apply");
+        }
     }
-    if !settings.http.ip().is_loopback() {
-        warn!(%http, "the API is not encrypted: who listens in on the way to it can read tokens; put a TLS proxy in front");
+    if tls.is_none() && !settings.http.ip().is_loopback() {
+        warn!(%http, "the API is not encrypted, so tokens can be read on the network; set --tls-cert and --tls-key, or use a TLS proxy");
     }
 
     let outcome = until_the_end(&node, &failed).await;
@@ -161,14 +188,14 @@ pub(super) async fn run(settings: Settings) -> anyhow::Result<()> {
     stop.cancel();
     let clean = async {
         if let Err(error) = server.await {
-            warn!(err = %error, "HTTP server ended badly");
+            warn!(err = %error, "HTTP server task failed");
         }
         node.stop().await;
         net.stop().await;
         disk.close().await;
     };
     if tokio::time::timeout(STOP_TIMEOUT, clean).await.is_err() {
-        warn!("the clean end took too long");
+        warn!("graceful shutdown timed out");
         // A disk that hangs may keep the process: to others it must be gone.
         tokio::time::timeout(STOP_TIMEOUT, net.stop()).await.ok();
     }
@@ -180,8 +207,10 @@ pub(super) async fn run(settings: Settings) -> anyhow::Result<()> {
 /// Returns at the first signal, or with the reason why this daemon cannot go on. After a signal, the next
 /// one ends the process at once.
 async fn until_the_end(node: &Node<RealEnv>, failed: &CancellationToken) -> anyhow::Result<()> {
-    let mut terminate = signal(SignalKind::terminate()).context("cannot wait for signals")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("cannot wait for signals")?;
+    let mut terminate =
+        signal(SignalKind::terminate()).context("cannot install signal handlers")?;
+    let mut interrupt =
+        signal(SignalKind::interrupt()).context("cannot install signal handlers")?;
     tokio::select! {
         biased; // a failure matters more than the wish to stop
         reason = node.failed() => bail!(told(&reason)),
@@ -189,7 +218,7 @@ async fn until_the_end(node: &Node<RealEnv>, failed: &CancellationToken) -> anyh
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
     }
-    info!("stopping: requests under way may end; a second signal stops at once");
+    info!("stopping after active requests finish; send a second signal to exit immediately");
     tokio::spawn(async move {
         tokio::select! {
             biased; // either will do
@@ -207,9 +236,10 @@ fn told(reason: &Fault) -> String {
     if *kind == Kind::Conflict {
         return detail.clone();
     }
-    format!(
-        "the disk failed: {detail}; nothing acknowledged was lost, but check the device before starting again"
-    )
+    if detail.contains("Too many open files") {
+        return format!("out of file descriptors: {detail}; raise the open file limit and restart");
+    }
+    format!("the disk failed: {detail}; check the device before restarting")
 }
 
 /// Returns a name that people gave.
@@ -217,14 +247,15 @@ fn named(text: &str) -> anyhow::Result<DisplayName> {
     DisplayName::new(text).map_err(|error| anyhow::anyhow!("{error}"))
 }
 
-/// Tells who founded a cluster how to be its administrator. Printed this once; the file stays.
-#[expect(
-    clippy::print_stdout,
-    reason = "a secret belongs on the terminal of who started this, not in the log"
-)]
-fn tell_founder(token: &str) {
-    println!(
-        "A new cluster was founded. Its administrator's token, which lies in the file admin-token too:"
-    );
-    println!("{token}");
+/// Tells the operator of a new cluster where the admin token is, and optionally prints it.
+fn announce_admin_token(data_dir: &DataDir, prints: bool) -> anyhow::Result<()> {
+    info!(path = %data_dir.path().join(ADMIN_TOKEN).display(), "admin token saved");
+    if prints {
+        let token = data_dir.admin_token()?;
+        let heading = "Created a new cluster. Admin token (also saved in the file admin-token):";
+        if let Err(error) = writeln!(std::io::stdout(), "{heading}\n{token}") {
+            warn!(err = %error, "cannot print the admin token");
+        }
+    }
+    Ok(())
 }

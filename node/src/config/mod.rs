@@ -1,11 +1,17 @@
-//! Settings of the daemon: file, then environment, then flags, each overriding the one before.
+//! Daemon configuration. Flags override environment variables, which override the file.
 //!
-//! The only place that reads the environment. Every fault of every layer is found before any is reported.
-//! Never: read again after the start.
+//! Settings are read once at startup, and all errors are reported together.
 
+mod describe;
 mod layers;
+mod log_filter;
+mod reader;
 mod settings;
+mod table;
 mod value;
 
+pub use describe::{describe, reference};
 pub use layers::{Layer, Source, environment, file};
-pub use settings::{KEYS, Key, Settings, describe};
+pub use reader::redact;
+pub use settings::{Config, Settings, TlsFiles};
+pub use table::{KEYS, Key, SETTINGS, SettingInfo};

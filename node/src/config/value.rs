@@ -1,111 +1,129 @@
-//! Values of settings: how each kind is read from a text or from TOML.
-//!
-//! Never: knows which setting it reads.
+//! Value types of settings. Common spellings are accepted, and ambiguous ones are refused.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use protocol::byte_count;
 use toml::Value;
 
-/// Returns a byte count: an integer, or a text such as `500GB` or `1.5 TiB`.
+/// Duration units in milliseconds, each with its canonical name first.
+const TIME_UNITS: [(&[&str], u64); 5] = [
+    (&["ms"], 1),
+    (&["s", "sec", "secs", "second", "seconds"], 1000),
+    (&["m", "min", "mins", "minute", "minutes"], 60_000),
+    (&["h", "hr", "hrs", "hour", "hours"], 3_600_000),
+    (&["d", "day", "days"], 86_400_000),
+];
+
+/// Returns a value as it would be typed in a flag.
+fn literal(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned())
+}
+
+/// Splits `10 min` into `10` and `min`.
+fn split_unit(text: &str) -> (&str, &str) {
+    let (amount, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    (amount.trim(), unit)
+}
+
+/// Parses a size: a number of bytes, or a string such as `500GB` or `1.5 TiB`.
 pub(super) fn bytes(value: &Value) -> Result<u64, String> {
-    let wrong =
-        || format!("{} is not a number of bytes (such as 1000000, 500GB or 2TiB)", shown(value));
-    match value {
-        Value::Integer(number) => u64::try_from(*number).map_err(|_| wrong()),
-        Value::String(text) => byte_count::parse(text).ok_or_else(wrong),
-        Value::Float(_)
-        | Value::Boolean(_)
-        | Value::Datetime(_)
-        | Value::Array(_)
-        | Value::Table(_) => Err(wrong()),
-    }
+    let text = literal(value);
+    let (amount, unit) = split_unit(&text);
+    // `Gb` often means gigabits, so only all-lowercase and all-uppercase spellings are corrected.
+    let is_spelling_of = |name: &&str| {
+        unit == name.to_lowercase()
+            || unit == name.to_uppercase()
+            || (unit.ends_with('i') && name.strip_suffix('B') == Some(unit))
+    };
+    let names = ["kB", "MB", "GB", "TB", "PB", "KiB", "MiB", "GiB", "TiB", "PiB"];
+    let unit = names.into_iter().find(is_spelling_of).unwrap_or(unit);
+    byte_count::parse(&format!("{amount}{unit}"))
+        .ok_or_else(|| format!("{} is not a size, such as 500GB or 1.5TiB", shown(value)))
 }
 
-/// Units of durations, in milliseconds.
-const TIME_UNITS: [(&str, u64); 5] =
-    [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-
-/// Returns a duration: a text such as `90s`, `30m` or `1h`.
+/// Parses a duration such as `90s` or `10 minutes`.
 pub(super) fn duration(value: &Value) -> Result<Duration, String> {
-    let wrong =
-        || format!("{} is not a duration (such as 500ms, 30s, 15m, 1h or 7d)", shown(value));
-    let text = text(value).map_err(|_| wrong())?;
-    let found = TIME_UNITS.iter().find_map(|(name, unit)| {
-        let number: u64 = text.strip_suffix(name)?.trim().parse().ok()?;
-        number.checked_mul(*unit)
-    });
-    found.map(Duration::from_millis).ok_or_else(wrong)
+    let text = literal(value);
+    let (amount, unit) = split_unit(&text);
+    let unit = TIME_UNITS.iter().find(|(names, _)| names.contains(&unit));
+    let millis = unit.and_then(|(_, millis)| amount.parse::<u64>().ok()?.checked_mul(*millis));
+    millis.map(Duration::from_millis).ok_or_else(|| {
+        let expected = "use a whole number and one unit, such as 30s, 90m, 1h or 7d";
+        format!("{} is not a duration; {expected}", shown(value))
+    })
 }
 
-/// Returns a duration as [`duration`] reads it, in the largest unit that loses nothing.
+/// Formats a duration for [`duration`], in the largest exact unit.
 pub(super) fn format_duration(duration: Duration) -> String {
     let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let fits = TIME_UNITS.iter().rev().find(|(_, unit)| millis.is_multiple_of(*unit));
-    fits.map_or_else(|| format!("{millis}ms"), |(name, unit)| format!("{}{name}", millis / unit))
+    let exact = TIME_UNITS.iter().rev().find(|(_, unit)| millis.is_multiple_of(*unit));
+    let (names, unit) = exact.unwrap_or(&TIME_UNITS[0]);
+    format!("{}{}", millis / unit, names[0])
 }
 
-/// Returns a text.
+/// Parses a string.
 pub(super) fn text(value: &Value) -> Result<String, String> {
-    match value {
-        Value::String(text) => Ok(text.clone()),
-        Value::Integer(_)
-        | Value::Float(_)
-        | Value::Boolean(_)
-        | Value::Datetime(_)
-        | Value::Array(_)
-        | Value::Table(_) => Err(format!("{} is not a text", shown(value))),
+    match value.as_str() {
+        Some(text) if text.contains(char::REPLACEMENT_CHARACTER) => {
+            Err("the value is not valid UTF-8".to_owned())
+        }
+        Some(text) => Ok(text.to_owned()),
+        None => Err(format!("expected a quoted string, found {}", value.type_str())),
     }
 }
 
-/// Returns a list of texts; a text alone is a list at commas.
+/// Parses a path. Shell syntax that no shell has processed is refused unless such a path exists,
+/// because a misread `data-dir` would create a new, empty cluster.
+pub(super) fn path(value: &Value) -> Result<PathBuf, String> {
+    let text = text(value)?;
+    let path = PathBuf::from(&text);
+    if path.exists() {
+        Ok(path)
+    } else if text.is_empty() {
+        Err("the path is empty; use . for the working directory".to_owned())
+    } else if text.contains("-----BEGIN") {
+        Err("expected the path of a PEM file, not its contents".to_owned())
+    } else if text.starts_with(['~', '$']) || text.contains("/$") || text.contains("${") {
+        Err(format!("~ and variables are not expanded in {text:?}; write the full path"))
+    } else if text.trim() != text || text.starts_with(['"', '\'']) {
+        Err(format!("remove the extra quotes or whitespace around {text:?}"))
+    } else {
+        Ok(path)
+    }
+}
+
+/// Parses a list: an array, comma-separated strings, or both.
 pub(super) fn texts(value: &Value) -> Result<Vec<String>, String> {
-    match value {
-        Value::Array(entries) => entries.iter().map(text).collect(),
-        Value::String(list) => Ok(list
-            .split(',')
-            .map(str::trim)
-            .filter(|entry| !entry.is_empty())
-            .map(ToOwned::to_owned)
-            .collect()),
-        Value::Integer(_)
-        | Value::Float(_)
-        | Value::Boolean(_)
-        | Value::Datetime(_)
-        | Value::Table(_) => Err(format!("{} is not a list of texts", shown(value))),
+    let Some(entries) = value.as_array() else {
+        let list = text(value)?;
+        let items = list.split(',').map(str::trim).filter(|item| !item.is_empty());
+        return Ok(items.map(ToOwned::to_owned).collect());
+    };
+    let lists = entries.iter().map(texts).collect::<Result<Vec<_>, _>>()?;
+    // `--allow-clusters "$UNSET"` must not mean "allow all".
+    if lists.iter().any(Vec::is_empty) {
+        return Err("the list has an empty entry".to_owned());
     }
+    Ok(lists.concat())
 }
 
-/// Returns a whole number.
+/// Parses a non-negative integer.
 pub(super) fn number(value: &Value) -> Result<u64, String> {
-    let wrong = || format!("{} is not a whole number", shown(value));
-    match value {
-        Value::Integer(number) => u64::try_from(*number).map_err(|_| wrong()),
-        Value::String(text) => text.trim().parse().map_err(|_| wrong()),
-        Value::Float(_)
-        | Value::Boolean(_)
-        | Value::Datetime(_)
-        | Value::Array(_)
-        | Value::Table(_) => Err(wrong()),
-    }
+    literal(value).parse().map_err(|_| format!("{} is not a non-negative integer", shown(value)))
 }
 
-/// Returns true or false.
+/// Parses a boolean.
 pub(super) fn boolean(value: &Value) -> Result<bool, String> {
-    let wrong = || format!("{} is neither true nor false", shown(value));
-    match value {
-        Value::Boolean(boolean) => Ok(*boolean),
-        Value::String(text) => text.trim().parse().map_err(|_| wrong()),
-        Value::Integer(_)
-        | Value::Float(_)
-        | Value::Datetime(_)
-        | Value::Array(_)
-        | Value::Table(_) => Err(wrong()),
+    match literal(value).to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Ok(true),
+        "false" | "no" | "off" | "0" => Ok(false),
+        _ => Err(format!("{} is not a boolean; use true or false", shown(value))),
     }
 }
 
-/// Returns a value as it is quoted in a message: short, on one line.
-fn shown(value: &Value) -> String {
+/// Quotes a value for an error message: short, and on one line.
+pub(super) fn shown(value: &Value) -> String {
     let line: String = value.to_string().chars().take(60).collect();
     line.replace('\n', " ")
 }

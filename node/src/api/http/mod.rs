@@ -41,7 +41,7 @@ use auth::Caller;
 use params::Params;
 use problem::Failure;
 
-pub use server::serve;
+pub use server::{ServerCertificate, ServerOptions, serve, serve_with};
 
 /// Rows of one page of any listing, and as many unless asked for fewer.
 const PAGE_MAX: usize = 1000;

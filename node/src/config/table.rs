@@ -1,0 +1,202 @@
+//! The table of settings, from which the flags, `shoald config` and the reference page are generated.
+
+/// The name and documentation of a setting.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct SettingInfo {
+    /// The key in the configuration file, and the name of the flag.
+    pub name: &'static str,
+    /// The placeholder for its value, such as `BYTES`.
+    pub value_name: &'static str,
+    /// A one-sentence summary, any details, and `Default: ...`.
+    pub help: &'static str,
+}
+
+impl SettingInfo {
+    /// Returns the name of its environment variable.
+    #[must_use]
+    pub fn variable(&self) -> String {
+        format!("SHOAL_{}", self.name.to_uppercase().replace('-', "_"))
+    }
+
+    /// Returns the first sentence of its help.
+    #[must_use]
+    pub fn summary(&self) -> &'static str {
+        self.help.split_once(". ").map_or(self.help, |(summary, _)| summary)
+    }
+
+    /// Whether it takes several values.
+    #[must_use]
+    pub fn is_list(&self) -> bool {
+        matches!(self.value_name, "ID" | "MULTIADDR")
+    }
+}
+
+/// Every setting, in display order. Append new ones: [`KEYS`] is a prefix of this table.
+pub const SETTINGS: &[SettingInfo] = &[
+    SettingInfo {
+        name: "data-dir",
+        value_name: "DIR",
+        help: "Directory for this peer's data and identity. Default: `$XDG_DATA_HOME/shoal` or `~/.local/share/shoal`.",
+    },
+    SettingInfo {
+        name: "cluster",
+        value_name: "NAME",
+        help: "Name of a new cluster. Applies only when this peer creates the cluster. Default: a random name.",
+    },
+    SettingInfo {
+        name: "join",
+        value_name: "TICKET",
+        help: "Join a cluster with a ticket from `shoal cluster invite`. Ignored once the peer is a member. Without a ticket, an empty data directory creates a new cluster. Default: none.",
+    },
+    SettingInfo {
+        name: "name",
+        value_name: "NAME",
+        help: "Display name of this peer. Default: the host name.",
+    },
+    SettingInfo {
+        name: "zone",
+        value_name: "NAME",
+        help: "Failure domain, such as a rack or site. Replicas are spread across zones. Applies when the peer creates or joins a cluster; change it later with `shoal cluster set PEER --zone`. Default: none.",
+    },
+    SettingInfo {
+        name: "capacity",
+        value_name: "BYTES",
+        help: "Maximum size of stored blocks, such as 500GB. With 0, the peer is a gateway that stores no blocks. The value at join time also sets the peer's share of the data; change that with `shoal cluster set PEER --capacity`. Default: 90% of the file system.",
+    },
+    SettingInfo {
+        name: "cache",
+        value_name: "BYTES",
+        help: "Memory for the block read cache, such as 512MiB. 0 disables the cache. Default: 32MiB.",
+    },
+    SettingInfo {
+        name: "replicas",
+        value_name: "N",
+        help: "Replication factor, from 1 to 8. Applies only when this peer creates the cluster. Default: 3.",
+    },
+    SettingInfo {
+        name: "grace",
+        value_name: "TIME",
+        help: "How long deleted data can be restored before its space is reclaimed. Applies only when this peer creates the cluster. Default: 1h.",
+    },
+    SettingInfo {
+        name: "away",
+        value_name: "TIME",
+        help: "How long a peer may be offline before its blocks are replicated elsewhere. At least 1s. Allow enough time for a restart, and use the same value on all peers. Default: 10m.",
+    },
+    SettingInfo {
+        name: "scrub-within",
+        value_name: "TIME",
+        help: "Target time for verifying all stored blocks once. At least 1s. Scrubbing reads at most 16 MiB/s and slows down under client load. Default: 30d.",
+    },
+    SettingInfo {
+        name: "repair-rate",
+        value_name: "BYTES",
+        help: "Maximum bytes per second that this peer copies for repair and rebalancing. Repair slows down under client load. Transfers started by other peers do not count. Default: 512MiB.",
+    },
+    SettingInfo {
+        name: "steal",
+        value_name: "BOOL",
+        help: "Take background jobs from busy peers when idle. Default: true.",
+    },
+    SettingInfo {
+        name: "federate",
+        value_name: "BOOL",
+        help: "Exchange catalogs of public objects with other clusters. Default: true.",
+    },
+    SettingInfo {
+        name: "catalog-quota",
+        value_name: "N",
+        help: "Maximum catalog entries stored for one remote cluster. An entry takes about 400 bytes. Larger catalogs are not copied. Default: 200000.",
+    },
+    SettingInfo {
+        name: "catalogs-quota",
+        value_name: "N",
+        help: "Maximum catalog entries stored for all remote clusters together. Default: 2000000.",
+    },
+    SettingInfo {
+        name: "allow-clusters",
+        value_name: "ID",
+        help: "Store catalogs only from these clusters. An empty list allows all. This does not restrict who can read public objects. Default: all clusters.",
+    },
+    SettingInfo {
+        name: "block-clusters",
+        value_name: "ID",
+        help: "Do not store catalogs from these clusters. They can still read public objects. Default: none.",
+    },
+    SettingInfo {
+        name: "guest-rate",
+        value_name: "BYTES",
+        help: "Maximum bytes per second of public content served to other clusters. One remote peer may use half of it. Default: 32MiB.",
+    },
+    SettingInfo {
+        name: "listen",
+        value_name: "MULTIADDR",
+        help: "Addresses to listen on for peer connections. Default: TCP and QUIC port 4779 on all interfaces.",
+    },
+    SettingInfo {
+        name: "bootstrap",
+        value_name: "MULTIADDR",
+        help: "Addresses of peers to contact for discovery. Needed only once, because discovered addresses are saved. Default: none.",
+    },
+    SettingInfo {
+        name: "mdns",
+        value_name: "BOOL",
+        help: "Discover peers on the local network with multicast DNS. Default: true, unless listening only on loopback.",
+    },
+    SettingInfo {
+        name: "http",
+        value_name: "ADDR",
+        help: "IP address and port of the HTTP API. Default: 127.0.0.1:4780.",
+    },
+    SettingInfo {
+        name: "private-metrics",
+        value_name: "BOOL",
+        help: "Require a token for /metrics, /healthz and /readyz. Default: false.",
+    },
+    SettingInfo {
+        name: "log",
+        value_name: "FILTER",
+        help: "Log level: error, warn, info, debug, trace or off. Set levels per module with a filter such as `info,node::net=debug`. Default: info.",
+    },
+    SettingInfo {
+        name: "log-format",
+        value_name: "FORMAT",
+        help: "Log format: text or json. Default: text.",
+    },
+    SettingInfo {
+        name: "tls-cert",
+        value_name: "FILE",
+        help: "Serve HTTPS with this PEM certificate chain. Requires `tls-key`. The server certificate comes first in the file. Renewed files are picked up without a restart. Default: none (plain HTTP).",
+    },
+    SettingInfo {
+        name: "tls-key",
+        value_name: "FILE",
+        help: "Unencrypted PEM private key for `tls-cert`. Default: none.",
+    },
+    SettingInfo {
+        name: "print-admin-token",
+        value_name: "BOOL",
+        help: "Print the admin token to standard output when creating a cluster. Set this to false under a service manager, which logs the output. The token is always saved as `admin-token` in the data directory. Default: true.",
+    },
+];
+
+/// The name and help of a setting in [`KEYS`].
+#[derive(Clone, Copy, Debug)]
+pub struct Key {
+    /// See [`SettingInfo::name`].
+    pub name: &'static str,
+    /// See [`SettingInfo::help`].
+    pub help: &'static str,
+}
+
+/// The settings that [`Settings`](super::Settings) holds. [`SETTINGS`] lists all of them.
+pub const KEYS: [Key; 26] = {
+    let mut keys = [Key { name: "", help: "" }; 26];
+    let mut index = 0;
+    while index < keys.len() {
+        keys[index] = Key { name: SETTINGS[index].name, help: SETTINGS[index].help };
+        index += 1;
+    }
+    keys
+};

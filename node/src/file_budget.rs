@@ -1,0 +1,60 @@
+//! Divides the process's file descriptors so that connections cannot starve storage.
+
+use node::api::http::ServerOptions;
+use node::disk::TABLE_FILES_MAX;
+use protocol::limits::STORE_FILES_OPEN_MAX;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tracing::{debug, warn};
+
+/// Connections to peers of any cluster.
+const PEER_CONNECTIONS_MAX: usize = 512;
+
+/// Descriptors that do not scale with the limit: segment files, 128 pending peer connections, and
+/// 64 for listeners, write-ahead logs, compactions and search indexes.
+const FIXED: usize = STORE_FILES_OPEN_MAX + 128 + 64;
+
+/// How many file descriptors each subsystem may hold.
+#[derive(Debug)]
+pub(super) struct FileBudget {
+    pub(super) http: ServerOptions,
+    pub(super) peer_connections: usize,
+    /// For each of the two databases.
+    pub(super) table_files: usize,
+}
+
+impl FileBudget {
+    /// Raises the soft limit to the hard limit and returns budgets that fit within it.
+    pub(super) fn acquire() -> Self {
+        let limit = raise_limit();
+        let mut http = ServerOptions::default();
+        let wanted =
+            http.connections_max + http.rejections_max + PEER_CONNECTIONS_MAX + 2 * TABLE_FILES_MAX;
+        // A very low limit cannot cover the worst case of `FIXED`, but a small peer still works.
+        let available = limit.saturating_sub(FIXED).max(limit / 4).min(wanted);
+        let share = |full: usize| (full * available / wanted).max(1);
+        http.connections_max = share(http.connections_max);
+        http.rejections_max = share(http.rejections_max);
+        let peer_connections = share(PEER_CONNECTIONS_MAX);
+        if available < wanted {
+            warn!(
+                limit,
+                needed = FIXED + wanted,
+                http_connections = http.connections_max,
+                peer_connections,
+                "the open file limit is low, so connection limits were reduced; \
+                 raise it with ulimit -n or LimitNOFILE"
+            );
+        }
+        Self { http, peer_connections, table_files: share(TABLE_FILES_MAX) }
+    }
+}
+
+/// Returns the soft limit after trying to raise it.
+fn raise_limit() -> usize {
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        debug!(err = %error, "cannot raise the open file limit");
+    }
+    let limit = getrlimit(Resource::Nofile).current;
+    limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
+}

@@ -1,0 +1,9 @@
+//! Tests of the `shoald` process as an operator runs it.
+#![cfg(test)]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
+
+mod file_limit;
+mod process;
+mod secrets;
+mod settings;
+mod tls;
