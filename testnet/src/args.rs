@@ -103,6 +103,9 @@ struct Up {
     /// Bootstrap each node from the previous node instead of the first.
     #[arg(long)]
     chain: bool,
+    /// Serve HTTPS with a throwaway CA, whose path is `ca_cert` in testnet.json.
+    #[arg(long)]
+    tls: bool,
     /// Extra flags for every daemon, after `--`.
     #[arg(last = true)]
     flags: Vec<String>,
@@ -139,7 +142,11 @@ impl Args {
                     cables: false,
                     lined: None,
                 };
-                let net = runtime.block_on(Testnet::up(&up.folder.dir, &options))?;
+                let net = if up.tls {
+                    runtime.block_on(Testnet::up_with_tls(&up.folder.dir, &options))?
+                } else {
+                    runtime.block_on(Testnet::up(&up.folder.dir, &options))?
+                };
                 runtime.block_on(status(&net));
             }
             Command::Kill(one) => Testnet::load(&one.folder.dir)?.kill(&one.node)?,
@@ -184,6 +191,9 @@ impl Args {
 }
 
 async fn status(net: &Testnet) {
+    if let Some(path) = net.ca_cert() {
+        println!("CA certificate: {}", path.display());
+    }
     for cluster in &net.state().clusters {
         println!("cluster {} ({})", cluster.name, cluster.id);
         for node in &cluster.nodes {

@@ -20,6 +20,7 @@ mod full;
 mod heal;
 mod histories;
 mod hostile;
+mod https;
 mod joins;
 mod leader;
 mod letters;

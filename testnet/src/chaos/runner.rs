@@ -178,6 +178,11 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| settings::run(ctx).boxed_local(),
     },
     Scenario {
+        name: "https",
+        shows: "the CLI uploads and downloads over HTTPS, and rejects an untrusted certificate",
+        run: |ctx| super::https::run(ctx).boxed_local(),
+    },
+    Scenario {
         name: "winners",
         shows: "exactly one conditional writer wins a race for a key, and all peers return its content",
         run: |ctx| winners::run(ctx).boxed_local(),

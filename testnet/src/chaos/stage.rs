@@ -91,6 +91,13 @@ impl Ctx {
         Ok(self.stage_of(net, self.folder()?))
     }
 
+    /// Like [`Self::stage`], with every node serving HTTPS.
+    pub(super) async fn tls_stage(&self, options: &UpOptions) -> anyhow::Result<Stage> {
+        let dir = self.folder()?;
+        let net = Testnet::up_with_tls(&dir.path().join("net"), options).await?;
+        Ok(self.stage_of(net, dir))
+    }
+
     fn stage_of(&self, net: Testnet, dir: TempDir) -> Stage {
         Stage { net: Some(net), dir, record: Arc::clone(&self.record) }
     }

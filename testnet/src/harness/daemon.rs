@@ -64,6 +64,8 @@ pub(super) fn start(node: &NodeState, flags: &[String]) -> anyhow::Result<u32> {
             command.env_remove(name);
         }
     }
+    // Standard output goes to the log, and failing tests print the log.
+    command.env("SHOAL_PRINT_ADMIN_TOKEN", "false");
     let child = command.spawn().context("cannot start shoald")?;
     Ok(child.id())
 }

@@ -10,6 +10,7 @@ mod line;
 mod net;
 mod ports;
 mod state;
+mod tls;
 pub mod tokens;
 
 pub use connections::Connection;

@@ -15,7 +15,7 @@ use super::connections::{self, Connection};
 use super::daemon;
 use super::ports::Ports;
 use super::state::{NodeState, State};
-use super::tokens;
+use super::{tls, tokens};
 
 /// How many nodes of one network there may be: as many as one machine can run.
 const NODES_MAX: usize = 200;
@@ -71,8 +71,14 @@ pub struct Testnet {
     _lock: File,
 }
 
-fn client() -> anyhow::Result<reqwest::Client> {
-    reqwest::Client::builder()
+fn client(dir: &Path) -> anyhow::Result<reqwest::Client> {
+    let mut builder = reqwest::Client::builder();
+    if let Some(path) = tls::ca_cert(dir) {
+        let pem =
+            std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        builder = builder.add_root_certificate(reqwest::Certificate::from_pem(&pem)?);
+    }
+    builder
         .connect_timeout(Duration::from_secs(2))
         .timeout(Duration::from_secs(10))
         .no_proxy()
@@ -87,14 +93,26 @@ impl Testnet {
     /// # Errors
     /// The folder holds a network, a port is taken, or a daemon dies: with the end of its log.
     pub async fn up(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
-        let net = Self::start(dir, options).await?;
-        match net.wait_until_complete().await {
-            Ok(()) => Ok(net),
-            Err(fault) => {
-                net.clear();
-                Err(fault)
-            }
-        }
+        Self::start(dir, options).await?.complete().await
+    }
+
+    /// Like [`Self::up`], with every node serving HTTPS on loopback. See [`Self::ca_cert`].
+    ///
+    /// # Errors
+    /// As [`Self::up`].
+    pub async fn up_with_tls(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
+        Self::create(dir, options, true).await?.complete().await
+    }
+
+    /// Returns the CA certificate that clients must trust, if the nodes serve HTTPS.
+    #[must_use]
+    pub fn ca_cert(&self) -> Option<PathBuf> {
+        tls::ca_cert(&self.dir)
+    }
+
+    async fn complete(self) -> anyhow::Result<Self> {
+        self.wait_until_complete().await.inspect_err(|_| self.clear())?;
+        Ok(self)
     }
 
     /// The same, but returns when every node is ready, whoever it knows by then.
@@ -102,6 +120,10 @@ impl Testnet {
     /// # Errors
     /// As [`Self::up`].
     pub async fn start(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
+        Self::create(dir, options, false).await
+    }
+
+    async fn create(dir: &Path, options: &UpOptions, uses_tls: bool) -> anyhow::Result<Self> {
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let dir = dir.canonicalize()?;
         let lock = State::lock(&dir)?;
@@ -112,7 +134,10 @@ impl Testnet {
         let nodes =
             options.nodes.first().map_or(0, |nodes| u8::try_from(*nodes).unwrap_or(u8::MAX));
         let cables = if options.cables { Some(Cables::new(nodes, options.lined)?) } else { None };
-        let mut net = Self { dir, state, client: client()?, cables, _lock: lock };
+        if uses_tls {
+            tls::create(&dir).context("cannot create TLS certificates")?;
+        }
+        let mut net = Self { client: client(&dir)?, dir, state, cables, _lock: lock };
         match net.start_all(options).await {
             Ok(()) => Ok(net),
             Err(fault) => {
@@ -138,7 +163,13 @@ impl Testnet {
         let lock = State::lock(dir)?;
         let state = State::load(dir)?;
         state.clusters.iter().for_each(tokens::remember);
-        Ok(Self { dir: dir.canonicalize()?, state, client: client()?, cables: None, _lock: lock })
+        Ok(Self {
+            dir: dir.canonicalize()?,
+            state,
+            client: client(dir)?,
+            cables: None,
+            _lock: lock,
+        })
     }
 
     /// Returns what the network consists of.
@@ -462,6 +493,7 @@ impl Testnet {
             missing_is_fine(std::fs::remove_dir_all(&node.data_dir))?;
             missing_is_fine(std::fs::remove_file(&node.log))?;
         }
+        missing_is_fine(std::fs::remove_dir_all(self.dir.join(tls::DIRECTORY)))?;
         missing_is_fine(State::remove(&self.dir))?;
         // The folder was there before, perhaps with other things in it.
         drop(std::fs::remove_dir(&self.dir));

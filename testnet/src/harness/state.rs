@@ -1,12 +1,15 @@
 //! `testnet.json`: what a local network consists of. Its shape is a contract with other programs.
 
 use std::fs::{File, OpenOptions};
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 
 use super::cables::Cable;
+use super::tls;
 
 /// The file's name in the folder of a network.
 const FILE: &str = "testnet.json";
@@ -73,6 +76,16 @@ pub struct NodeState {
     pub former_ids: Vec<String>,
 }
 
+/// The contents of `testnet.json`.
+#[derive(Serialize)]
+struct Document<'a> {
+    #[serde(flatten)]
+    state: &'a State,
+    /// The CA certificate that clients must trust, if the nodes serve HTTPS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ca_cert: Option<PathBuf>,
+}
+
 impl State {
     /// Returns the network in a folder.
     ///
@@ -92,7 +105,11 @@ impl State {
     /// The folder cannot be written.
     pub fn save(&self, dir: &Path) -> anyhow::Result<()> {
         let beside = dir.join("testnet.json.new");
-        std::fs::write(&beside, serde_json::to_string_pretty(self)?)?;
+        let document = Document { state: self, ca_cert: tls::ca_cert(dir) };
+        // The file contains admin tokens.
+        let mut file =
+            File::options().write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
+        file.write_all(&serde_json::to_vec_pretty(&document)?)?;
         std::fs::rename(&beside, dir.join(FILE))
             .with_context(|| format!("cannot write {}", dir.join(FILE).display()))
     }

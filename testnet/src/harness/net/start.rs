@@ -11,7 +11,7 @@ use super::super::cables::{Cables, HTTP_PORT, PEER_PORT};
 use super::super::daemon;
 use super::super::ports::Ports;
 use super::super::state::{ClusterState, NodeState};
-use super::super::tokens;
+use super::super::{tls, tokens};
 use super::{NODES_MAX, Testnet, UpOptions};
 
 impl Testnet {
@@ -123,6 +123,12 @@ impl Testnet {
         if let Some(address) = bootstrap {
             all.extend(["--bootstrap".to_owned(), address.to_owned()]);
         }
+        let scheme = if self.ca_cert().is_some() {
+            all.extend(tls::flags(&self.dir));
+            "https"
+        } else {
+            "http"
+        };
         all.extend(flags.iter().cloned());
         let [tcp, _] = listen;
         Ok(NodeState {
@@ -130,7 +136,7 @@ impl Testnet {
             name,
             pid: 0,
             peer_id: String::new(),
-            http: format!("http://{http}"),
+            http: format!("{scheme}://{http}"),
             s3: None,
             addrs: vec![tcp],
             data_dir,
