@@ -169,8 +169,17 @@ impl FromStr for Cid {
         if text.len() > TEXT_CHARS_MAX {
             return Err(malformed());
         }
-        let general = cid::Cid::try_from(text).map_err(|_| malformed())?;
-        Self::from_general(&general)
+        // The library's own text parser ignores bytes after the hash.
+        let encoded = text.split_once("/ipfs/").map_or(text, |(_, encoded)| encoded);
+        let bytes = if cid::Version::is_v0_str(encoded) {
+            cid::multibase::Base::Base58Btc.decode(encoded)
+        } else {
+            cid::multibase::decode(encoded).map(|(_, bytes)| bytes)
+        };
+        Self::from_bytes(&bytes.map_err(|_| malformed())?).map_err(|error| match error {
+            CidError::Malformed { .. } => malformed(),
+            CidError::Unsupported { .. } => error,
+        })
     }
 }
 
@@ -187,6 +196,18 @@ mod tests {
         assert_eq!(EMPTY.parse(), Ok(cid));
         assert_eq!(Cid::from_bytes(&cid.to_bytes()), Ok(cid));
         assert!(cid.matches(b"") && !cid.matches(b"x"));
+    }
+
+    #[test]
+    fn text_with_trailing_bytes_is_rejected_in_every_base() {
+        use cid::multibase::{Base, encode};
+        let cid = Cid::of(Codec::Raw, b"");
+        for base in [Base::Base32Lower, Base::Base58Btc, Base::Base16Lower, Base::Base64Url] {
+            assert_eq!(encode(base, cid.to_bytes()).parse(), Ok(cid));
+            let text = encode(base, [&cid.to_bytes()[..], &[0]].concat());
+            assert_eq!(text.parse::<Cid>(), Err(CidError::Malformed { text: text.clone() }));
+        }
+        assert_eq!(format!("/ipfs/{EMPTY}").parse(), Ok(cid));
     }
 
     #[test]

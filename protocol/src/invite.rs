@@ -99,9 +99,10 @@ impl Ticket {
         if check(bytes) != found {
             return Err(TicketError::Damaged);
         }
-        let TicketBytes { cluster, expires_millis, secret, addresses } =
-            postcard::from_bytes(bytes).map_err(|_| TicketError::Damaged)?;
-        let fits = (1..=TICKET_ADDRESSES_MAX).contains(&addresses.len())
+        let (TicketBytes { cluster, expires_millis, secret, addresses }, trailing) =
+            postcard::take_from_bytes(bytes).map_err(|_| TicketError::Damaged)?;
+        let fits = trailing.is_empty()
+            && (1..=TICKET_ADDRESSES_MAX).contains(&addresses.len())
             && addresses.iter().all(|at| is_address(at));
         if !fits {
             return Err(TicketError::Damaged);
@@ -286,6 +287,16 @@ mod tests {
         let text = ticket().to_text();
         assert!(text.bytes().all(|byte| byte.is_ascii_alphanumeric()), "{text}");
         assert_eq!(Ticket::from_text(&format!("  {text}\n")), Ok(ticket()));
+    }
+
+    #[test]
+    fn a_ticket_with_trailing_bytes_is_rejected_despite_a_valid_checksum() {
+        let mut bytes = bs58::decode(&ticket().to_text()["shoal1".len()..]).into_vec().unwrap();
+        bytes.truncate(bytes.len() - super::CHECK_BYTES);
+        bytes.push(0);
+        bytes.extend(super::check(&bytes));
+        let text = format!("shoal1{}", bs58::encode(bytes).into_string());
+        assert_eq!(Ticket::from_text(&text), Err(TicketError::Damaged));
     }
 
     #[test]
