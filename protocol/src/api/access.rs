@@ -80,3 +80,18 @@ pub struct Tokens {
     #[serde(default)]
     pub next: Option<String>,
 }
+
+/// Body of `POST session`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CreateSession {
+    /// The API token to sign in with.
+    pub token: String,
+}
+
+/// Response to `GET session`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Session {
+    /// The signed-in user; null if there is none.
+    pub user: Option<User>,
+}

@@ -19,7 +19,7 @@ pub struct Cluster {
 }
 
 /// One peer of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Peer {
     /// Its id.
     pub peer_id: String,
@@ -40,6 +40,20 @@ pub struct Peer {
     pub drained: bool,
     /// Multiaddresses, its id included.
     pub addrs: Vec<String>,
+}
+
+impl Peer {
+    /// Returns whether the peer is alive or draining.
+    #[must_use]
+    pub fn is_online(&self) -> bool {
+        matches!(self.state.as_str(), "alive" | "draining")
+    }
+
+    /// Returns whether the peer is a Raft voter.
+    #[must_use]
+    pub fn is_voter(&self) -> bool {
+        self.raft == "voter"
+    }
 }
 
 /// What changes about a peer: body of `PATCH cluster/peers/{id}`. What is absent stays.

@@ -74,3 +74,12 @@ pub struct Lock {
     /// How many wait.
     pub waiting: u64,
 }
+
+/// A page of held locks. Response to `GET locks`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Locks {
+    /// Locks, sorted by name.
+    pub locks: Vec<Lock>,
+    /// Value of `after` for the next page; null on the last page.
+    pub next: Option<String>,
+}

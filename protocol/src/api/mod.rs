@@ -6,11 +6,14 @@
 mod access;
 mod catalog;
 mod cluster;
+mod digest;
+mod health;
 mod lock;
 mod object;
 mod queue;
 mod range;
 mod search;
+mod status;
 
 use core::time::Duration;
 
@@ -20,10 +23,14 @@ use utoipa::ToSchema;
 use crate::error::{Fault, Kind};
 
 pub use crate::repair::{RepairStatus, ScrubProgress};
-pub use access::{CreateToken, CreateUser, Secret, Token, Tokens, User, Users};
+pub use access::{
+    CreateSession, CreateToken, CreateUser, Secret, Session, Token, Tokens, User, Users,
+};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
-pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState};
+pub use digest::{DigestAlgorithm, DigestError, parse_digests};
+pub use health::{Health, HealthState, quorum_error};
+pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
 pub use object::{
     Bucket, Buckets, Deleted, Listing, Object, ObjectOp, SetBucket, SetContent, Source,
     UploadBegun, Versions,
@@ -31,6 +38,7 @@ pub use object::{
 pub use queue::{DeadLetter, Moved, Queue};
 pub use range::{Asked, Part};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
+pub use status::{PeerStats, PeerStatus, Status};
 
 /// An error, as a problem document (RFC 9457).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -17,6 +17,19 @@ pub fn lock(source: &dyn Source, name: &LockName) -> Result<Option<Lock>, Source
     Ok(table::get(source, &keys::lock(name))?)
 }
 
+/// Returns a page of held locks, sorted by name.
+///
+/// # Errors
+/// [`SourceError`] when the state cannot be read.
+pub fn locks(
+    source: &dyn Source,
+    after: Option<&LockName>,
+    limit: usize,
+) -> Result<Vec<Lock>, SourceError> {
+    let from = after.map(|after| keys::next(keys::lock(after)));
+    Ok(table::values(source, &[keys::table::LOCK], from.as_deref(), page(limit))?)
+}
+
 /// Returns who waits for a lock, the next one first: at most [`LOCK_WAITERS_MAX`].
 ///
 /// # Errors

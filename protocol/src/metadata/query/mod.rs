@@ -20,7 +20,7 @@ pub use cluster::{
     topologies, topology, totals,
 };
 pub use list::{ListQuery, Listing, list};
-pub use lock::{leases, lock, lock_waiters};
+pub use lock::{leases, lock, lock_waiters, locks};
 pub use object::{
     bucket, buckets, is_public, object, owned, pin, pins, pins_of, public_roots, published,
     version, versions,

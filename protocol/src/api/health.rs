@@ -1,0 +1,249 @@
+//! Cluster health: what works now, and how many more peers can fail.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Peer, RepairStatus};
+use crate::topology::ReplicaCount;
+
+/// Peer names listed in one sentence.
+const NAMES_MAX: usize = 5;
+
+/// Overall state of a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum HealthState {
+    /// All peers are online and no block is known to be under-replicated.
+    #[default]
+    Healthy,
+    /// Requests are served, but peers are offline or blocks are under-replicated.
+    Degraded,
+    /// There is no quorum, or too few peers are online to accept writes.
+    Unavailable,
+}
+
+/// Health of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Health {
+    /// Overall state.
+    pub state: HealthState,
+    /// The state in one sentence, for display.
+    pub summary: String,
+    /// Whether a majority of the voters is reachable and has a leader.
+    pub quorum: bool,
+    /// Number of Raft voters.
+    pub voters: u64,
+    /// Voters that are online.
+    pub voters_online: u64,
+    /// Number of members.
+    pub peers: u64,
+    /// Members that are online.
+    pub peers_online: u64,
+    /// How many more peers can fail at once, in the worst case, with reads and writes still served.
+    pub failures_tolerated: u64,
+}
+
+impl Health {
+    /// Assesses a cluster that keeps `copies` replicas of each block. `has_leader` says whether a
+    /// leader backed by a majority has responded recently.
+    ///
+    /// The failure tolerance is a lower bound: an offline peer counts as a missing replica until it
+    /// returns or is removed, even if repair has replaced its blocks.
+    #[must_use]
+    pub fn assess(
+        peers: &[Peer],
+        has_leader: bool,
+        copies: ReplicaCount,
+        repair: &RepairStatus,
+    ) -> Self {
+        let voters = count(peers, Peer::is_voter);
+        let voters_online = count(peers, |peer| peer.is_voter() && peer.is_online());
+        let writable = count(peers, |peer| peer.state == "alive" && peer.capacity > 0);
+        let write_quorum = copies.write_quorum() as u64;
+        let quorum_error = quorum_error(peers, has_leader);
+        let quorum = quorum_error.is_none();
+        let spare_voters = voters_online.saturating_sub(voters / 2 + 1);
+        let spare_writers = writable.saturating_sub(write_quorum);
+        let spare_replicas = spare_replicas(peers, copies, repair);
+        let failures_tolerated =
+            if quorum { spare_voters.min(spare_writers).min(spare_replicas) } else { 0 };
+        let (state, summary) = match quorum_error {
+            Some(error) => (HealthState::Unavailable, format!("Unavailable: {error}.")),
+            None if writable < write_quorum => (
+                HealthState::Unavailable,
+                format!(
+                    "Unavailable for writes: too few storage peers are online ({writable} of \
+                     {write_quorum} required); start or add a peer."
+                ),
+            ),
+            None => describe(peers, repair, failures_tolerated),
+        };
+        Self {
+            state,
+            summary,
+            quorum,
+            voters,
+            voters_online,
+            peers: peers.len() as u64,
+            peers_online: count(peers, Peer::is_online),
+            failures_tolerated,
+        }
+    }
+}
+
+/// Explains why a cluster has no quorum and what to do. Returns `None` if it has one.
+#[must_use]
+pub fn quorum_error(peers: &[Peer], has_leader: bool) -> Option<String> {
+    let is_offline_voter = |peer: &Peer| peer.is_voter() && !peer.is_online();
+    let voters = count(peers, Peer::is_voter);
+    let online = voters - count(peers, is_offline_voter);
+    let remedy = match (voters / 2 + 1).saturating_sub(online) {
+        _ if voters == 0 => "wait for this peer to finish joining".to_owned(),
+        0 if has_leader => return None,
+        0 => "no leader responds, so check the network and disks of the voters".to_owned(),
+        1 => format!("start {}", names(peers, is_offline_voter, "or")),
+        needed => format!("start {needed} of {}", names(peers, is_offline_voter, "and")),
+    };
+    Some(format!("no quorum ({online} of {voters} voters reachable); {remedy}"))
+}
+
+/// Returns how many replicas the worst-off block can lose and stay readable.
+fn spare_replicas(peers: &[Peer], copies: ReplicaCount, repair: &RepairStatus) -> u64 {
+    if repair.copies_given_up > 0 {
+        return 0;
+    }
+    let holds_data = |peer: &Peer| !peer.drained && (peer.capacity > 0 || peer.used > 0);
+    let offline = count(peers, |peer| holds_data(peer) && !peer.is_online());
+    let worst = repair.blocks_by_missing_copies.iter().rposition(|blocks| *blocks > 0);
+    let missing = worst.map_or(0, |index| index as u64 + 1);
+    (copies.get() as u64).saturating_sub(1 + offline + missing)
+}
+
+/// Describes a cluster that is serving requests.
+fn describe(peers: &[Peer], repair: &RepairStatus, tolerated: u64) -> (HealthState, String) {
+    let is_offline = |peer: &Peer| !peer.is_online();
+    let (total, offline) = (peers.len(), count(peers, is_offline));
+    let mut problems = Vec::new();
+    if offline > 0 {
+        let verb = if offline == 1 { "is" } else { "are" };
+        let names = names(peers, is_offline, "and");
+        problems.push(format!("{offline} of {total} peers {verb} offline ({names})"));
+    }
+    match repair.blocks_missing_copies {
+        0 => {}
+        1 => problems.push("1 block is under-replicated".to_owned()),
+        blocks => problems.push(format!("{blocks} blocks are under-replicated")),
+    }
+    match repair.copies_given_up {
+        0 => {}
+        1 => problems.push("1 replica could not be repaired".to_owned()),
+        replicas => problems.push(format!("{replicas} replicas could not be repaired")),
+    }
+    let (state, situation) = match (problems.is_empty(), total) {
+        (false, _) => (HealthState::Degraded, format!("Degraded: {}", problems.join(", "))),
+        (true, 1) => (HealthState::Healthy, "Healthy: the only peer is online".to_owned()),
+        (true, 2) => (HealthState::Healthy, "Healthy: both peers are online".to_owned()),
+        (true, _) => (HealthState::Healthy, format!("Healthy: all {total} peers are online")),
+    };
+    let more = if offline > 0 { " more" } else { "" };
+    let margin = match tolerated {
+        0 if state == HealthState::Healthy => "but no peer".to_owned(),
+        0 => format!("and no{more} peers"),
+        1 => format!("and 1{more} peer"),
+        _ => format!("and {tolerated}{more} peers"),
+    };
+    (state, format!("{situation}, {margin} can fail without interrupting service."))
+}
+
+fn count(peers: &[Peer], filter: impl Fn(&Peer) -> bool) -> u64 {
+    peers.iter().filter(|peer| filter(peer)).count() as u64
+}
+
+/// Lists peers as "a, b or c".
+fn names(peers: &[Peer], filter: impl Fn(&Peer) -> bool, conjunction: &str) -> String {
+    let selected = peers.iter().filter(|peer| filter(peer));
+    let mut names: Vec<String> = selected.map(|peer| peer.name.clone()).collect();
+    names.sort();
+    if names.len() > NAMES_MAX {
+        let others = names.split_off(NAMES_MAX - 1).len();
+        names.push(format!("{others} others"));
+    }
+    let last = names.pop().unwrap_or_default();
+    if names.is_empty() { last } else { format!("{} {conjunction} {last}", names.join(", ")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Health, HealthState, Peer, RepairStatus, ReplicaCount, quorum_error};
+
+    /// One letter per peer: `v` is a voter, `l` a learner; upper case is online.
+    fn cluster(layout: &str) -> Vec<Peer> {
+        let peer = |(index, letter): (usize, char)| Peer {
+            name: format!("a{index}"),
+            capacity: 1,
+            state: if letter.is_uppercase() { "alive" } else { "dead" }.to_owned(),
+            raft: if "vV".contains(letter) { "voter" } else { "learner" }.to_owned(),
+            ..Peer::default()
+        };
+        layout.chars().enumerate().map(peer).collect()
+    }
+
+    fn assess(peers: &[Peer], copies: u8) -> Health {
+        Health::assess(peers, true, ReplicaCount::new(copies).unwrap(), &RepairStatus::default())
+    }
+
+    #[test]
+    fn tolerance_is_limited_by_voters_and_by_replicas() {
+        for (layout, copies, tolerated) in [
+            ("V", 1, 0),
+            ("VL", 2, 0),
+            ("VVV", 3, 1),
+            ("VVv", 3, 0),
+            ("VVVLL", 3, 1),
+            ("VVVVV", 3, 2),
+            ("VVVVV", 2, 1),
+            ("VVVVV", 1, 0),
+            ("VVVVVl", 3, 1),
+            ("VVVVVlll", 3, 0),
+        ] {
+            let health = assess(&cluster(layout), copies);
+            assert_eq!(health.failures_tolerated, tolerated, "{layout} with {copies} copies");
+        }
+    }
+
+    #[test]
+    fn peers_without_capacity_do_not_count_towards_the_write_quorum() {
+        let mut peers = cluster("VVV");
+        peers[0].capacity = 0;
+        assert_eq!(assess(&peers, 2).failures_tolerated, 0);
+        peers[1].state = "dead".to_owned();
+        let health = assess(&peers, 2);
+        assert_eq!((health.state, health.quorum), (HealthState::Unavailable, true));
+    }
+
+    #[test]
+    fn under_replication_degrades_a_cluster_whose_peers_are_online() {
+        let repair = RepairStatus {
+            blocks_missing_copies: 7,
+            blocks_by_missing_copies: vec![7, 0],
+            ..RepairStatus::default()
+        };
+        let copies = ReplicaCount::new(3).unwrap();
+        assert_eq!(
+            Health::assess(&cluster("VVVVV"), true, copies, &repair).summary,
+            "Degraded: 7 blocks are under-replicated, and 1 peer can fail without interrupting service."
+        );
+    }
+
+    #[test]
+    fn a_lost_quorum_names_the_voters_to_start() {
+        let error = |layout, has_leader| quorum_error(&cluster(layout), has_leader);
+        assert_eq!(error("VVv", true), None);
+        assert_eq!(
+            error("vvVl", false).unwrap(),
+            "no quorum (1 of 3 voters reachable); start a0 or a1"
+        );
+        assert!(error("Vvvvv", true).unwrap().ends_with("start 2 of a1, a2, a3 and a4"));
+        assert!(error("VVV", false).unwrap().contains("no leader responds"));
+    }
+}

@@ -1,0 +1,91 @@
+//! A snapshot of the cluster's health and load.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Health, Peer, RepairStatus};
+
+/// The cluster as the responding peer sees it. Returned by `GET status` and streamed by `GET events`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Status {
+    /// Time of the snapshot, in Unix milliseconds.
+    pub time_ms: u64,
+    /// Cluster id.
+    pub cluster_id: String,
+    /// Cluster name.
+    pub cluster_name: String,
+    /// Id of the responding peer.
+    pub peer_id: String,
+    /// Peer id of the Raft leader; null during an election or without quorum.
+    pub leader: Option<String>,
+    /// Configured replication factor.
+    pub replicas: u64,
+    /// Overall health.
+    pub health: Health,
+    /// Repair and scrub progress, combined over the reachable peers.
+    pub repair: RepairStatus,
+    /// All members, sorted by name.
+    pub peers: Vec<PeerStatus>,
+}
+
+/// A member and its current load.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PeerStatus {
+    /// Identity, zone, capacity and state.
+    #[serde(flatten)]
+    pub peer: Peer,
+    /// Whether the peer responded while this snapshot was taken.
+    pub reachable: bool,
+    /// Round-trip time of the statistics request, in milliseconds.
+    pub rtt_ms: Option<u64>,
+    /// The peer's clock minus the responding peer's clock, accurate to half of `rtt_ms`.
+    pub clock_offset_ms: Option<i64>,
+    /// The peer's own repair and scrub progress.
+    pub repair: Option<RepairStatus>,
+    /// Null if the peer is unreachable or runs a version that reports no statistics.
+    pub stats: Option<PeerStats>,
+}
+
+/// Statistics that a peer reports about itself. Rates cover the last five seconds.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct PeerStats {
+    /// Daemon version.
+    pub version: String,
+    /// The peer's clock, in Unix milliseconds.
+    pub time_ms: u64,
+    /// Seconds since the daemon started.
+    pub uptime_s: u64,
+    /// HTTP requests per second, excluding monitoring routes.
+    pub requests_per_s: f64,
+    /// HTTP 5xx responses per second, excluding monitoring routes.
+    pub errors_per_s: f64,
+    /// Block reads and writes per second served for other peers.
+    pub peer_requests_per_s: f64,
+    /// Bytes per second received in HTTP bodies and from other members.
+    pub bytes_in_per_s: u64,
+    /// Bytes per second sent in HTTP bodies and to other members.
+    pub bytes_out_per_s: u64,
+    /// Unfinished jobs in the peer's queue.
+    pub queue_depth: u64,
+    /// Jobs that failed permanently.
+    pub jobs_failed: u64,
+    /// Jobs stolen from other peers since startup.
+    pub jobs_stolen: u64,
+    /// Jobs stolen by other peers since startup.
+    pub jobs_given: u64,
+    /// Block cache hit rate since startup, from 0 to 1; null before the first lookup.
+    pub cache_hit_rate: Option<f64>,
+    /// Free bytes on the file system of the data directory.
+    pub disk_free_bytes: Option<u64>,
+    /// Size of that file system in bytes.
+    pub disk_total_bytes: Option<u64>,
+    /// Open file descriptors.
+    pub open_files: Option<u64>,
+    /// Soft limit on file descriptors; null if unlimited.
+    pub max_open_files: Option<u64>,
+    /// Resident memory in bytes.
+    pub memory_bytes: Option<u64>,
+    /// Ids of up to 64 members that the peer cannot reach.
+    pub unreachable_peers: Vec<String>,
+}
