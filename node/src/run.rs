@@ -156,7 +156,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         private_metrics: settings.private_metrics,
     });
     let stop = CancellationToken::new();
-    let router = http::router(Arc::clone(&api));
+    let router = http::router_with_guest_rate(Arc::clone(&api), settings.guest_rate);
     let server = tokio::spawn(http::serve_with(listener, router, server_options, stop.clone()));
     info!(
         cluster = %node.cluster(),

@@ -2,3 +2,4 @@
 
 mod console;
 pub mod http;
+mod monitor;

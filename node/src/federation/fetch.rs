@@ -17,7 +17,7 @@ use protocol::metadata::{Actor, ContentType};
 use protocol::transfer::fault_of;
 use protocol::{Cid, Fault, Kind, OwnerId};
 use tokio::sync::{mpsc, oneshot};
-use tracing::debug;
+use tracing::{Instrument, debug};
 
 use super::client::send_request;
 use super::sources::{SharedSources, entries_of, sources};
@@ -125,10 +125,11 @@ async fn open<E: Env>(
         target,
         ready: None,
     };
-    context.env.spawn("fetch", async move {
+    let task = async move {
         flow.run(opened, out, failed).await;
         drop(permit);
-    });
+    };
+    context.env.spawn("fetch", task.in_current_span());
     let stopping = |_| Fault::new(Kind::Unavailable, "this peer is shutting down");
     let size = is_open.await.map_err(stopping)??;
     Ok(Download::of(size, pieces, end))

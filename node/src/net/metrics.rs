@@ -102,6 +102,13 @@ impl NetMetrics {
         self.frames_received.get_or_create(&label(class)).get()
     }
 
+    /// Returns the bytes of all frames read and written.
+    pub(crate) fn bytes_received_and_sent(&self) -> (u64, u64) {
+        let received = Class::ALL.map(|class| self.received(class).bytes.get());
+        let sent = Class::ALL.map(|class| self.sent(class).bytes.get());
+        (received.iter().sum(), sent.iter().sum())
+    }
+
     pub(super) fn sent(&self, class: Class) -> Tally {
         tally(&self.frames_sent, &self.bytes_sent, class)
     }

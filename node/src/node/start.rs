@@ -20,7 +20,7 @@ use crate::env::{Env, GuestProtocol, Membership, Net};
 use crate::federation::{self, Catalogs};
 use crate::meta::Meta;
 use crate::objects::{LockWaits, ObjectContext, ObjectMetrics};
-use crate::peers::{Peers, PeersSettings};
+use crate::peers::{Peers, PeersSettings, StatsSource};
 use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
 use crate::rpc::{Rpc, RpcMetrics, dispatch};
 use crate::search::{self, PublicIndex, Search};
@@ -52,6 +52,8 @@ impl<E: Env> Node<E> {
         let handles = (heal.clone(), scrub.clone());
         let handler =
             PeerHandler::new(env.clone(), store.clone(), meta.clone(), handles, work.clone());
+        let stats = StatsSource::default();
+        let handler = stats.wrap(handler);
         let (notices, gossip) = mpsc::channel(INBOX_FRAMES_MAX);
         for class in Class::ALL {
             let inbox = env.net().take_inbox(class).ok_or_else(taken)?;
@@ -81,7 +83,8 @@ impl<E: Env> Node<E> {
             placements: settings.placements.clone(),
         };
         let events = env.net().take_events().ok_or_else(taken)?;
-        let peers = Peers::start(env.clone(), own, rpc.clone(), events, gossip).await?;
+        let peers =
+            Peers::start(env.clone(), own, rpc.clone(), events, gossip).await?.with_stats(stats);
         env.spawn("node.usage", report_usage(env.clone(), store.clone(), peers.clone()));
         let sessions = Sessions::start(env.clone(), meta.clone());
         let subsystems = Arc::new(Subsystems::new(ObjectContext {

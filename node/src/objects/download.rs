@@ -20,7 +20,7 @@ use protocol::transfer::{
 use protocol::wire::{Class, Request};
 use protocol::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
 use tokio::sync::{mpsc, oneshot};
-use tracing::debug;
+use tracing::{Instrument, debug};
 
 use super::{ObjectContext, Root, replica};
 use crate::env::Env;
@@ -146,10 +146,11 @@ async fn start<E: Env>(
         taken: 0,
         unread_since: context.env.now(),
     };
-    context.env.spawn("download", async move {
+    let task = async move {
         flow.run(out, failed).await;
         drop(permit);
-    });
+    };
+    context.env.spawn("download", task.in_current_span());
     let stopping = |_| Fault::new(Kind::Unavailable, "this peer is shutting down");
     let size = is_open.await.map_err(stopping)??;
     Ok(Download { size, pieces, end })

@@ -8,6 +8,7 @@ use protocol::wire::Notice;
 use protocol::{ClusterId, Fault, PeerId};
 use tokio::sync::{mpsc, oneshot};
 
+use super::StatsSource;
 use super::placements::Placements;
 use super::roster::Roster;
 use super::task::{self, Command};
@@ -41,6 +42,7 @@ pub struct Peers {
     view: Arc<RwLock<Arc<View>>>,
     commands: mpsc::Sender<Command>,
     placements: Placements,
+    stats: StatsSource,
 }
 
 impl Peers {
@@ -64,7 +66,16 @@ impl Peers {
         let placements = settings.placements.clone();
         let task = task::Task::new(env.clone(), settings, membership, rpc, Arc::clone(&view));
         env.spawn("peers", task.run(inbox, events, notices));
-        Ok(Self { view, commands, placements })
+        Ok(Self { view, commands, placements, stats: StatsSource::default() })
+    }
+
+    /// Attaches the source from which the RPC handler serves this peer's statistics.
+    pub(crate) fn with_stats(self, stats: StatsSource) -> Self {
+        Self { stats, ..self }
+    }
+
+    pub(crate) fn stats(&self) -> &StatsSource {
+        &self.stats
     }
 
     /// Returns what is known now. Cost: one clone of an `Arc`.

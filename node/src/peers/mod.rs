@@ -8,10 +8,12 @@
 mod handle;
 mod placements;
 mod roster;
+mod stats;
 mod task;
 mod view;
 
 pub use handle::{Peers, PeersSettings};
 pub use placements::Placements;
 pub use roster::Roster;
+pub(crate) use stats::{StatsSource, fetch_stats};
 pub use view::View;

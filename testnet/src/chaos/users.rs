@@ -29,6 +29,9 @@ use crate::harness::UpOptions;
 /// For whoever watches the daemon, without a token.
 const WATCHED: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 
+/// Sign-in and public links, which need no bearer token. The daemon's `api` tests cover them.
+const ANONYMOUS: [&str; 2] = ["/api/v1/session", "/public/{bucket}/{key}"];
+
 /// How long a peer that goes on alone has requests, before those do that could tell it what it missed.
 const UNDER_WAY: Duration = Duration::from_millis(500);
 
@@ -84,7 +87,8 @@ async fn without_a_token(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     let described: serde_json::Value = serde_json::from_str(&text)?;
     let paths = described["paths"].as_object().context("no paths are described")?;
     let mut tried = 0;
-    for (path, methods) in paths.iter().filter(|(path, _)| !WATCHED.contains(&path.as_str())) {
+    let is_guarded = |path: &str| !WATCHED.contains(&path) && !ANONYMOUS.contains(&path);
+    for (path, methods) in paths.iter().filter(|(path, _)| is_guarded(path)) {
         let path: String =
             path.replace("{bucket}", "b").replace("{*key}", "k").replace("{key}", "k");
         for method in methods.as_object().context("no methods are described")?.keys() {

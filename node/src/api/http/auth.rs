@@ -1,47 +1,48 @@
-//! Who asks: every request but the watchers' carries a token of a user.
-//!
-//! Never: decides what a user may do; `protocol::metadata` does.
+//! Authentication by bearer token or session cookie. Both resolve to a token, so the permission
+//! checks in `protocol::metadata` treat them alike.
 
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::extract::{FromRequestParts, Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use protocol::metadata::{Actor, Role, User, query};
 use protocol::{Fault, Kind};
 
-use super::Api;
 use super::problem::{self, Failure};
+use super::session_store::SecretHash;
+use super::{Api, Services, session};
 use crate::access;
+use crate::api::monitor::quorum_error;
 use crate::meta::Freshness;
 
-/// What the answer to a `GET` is read from: what this peer knows. Its guard waited until that was everything that was
-/// acknowledged before the request came.
+/// The freshness that `GET` handlers read with. [`guard`] has already waited for every write that
+/// was acknowledged before the request arrived.
 pub(super) const GUARDED: Freshness = Freshness::Local;
 
-/// The user whose token a request carries, and the token's id.
+/// The authenticated user and the id of their token.
 #[derive(Clone, Debug)]
 pub(super) struct Caller(pub(super) User, u64);
 
 impl Caller {
-    /// Returns the user as the one who acts, by the token: a change is made only if that is still valid then.
+    /// Returns the actor for a command. The command applies only if the token is still valid then.
     pub(super) fn actor(&self) -> Actor {
         Actor::Bearer { user: self.0.name.clone(), token: self.1 }
     }
 
-    /// Says whether this is an administrator.
     pub(super) fn is_admin(&self) -> bool {
         self.0.role == Role::Admin
     }
 
-    /// Refuses everybody but administrators.
     pub(super) fn must_be_admin(&self) -> Result<(), Failure> {
         if self.is_admin() {
             return Ok(());
         }
-        let detail = format!("user {} is no administrator of this cluster", self.0.name);
+        let detail =
+            format!("user {} is not an administrator; use an administrator's token", self.0.name);
         Err(Failure(Fault::new(Kind::Denied, detail)))
     }
 }
@@ -50,68 +51,136 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = Failure;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Failure> {
-        let unknown = || Failure(Fault::new(Kind::Internal, "a route is served without its guard"));
-        parts.extensions.get::<Self>().cloned().ok_or_else(unknown)
+        let unknown =
+            || Fault::new(Kind::Internal, "internal error: the route has no authentication layer");
+        Ok(parts.extensions.get::<Self>().cloned().ok_or_else(unknown)?)
     }
 }
 
-/// Lets requests with a valid token pass, and tells their handlers whose it is. What is read is read after this peer knows of
-/// every token that was revoked; a change says by which token it is made.
-pub(super) async fn guard(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
-    let only_reads = request.method().is_safe();
-    let attempts: &[Freshness] =
-        if only_reads { &[Freshness::Latest] } else { &[Freshness::Local, Freshness::Latest] };
-    pass(&api, attempts, request, next).await
+/// The hashed secret that a request presents.
+#[derive(Clone, Copy)]
+pub(super) enum Credential {
+    Token(SecretHash),
+    Session(SecretHash),
 }
 
-/// The same for what a peer says of itself and of the others, which has to be seen also while the cluster cannot agree on anything:
-/// a token that was revoked meanwhile is refused once this peer hears of it.
-pub(super) async fn guard_local(
+impl Credential {
+    /// Extracts the credential. A bearer token takes precedence; a cookie must pass the CSRF check.
+    pub(super) fn of(
+        services: &Services,
+        method: &Method,
+        headers: &HeaderMap,
+    ) -> Result<Option<Self>, Fault> {
+        let value = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+        if let Some((scheme, token)) = value.and_then(|value| value.split_once(' '))
+            && scheme.eq_ignore_ascii_case("bearer")
+        {
+            return Ok(Some(Self::Token(access::hash_of(token.trim()))));
+        }
+        let Some(session) = session::from_cookie(services, headers) else { return Ok(None) };
+        session::check_csrf(method, headers)?;
+        Ok(Some(Self::Session(session)))
+    }
+
+    /// Looks the user up with each freshness in turn, until one finds the token.
+    pub(super) async fn caller(
+        self,
+        api: &Api,
+        services: &Services,
+        attempts: &[Freshness],
+    ) -> Result<Option<Caller>, Fault> {
+        let token = match self {
+            Self::Token(token) => Some(token),
+            Self::Session(session) => services.sessions().token(&session, api.now()),
+        };
+        let Some(token) = token else { return Ok(None) };
+        for freshness in attempts {
+            let found =
+                api.node.meta().read(*freshness, move |state| query::user_of_token(state, &token));
+            if let Some((user, id)) = found.await? {
+                return Ok(Some(Caller(user, id)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Looks the user up in this peer's copy of the metadata.
+    pub(super) async fn local_caller(
+        self,
+        api: &Api,
+        services: &Services,
+    ) -> Result<Option<Caller>, Fault> {
+        self.caller(api, services, &[Freshness::Local]).await
+    }
+}
+
+/// Lookups that need no quorum, unless the token is too new for this peer to know it.
+pub(super) const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
+
+/// Requires a valid credential. Reads first catch up with all revocations; writes are checked again
+/// when they commit.
+pub(super) async fn guard(
     State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
     request: Request,
     next: Next,
-) -> Response {
-    pass(&api, &[Freshness::Local, Freshness::Latest], request, next).await
+) -> Result<Response, Failure> {
+    let attempts = if request.method().is_safe() { &[Freshness::Latest] } else { LOCAL_FIRST };
+    authenticate(&api, &services, attempts, request, next).await
 }
 
-async fn pass(api: &Api, attempts: &[Freshness], mut request: Request, next: Next) -> Response {
-    match caller(api, request.headers(), attempts).await {
-        Ok(Some(caller)) => {
+/// Requires a valid credential on routes that work without quorum. A revoked token is accepted until
+/// this peer learns of the revocation.
+pub(super) async fn guard_local(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    request: Request,
+    next: Next,
+) -> Result<Response, Failure> {
+    authenticate(&api, &services, LOCAL_FIRST, request, next).await
+}
+
+async fn authenticate(
+    api: &Api,
+    services: &Services,
+    attempts: &[Freshness],
+    mut request: Request,
+    next: Next,
+) -> Result<Response, Failure> {
+    let Some(credential) = Credential::of(services, request.method(), request.headers())? else {
+        return Ok(unauthorized(
+            "a valid token is required: send Authorization: Bearer TOKEN (the admin token is in the \
+             file admin-token in the data directory of the cluster's first peer)",
+        ));
+    };
+    let is_read = request.method().is_safe();
+    let response = match (credential.caller(api, services, attempts).await, credential) {
+        (Ok(Some(caller)), _) => {
             request.extensions_mut().insert(caller);
+            request.extensions_mut().insert(credential);
             next.run(request).await
         }
-        Ok(None) => refused(),
-        Err(fault) => Failure(fault).into_response(),
-    }
-}
-
-async fn caller(
-    api: &Api,
-    headers: &HeaderMap,
-    attempts: &[Freshness],
-) -> Result<Option<Caller>, Fault> {
-    let value = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let Some((scheme, token)) = value.and_then(|value| value.split_once(' ')) else {
-        return Ok(None);
+        (Ok(None), Credential::Token(_)) => unauthorized(INVALID_TOKEN),
+        (Ok(None), Credential::Session(_)) => unauthorized("the session has ended; sign in again"),
+        (Err(fault), _) => Failure(fault).into_response(),
     };
-    if !scheme.eq_ignore_ascii_case("bearer") {
-        return Ok(None);
+    // The explanation names peers, so only known users get it.
+    let fault = response.extensions().get::<Fault>().cloned();
+    if let Some(fault) = fault.filter(|fault| fault.kind == Kind::Unavailable)
+        && let Some(reason) = quorum_error(&api.node).await
+        && let Ok(Some(_)) = credential.local_caller(api, services).await
+    {
+        // For a write, the original error says whether it may have been applied.
+        let detail = if is_read { reason } else { format!("{reason} ({})", fault.detail) };
+        return Err(Failure(Fault { detail, ..fault }));
     }
-    let hash = access::hash_of(token.trim());
-    // Every peer has the list; a token that was made a moment ago may need one that is up to date.
-    for freshness in attempts {
-        let found =
-            api.node.meta().read(*freshness, move |state| query::user_of_token(state, &hash));
-        if let Some((user, id)) = found.await? {
-            return Ok(Some(Caller(user, id)));
-        }
-    }
-    Ok(None)
+    Ok(response)
 }
 
-fn refused() -> Response {
-    let detail = "a valid token is needed: Authorization: Bearer TOKEN (the administrator's lies in the file \
-                  admin-token in the data directory of the daemon that founded the cluster)";
+pub(super) const INVALID_TOKEN: &str =
+    "a valid token is required: this one is mistyped, revoked or belongs to another cluster";
+
+pub(super) fn unauthorized(detail: &str) -> Response {
     let mut response =
         problem::at_status(StatusCode::UNAUTHORIZED, &Fault::new(Kind::Denied, detail));
     response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query, State};
-use axum::http::{Method, StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::{HeaderMap, Method, StatusCode};
+use axum::response::Response;
 use protocol::limits::{BLOCK_BYTES_MAX, WAY_BLOCKS_MAX};
 use protocol::{Cid, OwnerId, api};
 
 use super::auth::Caller;
-use super::content::{CidPath, insert, options, parse_cid, upload_of};
+use super::content::{CidPath, options, parse_cid, upload_of};
+use super::entity::{Entity, Payload};
 use super::params::Params;
 use super::problem::Failure;
 use super::{Api, body, named};
@@ -19,12 +20,14 @@ use super::{Api, body, named};
 /// Reads one block. `below`: the CIDs that lead to it, from the root on, at commas: another cluster's peers give what is below a
 /// public root.
 #[utoipa::path(get, path = "/api/v1/blocks/{cid}", params(("below" = Option<String>, Query)),
-    responses((status = 200, body = Vec<u8>), (status = 404, body = api::Problem)))]
+    responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
+        (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
 pub(super) async fn read(
     State(api): State<Arc<Api>>,
     cid: CidPath,
     Query(query): Query<Vec<(String, String)>>,
     method: Method,
+    headers: HeaderMap,
 ) -> Result<Response, Failure> {
     let cid = parse_cid(cid)?;
     let mut params = Params::new(query);
@@ -38,16 +41,8 @@ pub(super) async fn read(
         return Err(Failure::invalid(format!("below names more than {WAY_BLOCKS_MAX} blocks")));
     }
     let bytes = api.node.block_below(above, cid).await?;
-    let length = bytes.len().to_string();
-    let body = if method == Method::HEAD { Body::empty() } else { Body::from(bytes) };
-    let headers = [
-        (header::ETAG, format!("\"{cid}\"")),
-        (header::CACHE_CONTROL, "public, max-age=31536000, immutable".to_owned()),
-        (header::CONTENT_TYPE, "application/vnd.ipld.raw".to_owned()),
-    ];
-    let mut response = (headers, body).into_response();
-    insert(&mut response, header::CONTENT_LENGTH, &length);
-    Ok(response)
+    let entity = Entity::immutable(cid, Payload::Block(bytes), "application/vnd.ipld.raw");
+    entity.serve(&api, &method, &headers).await
 }
 
 /// Stores one block as part of an upload; answers once it is durable on its write quorum.

@@ -7,12 +7,11 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use protocol::api;
 use protocol::metadata::{BucketName, Op, Source, UserName, query};
-use protocol::{Fault, Kind};
 
 use super::auth::{Caller, GUARDED};
 use super::params::Params;
 use super::problem::Failure;
-use super::{Api, PAGE_MAX, documents, limit_of, named, proposed};
+use super::{Api, PAGE_MAX, documents, limit_of, missing, named, proposed};
 use crate::meta::Freshness;
 
 /// Lists buckets in order of their names.
@@ -104,7 +103,6 @@ async fn bucket(api: &Api, name: BucketName) -> Result<api::Bucket, Failure> {
     let wanted = name.clone();
     let read = move |state: &dyn Source| query::bucket(state, &wanted);
     let found = api.node.meta().read(Freshness::Latest, read).await?;
-    let found =
-        found.ok_or_else(|| Fault::new(Kind::NotFound, format!("there is no bucket {name}")))?;
+    let found = found.ok_or_else(|| missing::bucket(&name))?;
     Ok(documents::bucket(&found))
 }

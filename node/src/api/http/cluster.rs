@@ -7,7 +7,6 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use protocol::api;
-use protocol::membership::Liveness;
 use protocol::metadata::{Label, Member, MemberState, Op, Outcome, Source, TicketState, query};
 use protocol::topology::Zone;
 use protocol::{Fault, Kind, PeerId, WallTime};
@@ -16,9 +15,10 @@ use super::auth::{Caller, GUARDED};
 use super::params::Params;
 use super::problem::Failure;
 use super::{Api, PAGE_MAX, documents, id_of, named, proposed};
-use crate::cluster::{all_members, removal};
+use crate::api::monitor::cluster;
+use crate::cluster::removal;
 use crate::env::Env;
-use crate::meta::{Freshness, RaftId};
+use crate::meta::Freshness;
 
 /// How long a ticket may be used unless its maker says.
 const TICKET_VALID: Duration = Duration::from_secs(24 * 3600);
@@ -35,55 +35,13 @@ const DRAIN_LOOK: Duration = Duration::from_millis(200);
 /// Shows the cluster as the asked peer sees it.
 #[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = api::Cluster)))]
 pub(super) async fn show(State(api): State<Arc<Api>>) -> Result<Json<api::Cluster>, Failure> {
-    cluster(&api).await.map(Json)
+    Ok(Json(cluster(&api.node).await?))
 }
 
 /// The same, for those who look for the peers.
 #[utoipa::path(get, path = "/api/v1/cluster/peers", responses((status = 200, body = api::Cluster)))]
 pub(super) async fn peers(State(api): State<Arc<Api>>) -> Result<Json<api::Cluster>, Failure> {
-    cluster(&api).await.map(Json)
-}
-
-async fn cluster(api: &Api) -> Result<api::Cluster, Failure> {
-    let read = |state: &dyn Source| Ok((query::settings(state)?, all_members(state)?));
-    let (settings, members) = api.node.meta().read(Freshness::Local, read).await?;
-    let view = api.node.peers().view();
-    let status = api.node.meta().status();
-    let voters = &status.agreed_voters;
-    let peer = |member: &Member| {
-        let info = view.peers().get(&member.peer);
-        let state = match (member.state, info.map(|info| view.liveness(info))) {
-            (MemberState::Draining | MemberState::Drained, Some(Liveness::Alive)) => "draining",
-            (_, Some(Liveness::Alive)) => "alive",
-            (_, Some(Liveness::Suspect)) => "suspect",
-            (_, Some(Liveness::Dead | Liveness::Left) | None) => "dead",
-        };
-        let addresses = match info {
-            Some(info) if !info.addresses.is_empty() => &info.addresses,
-            Some(_) | None => &member.addresses,
-        };
-        api::Peer {
-            peer_id: member.peer.to_string(),
-            name: member.name.to_string(),
-            zone: member.zone.name().to_owned(),
-            capacity: member.capacity_bytes,
-            used: info.map_or(0, |info| info.used_bytes),
-            state: state.to_owned(),
-            raft: if voters.contains(&RaftId(member.raft_id)) { "voter" } else { "learner" }
-                .to_owned(),
-            drained: member.state == MemberState::Drained,
-            addrs: addresses.iter().map(|at| format!("{at}/p2p/{}", member.peer)).collect(),
-        }
-    };
-    let mut peers: Vec<api::Peer> = members.iter().map(peer).collect();
-    peers.sort_by(|a, b| a.peer_id.cmp(&b.peer_id));
-    Ok(api::Cluster {
-        id: api.node.cluster().to_string(),
-        name: settings.map(|settings| settings.name.to_string()).unwrap_or_default(),
-        epoch: view.placement().topology().epoch().0,
-        leader: status.leader.and_then(|(_, peer)| peer).map(|peer| peer.to_string()),
-        peers,
-    })
+    Ok(Json(cluster(&api.node).await?))
 }
 
 /// Returns the member that a path names by its peer id.
@@ -97,7 +55,7 @@ async fn member(api: &Api, peer: &str) -> Result<Member, Failure> {
 
 async fn shown(api: &Api, peer: PeerId) -> Result<api::Peer, Failure> {
     let id = peer.to_string();
-    let found = cluster(api).await?.peers.into_iter().find(|peer| peer.peer_id == id);
+    let found = cluster(&api.node).await?.peers.into_iter().find(|peer| peer.peer_id == id);
     found.ok_or_else(|| Failure(Fault::new(Kind::NotFound, format!("peer {peer} was removed"))))
 }
 

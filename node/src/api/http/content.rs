@@ -1,4 +1,4 @@
-//! `/api/v1/content`: bytes by their root CID, and what all reads of bytes have in common.
+//! `/api/v1/content`: bytes by their root CID.
 
 use std::sync::Arc;
 
@@ -6,18 +6,19 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use protocol::api::{self, Asked};
-use protocol::dag::{ByteRange, Chunker};
+use protocol::api;
+use protocol::dag::Chunker;
 use protocol::limits::REPLICAS_MAX;
-use protocol::metadata::{NoTag, Op, Outcome, Source, Tag, UserName, query};
+use protocol::metadata::{Op, Outcome, Source, UserName, query};
 use protocol::topology::ReplicaCount;
 use protocol::{Cid, Fault, Kind, OwnerId};
 
 use super::auth::{Caller, GUARDED};
-use super::params::{self, Params};
-use super::problem::{self, Failure};
+use super::entity::{Entity, Payload};
+use super::params::Params;
+use super::problem::Failure;
 use super::{Api, body, documents, limit_of, named, proposed, request_id};
 use crate::objects::{Root, UploadOptions};
 
@@ -75,7 +76,6 @@ pub(super) async fn store(
 ) -> Result<Response, Failure> {
     // First, so that also a body that is refused unread is read to its end.
     let pieces = body::pieces(api.node.env().clone(), body);
-    params::no_condition(&headers)?;
     let mut params = Params::new(query);
     let options = options(&mut params)?;
     let upload = upload_of(&mut params)?;
@@ -129,10 +129,8 @@ pub(super) async fn import(
     caller: Caller,
     cid: CidPath,
     Query(query): Query<Vec<(String, String)>>,
-    headers: HeaderMap,
 ) -> Result<Json<api::Imported>, Failure> {
     let root = parse_cid(cid)?;
-    params::no_condition(&headers)?;
     let mut params = Params::new(query);
     let upload = upload_of(&mut params)?;
     let replicas = params.take("replicas")?.map(|text| replicas(&text)).transpose()?;
@@ -178,109 +176,24 @@ fn pin_after(text: &str) -> Result<(Cid, UserName), Failure> {
     Ok((named(root.parse())?, named(UserName::new(user))?))
 }
 
-/// What is read: a root, and what is told of it.
-pub(super) struct Entity {
-    /// The root of its content.
-    pub(super) root: Root,
-    /// What people call it.
-    pub(super) what: String,
-    /// Its version, where it has one: another way to name it in a precondition.
-    pub(super) version: Option<u64>,
-    /// Headers of its own.
-    pub(super) headers: Vec<(HeaderName, String)>,
-}
-
 /// Reads content by its CID.
 #[utoipa::path(get, path = "/api/v1/content/{cid}",
+    params(("download" = Option<String>, Query), ("type" = Option<String>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
 pub(super) async fn read(
     State(api): State<Arc<Api>>,
     cid: CidPath,
+    Query(query): Query<Vec<(String, String)>>,
     method: Method,
     headers: HeaderMap,
 ) -> Result<Response, Failure> {
     let root = parse_cid(cid)?;
-    let own = vec![
-        // Content under a CID never changes.
-        (header::CACHE_CONTROL, "public, max-age=31536000, immutable".to_owned()),
-        (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
-    ];
+    let mut params = Params::new(query);
     let entity =
-        Entity { root: Root::Bare(root), what: root.to_string(), version: None, headers: own };
-    serve(&api, entity, &method, &headers).await
-}
-
-/// Answers a `GET` or `HEAD` of bytes: preconditions, ranges, and the bytes.
-pub(super) async fn serve(
-    api: &Api,
-    entity: Entity,
-    method: &Method,
-    headers: &HeaderMap,
-) -> Result<Response, Failure> {
-    params::no_time_condition(headers)?;
-    let cid = entity.root.cid();
-    let etag = format!("\"{cid}\"");
-    let matches = |value: &HeaderValue| matches_tag(value, cid, entity.version);
-    let mut wanted = headers.get_all(header::IF_MATCH).iter().peekable();
-    if wanted.peek().is_some() && !wanted.any(matches) {
-        let detail = format!("If-Match names something else than {} is", entity.what);
-        return Err(Fault::new(Kind::Precondition, detail).into());
-    }
-    if let Some(value) = headers.get(header::IF_NONE_MATCH)
-        && matches(value)
-    {
-        if value.as_bytes() == b"*" {
-            // Anything that exists matches, so that it has to be looked for.
-            api.node.download(entity.root, ByteRange { start: 0, end: Some(0) }).await?;
-        }
-        return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, etag)]).into_response());
-    }
-    // A range of something else than the client has a part of is of no use to it.
-    let is_other =
-        headers.get(header::IF_RANGE).is_some_and(|value| value.as_bytes() != etag.as_bytes());
-    let asked = if is_other { Asked::All } else { asked_range(headers) };
-    let is_head = *method == Method::HEAD;
-    if !is_head && asked == Asked::All {
-        let download = api.node.download(entity.root, ByteRange { start: 0, end: None }).await?;
-        let size = download.size();
-        return Ok(with_headers(body::of_download(download), entity, etag, size));
-    }
-    let size = api.node.download(entity.root, ByteRange { start: 0, end: Some(0) }).await?.size();
-    let Some(part) = asked.within(size) else {
-        let detail = format!("the range lies outside the {size} bytes of {}", entity.what);
-        let fault = Fault::new(Kind::Invalid, detail);
-        let mut response = problem::at_status(StatusCode::RANGE_NOT_SATISFIABLE, &fault);
-        insert(&mut response, header::CONTENT_RANGE, &format!("bytes */{size}"));
-        return Ok(response);
-    };
-    let body = if is_head {
-        Body::empty()
-    } else {
-        let range = ByteRange { start: part.first, end: Some(part.end) };
-        body::of_download(api.node.download(entity.root, range).await?)
-    };
-    let mut response = with_headers(body, entity, etag, part.end - part.first);
-    if asked != Asked::All {
-        *response.status_mut() = StatusCode::PARTIAL_CONTENT;
-        let content_range = format!("bytes {}-{}/{size}", part.first, part.end - 1);
-        insert(&mut response, header::CONTENT_RANGE, &content_range);
-    }
-    Ok(response)
-}
-
-fn with_headers(body: Body, entity: Entity, etag: String, length: u64) -> Response {
-    let mut response = body.into_response();
-    insert(&mut response, header::ETAG, &etag);
-    insert(&mut response, header::ACCEPT_RANGES, "bytes");
-    insert(&mut response, header::CONTENT_LENGTH, &length.to_string());
-    for (name, value) in entity.headers {
-        if let Ok(value) = HeaderValue::from_str(&value) {
-            // One that may stand several times does.
-            response.headers_mut().append(name, value);
-        }
-    }
-    response
+        Entity::immutable(root, Payload::File(Root::Bare(root)), "application/octet-stream");
+    let entity = entity.with_download_name(&mut params)?.with_preview_type(&mut params)?;
+    entity.serve(&api, &method, &headers).await
 }
 
 /// Says whether others than members may read content that the caller keeps without a name: a file or a directory, and all below it, for
@@ -330,27 +243,4 @@ pub(super) async fn delete(
         return Ok(StatusCode::NO_CONTENT);
     }
     Err(Fault::new(Kind::NotFound, format!("nobody keeps {root} without a name")).into())
-}
-
-pub(super) fn insert(response: &mut Response, name: HeaderName, value: &str) {
-    if let Ok(value) = HeaderValue::from_str(value) {
-        response.headers_mut().insert(name, value);
-    }
-}
-
-/// Returns which range a request asks for: everything when it names several.
-fn asked_range(headers: &HeaderMap) -> Asked {
-    let mut values = headers.get_all(header::RANGE).iter();
-    let (Some(value), None) = (values.next(), values.next()) else { return Asked::All };
-    value.to_str().map_or(Asked::All, Asked::of)
-}
-
-fn matches_tag(value: &HeaderValue, root: Cid, version: Option<u64>) -> bool {
-    value.to_str().is_ok_and(|list| {
-        list.split(',').map(str::trim).any(|one| match one.parse() {
-            Ok(Tag::Root(of)) => of == root,
-            Ok(Tag::Version(of)) => Some(of) == version,
-            Err(NoTag) => one == "*",
-        })
-    })
 }

@@ -20,19 +20,6 @@ pub(super) fn time_text(at: WallTime) -> String {
     time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
 }
 
-/// Returns a time of [`time_text`] as HTTP has it (RFC 9110, section 5.6.7).
-pub(super) fn http_date(text: &str) -> Option<String> {
-    let time = OffsetDateTime::parse(text, &Rfc3339).ok()?;
-    let day = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"]
-        .get(usize::from(time.weekday().number_days_from_monday()))?;
-    let month =
-        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
-            .get(usize::from(u8::from(time.month())) - 1)?;
-    let (year, date) = (time.year(), time.day());
-    let (hour, minute, second) = time.to_hms();
-    Some(format!("{day}, {date:02} {month} {year:04} {hour:02}:{minute:02}:{second:02} GMT"))
-}
-
 /// Returns a text with everything but letters, digits and a few signs as `%XX`, fit for a header.
 pub(super) fn percent_encoded(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());

@@ -1,17 +1,18 @@
 //! `/healthz`, `/readyz` and `/metrics`: for whoever watches the daemon.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use prometheus_client::encoding::text::{encode, encode_registry};
 use protocol::metadata::{Source, query};
 use protocol::topology::Topology;
 use protocol::{Fault, Kind};
 
-use super::Api;
 use super::problem::Failure;
+use super::{Api, Services};
 use crate::meta::Freshness;
 
 /// `GET /healthz`: the process answers.
@@ -24,7 +25,7 @@ pub(super) async fn healthz() -> &'static str {
 /// that has been out of touch with the majority of its cluster for longer than an election takes is not, until it is again.
 /// Answers at once, by what this peer knows.
 pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, Failure> {
-    if api.stopping.load(Ordering::Relaxed) {
+    if api.is_stopping() {
         return Err(Failure(Fault::new(Kind::Unavailable, "this peer is shutting down")));
     }
     let own = api.node.meta().raft_id().0;
@@ -47,9 +48,16 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
 }
 
 /// `GET /metrics`: in the OpenMetrics text format.
-pub(super) async fn metrics(State(api): State<Arc<Api>>) -> Response {
+pub(super) async fn metrics(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+) -> Response {
+    let measured = services.monitor.scrape().await;
     let mut text = String::new();
-    if prometheus_client::encoding::text::encode(&mut text, &api.registry).is_err() {
+    if encode_registry(&mut text, &api.registry)
+        .and_then(|()| encode(&mut text, &measured))
+        .is_err()
+    {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     }
     let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";

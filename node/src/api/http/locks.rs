@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use protocol::api::{self, LockAnswer, LockOp, LockState};
-use protocol::metadata::{Op, Outcome, Source, query};
+use protocol::metadata::{Lock, Op, Outcome, Source, query};
 
 use super::auth::{Caller, GUARDED};
+use super::params::Params;
 use super::problem::Failure;
-use super::{Api, documents, proposed};
+use super::{Api, documents, limit_of, proposed};
 use crate::objects::{Acquire, acquire_lock, lock_name};
 
 /// How long a lock is kept without a renewal unless its owner says.
@@ -95,12 +96,32 @@ pub(super) async fn show(
     let read = move |state: &dyn Source| query::lock(state, &wanted);
     let found = api.node.meta().read(GUARDED, read).await?;
     Ok(Json(match found {
-        Some(lock) => api::Lock {
-            name: name.to_string(),
-            owner: Some(lock.holder.owner.to_string()),
-            fence: Some(lock.holder.fence),
-            waiting: lock.waiting.into(),
-        },
+        Some(lock) => document(&lock),
         None => api::Lock { name: name.to_string(), owner: None, fence: None, waiting: 0 },
     }))
+}
+
+/// Lists the locks that are held, sorted by name.
+#[utoipa::path(get, path = "/api/v1/locks", responses((status = 200, body = api::Locks)),
+    params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)))]
+pub(super) async fn list(
+    State(api): State<Arc<Api>>,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::Locks>, Failure> {
+    let mut params = Params::new(query);
+    let after = params.take("after")?.map(|text| lock_name(&text)).transpose()?;
+    let limit = limit_of(&mut params)?;
+    let read = move |state: &dyn Source| query::locks(state, after.as_ref(), limit);
+    let found = api.node.meta().read(GUARDED, read).await?;
+    let next = found.last().filter(|_| found.len() == limit).map(|last| last.name.to_string());
+    Ok(Json(api::Locks { locks: found.iter().map(document).collect(), next }))
+}
+
+fn document(lock: &Lock) -> api::Lock {
+    api::Lock {
+        name: lock.name.to_string(),
+        owner: Some(lock.holder.owner.to_string()),
+        fence: Some(lock.holder.fence),
+        waiting: lock.waiting.into(),
+    }
 }

@@ -8,38 +8,56 @@ mod body;
 mod buckets;
 mod catalog;
 mod cluster;
+mod conditions;
 mod content;
+mod digest;
 mod documents;
+mod entity;
+mod guests;
+mod headers;
 mod health;
 mod locks;
+mod missing;
 mod objects;
+mod observe;
 mod openapi;
 mod params;
 mod problem;
+mod public;
 mod queue;
 mod repair;
 mod search;
 mod server;
+mod session;
+mod session_store;
+mod status;
 mod users;
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use axum::Router;
 use axum::http::HeaderMap;
 use axum::middleware;
 use axum::routing::get;
+use axum::{Extension, Router};
 use prometheus_client::registry::Registry;
+use protocol::Instant;
+use protocol::limits::GUEST_RATE;
 use protocol::metadata::{Op, Outcome, RequestId};
+use tokio::sync::Semaphore;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::monitor::Monitor;
+use crate::env::Env;
 use crate::env::real::RealEnv;
 use crate::node::Node;
 use crate::objects::{new_request, propose};
 use auth::Caller;
+use guests::GuestLimits;
 use params::Params;
 use problem::Failure;
+use session_store::SessionStore;
 
 pub use server::{ServerCertificate, ServerOptions, serve, serve_with};
 
@@ -59,16 +77,61 @@ pub struct Api {
     pub private_metrics: bool,
 }
 
-/// Returns the routes of the API, and its description from the same source.
+impl Api {
+    fn now(&self) -> Instant {
+        self.node.env().now()
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Relaxed)
+    }
+}
+
+/// State that a router owns. Handlers receive it as a request extension.
+struct Services {
+    monitor: Monitor,
+    guests: GuestLimits,
+    sessions: Mutex<SessionStore>,
+    cookie_name: String,
+    event_streams: Arc<Semaphore>,
+    /// The uptime from which a failed request may be logged as a warning again.
+    next_warning_s: AtomicU64,
+}
+
+impl Services {
+    fn start(api: &Arc<Api>, guest_rate: u64) -> Self {
+        let weak = Arc::downgrade(api);
+        let is_stopping = move || weak.upgrade().is_none_or(|api| api.is_stopping());
+        Self {
+            monitor: Monitor::start(api.node.clone(), is_stopping),
+            guests: GuestLimits::new(guest_rate),
+            sessions: Mutex::default(),
+            cookie_name: session::cookie_name(api.node.peers().view().own()),
+            event_streams: Arc::new(Semaphore::new(status::STREAMS_MAX)),
+            next_warning_s: AtomicU64::new(0),
+        }
+    }
+
+    fn sessions(&self) -> MutexGuard<'_, SessionStore> {
+        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the routes of the API, with the default guest rate.
 pub fn router(api: Arc<Api>) -> Router {
-    let objects: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
+    router_with_guest_rate(api, GUEST_RATE)
+}
+
+/// Returns the routes of the API and starts its monitoring tasks. Public links share `guest_rate`
+/// bytes per second.
+pub fn router_with_guest_rate(api: Arc<Api>, guest_rate: u64) -> Router {
+    let services = Arc::new(Services::start(&api, guest_rate));
+    let guarded: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
         .routes(routes!(objects::owned))
         .routes(routes!(objects::list))
         .routes(routes!(objects::read, objects::put, objects::patch, objects::delete, objects::act))
         .routes(routes!(objects::versions))
-        // It refuses conditions by itself, once it takes its body.
-        .routes(routes!(content::pins, content::store));
-    let others: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
+        .routes(routes!(content::pins, content::store))
         .routes(routes!(buckets::list))
         .routes(routes!(buckets::show, buckets::create, buckets::set, buckets::remove))
         .routes(routes!(content::read, content::pin, content::set, content::delete))
@@ -78,6 +141,7 @@ pub fn router(api: Arc<Api>) -> Router {
         .routes(routes!(blocks::end))
         .routes(routes!(search::find))
         .routes(routes!(catalog::clusters))
+        .routes(routes!(locks::list))
         .routes(routes!(locks::show, locks::change))
         .routes(routes!(cluster::set, cluster::remove))
         .routes(routes!(cluster::drain))
@@ -88,7 +152,9 @@ pub fn router(api: Arc<Api>) -> Router {
         .routes(routes!(users::remove))
         .routes(routes!(users::tokens, users::create_token))
         .routes(routes!(users::revoke_token));
-    let seen: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
+    let without_quorum: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
+        .routes(routes!(status::show))
+        .routes(routes!(status::events))
         .routes(routes!(cluster::show))
         .routes(routes!(cluster::peers, cluster::add))
         .routes(routes!(repair::show))
@@ -97,12 +163,16 @@ pub fn router(api: Arc<Api>) -> Router {
         .routes(routes!(queue::show))
         .routes(routes!(queue::retry))
         .routes(routes!(queue::forget));
-    let unconditional = middleware::from_fn(params::unconditional);
-    let guarded = described(objects.merge(others.route_layer(unconditional.clone())));
+    let session =
+        OpenApiRouter::new().routes(routes!(session::show, session::create, session::delete));
     let local = middleware::from_fn_with_state(Arc::clone(&api), auth::guard_local);
-    let seen = described(seen.route_layer(unconditional)).route_layer(local.clone());
     let guard = middleware::from_fn_with_state(Arc::clone(&api), auth::guard);
-    let (guarded, description) = guarded.route_layer(guard).merge(seen).split_for_parts();
+    let (routes, description) = described(guarded)
+        .route_layer(guard)
+        .merge(described(without_quorum).route_layer(local.clone()))
+        .merge(described(session))
+        .routes(routes!(public::read))
+        .split_for_parts();
     let description = openapi::document(description);
     let described = move || {
         let description = description.clone();
@@ -115,14 +185,17 @@ pub fn router(api: Arc<Api>) -> Router {
     let watched = if api.private_metrics { watched.route_layer(local.clone()) } else { watched };
     let described: Router<Arc<Api>> =
         Router::new().route("/openapi.json", get(described)).route_layer(local);
-    guarded
+    routes
         .merge(described)
         .merge(watched)
         .merge(super::console::router())
         .fallback(problem::no_such_path)
         .method_not_allowed_fallback(problem::no_such_method)
+        .layer(middleware::from_fn_with_state(Arc::clone(&api), headers::enforce))
+        .layer(Extension(Arc::clone(&services)))
         .layer(middleware::map_response(problem::documented))
         .layer(tower_http::catch_panic::CatchPanicLayer::custom(problem::panicked))
+        .layer(middleware::from_fn_with_state((Arc::clone(&api), services), observe::observe))
         .with_state(api)
 }
 

@@ -21,12 +21,15 @@ use protocol::metadata::{
 use protocol::{Fault, Kind};
 
 use super::auth::{Caller, GUARDED};
-use super::content::{self, Entity};
+use super::conditions::Validators;
+use super::entity::Entity;
 use super::params::{self, Params};
 use super::problem::Failure;
-use super::{Api, body, documents, limit_of, named, proposed, request_id};
+use super::{
+    Api, body, content, documents, headers, limit_of, missing, named, proposed, request_id,
+};
 use crate::meta::Freshness;
-use crate::objects::{Change, Description, EditAt, Root, new_request};
+use crate::objects::{Change, Description, EditAt, new_request};
 
 /// Header with the version of an object.
 const VERSION: HeaderName = HeaderName::from_static("x-shoal-version");
@@ -36,7 +39,7 @@ const OWNER: HeaderName = HeaderName::from_static("x-shoal-owner");
 const TAG: HeaderName = HeaderName::from_static("x-shoal-tag");
 
 /// Returns the object that a path names.
-fn name_of(bucket: &str, key: &str) -> Result<ObjectName, Failure> {
+pub(super) fn name_of(bucket: &str, key: &str) -> Result<ObjectName, Failure> {
     Ok(ObjectName { bucket: named(BucketName::new(bucket))?, key: named(ObjectKey::new(key))? })
 }
 
@@ -114,13 +117,15 @@ pub(super) async fn patch(
     };
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
-    let written = api.node.edit_object(change, at, pieces, options).await?;
+    let written = api.node.edit_object(change, at, pieces, options).await;
+    let written = missing::check_bucket(&api, &name.bucket, written.map_err(Failure)).await?;
     object_at(&api, &caller, name, written, &Description::default()).await
 }
 
 /// Reads an object: its bytes, or with `meta` what is known of it.
 #[utoipa::path(get, path = "/api/v1/objects/{bucket}/{*key}",
-    params(("version" = Option<String>, Query), ("meta" = Option<bool>, Query)),
+    params(("version" = Option<String>, Query), ("meta" = Option<bool>, Query),
+        ("download" = Option<String>, Query), ("type" = Option<String>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
 pub(super) async fn read(
@@ -134,35 +139,34 @@ pub(super) async fn read(
     let mut params = Params::new(query);
     let version = params.take("version")?.map(|text| version_of(&text)).transpose()?;
     let meta = params.flag("meta")?.unwrap_or(false);
-    let (found, current) = find(&api, &name, version, GUARDED).await?;
+    let Some((found, current)) = look(&api, &name, version, GUARDED).await? else {
+        return Err(missing::object(&api, &name, version).await);
+    };
     let object = documents::object(&name, &found, current);
+    let subject = format!("{bucket}/{key}");
+    let cid = found.content.as_ref().map(|content| content.root);
+    let validators =
+        Validators { cid, version: Some(found.version), modified: Some(found.modified) };
     if meta {
-        return Ok(answered(StatusCode::OK, object));
+        let is_not_modified = validators.is_not_modified(&headers, &subject)?;
+        return Ok(answered(
+            if is_not_modified { StatusCode::NOT_MODIFIED } else { StatusCode::OK },
+            object,
+        ));
     }
     let Some(content) = &found.content else {
-        let detail =
-            format!("version {} of {bucket}/{key} says that it was deleted", found.version);
+        let detail = format!("version {} of {subject} is a delete marker", found.version);
         return Err(Fault::new(Kind::NotFound, detail).into());
     };
-    let entity = Entity {
-        root: Root::Named(content.root),
-        what: format!("{bucket}/{key}"),
-        version: Some(found.version),
-        headers: headers_of(&object),
-    };
-    content::serve(&api, entity, &method, &headers).await
+    let mut entity = Entity::object(&name, content, found.modified);
+    (entity.validators, entity.headers) = (validators, headers_of(&object));
+    let entity = entity.with_download_name(&mut params)?.with_preview_type(&mut params)?;
+    entity.serve(&api, &method, &headers).await
 }
 
 fn headers_of(object: &api::Object) -> Vec<(HeaderName, String)> {
-    let mut headers = vec![
-        (header::CONTENT_TYPE, object.content_type.clone()),
-        // Another version may take the name at any time.
-        (header::CACHE_CONTROL, "no-cache".to_owned()),
-        (OWNER, object.owner.clone()),
-    ];
+    let mut headers = vec![(OWNER, object.owner.clone())];
     headers.extend(object.version.clone().map(|version| (VERSION, version)));
-    headers
-        .extend(documents::http_date(&object.modified).map(|date| (header::LAST_MODIFIED, date)));
     let tags = object.tags.iter().map(|(name, value)| format!("{name}={value}"));
     headers.extend(tags.map(|tag| (TAG, documents::percent_encoded(&tag))));
     headers
@@ -216,11 +220,16 @@ pub(super) async fn act(
     let refers = matches!(op, ObjectOp::Name { .. });
     let op = op_of(name.clone(), op, precondition)?;
     let told = told_of(&op);
+    let source = if let Op::Copy { from, .. } | Op::Move { from, .. } = &op { from } else { &name };
+    let source_bucket = source.bucket.clone();
     let outcome = match refers {
-        true => api.node.refer(caller.actor(), request_id(&api, &headers)?, op).await?,
-        false => proposed(&api, &caller, &headers, op).await?,
+        true => {
+            api.node.refer(caller.actor(), request_id(&api, &headers)?, op).await.map_err(Failure)
+        }
+        false => proposed(&api, &caller, &headers, op).await,
     };
-    let Outcome::Written(written) = outcome else {
+    let Outcome::Written(written) = missing::check_bucket(&api, &source_bucket, outcome).await?
+    else {
         return Err(documents::other_answer().into());
     };
     object_at(&api, &caller, name, written, &told).await
@@ -304,7 +313,7 @@ pub(super) async fn list(
     };
     let (exists, found) = api.node.meta().read(GUARDED, read).await?;
     if !exists {
-        return Err(Fault::new(Kind::NotFound, format!("there is no bucket {bucket}")).into());
+        return Err(missing::bucket(&bucket));
     }
     Ok(Json(api::Listing {
         objects: found.objects.iter().map(documents::named_object).collect(),
@@ -366,7 +375,7 @@ pub(super) async fn versions(
     };
     let (current, found) = api.node.meta().read(GUARDED, read).await?;
     if found.is_empty() && after.is_none() {
-        return Err(no_object(&name).into());
+        return Err(missing::object(&api, &name, None).await);
     }
     let next = found.last().filter(|_| found.len() == limit).map(|last| last.version.to_string());
     let versions = found
@@ -376,26 +385,7 @@ pub(super) async fn versions(
     Ok(Json(api::Versions { versions, next }))
 }
 
-/// Returns a version of an object, or its current one, and whether that is what it is.
-async fn find(
-    api: &Api,
-    name: &ObjectName,
-    version: Option<u64>,
-    freshness: Freshness,
-) -> Result<(ObjectVersion, bool), Failure> {
-    look(api, name, version, freshness).await?.ok_or_else(|| {
-        match version {
-            None => no_object(name),
-            Some(version) => {
-                let detail = format!("{}/{} has no version {version}", name.bucket, name.key);
-                Fault::new(Kind::NotFound, detail)
-            }
-        }
-        .into()
-    })
-}
-
-/// As [`find`], where there may be none.
+/// Returns the given or the current version of an object, and whether it is the current one.
 async fn look(
     api: &Api,
     name: &ObjectName,
@@ -461,14 +451,10 @@ fn answered(status: StatusCode, object: api::Object) -> Response {
     let mut response = (status, Json(object)).into_response();
     for (name, value) in [(header::ETAG, etag), (VERSION, version)] {
         if let Some(value) = value {
-            content::insert(&mut response, name, &value);
+            headers::insert(&mut response, name, &value);
         }
     }
     response
-}
-
-fn no_object(name: &ObjectName) -> Fault {
-    Fault::new(Kind::NotFound, format!("there is no object {}/{}", name.bucket, name.key))
 }
 
 fn content_type_of(text: Option<String>) -> Result<ContentType, Failure> {

@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::openapi::{ComponentsBuilder, InfoBuilder, OpenApi, SecurityRequirement};
 
-/// What has bytes of its own: asked for by `HEAD` too, which the routes of `GET` answer.
-const ENTITIES: [&str; 2] = ["/api/v1/objects/{bucket}/{key}", "/api/v1/content/{cid}"];
+use super::headers::ENTITY_ROUTES;
 
 /// Name of the one way to say who asks.
 const TOKEN: &str = "token";
@@ -65,11 +64,15 @@ fn complete(document: &mut Value) {
         for (method, operation) in item.as_object_mut().into_iter().flatten() {
             complete_operation(&path, method, operation);
         }
-        if ENTITIES.contains(&path.as_str()) {
+        if is_entity(&path) {
             item["head"] = head_of(item["get"].clone());
         }
         paths.insert(path, item);
     }
+}
+
+fn is_entity(path: &str) -> bool {
+    ENTITY_ROUTES.iter().any(|route| route.replace("{*", "{") == path)
 }
 
 fn complete_operation(path: &str, method: &str, operation: &mut Value) {
@@ -86,9 +89,14 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
             }
         }
         let headers: &[&str] = match (path, method) {
-            (path, "get") if ENTITIES.contains(&path) => {
-                &["If-Match", "If-None-Match", "Range", "If-Range"]
-            }
+            (path, "get") if is_entity(path) => &[
+                "If-Match",
+                "If-None-Match",
+                "If-Modified-Since",
+                "If-Unmodified-Since",
+                "Range",
+                "If-Range",
+            ],
             ("/api/v1/objects/{bucket}/{key}", _) => {
                 &["If-Match", "If-None-Match", "X-Shoal-Request"]
             }

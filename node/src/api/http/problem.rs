@@ -34,7 +34,11 @@ impl IntoResponse for Failure {
         let status =
             StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let retry_after = self.0.retry_after;
-        respond(status, &problem, retry_after.map(|after| after.as_secs().max(1)))
+        let mut response =
+            respond(status, &problem, retry_after.map(|after| after.as_secs().max(1)));
+        // For the middleware that logs and explains failures.
+        response.extensions_mut().insert(self.0);
+        response
     }
 }
 

@@ -10,6 +10,7 @@ use protocol::dag::{ByteRange, Leaf, LeafStep, Leaves};
 use protocol::limits::CHUNK_BYTES;
 use protocol::{Cid, Fault, Kind};
 use tokio::sync::mpsc;
+use tracing::Instrument;
 
 use crate::env::Env;
 use crate::objects::upload::Piece;
@@ -47,7 +48,7 @@ pub(super) fn pieces<E: Env>(
     let (out, pieces) = mpsc::channel(PIECES_MAX);
     let editor =
         Editor { context: context.clone(), edit, leaves: Leaves::new(edit.root, edit.size), out };
-    context.env.spawn("edit", editor.run(body));
+    context.env.spawn("edit", editor.run(body).in_current_span());
     Ok(Box::pin(stream::unfold(pieces, |mut pieces| async {
         let piece = pieces.recv().await?;
         Some((piece, pieces))

@@ -28,7 +28,7 @@ use protocol::wire::Class;
 use protocol::work::JobKind;
 use protocol::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-use tracing::{debug, info};
+use tracing::{Instrument, debug, info};
 
 use super::ObjectContext;
 use crate::env::Env;
@@ -121,7 +121,7 @@ pub(super) async fn upload_pieces<E: Env>(
     context.catch_up(owner).await?;
     let flow = UploadTask::new(context.clone(), permit, owner, options, on_failure);
     let (acknowledge, acknowledged) = oneshot::channel();
-    context.env.spawn("upload", flow.run(source, acknowledge));
+    context.env.spawn("upload", flow.run(source, acknowledge).in_current_span());
     acknowledged
         .await
         .unwrap_or_else(|_| Err(Fault::new(Kind::Unavailable, "this peer is shutting down")))
@@ -146,12 +146,13 @@ pub(super) async fn upload_block<E: Env>(
     }
     let mut flow = UploadTask::new(context.clone(), permit, owner, options, OnFailure::Keep);
     let (acknowledge, acknowledged) = oneshot::channel();
-    context.env.spawn("upload.block", async move {
+    let task = async move {
         let bytes_len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         flow.offer(cid, bytes_len, PendingBlock { bytes: Some(bytes), _permit: None });
         let result = Root { cid, size: 0, dag_bytes: 0 };
         flow.run_to_end(result, acknowledge).await;
-    });
+    };
+    context.env.spawn("upload.block", task.in_current_span());
     acknowledged
         .await
         .unwrap_or_else(|_| Err(Fault::new(Kind::Unavailable, "this peer is shutting down")))

@@ -227,7 +227,7 @@ fn targets(inputs: &mut Inputs) {
     inputs.routed("POST /api/v1/cluster", "", b"", &[405]);
     inputs.routed("OPTIONS *", "", b"", &[400, 404, 405]);
     inputs.routed("CONNECT example.org:443", "", b"", &[400, 404, 405]);
-    inputs.routed("GET http://example.org/", "", b"", &[404]);
+    inputs.routed("GET http://example.org/missing", "", b"", &[404]);
     for path in ["/../../../../etc/passwd", "/api/v1/content/../../../etc/passwd", "//", "/api"] {
         inputs.routed(&format!("GET {path}"), "", b"", &[400, 404]);
     }

@@ -1,0 +1,51 @@
+//! Not-found errors that say which part of a name is missing: the bucket, the key or the version.
+
+use protocol::metadata::{BucketName, ObjectName, Source, query};
+use protocol::{Fault, Kind};
+
+use super::Api;
+use super::auth::GUARDED;
+use super::problem::Failure;
+use crate::meta::Freshness;
+
+pub(super) fn bucket(name: &BucketName) -> Failure {
+    not_found(format!("bucket {name} does not exist"))
+}
+
+/// Explains why a read found no object, or not the requested version.
+pub(super) async fn object(api: &Api, name: &ObjectName, version: Option<u64>) -> Failure {
+    let name = name.clone();
+    let explain = move |state: &dyn Source| {
+        if query::bucket(state, &name.bucket)?.is_none() {
+            return Ok(bucket(&name.bucket));
+        }
+        let newest = query::versions(state, &name.bucket, &name.key, None, 1)?.pop();
+        let reason = match (newest, version) {
+            (Some(_), Some(version)) => format!("has no version {version}"),
+            (Some(newest), None) if newest.is_delete_marker() => "was deleted".to_owned(),
+            (Some(_), None) | (None, _) => "does not exist".to_owned(),
+        };
+        Ok(not_found(format!("object {}/{} {reason}", name.bucket, name.key)))
+    };
+    api.node.meta().read(GUARDED, explain).await.unwrap_or_else(Failure)
+}
+
+/// Replaces the not-found error of a write if the whole bucket is missing.
+pub(super) async fn check_bucket<T>(
+    api: &Api,
+    name: &BucketName,
+    result: Result<T, Failure>,
+) -> Result<T, Failure> {
+    if matches!(&result, Err(Failure(fault)) if fault.kind == Kind::NotFound) {
+        let wanted = name.clone();
+        let read = move |state: &dyn Source| query::bucket(state, &wanted);
+        if let Ok(None) = api.node.meta().read(Freshness::Latest, read).await {
+            return Err(bucket(name));
+        }
+    }
+    result
+}
+
+fn not_found(detail: String) -> Failure {
+    Failure(Fault::new(Kind::NotFound, detail))
+}

@@ -1,0 +1,63 @@
+//! `/public`: published objects, served without a token.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, Method};
+use axum::response::Response;
+use protocol::metadata::{Source, query};
+use protocol::{Fault, Kind, api};
+use tracing::debug;
+
+use super::entity::Entity;
+use super::params::Params;
+use super::problem::Failure;
+use super::{Api, Services, objects};
+use crate::meta::Freshness;
+
+/// Downloads the current version of a published object, without a token.
+///
+/// Private and missing objects give the same 404. Bandwidth is limited by `--guest-rate`. Unknown query
+/// parameters are ignored, because shared links pick up tracking parameters.
+#[utoipa::path(get, path = "/public/{bucket}/{*key}", security(()),
+    params(("download" = Option<String>, Query)),
+    responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
+        (status = 404, body = api::Problem), (status = 429, body = api::Problem)))]
+pub(super) async fn read(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    Path((bucket, key)): Path<(String, String)>,
+    Query(query): Query<Vec<(String, String)>>,
+    method: Method,
+    headers: HeaderMap,
+) -> Result<Response, Failure> {
+    let slot = services.guests.admit(api.node.env()).await?;
+    let entity = find(&api, &bucket, &key).await.map_err(redact)?;
+    let entity = entity.with_download_name(&mut Params::new(query))?;
+    let response = entity.serve(&api, &method, &headers).await.map_err(redact)?;
+    Ok(response.map(|body| services.guests.pace(api.node.env(), body, slot)))
+}
+
+async fn find(api: &Api, bucket: &str, key: &str) -> Result<Entity, Failure> {
+    let not_found = || Fault::new(Kind::NotFound, "no public object exists at this URL");
+    let name = objects::name_of(bucket, key).map_err(|_| not_found())?;
+    let wanted = name.clone();
+    let read = move |state: &dyn Source| query::object(state, &wanted.bucket, &wanted.key);
+    // A stale read could serve an object that is no longer published.
+    let object = api.node.meta().read(Freshness::Latest, read).await?;
+    let object = object.filter(|object| object.public).ok_or_else(not_found)?;
+    let mut entity = Entity::object(&name, &object.content.ok_or_else(not_found)?, object.modified);
+    // Shared caches may keep it but must revalidate, so unpublishing takes effect at once.
+    entity.cache_control = "public, no-cache";
+    Ok(entity)
+}
+
+/// Server errors can name peers and paths, which guests must not see.
+fn redact(Failure(mut fault): Failure) -> Failure {
+    if fault.kind.http_status() >= 500 {
+        debug!(err = %fault, "cannot serve a public link");
+        fault.detail = "the cluster cannot serve this link now; try again later".to_owned();
+    }
+    Failure(fault)
+}

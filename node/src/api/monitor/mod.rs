@@ -1,0 +1,69 @@
+//! Monitoring for the API front ends: status snapshots, metrics and the quorum log.
+//!
+//! This runs only in the real daemon, so it cannot affect a simulation.
+
+mod gauges;
+mod members;
+mod process;
+mod quorum;
+mod requests;
+mod sampler;
+mod snapshot;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::api::Status;
+use protocol::{Fault, Instant};
+use tokio::sync::Mutex;
+
+use crate::env::Env;
+use crate::env::real::RealEnv;
+use crate::node::Node;
+
+pub(super) use members::cluster;
+pub(super) use quorum::quorum_error;
+pub(super) use requests::{RequestMetrics, RouteLabels};
+
+/// Interval between samples, quorum checks and status events.
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long to wait for one local figure, so that a hung disk does not hide the others.
+const LOCAL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The monitoring state of one daemon.
+pub(super) struct Monitor {
+    node: Node<RealEnv>,
+    pub(super) requests: RequestMetrics,
+    start_time_s: u64,
+    latest: Mutex<Option<(Instant, Arc<Status>)>>,
+}
+
+impl Monitor {
+    /// Starts the background tasks. They end once `is_stopping` returns true.
+    pub(super) fn start(
+        node: Node<RealEnv>,
+        is_stopping: impl Fn() -> bool + Clone + Send + 'static,
+    ) -> Self {
+        let requests = RequestMetrics::new();
+        let sampler = sampler::run(node.clone(), requests.clone(), is_stopping.clone());
+        node.env().spawn("monitor.sampler", sampler);
+        node.env().spawn("monitor.quorum", quorum::log_changes(node.clone(), is_stopping));
+        let uptime_ms = node.env().now().as_nanos() / 1_000_000;
+        let start_time_s = node.env().wall().as_unix_millis().saturating_sub(uptime_ms) / 1000;
+        Self { node, requests, start_time_s, latest: Mutex::default() }
+    }
+
+    /// Returns a recent snapshot. Clients share it, so more clients cause no more peer traffic.
+    pub(super) async fn status(&self) -> Result<Arc<Status>, Fault> {
+        let mut latest = self.latest.lock().await;
+        if let Some((taken, status)) = &*latest
+            && self.node.env().now().since(*taken) < INTERVAL
+        {
+            return Ok(Arc::clone(status));
+        }
+        let status = Arc::new(snapshot::take(&self.node).await?);
+        *latest = Some((self.node.env().now(), Arc::clone(&status)));
+        Ok(status)
+    }
+}

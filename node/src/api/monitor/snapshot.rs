@@ -1,0 +1,91 @@
+//! Builds a status snapshot by querying every online member. Needs no quorum.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use protocol::api::{Health, Peer, PeerStatus, RepairStatus, Status};
+use protocol::wire::{Class, Reply, Request};
+use protocol::{Fault, PeerId};
+
+use super::cluster;
+use crate::env::Env;
+use crate::env::real::RealEnv;
+use crate::node::Node;
+use crate::peers::fetch_stats;
+
+/// How long a snapshot waits for a peer.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
+    let cluster = cluster(node).await?;
+    let mut peers = join_all(cluster.peers.iter().map(|peer| query(node, peer.clone()))).await;
+    peers.sort_by(|a, b| a.peer.name.cmp(&b.peer.name));
+    let reports = peers.iter().filter_map(|status| status.repair.clone());
+    let mut repair = reports.reduce(|sum, report| sum.and(&report)).unwrap_or_default();
+    repair.is_more |= peers.iter().any(|status| status.peer.is_online() && status.repair.is_none());
+    let view = node.peers().view();
+    let topology = view.placement().topology();
+    let has_leader = node.meta().in_touch().is_ok();
+    let health = Health::assess(&cluster.peers, has_leader, topology.copies(), &repair);
+    Ok(Status {
+        time_ms: node.env().wall().as_unix_millis(),
+        cluster_id: cluster.id,
+        cluster_name: cluster.name,
+        peer_id: view.own().to_string(),
+        leader: cluster.leader.filter(|_| health.quorum),
+        replicas: topology.replicas().get() as u64,
+        health,
+        repair,
+        peers,
+    })
+}
+
+async fn query(node: &Node<RealEnv>, peer: Peer) -> PeerStatus {
+    let status = match peer.peer_id.parse::<PeerId>() {
+        Ok(id) if id == node.peers().view().own() => query_local(node).await,
+        Ok(id) if peer.is_online() => query_remote(node, id).await,
+        Ok(_) | Err(_) => PeerStatus::default(),
+    };
+    PeerStatus { peer, ..status }
+}
+
+async fn query_local(node: &Node<RealEnv>) -> PeerStatus {
+    let (stats, repair) = tokio::join!(
+        node.env().within(TIMEOUT, node.peers().stats().local()),
+        node.env().in_time(TIMEOUT, node.repair_status()),
+    );
+    PeerStatus {
+        reachable: true,
+        rtt_ms: Some(0),
+        clock_offset_ms: Some(0),
+        repair: repair.ok(),
+        stats: stats.flatten(),
+        ..PeerStatus::default()
+    }
+}
+
+async fn query_remote(node: &Node<RealEnv>, peer: PeerId) -> PeerStatus {
+    let (env, rpc) = (node.env(), &node.objects().rpc);
+    let (sent, sent_ms) = (env.now(), env.wall().as_unix_millis());
+    let ((stats, rtt), repair) = tokio::join!(
+        async { (fetch_stats(rpc, peer, TIMEOUT).await, env.now().since(sent)) },
+        rpc.call(peer, Class::Control, Request::RepairStatus, TIMEOUT),
+    );
+    let repair = match repair {
+        Ok(Reply::RepairStatus { body }) => RepairStatus::decode(&body).ok(),
+        Ok(_) | Err(_) => None,
+    };
+    let Ok(stats) = stats else { return PeerStatus { repair, ..PeerStatus::default() } };
+    let rtt_ms = u64::try_from(rtt.as_millis()).unwrap_or(u64::MAX);
+    let midpoint_ms = sent_ms.saturating_add(rtt_ms / 2);
+    PeerStatus {
+        reachable: true,
+        rtt_ms: Some(rtt_ms),
+        clock_offset_ms: stats
+            .as_ref()
+            .and_then(|stats| stats.time_ms.checked_signed_diff(midpoint_ms)),
+        repair,
+        stats,
+        ..PeerStatus::default()
+    }
+}
