@@ -1,0 +1,146 @@
+//! Starts a daemon and sends it requests.
+
+use std::fs::{self, File};
+use std::process::Stdio;
+use std::time::Duration;
+
+use reqwest::header::HeaderMap;
+use reqwest::{Client, RequestBuilder};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::process::{Child, Command};
+
+const TIMEOUT: Duration = Duration::from_secs(90);
+
+pub(crate) struct Daemon {
+    process: Child,
+    directory: TempDir,
+    client: Client,
+    url: String,
+    pub(crate) token: String,
+}
+
+impl Daemon {
+    /// Founds a cluster.
+    pub(crate) async fn start(flags: &[&str]) -> Self {
+        let mut daemon = Self::spawn(flags).await;
+        let token = fs::read_to_string(daemon.directory.path().join("data/admin-token")).unwrap();
+        daemon.token = token.trim().to_owned();
+        daemon
+    }
+
+    pub(crate) async fn add_peer(&self, name: &str) -> Self {
+        let invite = self.admin("POST /api/v1/cluster/invites").expect(201).await.json();
+        let flags = ["--name", name, "--join", invite["ticket"].as_str().unwrap()];
+        Self { token: self.token.clone(), ..Self::spawn(&flags).await }
+    }
+
+    async fn spawn(flags: &[&str]) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let process = Command::new(env!("CARGO_BIN_EXE_shoald"))
+            .current_dir(&directory)
+            .args(["--data-dir", "data", "--mdns", "false", "--log", "info,node::api=debug"])
+            .args(["--http", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"])
+            .args(flags)
+            .stdout(Stdio::null())
+            .stderr(File::create(directory.path().join("log")).unwrap())
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
+        let client = Client::builder().no_proxy().timeout(TIMEOUT).build().unwrap();
+        let mut daemon =
+            Self { process, directory, client, url: String::new(), token: String::new() };
+        let line = daemon.log_line("daemon started").await;
+        let address = line.split(' ').find_map(|field| field.strip_prefix("http=")).unwrap();
+        daemon.url = format!("http://{address}");
+        eventually("readiness", async || {
+            daemon.guest("GET /readyz").send().await.ok()?.error_for_status().ok()
+        })
+        .await;
+        daemon
+    }
+
+    /// Builds an unauthenticated request from "METHOD /path".
+    pub(crate) fn guest(&self, line: &str) -> RequestBuilder {
+        let (method, path) = line.split_once(' ').unwrap();
+        self.client.request(method.parse().unwrap(), format!("{}{path}", self.url))
+    }
+
+    pub(crate) fn admin(&self, line: &str) -> RequestBuilder {
+        self.guest(line).bearer_auth(&self.token)
+    }
+
+    /// Stores a new object and returns its CID.
+    pub(crate) async fn put(&self, name: &str, body: &str) -> String {
+        let request = self.admin(&format!("PUT /api/v1/objects/{name}")).body(body.to_owned());
+        request.expect(201).await.json()["cid"].as_str().unwrap().to_owned()
+    }
+
+    pub(crate) fn sign_in(&self, token: &str) -> RequestBuilder {
+        self.guest("POST /api/v1/session")
+            .header("x-shoal-csrf", "1")
+            .json(&json!({ "token": token }))
+    }
+
+    /// Waits for a log line that contains `text`.
+    pub(crate) async fn log_line(&self, text: &str) -> String {
+        eventually(text, async || {
+            let log = fs::read_to_string(self.directory.path().join("log")).ok()?;
+            log.lines().find(|line| line.contains(text)).map(str::to_owned)
+        })
+        .await
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        let pid = Pid::from_raw(self.process.id().unwrap().try_into().unwrap()).unwrap();
+        kill_process(pid, signal).unwrap();
+    }
+}
+
+pub(crate) struct Reply {
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: String,
+}
+
+impl Reply {
+    /// Returns a header, or "" if it is absent.
+    pub(crate) fn header(&self, name: &str) -> &str {
+        self.headers.get(name).map_or("", |value| value.to_str().unwrap())
+    }
+
+    pub(crate) fn cookie(&self) -> &str {
+        self.header("set-cookie").split(';').next().unwrap()
+    }
+
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.body).unwrap()
+    }
+}
+
+pub(crate) trait Expect {
+    /// Sends the request and checks the response status.
+    async fn expect(self, status: u16) -> Reply;
+}
+
+impl Expect for RequestBuilder {
+    async fn expect(self, status: u16) -> Reply {
+        let request = format!("{self:?}");
+        let response = self.send().await.unwrap();
+        let (actual, headers) = (response.status(), response.headers().clone());
+        let body = response.text().await.unwrap();
+        assert_eq!(actual, status, "{request}: {body:.500}");
+        Reply { headers, body }
+    }
+}
+
+pub(crate) async fn eventually<T>(what: &str, probe: impl AsyncFn() -> Option<T>) -> T {
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    loop {
+        if let Some(value) = probe().await {
+            return value;
+        }
+        assert!(tokio::time::Instant::now() < deadline, "timed out waiting for: {what}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
