@@ -221,14 +221,14 @@ impl<E: Env> Task<E> {
         for (peer, info) in view.peers() {
             let was = before.peers().get(peer).map(|info| info.liveness);
             if was != Some(info.liveness) {
-                info!(%peer, name = %info.name, state = ?info.liveness, "peer changed its state");
+                info!(%peer, name = %info.name, state = ?info.liveness, "peer state changed");
             }
         }
     }
 
     fn send(&self, to: PeerId, notice: Notice) {
         let Ok(frame) = Message::Notice(notice).encode() else {
-            warn!(peer = %to, "gossip not encoded");
+            warn!(peer = %to, "cannot encode a gossip message");
             return;
         };
         let Ok(permit) = Arc::clone(&self.sends).try_acquire_owned() else { return };
@@ -271,7 +271,7 @@ impl<E: Env> Task<E> {
 
     fn write(&self, batch: Batch) {
         if !batch.changes.is_empty() && self.saves.try_send(batch).is_err() {
-            warn!("known peers not saved: the disk does not keep up");
+            warn!("cannot save peer addresses: the disk is too slow");
         }
     }
 }
@@ -281,7 +281,7 @@ async fn save<E: Env>(env: E, mut batches: mpsc::Receiver<Batch>) {
     while let Some(batch) = batches.recv().await {
         // Lost in a crash, it is learned again.
         if let Err(error) = env.disk().write(batch, Durability::Buffered).await {
-            warn!(err = %error, "known peers not saved");
+            warn!(err = %error, "cannot save peer addresses");
         }
     }
 }
@@ -335,7 +335,7 @@ pub(super) async fn restored<E: Env>(
             }
         }
         // The peers are found again by bootstrap addresses or by their own dialling.
-        Err(error) => warn!(err = %error, "known peers not read"),
+        Err(error) => warn!(err = %error, "cannot load saved peer addresses"),
     }
     Ok(machine)
 }

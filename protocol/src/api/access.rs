@@ -1,4 +1,4 @@
-//! Users, and the tokens by which requests are theirs.
+//! Users, tokens and sessions.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -6,20 +6,20 @@ use utoipa::ToSchema;
 /// A user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct User {
-    /// The name.
+    /// User name.
     pub name: String,
-    /// `admin`, who may do everything, or `user`, who writes in buckets of their own.
+    /// `admin` has full access; `user` can read everything and write to their own buckets.
     pub role: String,
-    /// When the user was made, RFC 3339.
+    /// Creation time (RFC 3339).
     pub created: String,
 }
 
-/// Answer to `GET users`.
+/// A page of users. Response to `GET users`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Users {
-    /// In order of their names.
+    /// Users, sorted by name.
     pub users: Vec<User>,
-    /// What to pass as `after` for the next page; null at the end.
+    /// Value of `after` for the next page; null on the last page.
     #[serde(default)]
     pub next: Option<String>,
 }
@@ -28,9 +28,9 @@ pub struct Users {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateUser {
-    /// The name: 1 to 63 letters, digits, `.`, `_` or `-`.
+    /// User name: 1 to 63 letters, digits, `.`, `_` or `-`.
     pub name: String,
-    /// Whether the user may do everything.
+    /// Whether the user is an administrator.
     #[serde(default)]
     pub admin: bool,
 }
@@ -39,44 +39,44 @@ pub struct CreateUser {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateToken {
-    /// Whose requests it makes; the asker's own when absent.
+    /// User that the token authenticates; defaults to the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// For what, for people.
+    /// Description of the token's purpose.
     #[serde(default)]
     pub label: String,
 }
 
-/// A token that was made. It is shown once, and stored as its hash only.
+/// A new token. It is shown once; the cluster stores only its hash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Secret {
-    /// Its id, by which it is listed and revoked.
+    /// Id for listing and revoking the token.
     pub id: String,
-    /// Whose requests it makes.
+    /// User that the token authenticates.
     pub user: String,
-    /// The token: what goes behind `Authorization: Bearer`.
+    /// The secret to send as `Authorization: Bearer TOKEN`.
     pub token: String,
 }
 
 /// A token, without its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Token {
-    /// Its id.
+    /// Token id.
     pub id: String,
-    /// Whose requests it makes.
+    /// User that the token authenticates.
     pub user: String,
-    /// For what, for people.
+    /// Description of the token's purpose.
     pub label: String,
-    /// When it was made, RFC 3339.
+    /// Creation time (RFC 3339).
     pub created: String,
 }
 
-/// Answer to `GET tokens`.
+/// A page of tokens. Response to `GET tokens`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Tokens {
-    /// Of all users for an administrator, else of the asker.
+    /// The caller's tokens, or all tokens for an administrator.
     pub tokens: Vec<Token>,
-    /// What to pass as `after` for the next page; null at the end.
+    /// Value of `after` for the next page; null on the last page.
     #[serde(default)]
     pub next: Option<String>,
 }

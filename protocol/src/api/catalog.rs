@@ -1,4 +1,4 @@
-//! What is known of other clusters.
+//! Remote clusters and their catalogs.
 
 use std::collections::BTreeMap;
 
@@ -7,60 +7,60 @@ use utoipa::ToSchema;
 
 use super::SearchState;
 
-/// The clusters that a peer knows of: answer to `GET catalog/clusters`.
+/// The clusters that a peer knows. Response to `GET catalog/clusters`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Clusters {
-    /// This one, and how its own catalog stands.
+    /// The local cluster.
     pub own: OwnCatalog,
-    /// The others, in order of their names.
+    /// Remote clusters, sorted by name.
     pub clusters: Vec<KnownCluster>,
 }
 
-/// This cluster's catalog.
+/// The local cluster's catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OwnCatalog {
-    /// Which cluster.
+    /// Cluster id.
     pub id: String,
-    /// Its name.
+    /// Cluster name.
     pub name: String,
-    /// Public objects.
+    /// Number of published objects.
     pub entries: u64,
-    /// Whether others may hear of it: whether anything was ever published.
+    /// Whether the catalog is announced to other clusters, which starts with the first publication.
     pub told: bool,
 }
 
-/// Another cluster's content that an upload has now: answer to `POST content/{cid}/import`.
+/// Remote content copied into an upload. Response to `POST content/{cid}/import`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Imported {
-    /// The root of the content.
+    /// Root CID.
     pub cid: String,
-    /// Its bytes.
+    /// Content size in bytes.
     pub size: u64,
-    /// Media type, as its cluster says.
+    /// Media type reported by the source cluster.
     pub content_type: Option<String>,
-    /// Tags, as its cluster says.
+    /// Tags reported by the source cluster.
     pub tags: BTreeMap<String, String>,
 }
 
-/// A cluster that is known.
+/// A remote cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct KnownCluster {
-    /// Which.
+    /// Cluster id.
     pub id: String,
-    /// Its name, which others may have too.
+    /// Cluster name; not necessarily unique.
     pub name: String,
-    /// Its peers.
+    /// Number of peers.
     pub peers: u32,
-    /// Public objects that it says it has.
+    /// Number of published objects that the cluster reports.
     pub entries: u64,
-    /// Those of them that can be found here.
+    /// Number of those objects in the local index.
     pub held: u64,
-    /// How long ago all of them were known here; null when they never were.
+    /// Milliseconds since the local copy of the catalog was last complete; null if it never was.
     pub age_ms: Option<u64>,
-    /// Whether its peers answer.
+    /// Whether its peers respond.
     pub reachable: bool,
-    /// How its part of searches stands.
+    /// How searches cover this cluster.
     pub state: SearchState,
-    /// Where some of its peers are reached.
+    /// Addresses of some of its peers.
     pub contacts: Vec<String>,
 }

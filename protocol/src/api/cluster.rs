@@ -1,44 +1,44 @@
-//! The cluster, its peers, and the tickets by which more join.
+//! The cluster, its peers and join tickets.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The cluster as one peer sees it: answer to `GET cluster`.
+/// The cluster as the responding peer sees it. Response to `GET cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Cluster {
-    /// Its id.
+    /// Cluster id.
     pub id: String,
-    /// Its name.
+    /// Cluster name.
     pub name: String,
-    /// The epoch of its topology.
+    /// Topology epoch.
     pub epoch: u64,
-    /// The leader's peer id, while there is one.
+    /// Peer id of the Raft leader; null if there is none.
     pub leader: Option<String>,
-    /// Its peers, the asked one included, in order of their ids.
+    /// All members, sorted by peer id.
     pub peers: Vec<Peer>,
 }
 
-/// One peer of a cluster.
+/// A member of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Peer {
-    /// Its id.
+    /// Peer id.
     pub peer_id: String,
-    /// Its name.
+    /// Peer name.
     pub name: String,
-    /// Its zone, or empty.
+    /// Failure domain; empty if unset.
     pub zone: String,
-    /// Bytes it offers to hold.
+    /// Storage capacity in bytes.
     pub capacity: u64,
-    /// Bytes it holds.
+    /// Bytes in use.
     pub used: u64,
     /// `alive`, `suspect`, `dead` or `draining`.
     pub state: String,
-    /// `voter` or `learner`.
+    /// Raft role: `voter` or `learner`.
     pub raft: String,
-    /// Whether it holds nothing that others do not hold, so that it can be switched off for good.
+    /// Whether draining has finished, so that the peer can be removed safely.
     #[serde(default)]
     pub drained: bool,
-    /// Multiaddresses, its id included.
+    /// Multiaddresses, including the peer id.
     pub addrs: Vec<String>,
 }
 
@@ -56,55 +56,55 @@ impl Peer {
     }
 }
 
-/// What changes about a peer: body of `PATCH cluster/peers/{id}`. What is absent stays.
+/// Body of `PATCH cluster/peers/{id}`. Omitted fields are unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetPeer {
-    /// Its zone; empty for none.
+    /// Failure domain; empty to unset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// Bytes it offers to hold.
+    /// Storage capacity in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<u64>,
 }
 
-/// A ticket to be made: body of `POST cluster/invites`.
+/// Body of `POST cluster/invites`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateInvite {
-    /// How long it may be used, in milliseconds; a day unless said.
+    /// Lifetime of the ticket in milliseconds; defaults to one day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub valid_ms: Option<u64>,
-    /// For whom, for people.
+    /// Description of the ticket's purpose.
     #[serde(default)]
     pub label: String,
 }
 
-/// A ticket that was made. It is shown once.
+/// A new join ticket. It is shown once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Invited {
-    /// Its id, by which it is listed and withdrawn.
+    /// Id for listing and revoking the ticket.
     pub id: String,
-    /// The text that `shoald --join` takes.
+    /// The value to pass to `shoald --join`.
     pub ticket: String,
-    /// Until when, RFC 3339.
+    /// Expiry time (RFC 3339).
     pub expires: String,
 }
 
-/// A ticket that was given out and not used yet.
+/// An unused join ticket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Invite {
-    /// Its id.
+    /// Ticket id.
     pub id: String,
-    /// For whom, for people.
+    /// Description of the ticket's purpose.
     pub label: String,
-    /// Until when, RFC 3339.
+    /// Expiry time (RFC 3339).
     pub expires: String,
 }
 
-/// The tickets that can still be used: answer to `GET cluster/invites`.
+/// Response to `GET cluster/invites`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Invites {
-    /// In no particular order.
+    /// Valid tickets, in no particular order.
     pub invites: Vec<Invite>,
 }

@@ -1,17 +1,17 @@
-//! Locks: held by one owner at a time, granted in the order of asking.
+//! Exclusive locks, granted in FIFO order.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What is done with a lock.
+/// A lock operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LockOp {
-    /// Take it, or a place in its queue.
+    /// Acquire the lock or join its queue.
     Acquire,
-    /// Keep it for another `ttl_ms`.
+    /// Extend the lease by `ttl_ms`.
     Renew,
-    /// Give it up, or the place in its queue.
+    /// Release the lock or leave its queue.
     Release,
 }
 
@@ -19,59 +19,59 @@ pub enum LockOp {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LockRequest {
-    /// What to do.
+    /// Operation to perform.
     pub op: LockOp,
-    /// Who asks: any text that nobody else uses.
+    /// A unique id chosen by the client.
     pub owner: String,
-    /// How long the lock is kept without a renewal, in milliseconds; 30 s unless said.
+    /// Lease duration in milliseconds; defaults to 30 seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// How long to wait for it, in milliseconds; not at all unless said.
+    /// How long to wait for the lock, in milliseconds; defaults to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_ms: Option<u64>,
-    /// The fencing token it was granted with: for `renew` and `release`.
+    /// Fencing token of the grant, for `renew` and `release`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fence: Option<u64>,
 }
 
-/// How an owner stands to a lock.
+/// An owner's relation to a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LockState {
-    /// It holds the lock.
+    /// The owner holds the lock.
     Granted,
-    /// It waits for the lock.
+    /// The owner is waiting for the lock.
     Queued,
-    /// It neither holds it nor waits.
+    /// The owner neither holds the lock nor waits for it.
     Released,
 }
 
-/// Answer to `POST locks/{name}`.
+/// Response to `POST locks/{name}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LockAnswer {
-    /// How the owner stands.
+    /// The owner's state after the operation.
     pub state: LockState,
-    /// While granted: a number that is higher than that of every grant before.
+    /// If granted: a fencing token, greater than that of every earlier grant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fence: Option<u64>,
-    /// While granted: when the lock is lost without a renewal.
+    /// If granted: milliseconds until the lease expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_in_ms: Option<u64>,
-    /// While queued: the place, 1 for the next.
+    /// If queued: the position in the queue, starting at 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<u64>,
 }
 
-/// A lock as it is: answer to `GET locks/{name}`.
+/// The state of a lock. Response to `GET locks/{name}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Lock {
-    /// Its name.
+    /// Lock name.
     pub name: String,
-    /// Who holds it; null when nobody does.
+    /// Current holder; null if the lock is free.
     pub owner: Option<String>,
-    /// The fencing token of its holder.
+    /// The holder's fencing token.
     pub fence: Option<u64>,
-    /// How many wait.
+    /// Number of waiters.
     pub waiting: u64,
 }
 

@@ -1,7 +1,6 @@
-//! Requests and answers of the HTTP API, as `node` writes and `cli` reads them.
+//! Request and response types of the HTTP API.
 //!
-//! Fields may be added, never renamed or removed: clients of other versions read them.
-//! Never: HTTP itself.
+//! Fields are never renamed or removed, because clients of other versions read them.
 
 mod access;
 mod catalog;
@@ -43,18 +42,18 @@ pub use status::{PeerStats, PeerStatus, Status};
 /// An error, as a problem document (RFC 9457).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Problem {
-    /// A URI that names the kind of problem.
+    /// URI that identifies the kind of error.
     #[serde(rename = "type")]
     pub type_uri: String,
-    /// The kind, for people.
+    /// Human-readable kind of error.
     pub title: String,
-    /// The HTTP status.
+    /// HTTP status code.
     pub status: u16,
-    /// What failed, on what, why.
+    /// What failed and why.
     pub detail: String,
-    /// The kind, for programs: a name of [`Kind`].
+    /// Machine-readable kind of error, such as `not_found`.
     pub kind: String,
-    /// When trying again may help.
+    /// Suggested delay before a retry, in milliseconds.
     pub retry_after_ms: Option<u64>,
 }
 
@@ -83,16 +82,16 @@ impl From<Problem> for Fault {
     }
 }
 
-/// Content that was stored: answer to `POST content`.
+/// Stored content. Response to `POST content`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Stored {
-    /// Its name.
+    /// Root CID.
     pub cid: String,
-    /// Bytes of the content.
+    /// Content size in bytes.
     pub size: u64,
-    /// Bytes of all its blocks, each occurrence counted.
+    /// Total size of its blocks in bytes, including duplicates.
     pub dag_bytes: u64,
-    /// Blocks, each occurrence counted.
+    /// Number of blocks, including duplicates.
     pub blocks: u64,
 }
 

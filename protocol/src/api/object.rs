@@ -5,103 +5,103 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// One version of an object: the current one in listings.
+/// One version of an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Object {
-    /// Its bucket; null for content without a name.
+    /// Bucket; null for unnamed content.
     pub bucket: Option<String>,
-    /// Its key; null for content without a name.
+    /// Key; null for unnamed content.
     pub key: Option<String>,
-    /// The root of its content; null for a delete marker.
+    /// Root CID; null for a delete marker.
     pub cid: Option<String>,
-    /// Bytes of its content.
+    /// Content size in bytes.
     pub size: u64,
-    /// Which version this is, a decimal number that only grows; null for content without a name.
+    /// Version, an increasing decimal number; null for unnamed content.
     pub version: Option<String>,
-    /// Media type of its content.
+    /// Media type.
     pub content_type: String,
-    /// The user who wrote it.
+    /// User who wrote this version.
     pub owner: String,
-    /// Names and values for people and searches.
+    /// Searchable name-value pairs.
     pub tags: BTreeMap<String, String>,
-    /// When this version was written, RFC 3339.
+    /// Time at which this version was written (RFC 3339).
     pub modified: String,
-    /// Whether others than members may find and read it.
+    /// Whether the object is published to other clusters and as a public link.
     #[serde(default)]
     pub public: bool,
-    /// Whether this version is the one that a read without a version gets.
+    /// Whether this is the current version.
     #[serde(default)]
     pub current: bool,
-    /// Whether this version says that the object was deleted.
+    /// Whether this version is a delete marker.
     #[serde(default)]
     pub deleted: bool,
 }
 
-/// A page of a bucket: answer to `GET objects/{bucket}`.
+/// A page of objects. Response to `GET objects/{bucket}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Listing {
-    /// In order of their keys.
+    /// Objects, sorted by key.
     pub objects: Vec<Object>,
-    /// What keys have in common up to the delimiter, in order, where one was asked for.
+    /// Sorted common prefixes (folders), if the request has a delimiter.
     pub prefixes: Vec<String>,
-    /// What to pass as `after` for the next page; null at the end.
+    /// Value of `after` for the next page; null on the last page.
     pub next: Option<String>,
 }
 
-/// A page of versions of one object, newest first: answer to `GET versions/{bucket}/{key}`.
+/// A page of an object's versions. Response to `GET versions/{bucket}/{key}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Versions {
-    /// Newest first, delete markers included.
+    /// Versions, newest first, including delete markers.
     pub versions: Vec<Object>,
-    /// What to pass as `after` for the next page; null at the end.
+    /// Value of `after` for the next page; null on the last page.
     pub next: Option<String>,
 }
 
-/// Names a version of an object, or its current one.
+/// The source of a copy or move.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Source {
-    /// Its bucket.
+    /// Source bucket.
     pub bucket: String,
-    /// Its key.
+    /// Source key.
     pub key: String,
-    /// Which version; the current one when absent.
+    /// Source version; defaults to the current one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 }
 
-/// What is done to an object without sending its bytes: body of `POST objects/{bucket}/{key}`.
-/// Preconditions (`If-Match`, `If-None-Match`) are of the object in the path.
+/// A metadata operation. Body of `POST objects/{bucket}/{key}`. Preconditions (`If-Match`,
+/// `If-None-Match`) apply to the object in the path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub enum ObjectOp {
-    /// Gives the object the content of another one.
+    /// Copies another object to this key.
     Copy {
-        /// The other one.
+        /// Source object.
         from: Source,
-        /// New tags; those of the other one when absent.
+        /// New tags; defaults to the source's tags.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         tags: Option<BTreeMap<String, String>>,
-        /// New media type; that of the other one when absent.
+        /// New media type; defaults to the source's type.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         content_type: Option<String>,
     },
-    /// Gives another object's name to this one; the other name is deleted in the same step.
+    /// Atomically moves another object to this key.
     Move {
-        /// The other one. A version cannot be moved.
+        /// Source object, without a version.
         from: Source,
     },
-    /// Makes an older version the current one again, as a new version.
+    /// Restores an earlier version as a new version.
     Restore {
-        /// Which.
+        /// Version to restore.
         version: String,
     },
-    /// Names content that was uploaded before (`POST content`, or blocks of a tree).
+    /// Creates the object from content that was already uploaded.
     Name {
-        /// Its root.
+        /// Root CID.
         cid: String,
-        /// The upload it came with.
+        /// Id of the upload that holds the content.
         upload: String,
-        /// Bytes of the content.
+        /// Content size in bytes.
         size: u64,
         /// Tags.
         #[serde(default)]
@@ -109,100 +109,100 @@ pub enum ObjectOp {
         /// Media type.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         content_type: Option<String>,
-        /// Whether others than members may find and read it.
+        /// Whether the object is published to other clusters and as a public link.
         #[serde(default)]
         public: bool,
     },
-    /// Changes what is said of the object. What is absent stays.
+    /// Updates the object's metadata. Omitted fields are unchanged.
     Set {
-        /// All its tags.
+        /// Replaces all tags.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         tags: Option<BTreeMap<String, String>>,
-        /// Its media type.
+        /// Media type.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         content_type: Option<String>,
-        /// Whether others than members may find and read it.
+        /// Whether the object is published to other clusters and as a public link.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         public: Option<bool>,
     },
 }
 
-/// Answer to `DELETE objects/{bucket}/{key}`.
+/// Response to `DELETE objects/{bucket}/{key}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Deleted {
-    /// Its bucket.
+    /// Bucket.
     pub bucket: String,
-    /// Its key.
+    /// Key.
     pub key: String,
-    /// The delete marker, or the version that was removed; null when there was no such object.
+    /// Version of the delete marker, or the removed version; null if the object did not exist.
     pub version: Option<String>,
-    /// Whether there was something to delete.
+    /// Whether anything was deleted.
     pub existed: bool,
 }
 
 /// A bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Bucket {
-    /// Its name.
+    /// Bucket name.
     pub name: String,
-    /// The user who may write in it.
+    /// User who can write to the bucket.
     pub owner: String,
-    /// When it was made, RFC 3339.
+    /// Creation time (RFC 3339).
     pub created: String,
-    /// Objects in it.
+    /// Number of objects.
     pub objects: u64,
-    /// Versions of them, delete markers included.
+    /// Number of versions, including delete markers.
     pub versions: u64,
-    /// Bytes of all versions, each counted whole.
+    /// Total size of all versions in bytes, before deduplication.
     pub bytes: u64,
-    /// Versions kept of one object; null for all.
+    /// Versions kept per object; null if unlimited.
     pub keep_versions: Option<u32>,
-    /// Bytes of all versions it may have; null for no bound.
+    /// Limit on the total size of all versions in bytes; null if unlimited.
     pub quota_bytes: Option<u64>,
-    /// Objects it may have; null for no bound.
+    /// Limit on the number of objects; null if unlimited.
     pub quota_objects: Option<u64>,
 }
 
-/// A page of buckets: answer to `GET buckets`.
+/// A page of buckets. Response to `GET buckets`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Buckets {
-    /// In order of their names.
+    /// Buckets, sorted by name.
     pub buckets: Vec<Bucket>,
-    /// What to pass as `after` for the next page; null at the end.
+    /// Value of `after` for the next page; null on the last page.
     pub next: Option<String>,
 }
 
-/// What changes about a bucket: body of `PUT` and `PATCH buckets/{name}`. What is absent stays; 0 takes a bound away.
+/// Body of `PUT` and `PATCH buckets/{name}`. Omitted fields are unchanged; 0 removes a limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetBucket {
-    /// The user who may write in it.
+    /// User who can write to the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// Versions kept of one object.
+    /// Versions kept per object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_versions: Option<u32>,
-    /// Bytes of all versions it may have.
+    /// Limit on the total size of all versions in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
-    /// Objects it may have.
+    /// Limit on the number of objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_objects: Option<u64>,
 }
 
-/// What changes about content that is kept without a name: body of `PATCH content/{cid}`.
+/// Body of `PATCH content/{cid}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetContent {
-    /// Whether others than members may read it who know its CID.
+    /// Whether other clusters can read the content by its CID.
     pub public: bool,
 }
 
-/// An upload over several requests: answer to `POST uploads`.
+/// A multi-request upload. Response to `POST uploads`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UploadBegun {
-    /// Its id, which the requests of it carry.
+    /// Upload id to pass with each request.
     pub upload: String,
-    /// When it is given up without a request that carries it, in milliseconds.
+    /// Idle time after which the upload expires, in milliseconds.
     pub expires_in_ms: u64,
 }

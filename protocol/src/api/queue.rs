@@ -1,4 +1,4 @@
-//! The work that waits at a peer, as `GET queue` shows it.
+//! A peer's job queue.
 
 use std::collections::BTreeMap;
 
@@ -8,36 +8,36 @@ use utoipa::ToSchema;
 use crate::work::{self, Job, Subject, Summary, Tally};
 use crate::{PeerId, WallTime};
 
-/// The queue of one peer, and what moved between it and others since it started.
+/// A peer's job queue, and its work stealing totals since startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Queue {
-    /// The peer.
+    /// Peer id.
     pub peer: String,
-    /// Its jobs that wait to be started.
+    /// Jobs waiting to start.
     pub ready: u64,
-    /// Its jobs that failed and wait to be tried again.
+    /// Failed jobs waiting for a retry.
     pub pausing: u64,
-    /// Its jobs that run on it.
+    /// Jobs running on this peer.
     pub running: u64,
-    /// Its jobs that others took.
+    /// Jobs currently stolen by other peers.
     pub granted: u64,
-    /// Its jobs that were given up.
+    /// Jobs that failed permanently.
     pub dead: u64,
-    /// Jobs of others that it took and has not finished.
+    /// Unfinished jobs stolen from other peers.
     pub taken: u64,
-    /// Its jobs that were not given up, by kind: `replicate`, `repair`, …
+    /// Pending jobs by kind, such as `replicate` or `repair`.
     pub by_kind: BTreeMap<String, u64>,
-    /// Bytes that these move.
+    /// Bytes that the pending jobs will transfer.
     pub bytes: u64,
-    /// How long the oldest of these has been there.
+    /// Age of the oldest pending job in milliseconds.
     pub oldest_ms: Option<u64>,
-    /// Bytes that one job at a time works off in a second; 0 when unknown.
+    /// Throughput of a single job in bytes per second; 0 if unknown.
     pub rate_bytes_per_s: u64,
-    /// What others took from it.
+    /// Jobs stolen by each other peer.
     pub given: Vec<Moved>,
-    /// What it took from others.
+    /// Jobs stolen from each other peer.
     pub got: Vec<Moved>,
-    /// The jobs that were given up, at most 1,000, oldest first.
+    /// Up to 1,000 permanently failed jobs, oldest first.
     pub dead_letters: Vec<DeadLetter>,
 }
 
@@ -103,28 +103,28 @@ impl DeadLetter {
     }
 }
 
-/// Jobs that went from one peer to another.
+/// Jobs transferred between two peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Moved {
-    /// The other peer.
+    /// Id of the other peer.
     pub peer: String,
-    /// How many.
+    /// Number of jobs.
     pub jobs: u64,
-    /// Bytes that they move.
+    /// Bytes that the jobs transfer.
     pub bytes: u64,
 }
 
-/// A job that was given up.
+/// A job that failed permanently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DeadLetter {
-    /// Its number in the queue of its peer.
+    /// Job number in its peer's queue.
     pub number: u64,
-    /// What was to be done: `replicate`, `repair`, …
+    /// Job kind, such as `replicate` or `repair`.
     pub kind: String,
-    /// With what: a CID, `partition N`, or `everything`.
+    /// The job's target: a CID, `partition N` or `everything`.
     pub subject: String,
-    /// How often it was tried.
+    /// Number of attempts.
     pub attempts: u32,
-    /// Why the last attempt failed.
+    /// Error of the last attempt.
     pub reason: String,
 }

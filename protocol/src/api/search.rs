@@ -1,76 +1,75 @@
-//! What a search finds.
+//! Search results.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A page of what a search found: answer to `GET search`.
+/// A page of search results. Response to `GET search`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Found {
-    /// The best first.
+    /// Hits, best first.
     pub hits: Vec<Hit>,
-    /// Whose objects were searched, and how old what is known of them is: of more than 100 those that had hits or were asked come before
-    /// others.
+    /// Up to 100 searched clusters. Those that had hits or were queried remotely take priority.
     pub clusters: Vec<Searched>,
-    /// How many clusters there were to search.
+    /// Number of clusters in scope.
     #[serde(default)]
     pub clusters_total: u64,
-    /// Objects found, on all pages.
+    /// Number of hits on all pages.
     pub total: u64,
-    /// What to pass as `after` for the next page; null at the end, and after the 10,000 best.
+    /// Value of `after` for the next page; null on the last page and after 10,000 hits.
     pub next: Option<String>,
-    /// How long it took.
+    /// Search duration in milliseconds.
     pub took_ms: u64,
 }
 
-/// An object that was found.
+/// A search result.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Hit {
-    /// Name of its cluster.
+    /// Cluster name.
     pub cluster: String,
-    /// Its cluster.
+    /// Cluster id.
     pub cluster_id: String,
-    /// Its bucket.
+    /// Bucket.
     pub bucket: String,
-    /// Its key.
+    /// Key.
     pub key: String,
-    /// The root of its content.
+    /// Root CID.
     pub cid: String,
-    /// Bytes of its content.
+    /// Content size in bytes.
     pub size: u64,
-    /// Media type of its content.
+    /// Media type.
     pub content_type: String,
-    /// The user who wrote it; empty for another cluster's, which does not say.
+    /// User who wrote the object; empty for remote clusters.
     pub owner: String,
-    /// Its tags.
+    /// Tags.
     pub tags: BTreeMap<String, String>,
-    /// When it was written, RFC 3339.
+    /// Modification time (RFC 3339).
     pub modified: String,
-    /// How well it fits: to be compared with other hits of the same answer.
+    /// Relevance, comparable only within one response.
     pub score: f64,
-    /// How old what is known of it may be; null when that is not known.
+    /// Maximum age of this entry in milliseconds; null if unknown.
     pub age_ms: Option<u64>,
-    /// Which parts of it the query asked for, in their order and apart from each other; the first 64.
+    /// Up to 64 matches to highlight, in order and not overlapping.
     #[serde(default)]
     pub marks: Vec<Mark>,
 }
 
-/// A part of a hit that the query asked for, typing errors forgiven.
+/// A span of a hit that matches the query, exactly or approximately.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Mark {
-    /// Of what it is a part.
+    /// Field that contains the span.
     pub part: Marked,
-    /// The name of the tag, where it is a part of one.
+    /// Tag name, if the field is part of a tag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tag: Option<String>,
-    /// Where it begins: characters before it (Unicode code points, not bytes).
+    /// Start offset in Unicode code points.
     pub start: usize,
-    /// Where it ends: characters up to there.
+    /// Exclusive end offset in Unicode code points.
     pub end: usize,
 }
 
-/// What a mark is a part of.
+/// The field that contains a match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Marked {
@@ -86,38 +85,37 @@ pub enum Marked {
     ContentType,
 }
 
-/// A cluster whose objects were searched.
+/// A cluster covered by a search.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Searched {
-    /// Which.
+    /// Cluster id.
     pub id: String,
-    /// Its name.
+    /// Cluster name.
     pub name: String,
-    /// How long ago all that it has was known; null when it never was.
+    /// Milliseconds since the local copy of its catalog was last complete; null if it never was.
     pub age_ms: Option<u64>,
-    /// How its part stands.
+    /// How the search covered this cluster.
     pub state: SearchState,
 }
 
-/// How a cluster's part of an answer stands.
+/// How a search covered a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SearchState {
-    /// All that was known of it was searched.
+    /// The local copy of its catalog was searched.
     Searched,
-    /// What is known of it is not up to date yet, after a start or since it was heard of: there may be more than was found.
+    /// The index is still catching up, so results may be incomplete.
     Building,
-    /// None of its peers answers: what was known of it was searched, as old as it is.
+    /// None of its peers responds. The last known catalog was searched.
     Unreachable,
-    /// Its catalog is larger than what is kept of one cluster here, and nothing is known yet to say whether to ask it: it was not
-    /// searched.
+    /// Not searched: its catalog exceeds the local quota and no summary is available yet.
     TooLarge,
-    /// It told what cannot be true, and is left alone for a while: what was known of it before was searched.
+    /// Temporarily blocked for sending invalid data. The last valid catalog was searched.
     CutOff,
-    /// Its catalog is too large to be kept here: it was asked, and its best hits are among these.
+    /// Its catalog exceeds the local quota, so it was queried remotely.
     Asked,
-    /// The same, but it did not answer in time: its hits are missing.
+    /// The remote query timed out, so its hits are missing.
     Unanswered,
-    /// The same, but it was not asked: what is known of its catalog says that others have better hits.
+    /// Not queried, because catalog summaries predict better hits elsewhere.
     PassedOver,
 }

@@ -41,7 +41,7 @@ pub enum FrameError {
     #[error("frame has reserved byte {found}")]
     Reserved { found: u8 },
     /// Longer than any frame may be.
-    #[error("frame has head of {head} and body of {body} bytes")]
+    #[error("invalid frame size: {head}-byte header and {body}-byte body")]
     TooLarge { head: u64, body: u64 },
 }
 

@@ -15,7 +15,7 @@ use core::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
     /// Not Protobuf of this schema.
-    #[error("head is not a message")]
+    #[error("the frame header is not a valid message")]
     Malformed,
     /// A field is missing, or its value is outside what the protocol allows.
     #[error("field {field} is missing or invalid")]

@@ -17,8 +17,10 @@ use super::params::Params;
 use super::problem::Failure;
 use super::{Api, body, named};
 
-/// Reads one block. `below`: the CIDs that lead to it, from the root on, at commas: another cluster's peers give what is below a
-/// public root.
+/// Downloads one block.
+///
+/// To read a block of another cluster, set `below` to the comma-separated CIDs on the path from a
+/// published root to the block's parent.
 #[utoipa::path(get, path = "/api/v1/blocks/{cid}", params(("below" = Option<String>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
@@ -38,14 +40,16 @@ pub(super) async fn read(
         None => Vec::new(),
     };
     if above.len() > WAY_BLOCKS_MAX {
-        return Err(Failure::invalid(format!("below names more than {WAY_BLOCKS_MAX} blocks")));
+        return Err(Failure::invalid(format!("below must list at most {WAY_BLOCKS_MAX} CIDs")));
     }
     let bytes = api.node.block_below(above, cid).await?;
     let entity = Entity::immutable(cid, Payload::Block(bytes), "application/vnd.ipld.raw");
     entity.serve(&api, &method, &headers).await
 }
 
-/// Stores one block as part of an upload; answers once it is durable on its write quorum.
+/// Stores one block of an upload.
+///
+/// Responds once a write quorum has stored the block durably.
 #[utoipa::path(put, path = "/api/v1/blocks/{cid}", request_body = Vec<u8>,
     params(("upload" = String, Query), ("replicas" = Option<u8>, Query)), responses((status = 201)))]
 pub(super) async fn store(
@@ -61,8 +65,9 @@ pub(super) async fn store(
     let mut params = Params::new(query);
     let upload = upload_of(&mut params)?;
     let options = options(&mut params)?;
-    let upload = upload
-        .ok_or_else(|| Failure::invalid("upload=ID is needed: POST /api/v1/uploads begins one"))?;
+    let upload = upload.ok_or_else(|| {
+        Failure::invalid("upload=ID is required; start an upload with POST /api/v1/uploads")
+    })?;
     let bytes = body::whole(pieces, BLOCK_BYTES_MAX as usize).await?;
     api.node.put_block(&caller.actor(), upload, (cid, bytes), options).await?;
     Ok(StatusCode::CREATED)
@@ -79,7 +84,7 @@ pub(super) async fn begin(
     Ok((StatusCode::CREATED, Json(api::UploadBegun { upload: upload.to_string(), expires_in_ms })))
 }
 
-/// Ends an upload: what of it got no name is freed.
+/// Ends an upload and frees the blocks that no object or pin references.
 #[utoipa::path(delete, path = "/api/v1/uploads/{id}", responses((status = 204)))]
 pub(super) async fn end(
     State(api): State<Arc<Api>>,

@@ -64,7 +64,7 @@ pub(super) fn pieces<E: Env>(
                 Some(Ok(bytes)) => {
                     return Some((Ok(bytes), unread));
                 }
-                Some(Err(error)) => format!("the request body broke off: {error}"),
+                Some(Err(error)) => format!("cannot read the request body: {error}"),
                 None => {
                     unread.end();
                     return None;

@@ -1,4 +1,4 @@
-//! `/api/v1/buckets`: where objects are.
+//! `/api/v1/buckets`: buckets and their quotas.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::problem::Failure;
 use super::{Api, PAGE_MAX, documents, limit_of, missing, named, proposed};
 use crate::meta::Freshness;
 
-/// Lists buckets in order of their names.
+/// Lists buckets, sorted by name.
 #[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::Buckets)),
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)))]
 pub(super) async fn list(
@@ -31,7 +31,7 @@ pub(super) async fn list(
     Ok(Json(api::Buckets { buckets: found.iter().map(documents::bucket).collect(), next }))
 }
 
-/// Shows a bucket.
+/// Returns a bucket's settings and usage.
 #[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::Bucket)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
@@ -40,7 +40,7 @@ pub(super) async fn show(
     bucket(&api, named(BucketName::new(&name))?).await.map(Json)
 }
 
-/// Makes a bucket.
+/// Creates a bucket.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}", request_body = api::SetBucket,
     responses((status = 201, body = api::Bucket)))]
 pub(super) async fn create(
@@ -60,7 +60,7 @@ pub(super) async fn create(
     Ok((StatusCode::CREATED, Json(bucket(&api, name).await?)))
 }
 
-/// Changes a bucket.
+/// Updates a bucket's owner, quotas or version limit.
 #[utoipa::path(patch, path = "/api/v1/buckets/{name}", request_body = api::SetBucket,
     responses((status = 200, body = api::Bucket)))]
 pub(super) async fn set(

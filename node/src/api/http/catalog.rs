@@ -15,7 +15,7 @@ use super::search::{millis, state_of};
 use crate::env::Env;
 use crate::search::{Asked, Part};
 
-/// Lists the clusters that this peer knows of.
+/// Lists the known clusters and the state of their catalogs.
 #[utoipa::path(get, path = "/api/v1/catalog/clusters",
     responses((status = 200, body = api::Clusters)))]
 pub(super) async fn clusters(

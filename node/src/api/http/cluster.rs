@@ -1,4 +1,4 @@
-//! `/api/v1/cluster`: its peers, and the tickets by which more join.
+//! `/api/v1/cluster`: members and join tickets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,13 +32,13 @@ const DRAIN_WAIT_MAX: Duration = Duration::from_secs(300);
 /// How often the state of a draining peer is looked at.
 const DRAIN_LOOK: Duration = Duration::from_millis(200);
 
-/// Shows the cluster as the asked peer sees it.
+/// Returns the cluster and its members, as this peer sees them.
 #[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = api::Cluster)))]
 pub(super) async fn show(State(api): State<Arc<Api>>) -> Result<Json<api::Cluster>, Failure> {
     Ok(Json(cluster(&api.node).await?))
 }
 
-/// The same, for those who look for the peers.
+/// Lists the members. Alias of `GET /api/v1/cluster`.
 #[utoipa::path(get, path = "/api/v1/cluster/peers", responses((status = 200, body = api::Cluster)))]
 pub(super) async fn peers(State(api): State<Arc<Api>>) -> Result<Json<api::Cluster>, Failure> {
     Ok(Json(cluster(&api.node).await?))
@@ -49,7 +49,7 @@ async fn member(api: &Api, peer: &str) -> Result<Member, Failure> {
     let peer = named(peer.parse::<PeerId>())?;
     let read = move |state: &dyn Source| query::member_of(state, peer);
     api.node.meta().read(Freshness::Latest, read).await?.ok_or_else(|| {
-        Failure(Fault::new(Kind::NotFound, format!("peer {peer} is no member of this cluster")))
+        Failure(Fault::new(Kind::NotFound, format!("peer {peer} is not a member of this cluster")))
     })
 }
 
@@ -59,7 +59,9 @@ async fn shown(api: &Api, peer: PeerId) -> Result<api::Peer, Failure> {
     found.ok_or_else(|| Failure(Fault::new(Kind::NotFound, format!("peer {peer} was removed"))))
 }
 
-/// Changes where a peer is, or how much it offers to hold. For administrators.
+/// Updates a peer's zone or capacity.
+///
+/// Requires an administrator.
 #[utoipa::path(patch, path = "/api/v1/cluster/peers/{id}", request_body = api::SetPeer,
     responses((status = 200, body = api::Peer)))]
 pub(super) async fn set(
@@ -73,7 +75,7 @@ pub(super) async fn set(
     let zone = match set.zone {
         Some(name) => Some(
             Zone::new(&name)
-                .ok_or_else(|| Failure::invalid(format!("{name:?} is no name of a zone")))?,
+                .ok_or_else(|| Failure::invalid(format!("{name:?} is not a valid zone name")))?,
         ),
         None => None,
     };
@@ -83,8 +85,11 @@ pub(super) async fn set(
     shown(&api, member.peer).await.map(Json)
 }
 
-/// Removes a peer: it is cut off at once and can come back only empty, with a new ticket. Refused while the others
-/// could not agree without it, and unless `force` while it is there and was not drained. For administrators.
+/// Removes a peer from the cluster.
+///
+/// The peer is disconnected at once, and can rejoin only with an empty data directory and a new
+/// ticket. Fails if the cluster would lose quorum. An online peer must be drained first, unless
+/// `force` is set. Requires an administrator.
 #[utoipa::path(delete, path = "/api/v1/cluster/peers/{id}", params(("force" = Option<bool>, Query)),
     responses((status = 204)))]
 pub(super) async fn remove(
@@ -103,7 +108,10 @@ pub(super) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Makes a peer give its blocks to others; answers 200 once it can be switched off. For administrators.
+/// Moves a peer's blocks to other peers.
+///
+/// Responds with 202 while draining, and with 200 once the peer can be removed. Requires an
+/// administrator.
 #[utoipa::path(post, path = "/api/v1/cluster/peers/{id}/drain", params(("wait_ms" = Option<u64>, Query)),
     responses((status = 200, body = api::Peer), (status = 202, body = api::Peer)))]
 pub(super) async fn drain(
@@ -133,7 +141,9 @@ pub(super) async fn drain(
     }
 }
 
-/// Makes a ticket. For administrators.
+/// Creates a join ticket.
+///
+/// Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/cluster/invites", request_body = api::CreateInvite,
     responses((status = 201, body = api::Invited)))]
 pub(super) async fn invite(
@@ -146,7 +156,7 @@ pub(super) async fn invite(
     if valid.is_zero() || valid > TICKET_VALID_MAX {
         let days = TICKET_VALID_MAX.as_secs() / 86_400;
         return Err(Failure::invalid(format!(
-            "valid_ms is outside 1 to {days} days in milliseconds"
+            "valid_ms must be between 1 millisecond and {days} days"
         )));
     }
     let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
@@ -162,7 +172,9 @@ pub(super) async fn invite(
     Ok((StatusCode::CREATED, Json(invited)))
 }
 
-/// Invites a peer: the same as making a ticket, under the name of what comes of it. For administrators.
+/// Creates a join ticket. Alias of `POST /api/v1/cluster/invites`.
+///
+/// Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/cluster/peers", request_body = api::CreateInvite,
     responses((status = 201, body = api::Invited)))]
 pub(super) async fn add(
@@ -173,7 +185,9 @@ pub(super) async fn add(
     invite(api, caller, body).await
 }
 
-/// Lists the tickets that can still be used. For administrators.
+/// Lists the valid join tickets.
+///
+/// Requires an administrator.
 #[utoipa::path(get, path = "/api/v1/cluster/invites", responses((status = 200, body = api::Invites)))]
 pub(super) async fn invites(
     State(api): State<Arc<Api>>,
@@ -188,7 +202,9 @@ pub(super) async fn invites(
     Ok(Json(api::Invites { invites: open.map(documents::invite).collect() }))
 }
 
-/// Takes a ticket back. For administrators.
+/// Revokes a join ticket.
+///
+/// Requires an administrator.
 #[utoipa::path(delete, path = "/api/v1/cluster/invites/{id}", responses((status = 204)))]
 pub(super) async fn withdraw(
     State(api): State<Arc<Api>>,

@@ -35,7 +35,7 @@ pub(super) fn parse_cid(path: CidPath) -> Result<Cid, Failure> {
 pub(super) fn replicas(text: &str) -> Result<ReplicaCount, Failure> {
     let count = text.parse().ok().and_then(ReplicaCount::new);
     count.ok_or_else(|| {
-        Failure::invalid(format!("replicas={text:?} is outside 1 to {REPLICAS_MAX}"))
+        Failure::invalid(format!("replicas={text:?} must be a number from 1 to {REPLICAS_MAX}"))
     })
 }
 
@@ -45,7 +45,7 @@ pub(super) fn options(params: &mut Params) -> Result<UploadOptions, Failure> {
         None | Some("fixed") => Chunker::Fixed,
         Some("fastcdc") => Chunker::FastCdc,
         Some(text) => {
-            return Err(Failure::invalid(format!("chunker={text:?} is neither fixed nor fastcdc")));
+            return Err(Failure::invalid(format!("chunker={text:?} must be fixed or fastcdc")));
         }
     };
     let replicas = params.take("replicas")?.map(|text| replicas(&text)).transpose()?;
@@ -62,8 +62,10 @@ pub(super) fn upload_of(params: &mut Params) -> Result<Option<OwnerId>, Failure>
     }
 }
 
-/// Stores a body and answers with its root CID once it is durable. Without `upload` it is pinned: kept, though it
-/// has no name, until it is deleted.
+/// Stores unnamed content and returns its root CID.
+///
+/// Responds once the content is durable. Without `upload`, the content stays pinned until it is
+/// deleted.
 #[utoipa::path(post, path = "/api/v1/content", request_body = Vec<u8>,
     params(("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query), ("upload" = Option<String>, Query)),
     responses((status = 201, body = api::Stored)))]
@@ -112,15 +114,16 @@ pub(super) async fn pin(
     let upload = upload_of(&mut params)?;
     let size = params.parse("size", "a number of bytes")?;
     let (Some(upload), Some(size)) = (upload, size) else {
-        return Err(Failure::invalid("upload=ID and size=N are needed"));
+        return Err(Failure::invalid("upload=ID and size=N are required"));
     };
     let op = Op::Pin { root, size, upload };
     api.node.refer(caller.actor(), request_id(&api, &headers)?, op).await?;
     Ok(StatusCode::CREATED)
 }
 
-/// Brings all of another cluster's public content into an upload, as it is: to be named by `POST objects/{bucket}/{key}`, or
-/// pinned.
+/// Copies another cluster's published content into an upload.
+///
+/// To keep the content, name it with `POST objects/{bucket}/{key}` or pin it.
 #[utoipa::path(post, path = "/api/v1/content/{cid}/import",
     params(("upload" = String, Query), ("replicas" = Option<u8>, Query)),
     responses((status = 200, body = api::Imported), (status = 404, body = api::Problem)))]
@@ -134,7 +137,9 @@ pub(super) async fn import(
     let mut params = Params::new(query);
     let upload = upload_of(&mut params)?;
     let replicas = params.take("replicas")?.map(|text| replicas(&text)).transpose()?;
-    let upload = upload.ok_or_else(|| Failure::invalid("upload=ID is needed"))?;
+    let upload = upload.ok_or_else(|| {
+        Failure::invalid("upload=ID is required; start an upload with POST /api/v1/uploads")
+    })?;
     let options = UploadOptions { replicas, ..UploadOptions::default() };
     let (size, listed) = api.node.import(caller.actor(), root, upload, options).await?;
     let (content_type, tags) = listed.map(|listed| (listed.content_type, listed.tags)).unzip();
@@ -142,7 +147,7 @@ pub(super) async fn import(
     Ok(Json(api::Imported { cid, size, content_type, tags: tags.unwrap_or_default() }))
 }
 
-/// Lists a page of the content that is pinned.
+/// Lists pinned content.
 #[utoipa::path(get, path = "/api/v1/content",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
     responses((status = 200, body = api::Listing)))]
@@ -171,12 +176,14 @@ pub(super) async fn pins(
 /// Returns where a page of pins begins: behind one root and user.
 fn pin_after(text: &str) -> Result<(Cid, UserName), Failure> {
     let (root, user) = text.split_once('/').ok_or_else(|| {
-        Failure::invalid(format!("after={text:?} is no \"next\" of this listing"))
+        Failure::invalid(format!(
+            "after={text:?} is invalid; pass the \"next\" value of the previous page"
+        ))
     })?;
     Ok((named(root.parse())?, named(UserName::new(user))?))
 }
 
-/// Reads content by its CID.
+/// Downloads content by its CID.
 #[utoipa::path(get, path = "/api/v1/content/{cid}",
     params(("download" = Option<String>, Query), ("type" = Option<String>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
@@ -196,8 +203,10 @@ pub(super) async fn read(
     entity.serve(&api, &method, &headers).await
 }
 
-/// Says whether others than members may read content that the caller keeps without a name: a file or a directory, and all below it, for
-/// whoever knows its CID. It is in no catalog.
+/// Publishes or unpublishes content that the caller pinned.
+///
+/// Other clusters can read a published file or directory tree by its CID. It is not listed in the
+/// catalog.
 #[utoipa::path(patch, path = "/api/v1/content/{cid}", request_body = api::SetContent,
     responses((status = 200, body = api::Object), (status = 404, body = api::Problem)))]
 pub(super) async fn set(
@@ -212,11 +221,13 @@ pub(super) async fn set(
     let user = caller.0.name.clone();
     let read = move |state: &dyn Source| query::pin(state, &root, &user);
     let pin = api.node.meta().read(GUARDED, read).await?;
-    let pin = pin.ok_or_else(|| Fault::new(Kind::NotFound, format!("{root} was removed")))?;
+    let pin = pin.ok_or_else(|| {
+        Fault::new(Kind::NotFound, format!("content {root} was unpinned by another request"))
+    })?;
     Ok(Json(documents::pin(&pin)))
 }
 
-/// Lets go of content without a name; its blocks are freed after the grace period.
+/// Unpins content. Its blocks are freed after the grace period.
 #[utoipa::path(delete, path = "/api/v1/content/{cid}", responses((status = 204), (status = 404, body = api::Problem)))]
 pub(super) async fn delete(
     State(api): State<Arc<Api>>,
@@ -242,5 +253,5 @@ pub(super) async fn delete(
     if any {
         return Ok(StatusCode::NO_CONTENT);
     }
-    Err(Fault::new(Kind::NotFound, format!("nobody keeps {root} without a name")).into())
+    Err(Fault::new(Kind::NotFound, format!("content {root} is not pinned")).into())
 }

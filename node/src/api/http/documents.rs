@@ -147,5 +147,5 @@ pub(super) fn invite(ticket: &Ticket) -> api::Invite {
 
 /// Returns the failure of an answer that belongs to another question.
 pub(super) fn other_answer() -> Fault {
-    Fault::new(Kind::Internal, "the cluster gave an answer of another kind")
+    Fault::new(Kind::Internal, "internal error: the command returned an unexpected result")
 }

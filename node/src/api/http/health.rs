@@ -1,4 +1,4 @@
-//! `/healthz`, `/readyz` and `/metrics`: for whoever watches the daemon.
+//! `/healthz`, `/readyz` and `/metrics`: probes and Prometheus metrics.
 
 use std::sync::Arc;
 
@@ -36,10 +36,10 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
     let (is_member, agreed) = api.node.meta().read(Freshness::Local, read).await?;
     let unready = |detail: &str| Err(Failure(Fault::new(Kind::Unavailable, detail)));
     if !is_member {
-        return unready("this peer has not heard from its cluster yet that it is a member");
+        return unready("this peer is still joining the cluster");
     }
     if agreed.is_some_and(|epoch| epoch != api.node.peers().view().placement().topology().epoch()) {
-        return unready("this peer does not place blocks yet as its cluster does");
+        return unready("this peer has not applied the current topology yet");
     }
     if let Err(reason) = api.node.meta().in_touch() {
         return unready(&reason.to_string());

@@ -1,4 +1,4 @@
-//! `/api/v1/locks`: one holder at a time, in the order of asking.
+//! `/api/v1/locks`: exclusive locks, granted in FIFO order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 /// How long one request may wait: proxies in between give up on longer ones. Asking again keeps the place.
 const WAIT_MAX: Duration = Duration::from_secs(300);
 
-/// Takes, keeps or gives up a lock.
+/// Acquires, renews or releases a lock.
 #[utoipa::path(post, path = "/api/v1/locks/{*name}", request_body = api::LockRequest,
     responses((status = 200, body = LockAnswer), (status = 202, body = LockAnswer),
         (status = 409, body = api::Problem)))]
@@ -41,7 +41,7 @@ pub(super) async fn change(
     let ttl = request.ttl_ms.map_or(TTL, Duration::from_millis);
     if !(TTL_MIN..=TTL_MAX).contains(&ttl) {
         return Err(Failure::invalid(format!(
-            "ttl_ms={} is outside {} to {}",
+            "ttl_ms={} must be between {} and {}",
             ttl.as_millis(),
             TTL_MIN.as_millis(),
             TTL_MAX.as_millis()
@@ -55,9 +55,9 @@ pub(super) async fn change(
             acquire_lock(api.node.objects(), wanted).await?
         }
         LockOp::Renew => {
-            let fence = request
-                .fence
-                .ok_or_else(|| Failure::invalid("renew needs the fence of the grant"))?;
+            let fence = request.fence.ok_or_else(|| {
+                Failure::invalid("renew requires fence, the fencing token of the grant")
+            })?;
             proposed(&api, &caller, &headers, Op::LockRenew { name, owner, fence, ttl_ms }).await?
         }
         LockOp::Release => match request.fence {
@@ -85,7 +85,7 @@ pub(super) async fn change(
     Ok((StatusCode::OK, Json(answer)))
 }
 
-/// Shows who holds a lock.
+/// Returns the holder of a lock and the number of waiters.
 #[utoipa::path(get, path = "/api/v1/locks/{*name}", responses((status = 200, body = api::Lock)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,

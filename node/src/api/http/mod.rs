@@ -1,6 +1,4 @@
-//! The HTTP API. `protocol::api` has its documents.
-//!
-//! The one home of the packages `axum`, `hyper` and `utoipa-axum`. Never: decides; holds a body whole, a block aside.
+//! The HTTP API: its router and shared state. `protocol::api` defines the JSON types.
 
 mod auth;
 mod blocks;
@@ -237,7 +235,7 @@ fn id_of(text: &str, what: &str) -> Result<u64, Failure> {
 fn limit_of(params: &mut Params) -> Result<usize, Failure> {
     match params.parse::<usize>("limit", "a number of rows")? {
         None => Ok(PAGE_MAX),
-        Some(0) => Err(Failure::invalid("limit=0 would list nothing")),
+        Some(0) => Err(Failure::invalid("limit must be at least 1")),
         Some(limit) => Ok(limit.min(PAGE_MAX)),
     }
 }

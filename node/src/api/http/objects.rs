@@ -1,6 +1,4 @@
-//! `/api/v1/objects` and `/api/v1/versions`: bytes and facts by name.
-//!
-//! Never: decides; holds an object whole.
+//! `/api/v1/objects` and `/api/v1/versions`: named objects and their metadata.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,7 +42,9 @@ pub(super) fn name_of(bucket: &str, key: &str) -> Result<ObjectName, Failure> {
 }
 
 fn version_of(text: &str) -> Result<u64, Failure> {
-    text.parse().map_err(|_| Failure::invalid(format!("{text:?} is no version (a decimal number)")))
+    text.parse().map_err(|_| {
+        Failure::invalid(format!("{text:?} is not a valid version (expected a decimal number)"))
+    })
 }
 
 /// Returns what a change is, of the parts that all changes of one object have.
@@ -62,7 +62,7 @@ fn change_of(
     Ok(Change { actor: caller.actor(), request, name, precondition })
 }
 
-/// Stores an object: its bytes are the body.
+/// Uploads the request body as an object.
 #[utoipa::path(put, path = "/api/v1/objects/{bucket}/{*key}", request_body = Vec<u8>,
     params(("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query),
         ("public" = Option<bool>, Query), ("tag" = Option<Vec<String>>, Query)),
@@ -92,7 +92,9 @@ pub(super) async fn put(
     Ok(answered(status, documents::written(&name, &written, &description, &caller.0)))
 }
 
-/// Changes a range of an object, or its end: a new version that shares every unchanged block.
+/// Overwrites part of an object or appends to it.
+///
+/// Creates a new version that shares all unchanged blocks.
 #[utoipa::path(patch, path = "/api/v1/objects/{bucket}/{*key}", request_body = Vec<u8>,
     params(("offset" = Option<u64>, Query), ("append" = Option<bool>, Query),
         ("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query)),
@@ -112,7 +114,7 @@ pub(super) async fn patch(
         (Some(offset), None | Some(false)) => EditAt::Offset(offset),
         (None, Some(true)) => EditAt::End,
         (Some(_), Some(true)) | (None, None | Some(false)) => {
-            return Err(Failure::invalid("either offset=N or append says where the bytes go"));
+            return Err(Failure::invalid("exactly one of offset=N and append is required"));
         }
     };
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
@@ -122,7 +124,7 @@ pub(super) async fn patch(
     object_at(&api, &caller, name, written, &Description::default()).await
 }
 
-/// Reads an object: its bytes, or with `meta` what is known of it.
+/// Downloads an object, or returns its metadata if `meta` is set.
 #[utoipa::path(get, path = "/api/v1/objects/{bucket}/{*key}",
     params(("version" = Option<String>, Query), ("meta" = Option<bool>, Query),
         ("download" = Option<String>, Query), ("type" = Option<String>, Query)),
@@ -172,7 +174,9 @@ fn headers_of(object: &api::Object) -> Vec<(HeaderName, String)> {
     headers
 }
 
-/// Deletes an object, or removes one version of it. A precondition is of the version that is removed, where one is named.
+/// Deletes an object or one of its versions.
+///
+/// With `version`, preconditions apply to that version.
 #[utoipa::path(delete, path = "/api/v1/objects/{bucket}/{*key}",
     params(("version" = Option<String>, Query)),
     responses((status = 200, body = api::Deleted), (status = 412, body = api::Problem)))]
@@ -205,7 +209,7 @@ pub(super) async fn delete(
     Ok(Json(api::Deleted { bucket, key, version, existed }))
 }
 
-/// Copies, moves, restores, names or describes an object without its bytes.
+/// Copies, moves, restores or names an object, or updates its metadata.
 #[utoipa::path(post, path = "/api/v1/objects/{bucket}/{*key}", request_body = ObjectOp,
     responses((status = 200, body = ObjectDocument), (status = 412, body = api::Problem)))]
 pub(super) async fn act(
@@ -250,7 +254,7 @@ fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<O
             content_type: content_type.map(type_of).transpose()?,
         },
         ObjectOp::Move { from } if from.version.is_some() => {
-            return Err(Failure::invalid("a version cannot be moved; copy it"));
+            return Err(Failure::invalid("cannot move a single version; copy it instead"));
         }
         ObjectOp::Move { from } => Op::Move {
             from: name_of(&from.bucket, &from.key)?,
@@ -286,7 +290,7 @@ fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<O
     })
 }
 
-/// Lists a page of a bucket.
+/// Lists the objects and folders in a bucket.
 #[utoipa::path(get, path = "/api/v1/objects/{bucket}",
     params(("prefix" = Option<String>, Query), ("delimiter" = Option<String>, Query),
         ("after" = Option<String>, Query), ("limit" = Option<usize>, Query),
@@ -322,7 +326,7 @@ pub(super) async fn list(
     }))
 }
 
-/// Lists a page of one user's objects in all buckets.
+/// Lists one user's objects across all buckets.
 #[utoipa::path(get, path = "/api/v1/objects",
     params(("owner" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
     responses((status = 200, body = api::Listing)))]
@@ -354,7 +358,7 @@ pub(super) async fn owned(
     Ok(Json(api::Listing { objects, prefixes: Vec::new(), next }))
 }
 
-/// Lists a page of the versions of an object, newest first.
+/// Lists an object's versions, newest first.
 #[utoipa::path(get, path = "/api/v1/versions/{bucket}/{*key}",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
     responses((status = 200, body = api::Versions), (status = 404, body = api::Problem)))]

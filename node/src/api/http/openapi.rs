@@ -9,7 +9,25 @@ use utoipa::openapi::{ComponentsBuilder, InfoBuilder, OpenApi, SecurityRequireme
 
 use super::headers::ENTITY_ROUTES;
 
-/// Name of the one way to say who asks.
+/// Descriptions of parameters that mean the same on every route.
+const PARAMETERS: &[(&str, &str)] = &[
+    ("after", "The `next` value of the previous page"),
+    ("append", "Append the body to the object"),
+    ("chunker", "`fixed` (default) or `fastcdc`"),
+    ("delimiter", "Group keys into folders at this separator, usually `/`"),
+    ("download", "Serve as an attachment with this file name; empty for the default name"),
+    ("limit", "Maximum number of results on the page"),
+    ("offset", "Byte offset at which to write the body"),
+    ("owner", "List only objects written by this user"),
+    ("prefix", "List only keys that start with this text"),
+    ("replicas", "Number of replicas; defaults to the cluster's replication factor"),
+    ("tag", "A tag as `NAME=VALUE`; can be repeated"),
+    ("type", "Serve as this media type: image, audio, video, `application/pdf` or `text/plain`"),
+    ("upload", "Upload id from `POST /api/v1/uploads`"),
+    ("X-Shoal-Request", "Idempotency key of 32 hexadecimal digits; a retry is applied only once"),
+];
+
+/// Name of the bearer token security scheme.
 const TOKEN: &str = "token";
 
 /// Returns the document of the description that the routes gave.
@@ -17,7 +35,9 @@ pub(super) fn document(mut description: OpenApi) -> Bytes {
     description.info = InfoBuilder::new()
         .title("Shoal")
         .version(env!("CARGO_PKG_VERSION"))
-        .description(Some("Objects, versions, locks and members of a cluster of identical peers."))
+        .description(Some(
+            "The HTTP API of a Shoal storage cluster. Every peer serves the same API.",
+        ))
         .build();
     let bearer = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build();
     let components =
@@ -37,12 +57,12 @@ pub(super) fn document(mut description: OpenApi) -> Bytes {
 fn complete(document: &mut Value) {
     let Some(paths) = document.get_mut("paths").and_then(Value::as_object_mut) else { return };
     for (path, answers) in [
-        ("/healthz", "Says whether the process answers."),
+        ("/healthz", "Liveness probe: succeeds while the process is running."),
         (
             "/readyz",
-            "Says at once whether requests will be served: not while this peer is out of touch with the majority of its cluster.",
+            "Readiness probe: fails while the peer is joining, stopping or without quorum.",
         ),
-        ("/metrics", "Counters and gauges, in the OpenMetrics text format."),
+        ("/metrics", "Returns metrics in the OpenMetrics text format."),
     ] {
         let text = json!({ "text/plain": { "schema": { "type": "string" } } });
         let mut responses = json!({ "200": { "description": "OK", "content": text } });
@@ -50,7 +70,7 @@ fn complete(document: &mut Value) {
             let schema = json!({ "$ref": "#/components/schemas/Problem" });
             let content = json!({ "application/problem+json": { "schema": schema } });
             responses["503"] =
-                json!({ "description": "They will not, and why", "content": content });
+                json!({ "description": "The peer is not ready", "content": content });
         }
         paths.insert(
             path.to_owned(),
@@ -105,8 +125,14 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
             _ => &[],
         };
         parameters.extend(headers.iter().map(|name| parameter(name, "header")));
-        for parameter in parameters.iter_mut().filter(|parameter| parameter["name"] == "limit") {
-            parameter["schema"]["minimum"] = 1.into();
+        for parameter in parameters {
+            if let Some((_, text)) = PARAMETERS.iter().find(|(name, _)| parameter["name"] == *name)
+            {
+                parameter["description"] = (*text).into();
+            }
+            if parameter["name"] == "limit" {
+                parameter["schema"]["minimum"] = 1.into();
+            }
         }
     }
     if let Some(body) = operation.get_mut("requestBody") {
@@ -119,13 +145,13 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
         // Whatever is refused is told in one form, by whichever status.
         let schema = json!({ "$ref": "#/components/schemas/Problem" });
         let content = json!({ "application/problem+json": { "schema": schema } });
-        let refused = json!({ "description": "Why it was refused", "content": content });
+        let refused = json!({ "description": "The request failed", "content": content });
         responses.entry("default").or_insert(refused);
     }
     for (status, response) in responses.into_iter().flatten() {
         tell_bytes(response);
         let meaning = status.parse().ok().and_then(|status| StatusCode::from_u16(status).ok());
-        let meaning = meaning.and_then(|status| status.canonical_reason()).unwrap_or("An answer");
+        let meaning = meaning.and_then(|status| status.canonical_reason()).unwrap_or("Response");
         if response.get("description").is_none_or(|text| text == "") {
             response["description"] = meaning.into();
         }

@@ -57,11 +57,11 @@ impl Described {
             return Ok(());
         };
         let taken: Vec<&str> = taken.iter().map(String::as_str).collect();
-        let there_are = match taken.as_slice() {
-            [] => "none is taken here".to_owned(),
-            taken => format!("there are {}", taken.join(", ")),
+        let supported = match taken.as_slice() {
+            [] => "this route takes none".to_owned(),
+            taken => format!("supported: {}", taken.join(", ")),
         };
-        Err(Failure::invalid(format!("there is no query parameter {name:?} ({there_are})")))
+        Err(Failure::invalid(format!("unknown query parameter {name:?} ({supported})")))
     }
 }
 
@@ -105,7 +105,7 @@ impl Params {
         match found.is_empty() {
             true => Ok(first),
             false => {
-                Err(Failure::invalid(format!("query parameter {name:?} stands more than once")))
+                Err(Failure::invalid(format!("query parameter {name:?} is given more than once")))
             }
         }
     }
@@ -137,9 +137,7 @@ impl Params {
             None => Ok(None),
             Some("" | "true") => Ok(Some(true)),
             Some("false") => Ok(Some(false)),
-            Some(text) => {
-                Err(Failure::invalid(format!("{name}={text:?} is neither true nor false")))
-            }
+            Some(text) => Err(Failure::invalid(format!("{name}={text:?} must be true or false"))),
         }
     }
 }
@@ -152,7 +150,7 @@ pub(super) fn tags(texts: Vec<String>) -> Result<BTreeMap<String, String>, Failu
             return Err(Failure::invalid(format!("tag={text:?} is not of the form NAME=VALUE")));
         };
         if tags.insert(name.to_owned(), value.to_owned()).is_some() {
-            return Err(Failure::invalid(format!("tag {name:?} stands more than once")));
+            return Err(Failure::invalid(format!("tag {name:?} is given more than once")));
         }
     }
     Ok(tags)

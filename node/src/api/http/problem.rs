@@ -70,12 +70,12 @@ pub(super) async fn documented(response: Response) -> Response {
 
 pub(super) async fn no_such_path(uri: Uri) -> Response {
     let path: String = uri.path().chars().take(200).collect();
-    Failure(Fault::new(Kind::NotFound, format!("there is nothing at {path}"))).into_response()
+    Failure(Fault::new(Kind::NotFound, format!("no route matches {path}"))).into_response()
 }
 
 pub(super) async fn no_such_method(method: Method, uri: Uri) -> Response {
     let path: String = uri.path().chars().take(200).collect();
-    let fault = Fault::new(Kind::Invalid, format!("{path} does not take {method}"));
+    let fault = Fault::new(Kind::Invalid, format!("{path} does not support {method}"));
     at_status(StatusCode::METHOD_NOT_ALLOWED, &fault)
 }
 
@@ -87,6 +87,6 @@ pub(super) fn at_status(status: StatusCode, fault: &Fault) -> Response {
 
 pub(super) fn panicked(_payload: Box<dyn Any + Send + 'static>) -> Response {
     error!("a request handler panicked");
-    let detail = "a defect of this peer ended the request; its log has more";
+    let detail = "internal error; search this peer's log for the X-Request-Id of this response";
     Failure(Fault::new(Kind::Internal, detail)).into_response()
 }

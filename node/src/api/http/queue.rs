@@ -1,5 +1,4 @@
-//! `/api/v1/queue`: the work that waits at a peer, what moved between it and others, and what becomes of the jobs that
-//! were given up.
+//! `/api/v1/queue`: a peer's job queue and its permanently failed jobs.
 
 use std::sync::Arc;
 
@@ -13,15 +12,19 @@ use super::problem::Failure;
 use super::{Api, id_of};
 use crate::work::LetterWish;
 
-/// Shows the queue of the asked peer. Each peer has one of its own, and a job is in one of them; one that another peer
-/// took is counted at both, at that peer among those of others.
+/// Returns this peer's job queue.
+///
+/// Each peer has its own queue. A stolen job counts as `granted` on its owner and as `taken` on the
+/// peer that runs it.
 #[utoipa::path(get, path = "/api/v1/queue", responses((status = 200, body = api::Queue)))]
 pub(super) async fn show(State(api): State<Arc<Api>>) -> Result<Json<api::Queue>, Failure> {
     Ok(Json(api.node.queue().await?))
 }
 
-/// Tries a job again that the asked peer gave up, as if it were new. For administrators.
-#[utoipa::path(post, path = "/api/v1/queue/{number}/retry", responses((status = 202, description = "Waits")))]
+/// Retries a job that failed permanently on this peer.
+///
+/// Requires an administrator.
+#[utoipa::path(post, path = "/api/v1/queue/{number}/retry", responses((status = 202, description = "The job is queued")))]
 pub(super) async fn retry(
     State(api): State<Arc<Api>>,
     caller: Caller,
@@ -31,7 +34,9 @@ pub(super) async fn retry(
     Ok(StatusCode::ACCEPTED)
 }
 
-/// Forgets a job that the asked peer gave up. For administrators.
+/// Discards a job that failed permanently on this peer.
+///
+/// Requires an administrator.
 #[utoipa::path(delete, path = "/api/v1/queue/{number}", responses((status = 204)))]
 pub(super) async fn forget(
     State(api): State<Arc<Api>>,

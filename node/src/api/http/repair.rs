@@ -1,5 +1,4 @@
-//! `/api/v1/repair`: how many blocks lack copies, how long it takes until they have them, how everything is
-//! read again, and how what nothing refers to is freed at once.
+//! `/api/v1/repair`: repair progress, scrubbing and garbage collection.
 
 use std::sync::Arc;
 
@@ -13,8 +12,10 @@ use super::auth::Caller;
 use super::params::Params;
 use super::problem::Failure;
 
-/// Shows how repair and scrub stand in the whole cluster. Peers that give no answer within two seconds are not counted, and `is_more` is true
-/// then. `own`: of the asked peer alone, which sees to a part of the blocks and reads those again that it holds.
+/// Returns repair and scrub progress.
+///
+/// Covers the whole cluster, or only this peer if `own` is set. If a peer does not respond within
+/// two seconds, it is left out and `is_more` is true.
 #[utoipa::path(get, path = "/api/v1/repair", params(("own" = Option<bool>, Query)),
     responses((status = 200, body = api::RepairStatus)))]
 pub(super) async fn show(
@@ -27,9 +28,10 @@ pub(super) async fn show(
     Ok(Json(status?))
 }
 
-/// Has the asked peer read everything again that it holds, now and as fast as a scrub may; one that goes on begins
-/// anew. For administrators.
-#[utoipa::path(post, path = "/api/v1/repair/scrub", responses((status = 202, description = "Begun")))]
+/// Starts verifying all blocks on this peer at the maximum scrub rate.
+///
+/// Restarts a pass that is in progress. Requires an administrator.
+#[utoipa::path(post, path = "/api/v1/repair/scrub", responses((status = 202, description = "The scrub has started")))]
 pub(super) async fn scrub(
     State(api): State<Arc<Api>>,
     caller: Caller,
@@ -39,9 +41,11 @@ pub(super) async fn scrub(
     Ok(StatusCode::ACCEPTED)
 }
 
-/// Has every peer that is there look now for blocks that nothing refers to any more, and free them. They do so by themselves
-/// too; what was deleted is kept for the grace period all the same. For administrators.
-#[utoipa::path(post, path = "/api/v1/repair/collect", responses((status = 202, description = "Waits in the queue")))]
+/// Starts garbage collection on every online peer.
+///
+/// Collection also runs automatically. Deleted data is still kept for the grace period. Requires an
+/// administrator.
+#[utoipa::path(post, path = "/api/v1/repair/collect", responses((status = 202, description = "Collection is queued")))]
 pub(super) async fn collect(
     State(api): State<Arc<Api>>,
     caller: Caller,

@@ -1,4 +1,4 @@
-//! `/api/v1/search`: what people look for, by words of names and tags.
+//! `/api/v1/search`: search over names and tags.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,10 +22,15 @@ use crate::search::{Asked, FoundHit, Part, Scope, Searched};
 /// Hits of a page unless more are asked for.
 const HITS: usize = 20;
 
-/// Searches the objects of this cluster and the public ones of others, as this peer knows them, best first. A cluster whose catalog is too large to be kept here is asked, if it
-/// promises some of the best: that takes a second at most, and counts its 100 best in `total`. `q`: words, `prefix*`, `"a phrase"`, `-not`, `tag:NAME` or
-/// `tag:NAME=VALUE`, `type:`, `size:>1MB`, `owner:`, `bucket:`, `cluster:`; one or two typing errors in a longer word are
-/// forgiven; `marks` says which parts of a hit that is. Everything for an empty `q`. `cluster`: the name or id of one cluster; `local`: this one only.
+/// Searches local objects and the published objects of other clusters.
+///
+/// `q` accepts words, `prefix*`, `"a phrase"`, `-excluded`, `tag:NAME`, `tag:NAME=VALUE`, `type:`,
+/// `size:>1MB`, `owner:`, `bucket:` and `cluster:`. Longer words match with one or two typos. An
+/// empty `q` matches everything. Set `cluster` to a name or id to search one cluster, or `local` to
+/// search only this one.
+///
+/// A cluster whose catalog exceeds the local quota is queried remotely if it is likely to have good
+/// hits. That takes at most one second and adds at most 100 hits to `total`.
 #[utoipa::path(get, path = "/api/v1/search",
     params(("q" = Option<String>, Query), ("cluster" = Option<String>, Query), ("local" = Option<bool>, Query),
         ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
@@ -40,16 +45,19 @@ pub(super) async fn find(
     let cluster = params.take("cluster")?;
     let local = params.flag("local")?.unwrap_or(false);
     let limit = params.parse::<usize>("limit", "a number of hits")?.unwrap_or(HITS);
-    let after = params.parse::<usize>("after", "the `next` of a page")?.unwrap_or(0);
+    let after =
+        params.parse::<usize>("after", "the `next` value of the previous page")?.unwrap_or(0);
     if limit == 0 {
-        return Err(Failure::invalid("limit=0 would find nothing"));
+        return Err(Failure::invalid("limit must be at least 1"));
     }
     let wish = Wish::parse(&text).map_err(|error| Failure::invalid(error.to_string()))?;
     let scope = match (local, cluster) {
         (false, None) => Scope::All,
         (true, None) => Scope::Local,
         (false, Some(cluster)) => Scope::Cluster(cluster),
-        (true, Some(_)) => return Err(Failure::invalid("cluster and local exclude each other")),
+        (true, Some(_)) => {
+            return Err(Failure::invalid("cluster and local cannot be used together"));
+        }
     };
     let page = Page { after, limit: limit.min(SEARCH_HITS_MAX) };
     let begun = api.node.env().now();

@@ -1,4 +1,4 @@
-//! `/api/v1/users` and `/api/v1/tokens`: who may ask, and by which secrets.
+//! `/api/v1/users` and `/api/v1/tokens`: accounts and their credentials.
 
 use std::sync::Arc;
 
@@ -17,13 +17,15 @@ use crate::access;
 use crate::env::Env;
 use crate::meta::Freshness;
 
-/// Says whose token the request carries.
+/// Returns the authenticated user.
 #[utoipa::path(get, path = "/api/v1/whoami", responses((status = 200, body = api::User)))]
 pub(super) async fn whoami(caller: Caller) -> Json<api::User> {
     Json(documents::user(&caller.0))
 }
 
-/// Lists a page of the users. For administrators.
+/// Lists users.
+///
+/// Requires an administrator.
 #[utoipa::path(get, path = "/api/v1/users",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
     responses((status = 200, body = api::Users)))]
@@ -42,7 +44,9 @@ pub(super) async fn list(
     Ok(Json(api::Users { users: found.iter().map(documents::user).collect(), next }))
 }
 
-/// Makes a user. For administrators.
+/// Creates a user.
+///
+/// Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/users", request_body = api::CreateUser,
     responses((status = 201, body = api::User)))]
 pub(super) async fn create(
@@ -56,11 +60,14 @@ pub(super) async fn create(
     proposed(&api, &caller, &headers, Op::CreateUser { name: name.clone(), role }).await?;
     let read = move |state: &dyn Source| query::user(state, &name);
     let found = api.node.meta().read(Freshness::Latest, read).await?;
-    let found = found.ok_or_else(|| Fault::new(Kind::Conflict, "the user was removed again"))?;
+    let found = found
+        .ok_or_else(|| Fault::new(Kind::Conflict, "the new user was removed by another request"))?;
     Ok((StatusCode::CREATED, Json(documents::user(&found))))
 }
 
-/// Removes a user who owns no bucket, and all tokens of theirs. For administrators.
+/// Removes a user and revokes their tokens.
+///
+/// The user must not own a bucket. Requires an administrator.
 #[utoipa::path(delete, path = "/api/v1/users/{name}", responses((status = 204)))]
 pub(super) async fn remove(
     State(api): State<Arc<Api>>,
@@ -73,7 +80,7 @@ pub(super) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Lists a page of tokens: of all users for administrators, else one's own.
+/// Lists the caller's tokens, or all tokens for an administrator.
 #[utoipa::path(get, path = "/api/v1/tokens",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
     responses((status = 200, body = api::Tokens)))]
@@ -92,7 +99,7 @@ pub(super) async fn tokens(
     Ok(Json(api::Tokens { tokens: found.iter().map(documents::token).collect(), next }))
 }
 
-/// Makes a token; its secret is shown this once.
+/// Creates a token. The secret appears only in this response.
 #[utoipa::path(post, path = "/api/v1/tokens", request_body = api::CreateToken,
     responses((status = 201, body = api::Secret)))]
 pub(super) async fn create_token(
