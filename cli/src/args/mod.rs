@@ -12,7 +12,7 @@ use clap::{Args, Parser, Subcommand};
 
 pub(crate) use admin::{
     BucketCommand, BucketSettings, CatalogCommand, ClusterCommand, Invite, JobSelection,
-    KeyCommand, Lock, PeerChange, QueueCommand, RepairCommand, ScrubCommand, UserCommand,
+    KeyCommand, Lock, PeerChange, QueueCommand, RepairCommand, ScrubCommand, Top, UserCommand,
 };
 pub(crate) use object::{
     Append, Cat, ChunkerName, Copy, Download, Labels, List, Move, Preconditions, Publish, Remove,
@@ -29,7 +29,7 @@ pub(crate) use value::{Match, Range, Tag};
     after_help = "Example: shoal upload photo.jpg --to photos/oslo.jpg\n\n\
                   TARGET is an object name (BUCKET/KEY) or a CID.\n\n\
                   Exit status: 0 success, 1 internal error, 2 usage, 3 not found, 4 conflict or precondition failed, \
-                  5 denied, 6 unavailable or timed out, 7 corrupt"
+                  5 denied, 6 unavailable or timed out, 7 corrupt, 8 a `doctor` check failed"
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -232,6 +232,28 @@ pub(crate) enum Command {
     /// Show cluster health and manage peers
     #[command(subcommand, after_help = "Example: shoal cluster status")]
     Cluster(ClusterCommand),
+    /// Watch cluster health and peer load live
+    #[command(
+        after_help = "Examples:\n  shoal top\n  shoal top --json --count 60 > load.jsonl\n\n\
+                      The arrow keys select a peer and q quits. If an endpoint stops responding, the next one is used. \
+                      When piped or with --json, one snapshot is printed; JSON takes one line per snapshot.\n\n\
+                      REQ/S counts HTTP requests, and IN/S and OUT/S include traffic between peers. QUEUE is the number of \
+                      unfinished jobs. CACHE (the hit rate) and STOLEN (jobs taken from other peers) count from startup."
+    )]
+    Top(Top),
+    /// Check the cluster for problems and suggest remedies
+    #[command(after_help = "Examples:\n  shoal doctor\n  shoal doctor --strict --json\n\n\
+                      Checks endpoints, quorum, reachability between peers, replication, zones, clock skew, disk space, \
+                      file limits and versions. It changes nothing and works without quorum.\n\n\
+                      Clock skew is a warning from 2 s and a failure from 60 s, disk usage from 85% and 95%, and open files \
+                      from 80% and 95% of the limit. A file limit below 4096 is a warning.\n\n\
+                      The exit status is 8 if a check fails and 0 otherwise. If no endpoint can be queried, it is that of \
+                      the first error, usually 5 or 6.")]
+    Doctor {
+        /// Also exit with status 8 on warnings and on checks that lack data
+        #[arg(long)]
+        strict: bool,
+    },
     /// Show the progress of replica repair
     #[command(subcommand, after_help = "Example: shoal repair status")]
     Repair(RepairCommand),

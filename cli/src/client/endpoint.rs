@@ -217,9 +217,8 @@ impl Endpoints {
         Ok(())
     }
 
-    #[cfg(test)]
-    pub(crate) fn first(&self) -> &Endpoint {
-        &self.peers[0]
+    pub(crate) fn all(&self) -> &[Endpoint] {
+        &self.peers
     }
 
     fn order(&self, first: First) -> Vec<usize> {

@@ -6,5 +6,6 @@ pub(crate) mod profile;
 pub(crate) mod refusal;
 pub(crate) mod request;
 pub(crate) mod response;
+pub(crate) mod status;
 mod tls;
 pub(crate) mod token;

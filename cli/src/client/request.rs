@@ -238,7 +238,7 @@ mod tests {
 
     fn built(question: &Question) -> reqwest::Request {
         let endpoints = Endpoints::new(&["http://h/below".to_owned()], &Token::default()).unwrap();
-        question.request(&endpoints, endpoints.first()).build().unwrap()
+        question.request(&endpoints, &endpoints.all()[0]).build().unwrap()
     }
 
     #[test]

@@ -18,6 +18,7 @@ use crate::args::target::segment;
 use crate::args::{ClusterCommand, Invite, PeerChange};
 use crate::client::endpoint::{ANSWER_TIMEOUT, Endpoints};
 use crate::client::request::Question;
+use crate::client::status;
 use crate::failure::Failure;
 use crate::output::{self, Progress};
 
@@ -36,6 +37,9 @@ pub(crate) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     match what {
+        ClusterCommand::Status if !json && output::is_terminal() => {
+            output::status::print(&status::fetch(endpoints).await?.status)
+        }
         ClusterCommand::Status => {
             let cluster = read(endpoints).await?;
             if json {

@@ -4,6 +4,7 @@ pub(crate) mod access;
 pub(crate) mod bucket;
 pub(crate) mod catalog;
 pub(crate) mod cluster;
+pub(crate) mod doctor;
 pub(crate) mod download;
 pub(crate) mod import;
 pub(crate) mod list;
@@ -17,6 +18,7 @@ pub(crate) mod remove;
 pub(crate) mod repair;
 pub(crate) mod search;
 pub(crate) mod stat;
+pub(crate) mod top;
 pub(crate) mod upload;
 
 use clap::CommandFactory;
@@ -70,6 +72,8 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::User(what) => access::users(endpoints, what, json).await,
         Command::Key(what) => access::keys(endpoints, what, json).await,
         Command::Cluster(what) => cluster::run(endpoints, what, json).await,
+        Command::Top(args) => top::run(endpoints, args, json).await,
+        Command::Doctor { strict } => doctor::run(endpoints, *strict, json).await,
         Command::Repair(what) => repair::run(endpoints, what, json).await,
         Command::Scrub(what) => repair::scrub(endpoints, what, json).await,
         Command::Gc => repair::collect(endpoints, json).await,

@@ -117,17 +117,20 @@ fn repair_fields(status: &RepairStatus) -> Vec<(&'static str, String)> {
     fields
 }
 
-fn scrub_fields(progress: &ScrubProgress) -> Vec<(&'static str, String)> {
+pub(crate) fn scrub_state(progress: &ScrubProgress) -> String {
     let left = output::duration_text(progress.left_ms);
-    let state = match progress.rate_bytes_per_s {
+    match progress.rate_bytes_per_s {
         0 => format!("idle, next pass in {left}"),
         rate => {
             let percent = progress.done_millionths / 10_000;
             format!("{percent}% at {}/s, {left} remaining", output::bytes_text(rate))
         }
-    };
+    }
+}
+
+fn scrub_fields(progress: &ScrubProgress) -> Vec<(&'static str, String)> {
     vec![
-        ("Scrub", state),
+        ("Scrub", scrub_state(progress)),
         ("Completed passes", progress.passes.to_string()),
         (
             "Verified blocks",

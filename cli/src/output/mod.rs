@@ -3,6 +3,9 @@
 //! The only file that prints. Results go to standard output, progress and errors to standard error.
 //! Text from a peer is shown without characters that a terminal or a reader of text acts upon. Never: decides what happened.
 
+pub(crate) mod layout;
+pub(crate) mod status;
+
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -186,6 +189,11 @@ fn escaped(json: &str) -> String {
         }
     }
     text
+}
+
+/// Prints `value` as JSON on one line. Errors as [`line()`].
+pub(crate) fn json_line<T: Serialize>(value: &T) -> Result<(), Failure> {
+    line(&json_text(value))
 }
 
 /// Prints `value` as JSON over several lines. Errors as [`line()`].

@@ -8,6 +8,7 @@ mod fake;
 mod https;
 mod lock;
 mod login;
+mod monitor;
 mod names;
 mod usage;
 

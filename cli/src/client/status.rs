@@ -1,0 +1,93 @@
+//! Fetches the cluster status, including from peers that predate `GET /api/v1/status`.
+
+use std::time::Duration;
+
+use protocol::api::{Cluster, Health, PeerStatus, RepairStatus, Status};
+use protocol::topology::ReplicaCount;
+use protocol::{Fault, Kind};
+use serde::de::DeserializeOwned;
+
+use crate::client::endpoint::{Endpoint, Endpoints, First};
+use crate::client::refusal::Refusal;
+use crate::client::request::Question;
+use crate::client::response::json_body;
+
+/// Shorter than the usual timeout: status requests do not wait for a leader.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(6);
+/// The daemon's default replication factor, assumed for peers that do not report theirs.
+const DEFAULT_REPLICAS: u8 = 3;
+
+/// The cluster as one endpoint sees it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Snapshot {
+    pub(crate) endpoint: String,
+    pub(crate) status: Status,
+    /// Whether the peer is too old to report statistics and its replication factor.
+    pub(crate) is_legacy: bool,
+}
+
+/// Returns the snapshot of the first endpoint that responds.
+pub(crate) async fn fetch(endpoints: &Endpoints) -> Result<Snapshot, Fault> {
+    endpoints
+        .ask_for(First::Named, Duration::ZERO, async |peer| fetch_from(endpoints, peer).await)
+        .await
+}
+
+/// Returns the snapshot of one endpoint.
+pub(crate) async fn fetch_from(
+    endpoints: &Endpoints,
+    peer: &Endpoint,
+) -> Result<Snapshot, Refusal> {
+    let (status, is_legacy) = match get(endpoints, peer, "status").await {
+        Err(Refusal::Answered(fault)) if fault.kind == Kind::NotFound => {
+            (assemble(endpoints, peer).await?, true)
+        }
+        status => (status?, false),
+    };
+    Ok(Snapshot { endpoint: peer.to_string(), status, is_legacy })
+}
+
+async fn get<T: DeserializeOwned>(
+    endpoints: &Endpoints,
+    peer: &Endpoint,
+    path: &str,
+) -> Result<T, Refusal> {
+    let question = Question::get(path, "read the cluster status").within(STATUS_TIMEOUT);
+    json_body(peer, &question.doing, question.ask_peer(endpoints, peer).await?).await
+}
+
+/// Builds a status from the routes that every version has.
+async fn assemble(endpoints: &Endpoints, peer: &Endpoint) -> Result<Status, Refusal> {
+    let mut cluster: Cluster = get(endpoints, peer, "cluster").await?;
+    // A peer keeps naming its last leader after losing quorum, but stops being ready.
+    let is_ready = match endpoints.is_ready(peer).await {
+        Err(refusal @ Refusal::Unreachable(_)) => return Err(refusal),
+        outcome => outcome.is_ok(),
+    };
+    let unknown = RepairStatus { is_more: true, ..RepairStatus::default() };
+    let repair = get(endpoints, peer, "repair").await.unwrap_or(unknown);
+    let storing = cluster.peers.iter().filter(|peer| peer.capacity > 0 && !peer.drained).count();
+    let copies = u8::try_from(storing).unwrap_or(u8::MAX).clamp(1, DEFAULT_REPLICAS);
+    let copies = ReplicaCount::new(copies).expect("clamped to a valid count");
+    let mut health =
+        Health::assess(&cluster.peers, is_ready && cluster.leader.is_some(), copies, &repair);
+    if health.quorum {
+        health.summary += " This assumes the default replication factor, because the peer is too old to report it.";
+    }
+    cluster.peers.sort_by(|a, b| a.name.cmp(&b.name));
+    let peers = cluster.peers.into_iter().map(|peer| PeerStatus {
+        reachable: peer.is_online(),
+        peer,
+        ..PeerStatus::default()
+    });
+    Ok(Status {
+        cluster_id: cluster.id,
+        cluster_name: cluster.name,
+        leader: cluster.leader.filter(|_| health.quorum),
+        replicas: DEFAULT_REPLICAS.into(),
+        health,
+        repair,
+        peers: peers.collect(),
+        ..Status::default()
+    })
+}

@@ -1,0 +1,145 @@
+//! `shoal doctor`: queries every endpoint, runs the checks and prints the findings.
+
+mod checks;
+#[cfg(test)]
+mod tests;
+
+use futures::future::join_all;
+use protocol::{Fault, Kind};
+use serde::Serialize;
+use serde_json::json;
+
+use crate::client::endpoint::Endpoints;
+use crate::client::refusal::Refusal;
+use crate::client::status::{self, Snapshot};
+use crate::failure::Failure;
+use crate::output;
+use crate::output::layout::{prose_width, wrap};
+
+/// Exit status when the checks ran and found a problem.
+const CHECK_FAILED: u8 = 8;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Severity {
+    Ok,
+    /// The check lacks data for some peers.
+    Unknown,
+    Warning,
+    Failure,
+}
+
+#[derive(Debug, Serialize)]
+struct Finding {
+    check: &'static str,
+    severity: Severity,
+    message: String,
+    /// Absent only for [`Severity::Ok`].
+    remedy: Option<String>,
+}
+
+/// Collects the findings of one check.
+struct Check {
+    name: &'static str,
+    findings: Vec<Finding>,
+}
+
+impl Check {
+    fn new(name: &'static str) -> Self {
+        Self { name, findings: Vec::new() }
+    }
+
+    fn report(&mut self, severity: Severity, message: impl Into<String>, remedy: &str) {
+        let (message, remedy) = (message.into(), Some(remedy.to_owned()));
+        self.findings.push(Finding { check: self.name, severity, message, remedy });
+    }
+
+    /// Returns the findings, or a pass with `message` if there are none.
+    fn or_pass(self, message: impl Into<String>) -> Vec<Finding> {
+        if !self.findings.is_empty() {
+            return self.findings;
+        }
+        vec![Finding {
+            check: self.name,
+            severity: Severity::Ok,
+            message: message.into(),
+            remedy: None,
+        }]
+    }
+}
+
+pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Result<(), Failure> {
+    let requests = endpoints.all().iter().map(|peer| status::fetch_from(endpoints, peer));
+    let (mut snapshots, mut errors) = (Vec::new(), Vec::new());
+    for outcome in join_all(requests).await {
+        match outcome.map_err(Refusal::into_fault) {
+            Ok(snapshot) => snapshots.push(snapshot),
+            Err(fault) => errors.push(fault),
+        }
+    }
+    let mut findings = check_endpoints(&snapshots, &errors);
+    // During a partition or an upgrade, use the best-informed peer.
+    let best = snapshots
+        .iter()
+        .min_by_key(|snapshot| (!snapshot.status.health.quorum, snapshot.is_legacy));
+    findings.extend(best.into_iter().flat_map(checks::all));
+    let worst = findings.iter().map(|finding| finding.severity).fold(Severity::Ok, Ord::max);
+    let health = best.map(|snapshot| &snapshot.status.health);
+    let printed = if json {
+        output::json(&json!({ "severity": worst, "health": health, "findings": findings }))
+    } else {
+        let unknown = "The cluster could not be checked: no endpoint returned its status.";
+        output::text(&render(health.map_or(unknown, |health| &health.summary), &findings))
+    };
+    match errors.first() {
+        Some(fault) if best.is_none() => Err(Failure::Status(fault.kind.exit_status())),
+        _ if worst == Severity::Failure || (strict && worst != Severity::Ok) => {
+            Err(Failure::Status(CHECK_FAILED))
+        }
+        _ => printed,
+    }
+}
+
+fn check_endpoints(snapshots: &[Snapshot], errors: &[Fault]) -> Vec<Finding> {
+    let mut check = Check::new("endpoints");
+    for fault in errors {
+        let fallback =
+            "Check the URL, that shoald is running with that --http address, and the firewall.";
+        // Token and TLS errors end with their own remedy.
+        let own = fault.detail.rsplit_once("; ").filter(|_| fault.kind == Kind::Denied);
+        let (message, remedy) = own.unwrap_or((&fault.detail, fallback));
+        check.report(Severity::Failure, message, remedy);
+    }
+    for (first, second) in snapshots.iter().zip(snapshots.iter().skip(1)) {
+        if first.status.cluster_id != second.status.cluster_id {
+            let message =
+                format!("{} and {} belong to different clusters", first.endpoint, second.endpoint);
+            let remedy = "List the peers of one cluster only. A new peer started without --join founds its own cluster.";
+            check.report(Severity::Failure, message, remedy);
+        }
+    }
+    check.or_pass(format!("{0} of {0} reachable from this machine", snapshots.len()))
+}
+
+fn render(summary: &str, findings: &[Finding]) -> String {
+    const INDENT: usize = 23;
+    let width = prose_width();
+    let mut text = wrap(summary, width).join("\n") + "\n\n";
+    for Finding { check, severity, message, remedy } in findings {
+        let label = match severity {
+            Severity::Ok => "ok",
+            Severity::Unknown => "unknown",
+            Severity::Warning => "WARNING",
+            Severity::Failure => "FAILURE",
+        };
+        let mut lines = wrap(message, width - INDENT);
+        lines.extend(
+            remedy.iter().flat_map(|remedy| wrap(&format!("Remedy: {remedy}"), width - INDENT)),
+        );
+        let mut margin = format!("{label:9}{check}");
+        for line in lines {
+            text += &format!("{:INDENT$}{line}\n", std::mem::take(&mut margin));
+        }
+    }
+    text
+}

@@ -1,0 +1,104 @@
+//! Each check against a healthy cluster with one defect.
+
+use protocol::api::{Health, HealthState, Peer, PeerStats, PeerStatus, Status};
+
+use super::Severity::{self, Failure, Unknown, Warning};
+use super::{Finding, Snapshot, checks};
+
+fn problems(defect: fn(&mut Status)) -> Vec<Finding> {
+    let member = |name: &str| PeerStatus {
+        peer: Peer {
+            peer_id: format!("id-{name}"),
+            name: name.into(),
+            zone: name.into(),
+            capacity: 100,
+            state: "alive".into(),
+            raft: "voter".into(),
+            ..Peer::default()
+        },
+        reachable: true,
+        clock_offset_ms: Some(0),
+        stats: Some(PeerStats {
+            version: env!("CARGO_PKG_VERSION").into(),
+            disk_free_bytes: Some(16),
+            disk_total_bytes: Some(100),
+            open_files: Some(50),
+            max_open_files: Some(4096),
+            ..PeerStats::default()
+        }),
+        ..PeerStatus::default()
+    };
+    let health = Health { quorum: true, voters: 3, voters_online: 3, ..Health::default() };
+    let mut status = Status {
+        replicas: 3,
+        health,
+        peers: ["a", "b", "c"].map(member).into(),
+        ..Status::default()
+    };
+    defect(&mut status);
+    let mut findings = checks::all(&Snapshot { status, ..Snapshot::default() });
+    findings.retain(|finding| finding.severity != Severity::Ok);
+    findings
+}
+
+#[track_caller]
+fn finds(defect: fn(&mut Status), severity: Severity, message: &str) {
+    let found = problems(defect);
+    assert!(
+        found.iter().any(|one| one.severity == severity && one.message.contains(message)),
+        "{found:#?}"
+    );
+}
+
+fn stats(status: &mut Status) -> &mut PeerStats {
+    status.peers[1].stats.as_mut().unwrap()
+}
+
+#[test]
+fn a_healthy_cluster_passes() {
+    assert!(problems(|_| {}).is_empty());
+    assert!(problems(|s| stats(s).max_open_files = None).is_empty());
+}
+
+#[test]
+fn quorum_and_reachability() {
+    finds(|s| s.health.quorum = false, Failure, "no quorum");
+    finds(|s| s.health.voters_online = 2, Warning, "2 of 3 voters");
+    finds(|s| s.peers[1].reachable = false, Failure, "no response from b");
+    finds(|s| stats(s).unreachable_peers.push("id-c".into()), Failure, "b cannot reach c");
+}
+
+#[test]
+fn replication_and_zones() {
+    finds(|s| s.health.state = HealthState::Unavailable, Failure, "accept writes");
+    finds(|s| s.peers[1].peer.capacity = 0, Warning, "fewer storage peers (2)");
+    finds(|s| s.repair.blocks_missing_copies = 4, Warning, "under-replicated blocks: 4");
+    finds(|s| s.repair.copies_given_up = 1, Failure, "could not be repaired");
+    finds(|s| s.peers[1].peer.zone.clear(), Warning, "no zone is set for b");
+    finds(|s| s.peers[1].peer.zone = "a".into(), Warning, "fewer zones (2)");
+    finds(|s| s.peers[1].peer.zone = "a".into(), Warning, "zone a has 2 of 3 voters");
+}
+
+#[test]
+fn clock_skew_excludes_network_delay() {
+    finds(|s| s.peers[1].clock_offset_ms = Some(2_000), Warning, "b is 2 s ahead");
+    finds(|s| s.peers[1].clock_offset_ms = Some(-60_000), Failure, "60 s ahead of b");
+    let slow_link =
+        problems(|s| (s.peers[1].clock_offset_ms, s.peers[1].rtt_ms) = (Some(2_000), Some(900)));
+    assert!(slow_link.is_empty());
+}
+
+#[test]
+fn disk_space_and_file_limits() {
+    finds(|s| stats(s).disk_free_bytes = Some(15), Warning, "b is 85% full");
+    finds(|s| s.peers[1].peer.used = 95, Failure, "b uses 95%");
+    finds(|s| stats(s).max_open_files = Some(1024), Warning, "limited to 1024");
+    finds(|s| stats(s).open_files = Some(4000), Failure, "uses 4000");
+    finds(|s| s.peers[1].stats = None, Unknown, "no data for b");
+}
+
+#[test]
+fn mixed_versions() {
+    finds(|s| stats(s).version = "99".into(), Warning, "99 on b");
+    finds(|s| s.peers[1].stats = None, Warning, "an older version on b");
+}

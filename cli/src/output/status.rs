@@ -1,0 +1,52 @@
+//! The terminal layout of `shoal cluster status`, and the peer labels that other views share.
+
+use protocol::api::{Peer, PeerStatus, Status};
+use protocol::byte_count;
+
+use super::layout::{elide, prose_width, wrap};
+use crate::failure::Failure;
+
+/// Prints the health sentence and a table of peers, within 100 columns.
+pub(crate) fn print(status: &Status) -> Result<(), Failure> {
+    let cluster = format!("Cluster {} ({})", status.cluster_name, status.cluster_id);
+    for paragraph in [&status.health.summary, &cluster] {
+        super::line(&(wrap(paragraph, prose_width()).join("\n") + "\n"))?;
+    }
+    let rows = status.peers.iter().map(|member| {
+        let peer = &member.peer;
+        [
+            elide(name(peer), 20),
+            // A prefix, so that commands accept it as PEER.
+            peer.peer_id.chars().take(14).collect(),
+            state(member).to_owned(),
+            role(status, peer).to_owned(),
+            elide(zone(peer), 14),
+            byte_count::format(peer.used),
+            byte_count::format(peer.capacity),
+        ]
+    });
+    super::table(
+        ["NAME", "ID", "STATE", "ROLE", "ZONE", "USED", "CAPACITY"],
+        &rows.collect::<Vec<_>>(),
+    )
+}
+
+pub(crate) fn name(peer: &Peer) -> &str {
+    if peer.name.is_empty() { &peer.peer_id } else { &peer.name }
+}
+
+pub(crate) fn zone(peer: &Peer) -> &str {
+    if peer.zone.is_empty() { "-" } else { &peer.zone }
+}
+
+pub(crate) fn state(member: &PeerStatus) -> &str {
+    match member.peer.state.as_str() {
+        "alive" if !member.reachable => "suspect",
+        "draining" if member.peer.drained => "drained",
+        state => state,
+    }
+}
+
+pub(crate) fn role<'a>(status: &Status, peer: &'a Peer) -> &'a str {
+    if status.leader.as_ref() == Some(&peer.peer_id) { "leader" } else { &peer.raft }
+}

@@ -1,0 +1,174 @@
+//! `top`, `doctor`, and output that differs on a terminal.
+
+use std::io::{Read, Write};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use protocol::api::{Health, Peer, PeerStatus, Queue, RepairStatus, Status};
+use serde_json::{Value, json};
+use unicode_width::UnicodeWidthStr;
+
+use crate::fake::{CLUSTER, Fake, LOST};
+use crate::{Dead, assert_exit, command, home, login, shoal, text};
+
+/// Starts a peer of a cluster that has warnings but no failures, and very long names.
+fn peer(cluster_id: &str, summary: &str) -> Fake {
+    let peer = Peer {
+        peer_id: "1".repeat(52),
+        name: "倉庫\x1b[2J".repeat(6),
+        zone: "z".repeat(64),
+        capacity: u64::MAX,
+        used: 1023 << 30,
+        state: "draining".into(),
+        raft: "learner".into(),
+        ..Peer::default()
+    };
+    let status = Status {
+        cluster_id: cluster_id.into(),
+        health: Health { summary: summary.into(), quorum: true, ..Health::default() },
+        peers: vec![PeerStatus { peer, reachable: true, ..PeerStatus::default() }],
+        ..Status::default()
+    };
+    let fake = Fake::start();
+    fake.script("GET /api/v1/status", &[(200, &json!(status).to_string())]);
+    fake
+}
+
+/// The client on a pseudo-terminal, provided by `script` from util-linux.
+struct Terminal {
+    child: Child,
+    shown: Vec<u8>,
+}
+
+impl Terminal {
+    fn start(peers: &[&str], args: &str, directory: &Path) -> Self {
+        let client = command(peers, &[], directory);
+        let line = format!("stty cols 120 rows 30; timeout --foreground 60 \"$CLIENT\" {args}");
+        let mut script = Command::new("script");
+        script
+            .args(["-qec", &line, "/dev/null"])
+            .env("SHELL", "/bin/sh")
+            .env("CLIENT", client.get_program());
+        for (name, value) in client.get_envs() {
+            match value {
+                Some(value) => script.env(name, value),
+                None => script.env_remove(name),
+            };
+        }
+        Self {
+            child: script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap(),
+            shown: Vec::new(),
+        }
+    }
+
+    fn wait_for(&mut self, text: &str) {
+        while !self.shown.ends_with(text.as_bytes()) {
+            let mut byte = [0];
+            let read = self.child.stdout.as_mut().unwrap().read_exact(&mut byte);
+            assert!(read.is_ok(), "no {text:?} in {:?}", String::from_utf8_lossy(&self.shown));
+            self.shown.extend(byte);
+        }
+    }
+
+    /// Types `keys`, waits for a successful exit, and returns everything that was shown.
+    fn finish(mut self, keys: &str) -> String {
+        self.child.stdin.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
+        self.child.stdout.as_mut().unwrap().read_to_end(&mut self.shown).unwrap();
+        let shown = String::from_utf8(self.shown).unwrap();
+        assert!(self.child.wait().unwrap().success(), "{shown:?}");
+        shown
+    }
+}
+
+#[test]
+fn cluster_status_leads_with_health_and_fits_a_terminal() {
+    let (peer, home) = (peer("a", &"Healthy ".repeat(20)), home());
+    let shown = Terminal::start(&[&peer.url], "cluster status", home.path()).finish("");
+    assert!(shown.starts_with("Healthy") && !shown.contains('\x1b'), "{shown:?}");
+    assert!(shown.lines().all(|line| line.width() <= 100), "{shown}");
+    let piped = text(&shoal(&[&peer.url], &["cluster", "status"], home.path()));
+    assert!(piped.starts_with("cluster a  id 00ff  epoch 7  leader -  peers alive 1 of 1\nPEER"));
+}
+
+#[test]
+fn queue_and_repair_change_their_layout_only_on_a_terminal() {
+    let (peer, home) = (Fake::start(), home());
+    peer.script("GET /api/v1/queue", &[(200, &json!(Queue::default()).to_string())]);
+    peer.script("GET /api/v1/repair", &[(200, &json!(RepairStatus::default()).to_string())]);
+    for (line, terminal, piped) in [
+        ("queue", "Waiting ", "0 waiting"),
+        ("repair status", "Under-replicated blocks  0", "no block is known"),
+        ("scrub status", "Scrub ", "scrub: next pass"),
+    ] {
+        assert!(Terminal::start(&[&peer.url], line, home.path()).finish("").starts_with(terminal));
+        let args: Vec<_> = line.split(' ').collect();
+        assert!(text(&shoal(&[&peer.url], &args, home.path())).starts_with(piped));
+    }
+}
+
+#[test]
+fn the_login_prompt_hides_the_token() {
+    let (peer, home) = (login::peer(), home());
+    let mut terminal = Terminal::start(&[&peer.url], "login", home.path());
+    terminal.wait_for("API token");
+    assert!(!terminal.finish("secret\n").contains("secret"));
+    assert_eq!(peer.seen("GET /api/v1/whoami")[0].headers["authorization"], "Bearer secret");
+}
+
+#[test]
+fn top_fails_over_and_restores_the_terminal() {
+    let (first, second, home) = (peer("a", "FIRST"), peer("a", "SECOND"), home());
+    let mut terminal =
+        Terminal::start(&[&first.url, &second.url], "top --interval 100ms", home.path());
+    terminal.wait_for("FIRST");
+    first.script("GET", &[(LOST, "")]);
+    terminal.wait_for("SECOND");
+    second.script("GET", &[(LOST, "")]);
+    terminal.wait_for("Reconnecting");
+    assert!(terminal.finish("q").contains("\x1b[?1049l"), "it leaves the alternate screen");
+}
+
+#[test]
+fn top_prints_snapshots_when_piped() {
+    let (peer, home) = (peer("a", "Healthy"), home());
+    let run = |args: &[&str]| text(&shoal(&[&peer.url], args, home.path()));
+    let table = run(&["top"]);
+    assert!(table.starts_with("Healthy\nNAME") && !table.contains('\x1b'), "{table:?}");
+    let lines = run(&["top", "--json", "--count", "2", "--interval", "100ms"]);
+    let ids = lines.lines().map(|line| serde_json::from_str::<Status>(line).unwrap().cluster_id);
+    assert_eq!(ids.collect::<Vec<_>>(), ["a", "a"]);
+}
+
+#[test]
+fn the_exit_status_of_doctor_reflects_its_worst_finding() {
+    let (own, other, dead, home) = (peer("a", ""), peer("b", ""), Dead::bind(), home());
+    for (peers, status, message) in [
+        (&[own.url.as_str()][..], 0, "warning"),
+        (&[&dead.url, &own.url], 8, &dead.url),
+        (&[&own.url, &other.url], 8, "different clusters"),
+        (&[&dead.url], 6, "shoald is running"),
+    ] {
+        let checked = shoal(peers, &["doctor", "--json"], home.path());
+        assert_exit(&checked, status, "");
+        assert!(text(&checked).contains(message), "{}", text(&checked));
+        let report: Value = serde_json::from_slice(&checked.stdout).unwrap();
+        for finding in report["findings"].as_array().unwrap() {
+            assert_eq!(finding["remedy"].is_null(), finding["severity"] == "ok", "{finding}");
+        }
+    }
+    assert_exit(&shoal(&[&own.url], &["doctor", "--strict"], home.path()), 8, "");
+}
+
+#[test]
+fn a_peer_without_the_status_route_is_still_assessed() {
+    let (peer, home) = (Fake::start(), home());
+    peer.script("GET /api/v1/cluster", &[(200, &CLUSTER.replace("null", "\"12D3KooX\""))]);
+    let shown = Terminal::start(&[&peer.url], "cluster status", home.path()).finish("");
+    assert!(shown.starts_with("Healthy") && shown.contains("assumes"), "{shown}");
+    peer.script("GET /readyz", &[(503, "")]);
+    let checked = shoal(&[&peer.url], &["doctor"], home.path());
+    assert_exit(&checked, 8, "");
+    for part in ["FAILURE  quorum", "unknown  clock-skew", "WARNING  versions"] {
+        assert!(text(&checked).contains(part), "{}", text(&checked));
+    }
+}
