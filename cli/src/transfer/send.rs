@@ -178,7 +178,9 @@ impl Sending<'_> {
                 answered = &mut answer => return answered.map_err(|error| {
                     let bytes = bytes_sent.load(Ordering::Relaxed);
                     let why = format!("it broke off after {bytes} bytes: {}", innermost(&error));
-                    let why = if error.is_connect() { innermost(&error) } else { why };
+                    if error.is_connect() {
+                        return peer.request_failed(&self.question.doing, &error);
+                    }
                     peer.broken(&self.question.doing, &why)
                 }),
                 () = tokio::time::sleep(IDLE_TIMEOUT) => {}
