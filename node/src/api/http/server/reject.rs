@@ -66,9 +66,12 @@ pub(super) async fn respond(
     let status = StatusCode::from_u16(problem.status).map_err(io::Error::other)?;
     let body = serde_json::to_string(&problem)?;
     let retry = fault.retry_after.map(|after| format!("retry-after: {}\r\n", after.as_secs()));
+    let mut id = [0; 8];
+    crate::env::real::fill(&mut id);
+    let id = u64::from_le_bytes(id);
     let response = format!(
         "HTTP/1.1 {status}\r\ncontent-type: application/problem+json\r\ncontent-length: {}\r\n\
-         {}connection: close\r\n\r\n{body}",
+         {}x-request-id: {id:016x}\r\nconnection: close\r\n\r\n{body}",
         body.len(),
         retry.unwrap_or_default(),
     );
