@@ -516,7 +516,16 @@ async fn watched_by_nobody(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = ctx.folder()?;
     let http = format!("127.0.0.1:{}", free_port()?);
     let listen = "/ip4/127.0.0.1/tcp/0";
-    let flags = ["--data-dir", "d", "--http", &http, "--listen", listen, "--private-metrics=true"];
+    let flags = [
+        "--data-dir",
+        "d",
+        "--http",
+        &http,
+        "--listen",
+        listen,
+        "--mdns=false",
+        "--private-metrics=true",
+    ];
     let mut daemon = start("shoald", folder.path(), &flags)?;
     let url = format!("http://{http}");
     let file = folder.path().join("d/admin-token");
