@@ -56,9 +56,7 @@ pub enum AuditError {
         source: DagError,
     },
     /// A node that says something else of one below it than that one is.
-    #[error(
-        "block {parent} says that block {child} has {said} bytes of the file, and it has {found}"
-    )]
+    #[error("block {parent} declares {said} file bytes for block {child}, which has {found}")]
     Sizes {
         /// Who says so.
         parent: Cid,
@@ -402,12 +400,12 @@ impl Open {
             }
             self.height = self.height.max(below.height + 1);
             if self.height > DAG_DEPTH_MAX {
-                return wrong(self.cid, malformed("deeper than a DAG may be"));
+                return wrong(self.cid, malformed("the DAG exceeds the depth limit"));
             }
         }
         match self.dag_bytes.checked_add(below.dag_bytes) {
             Some(sum) => self.dag_bytes = sum,
-            None => return wrong(self.cid, malformed("sizes beyond all numbers")),
+            None => return wrong(self.cid, malformed("the total size overflows")),
         }
         Ok(())
     }

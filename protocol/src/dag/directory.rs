@@ -154,14 +154,16 @@ impl Listing {
         }
         let shard = match Parsed::of(bytes)? {
             Parsed::Flat(entries) if path == Path::default() => return Ok(entries),
-            Parsed::Flat(_) => return Err(malformed("a directory in place of a part of one")),
+            Parsed::Flat(_) => {
+                return Err(malformed("expected a directory shard, found a directory"));
+            }
             Parsed::Shard(shard) => shard,
         };
         path.check(&shard)?;
         for (slot, cid) in shard.shards.iter().rev() {
             // A part of two places would be wrong in one of them.
             if self.missing.insert(*cid, path.below(&shard, *slot)).is_some() {
-                return Err(malformed("a part of a directory in two places"));
+                return Err(malformed("a directory shard is linked twice"));
             }
             self.known.push(*cid);
         }

@@ -39,7 +39,7 @@ pub enum DagError {
     #[error("content is not a directory")]
     NotADirectory,
     /// A name that no file can be given safely: empty, `.`, `..`, or with `/` or NUL in it.
-    #[error("{name:?} is not a name of a directory entry")]
+    #[error("{name:?} is not a valid directory entry name")]
     NameInvalid {
         /// The name, cut to 80 characters.
         name: String,

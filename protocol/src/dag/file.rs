@@ -61,8 +61,12 @@ impl FileBuilder {
     /// Cost: constant, but every 1,024 leaves one node of about 50 KiB is written and hashed.
     pub fn leaf(&mut self, cid: Cid, bytes_len: u32, out: &mut Vec<Block>) {
         let bytes = u64::from(bytes_len);
-        let mut part = Root { cid, size: bytes, dag_bytes: bytes };
-        for level in 0.. {
+        self.push(0, Root { cid, size: bytes, dag_bytes: bytes }, out);
+    }
+
+    /// Adds a link at `level`. A full node is closed first and carried into the level above.
+    fn push(&mut self, level: usize, mut part: Root, out: &mut Vec<Block>) {
+        for level in level.. {
             if level == self.levels.len() {
                 self.levels.push(Vec::new());
             }
@@ -82,18 +86,17 @@ impl FileBuilder {
     /// A file of one leaf is that leaf. A file without leaves is the empty raw block, which the
     /// caller has to store: `out` holds nodes only.
     pub fn finish(mut self, out: &mut Vec<Block>) -> Root {
-        let top = self.levels.len().saturating_sub(1);
-        for level in 0..self.levels.len() {
+        let mut level = 0;
+        // A carry can add a level, so the height is read on every pass.
+        while level < self.levels.len() {
+            let is_top = level + 1 == self.levels.len();
             let parts = &mut self.levels[level];
-            let part = match parts.as_slice() {
-                [] => continue,
-                [only] if level == top => return *only,
-                _ => close(parts, out),
-            };
-            match self.levels.get_mut(level + 1) {
-                Some(above) => above.push(part),
-                None => return part,
+            if is_top && let [only] = parts.as_slice() {
+                return *only;
             }
+            let part = close(parts, out);
+            level += 1;
+            self.push(level, part, out);
         }
         Root { cid: Cid::of(Codec::Raw, b""), size: 0, dag_bytes: 0 }
     }
@@ -121,6 +124,27 @@ mod tests {
     use super::FileBuilder;
     use crate::cid::{Cid, Codec};
     use crate::limits::NODE_LINKS_MAX;
+
+    #[test]
+    fn one_leaf_more_than_two_full_levels_adds_a_third_level() {
+        let leaf = Cid::of(Codec::Raw, b"leaf");
+        let (mut builder, mut nodes) = (FileBuilder::new(), Vec::new());
+        for _ in 0..NODE_LINKS_MAX * NODE_LINKS_MAX {
+            builder.leaf(leaf, 4, &mut nodes);
+            nodes.clear();
+        }
+        let full = builder.clone().finish(&mut Vec::new());
+        builder.leaf(leaf, 4, &mut nodes);
+        let root = builder.finish(&mut nodes);
+        let links = |cid: Cid| -> Vec<Cid> {
+            let block = nodes.iter().find(|block| block.cid == cid).unwrap();
+            let node = super::Node::decode(&block.bytes, NODE_LINKS_MAX).unwrap();
+            node.links.iter().map(|link| link.cid).collect()
+        };
+        let top = links(root.cid);
+        assert_eq!((top.len(), top[0], root.size), (2, full.cid, full.size + 4));
+        assert_eq!(links(links(top[1])[0]), [leaf]);
+    }
 
     #[test]
     fn the_root_comes_last_and_out_of_the_end_alone() {

@@ -60,14 +60,14 @@ impl FileNode {
         }
         // This bounds the links too: no more sizes than `READ_LINKS_MAX` are read.
         if unixfs.block_sizes.len() != node.links.len() {
-            return Err(malformed("not one size for each link"));
+            return Err(malformed("the numbers of links and block sizes differ"));
         }
         let data = unixfs.data.unwrap_or_default();
         let mut file_bytes = data.len() as u64;
         let mut children = Vec::with_capacity(node.links.len());
         for (link, bytes) in node.links.iter().zip(unixfs.block_sizes) {
             let sum = file_bytes.checked_add(bytes);
-            file_bytes = sum.ok_or(malformed("sizes beyond all numbers"))?;
+            file_bytes = sum.ok_or(malformed("the total size overflows"))?;
             children.push(Child { cid: link.cid, file_bytes: bytes, dag_bytes: link.dag_bytes });
         }
         if unixfs.file_bytes.is_some_and(|said| said != file_bytes) {

@@ -93,11 +93,11 @@ impl Shard {
     /// Returns the node with the given links and data.
     pub(super) fn read(links: &[Link], unixfs: &UnixFs) -> Result<Self, DagError> {
         if unixfs.hash != Some(MURMUR3_X64_64) {
-            return Err(malformed("a directory spread by an unknown hash"));
+            return Err(malformed("unsupported directory shard hash"));
         }
         let fanout = unixfs.fanout.unwrap_or(0);
         if !(8..=HAMT_FANOUT_MAX).contains(&fanout) || !fanout.is_power_of_two() {
-            return Err(malformed("a directory with an impossible number of slots"));
+            return Err(malformed("invalid directory shard fanout"));
         }
         let slot_bits = fanout.trailing_zeros();
         let digits = usize::try_from(slot_bits.div_ceil(4)).unwrap_or(0);
@@ -127,7 +127,7 @@ fn parse_slot(digits: &[u8]) -> Result<u64, DagError> {
     digits.iter().try_fold(0, |slot, digit| match digit {
         b'0'..=b'9' => Ok(slot << 4 | u64::from(digit - b'0')),
         b'A'..=b'F' => Ok(slot << 4 | u64::from(digit - b'A' + 10)),
-        _ => Err(malformed("a slot that is no number")),
+        _ => Err(malformed("invalid slot number")),
     })
 }
 
@@ -150,17 +150,17 @@ impl Path {
     /// the root, and that its entries belong there.
     pub(super) fn check(self, shard: &Shard) -> Result<(), DagError> {
         if self.bits > 0 && shard.entries.is_empty() && shard.shards.is_empty() {
-            return Err(malformed("an empty part of a directory"));
+            return Err(malformed("empty directory shard"));
         }
         let bits = self.bits + shard.slot_bits;
         if bits > HASH_BITS {
-            return Err(malformed("a directory deeper than its hash"));
+            return Err(malformed("directory shards are nested too deeply"));
         }
         let is_in_place = |(slot, entry): &(u64, Entry)| {
             slot_of(hash(&entry.name), 0, bits) == self.prefix << shard.slot_bits | slot
         };
         if !shard.entries.iter().all(is_in_place) {
-            return Err(malformed("an entry in the wrong part of a directory"));
+            return Err(malformed("an entry is in the wrong directory shard"));
         }
         Ok(())
     }

@@ -111,10 +111,10 @@ impl Leaves {
         let Some((_, said)) = self.awaited.take() else { return Ok(()) };
         let node = FileNode::decode(bytes)?;
         if said.is_some_and(|said| said != node.file_bytes) {
-            return Err(malformed("not as many bytes as its parent says"));
+            return Err(malformed("the size differs from the size in the parent node"));
         }
         if self.path.len() >= DAG_DEPTH_MAX {
-            return Err(malformed("deeper than a DAG may be"));
+            return Err(malformed("the DAG exceeds the depth limit"));
         }
         let inside = u32::try_from(node.data.len()).unwrap_or(u32::MAX);
         self.inside = (inside > 0).then_some(Leaf { start: self.at, bytes_len: inside, cid: None });

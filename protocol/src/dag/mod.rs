@@ -20,6 +20,7 @@ pub mod pb;
 mod reader;
 #[cfg(test)]
 mod reader_test;
+pub mod symlink;
 mod unixfs;
 mod way;
 

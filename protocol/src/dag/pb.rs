@@ -73,7 +73,7 @@ impl Node {
     /// [`DagError::LinkUnsupported`] if a link leads to a block that is not stored here.
     pub fn decode(block: &Bytes, links_max: usize) -> Result<Self, DagError> {
         if block.len() > BLOCK_BYTES_MAX as usize {
-            return Err(malformed("larger than any block may be"));
+            return Err(malformed("the block exceeds the size limit"));
         }
         let mut node = Self::default();
         let mut last_number = 0;
@@ -92,7 +92,7 @@ impl Node {
                 (NODE_DATA, Value::Bytes(bytes)) => {
                     set_once(&mut node.data, block.slice_ref(bytes))?;
                 }
-                _ => return Err(malformed("a field that a node does not have")),
+                _ => return Err(malformed("unknown node field")),
             }
             last_number = number;
         }
@@ -117,17 +117,17 @@ impl Link {
                 (LINK_HASH, Value::Bytes(hash)) => set_once(&mut cid, Cid::from_bytes(hash)?)?,
                 (LINK_NAME, Value::Bytes(text)) => set_once(&mut name, block.slice_ref(text))?,
                 (LINK_DAG_BYTES, Value::Number(count)) => set_once(&mut dag_bytes, count)?,
-                _ => return Err(malformed("a field that a link does not have")),
+                _ => return Err(malformed("unknown link field")),
             }
         }
-        let cid = cid.ok_or(malformed("a link to nothing"))?;
+        let cid = cid.ok_or(malformed("a link has no CID"))?;
         Ok(Self { cid, name: name.unwrap_or_default(), dag_bytes: dag_bytes.unwrap_or(0) })
     }
 }
 
 pub(super) fn set_once<T>(place: &mut Option<T>, value: T) -> Result<(), DagError> {
     if place.replace(value).is_some() {
-        return Err(malformed("a field twice"));
+        return Err(malformed("duplicate field"));
     }
     Ok(())
 }
@@ -173,15 +173,14 @@ impl<'a> Fields<'a> {
             }
             WIRE_FIXED_64 => self.take(8).map(|_| Value::Fixed)?,
             WIRE_FIXED_32 => self.take(4).map(|_| Value::Fixed)?,
-            _ => return Err(malformed("a field of unknown form")),
+            _ => return Err(malformed("unknown wire type")),
         };
         Ok(Some((key >> 3, value)))
     }
 
     /// Returns the next varint: a field's key, or a value in a packed field.
     pub(super) fn number(&mut self) -> Result<u64, DagError> {
-        let (number, rest) =
-            decode::u64(self.rest).map_err(|_| malformed("a number that does not end"))?;
+        let (number, rest) = decode::u64(self.rest).map_err(|_| malformed("invalid varint"))?;
         self.rest = rest;
         Ok(number)
     }

@@ -126,7 +126,7 @@ impl Reader {
     pub fn supply(&mut self, cid: Cid, bytes: Bytes) -> Result<(), DagError> {
         let Some(places) = self.awaited_by_cid.remove(&cid) else { return Ok(()) };
         if bytes.len() > BLOCK_BYTES_MAX as usize {
-            return Err(malformed("larger than any block may be"));
+            return Err(malformed("the block exceeds the size limit"));
         }
         let content = match cid.codec() {
             Codec::Raw => FileNode::leaf(bytes),
@@ -196,7 +196,7 @@ impl Reader {
         match part.bytes {
             None => self.learn_size(content.file_bytes)?,
             Some(bytes) if bytes != content.file_bytes => {
-                return Err(malformed("not as many bytes as its parent says"));
+                return Err(malformed("the size differs from the size in the parent node"));
             }
             Some(_) => {}
         }
@@ -234,7 +234,7 @@ impl Reader {
 
     fn learn_child(&mut self, start: u64, child: &Child, depth: usize) -> Result<(), DagError> {
         if depth > DAG_DEPTH_MAX {
-            return Err(malformed("deeper than a DAG may be"));
+            return Err(malformed("the DAG exceeds the depth limit"));
         }
         let mut part = Part { cid: child.cid, bytes: Some(child.file_bytes), bytes_hint: 0, depth };
         let fits_block = child.file_bytes <= u64::from(BLOCK_BYTES_MAX);

@@ -332,22 +332,25 @@ fn sizes_that_do_not_agree_are_refused() {
         let root = put(&mut blocks, node);
         assert_eq!(first_error(root, &blocks), DagError::Malformed { reason });
     };
-    refuse(&node_of(&[(cid, 3)]), "not as many bytes as its parent says");
-    refuse(&node_of(&[(cid, 5)]), "not as many bytes as its parent says");
+    refuse(&node_of(&[(cid, 3)]), "the size differs from the size in the parent node");
+    refuse(&node_of(&[(cid, 5)]), "the size differs from the size in the parent node");
     let too_large = u64::from(BLOCK_BYTES_MAX) + 1;
     refuse(&node_of(&[(cid, too_large)]), "a leaf larger than any block");
 
     let two = node_of(&[(cid, 4), (cid, 4)]);
     let fewer_links = Node { links: two.links[..1].to_vec(), ..two.clone() };
-    refuse(&fewer_links, "not one size for each link");
-    refuse(&Node { data: node_of(&[(cid, 8)]).data, ..two.clone() }, "not one size for each link");
+    refuse(&fewer_links, "the numbers of links and block sizes differ");
+    refuse(
+        &Node { data: node_of(&[(cid, 8)]).data, ..two.clone() },
+        "the numbers of links and block sizes differ",
+    );
 
     let mut unixfs = UnixFs::new(NodeKind::File);
     unixfs.block_sizes = vec![4, 4];
     unixfs.file_bytes = Some(5);
     refuse(&Node { data: Some(unixfs.encode()), ..two.clone() }, "sizes that do not add up");
     unixfs.block_sizes = vec![u64::MAX, 6];
-    refuse(&Node { data: Some(unixfs.encode()), ..two }, "sizes beyond all numbers");
+    refuse(&Node { data: Some(unixfs.encode()), ..two }, "the total size overflows");
 
     let many = vec![(cid, 4); READ_LINKS_MAX + 1];
     refuse(&node_of(&many), "more block sizes than a node may have");

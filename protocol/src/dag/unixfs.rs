@@ -115,11 +115,11 @@ impl UnixFs {
                 }
                 (HASH, Value::Number(code)) => set_once(&mut read.hash, code)?,
                 (FANOUT, Value::Number(slots)) => set_once(&mut read.fanout, slots)?,
-                (KIND..=FANOUT, _) => return Err(malformed("a field of the wrong form")),
+                (KIND..=FANOUT, _) => return Err(malformed("a field has the wrong wire type")),
                 _ => {}
             }
         }
-        read.kind = kind.ok_or(malformed("no kind of node"))?;
+        read.kind = kind.ok_or(malformed("missing node type"))?;
         Ok(read)
     }
 

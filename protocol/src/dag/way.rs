@@ -40,7 +40,7 @@ impl Ways {
         }
         let links = Node::decode(bytes, READ_LINKS_MAX)?.links;
         if self.nodes.len() + self.leaves.len() + links.len() > WAYS_MAX {
-            return Err(malformed("it has more blocks than can be kept track of"));
+            return Err(malformed("too many pending blocks"));
         }
         // One that stands in several places may be read once for all of them, or for each.
         let places = self.nodes.get_mut(&cid).map_or(1, |(_, places)| core::mem::take(places));
@@ -65,10 +65,11 @@ impl Ways {
         let mut at = cid;
         while at != self.root {
             if way.len() > DAG_DEPTH_MAX {
-                return Err(malformed("no way leads to one of its blocks"));
+                return Err(malformed("a block is unreachable from the root"));
             }
             way.push(at);
-            at = self.parent(at).ok_or_else(|| malformed("no way leads to one of its blocks"))?;
+            at =
+                self.parent(at).ok_or_else(|| malformed("a block is unreachable from the root"))?;
         }
         way.reverse();
         Ok(way)

@@ -3,8 +3,14 @@
 
 use bytes::Bytes;
 use protocol::dag::pb::Node;
+use protocol::dag::symlink;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    let cid = protocol::Cid::of(protocol::Codec::DagPb, input);
+    if let Ok(Some(target)) = symlink::target(cid, &Bytes::copy_from_slice(input)) {
+        let block = symlink::build(&target);
+        assert_eq!(symlink::target(block.cid, &block.bytes), Ok(Some(target)));
+    }
     if let Ok(node) = Node::decode(&Bytes::copy_from_slice(input), 1024) {
         let again = node.encode();
         assert_eq!(again.len(), node.encoded_len());
