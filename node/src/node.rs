@@ -250,6 +250,14 @@ impl<E: Env> Node<E> {
         objects::begin_upload(self.objects(), actor).await
     }
 
+    pub(crate) async fn begin_upload_with_ttl(
+        &self,
+        actor: Actor,
+        ttl: Duration,
+    ) -> Result<(OwnerId, Duration), Fault> {
+        objects::begin_upload_with_ttl(self.objects(), actor, ttl).await
+    }
+
     /// See [`objects::end_upload`].
     ///
     /// # Errors

@@ -22,6 +22,7 @@ pub use download::{Download, block, download};
 pub use edit::{EditAt, edit_object};
 pub use locks::{Acquire, LockWaits, acquire as acquire_lock, lock_name};
 pub use metrics::ObjectMetrics;
+pub(crate) use multipart::begin_upload_with_ttl;
 pub use multipart::{begin_upload, end_upload, put_block, refer, upload_part};
 pub use root::Root;
 pub use upload::{UploadOptions, Uploaded};

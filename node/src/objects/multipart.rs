@@ -68,11 +68,22 @@ pub async fn begin_upload<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
 ) -> Result<(OwnerId, Duration), Fault> {
+    begin_upload_with_ttl(context, actor, UPLOAD_TTL).await
+}
+
+/// Begins an upload that expires `ttl` after its last request, but no sooner than by default.
+pub(crate) async fn begin_upload_with_ttl<E: Env>(
+    context: &ObjectContext<E>,
+    actor: Actor,
+    ttl: Duration,
+) -> Result<(OwnerId, Duration), Fault> {
+    // A shorter lease could expire between two renewals.
+    let ttl = ttl.max(UPLOAD_TTL);
     let started = context.sessions.begin().await?;
     let upload = started.owner();
-    let op = Op::BeginUpload { upload, ttl_ms: millis(UPLOAD_TTL) };
+    let op = Op::BeginUpload { upload, ttl_ms: millis(ttl) };
     context.meta.propose(op, actor, COMMIT_TIMEOUT).await?;
-    Ok((upload, UPLOAD_TTL))
+    Ok((upload, ttl))
 }
 
 /// Ends an upload. Its uncommitted blocks are freed.

@@ -1,6 +1,7 @@
 //! `/api/v1/blocks` and `/api/v1/uploads`: blocks of clients that build their DAGs themselves.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::body::Body;
@@ -74,12 +75,20 @@ pub(super) async fn store(
 }
 
 /// Begins an upload over several requests.
-#[utoipa::path(post, path = "/api/v1/uploads", responses((status = 201, body = api::UploadBegun)))]
+#[utoipa::path(post, path = "/api/v1/uploads",
+    params(("ttl_ms" = Option<u64>, Query, description = "Idle time until the upload expires; from 5 minutes (the default) to 7 days")),
+    responses((status = 201, body = api::UploadBegun)))]
 pub(super) async fn begin(
     State(api): State<Arc<Api>>,
     caller: Caller,
+    Query(query): Query<Vec<(String, String)>>,
 ) -> Result<(StatusCode, Json<api::UploadBegun>), Failure> {
-    let (upload, ttl) = api.node.begin_upload(caller.actor()).await?;
+    let (upload, ttl) = match Params::new(query).parse("ttl_ms", "a number of milliseconds")? {
+        Some(ms) => {
+            api.node.begin_upload_with_ttl(caller.actor(), Duration::from_millis(ms)).await?
+        }
+        None => api.node.begin_upload(caller.actor()).await?,
+    };
     let expires_in_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
     Ok((StatusCode::CREATED, Json(api::UploadBegun { upload: upload.to_string(), expires_in_ms })))
 }
