@@ -17,8 +17,8 @@ use crate::failure::Failure;
 
 /// Threads that move bytes; hashing and files have their own.
 const WORKER_THREADS: usize = 2;
-/// Threads that hash, read and write: each holds a piece of a file.
-const BLOCKING_THREADS_MAX: usize = 24;
+/// Threads for hashing and file I/O. Each of up to 64 sync jobs can hold one while it needs another.
+const BLOCKING_THREADS_MAX: usize = 160;
 /// A command line without a command shows the help, too.
 const SHOWS_HELP: ErrorKind = ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
 /// Exit status of a command that Ctrl-C ended, as shells tell it.

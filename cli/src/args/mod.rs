@@ -5,6 +5,7 @@ mod object;
 pub(crate) mod parse;
 #[cfg(test)]
 mod reference;
+pub(crate) mod sync;
 pub(crate) mod target;
 mod value;
 
@@ -113,21 +114,32 @@ pub(crate) enum Command {
                       shoal upload *.jpg --to photos/new/           (photos/new/FILE)\n  \
                       tar c src | shoal upload - --to backup/src.tar\n  \
                       shoal upload album/                           (no names: one UnixFS directory, found by its CID)\n\n\
-                      A file goes to BUCKET/KEY exactly. With a destination that ends in a slash, or several PATHs, \
-                      each goes below it under its own file name. Of a tree, every file becomes an object \
-                      KEY/RELATIVE/PATH; empty directories have none. Hidden files are included. A tree with \
-                      symbolic links or special files is refused before anything is sent."
+                      A single file is stored as BUCKET/KEY. If the destination ends in a slash or there are several \
+                      PATHs, each keeps its file name below it. In a directory, each file becomes the object \
+                      KEY/RELATIVE/PATH. Special files are skipped with a warning. An interrupted upload of a file \
+                      of 32 MiB or more resumes if you run the command again within 24 hours."
     )]
     Upload(Upload),
-    /// Fetch an object, a file or a directory tree, every block verified
+    /// Download an object, a folder or a CID, verifying every block
     #[command(
         after_help = "Examples:\n  shoal download photos/oslo.jpg\n  shoal download photos/oslo.jpg --version 17 -o old.jpg\n  \
-                      shoal download bafy... --range 0-1023 -o head.bin\n  \
-                      shoal download bafy... --import photos/oslo.jpg    (keeps what another cluster published)\n\n\
-                      A download that was cut off goes on where it stopped when it is run again."
+                      shoal download -r photos/2024 -o album\n  shoal download bafy... --range 0-1023 -o head.bin\n  \
+                      shoal download bafy... --import photos/oslo.jpg    (stores what another cluster published)\n\n\
+                      An interrupted download resumes if you run the command again. With -r, identical local files are \
+                      left alone, and different ones are replaced only with --force."
     )]
     Download(Download),
-    /// Write a file to standard output, every block verified
+    /// Sync a local directory and a remote folder, transferring only what differs
+    #[command(
+        after_help = "Examples:\n  shoal sync ~/photos shoal://backup/photos --exclude '*.tmp'\n  \
+                      shoal sync shoal://backup/photos restored --delete --dry-run\n\n\
+                      The contents of SRC become the contents of DST; trailing slashes make no difference. Files are \
+                      compared by content. Permissions, timestamps and empty directories are not stored. A failed \
+                      file does not stop the others, and running the command again resumes. --delete deletes \
+                      nothing unless SRC was listed completely."
+    )]
+    Sync(sync::SyncArgs),
+    /// Write a file to standard output, verifying every block
     #[command(
         after_help = "Examples:\n  shoal cat notes/todo.txt | less\n  shoal cat bafy... --range 100-199"
     )]
@@ -152,21 +164,26 @@ pub(crate) enum Command {
                       excludes a term. Quote the query in the shell if it contains `>`, `*` or `-word`."
     )]
     Search(Search),
-    /// Remove objects, versions of them, or content that has no name; blocks that others share stay
+    /// Remove objects, object versions or unnamed content
     #[command(
         after_help = "Examples:\n  shoal rm photos/oslo.jpg\n  shoal rm photos/oslo.jpg --version 17\n  \
                       shoal rm --recursive photos/2024/\n  shoal rm bafy...\n\n\
-                      Without --version an object's versions stay listed, and its blocks stay, until the grace period of the \
-                      cluster is over: until then `shoal versions NAME` and `shoal restore NAME V` bring it back."
+                      Without --version, the object's versions are kept until the cluster's grace period ends. Until \
+                      then, `shoal versions NAME` lists them and `shoal restore NAME V` restores one."
     )]
     Rm(Remove),
-    /// Copy an object; its bytes are shared, not moved
+    /// Copy an object or a folder within the cluster, without transferring data
     #[command(
-        after_help = "Examples:\n  shoal cp photos/oslo.jpg photos/cover.jpg\n  shoal cp photos/oslo.jpg backup/"
+        after_help = "Examples:\n  shoal cp photos/oslo.jpg photos/cover.jpg\n  shoal cp photos/oslo.jpg backup/\n  \
+                      shoal cp -r photos/2024 backup/old     (backup/old/FILE)\n  \
+                      shoal cp -r photos/2024 backup/old/    (backup/old/2024/FILE)\n  \
+                      shoal cp -r photos/2024/ backup/old/   (backup/old/FILE)"
     )]
     Cp(Copy),
-    /// Rename an object, in one step
-    #[command(after_help = "Example: shoal mv photos/oslo.jpg photos/2024/")]
+    /// Rename an object atomically, or a folder object by object
+    #[command(
+        after_help = "Examples:\n  shoal mv photos/oslo.jpg photos/2024/\n  shoal mv -r photos/new photos/2025"
+    )]
     Mv(Move),
     /// Atomically replace an object's content, keeping its tags and media type
     #[command(after_help = "Example: shoal update photo.jpg photos/oslo.jpg --if-match 17\n\n\

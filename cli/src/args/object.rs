@@ -7,15 +7,28 @@ use protocol::limits::REPLICAS_MAX;
 
 use super::value::{Match, Range, Tag};
 use crate::args::target::{Destination, Name, Place, Target};
+use crate::transfer::filter::Pattern;
 
 #[derive(Debug, Args)]
 pub(crate) struct Upload {
     /// Files, directories, or `-` for standard input
     #[arg(required = true, value_name = "PATH")]
     pub(crate) paths: Vec<PathBuf>,
-    /// The name it gets; ending in `/`, the place where each PATH gets its file's name [default: no name]
+    /// Object name, or a prefix ending in `/` under which each PATH keeps its file name [default: store by CID only]
     #[arg(long, value_name = "BUCKET/KEY")]
     pub(crate) to: Option<Destination>,
+    /// Continue after a file fails; failures are listed and the exit status is non-zero
+    #[arg(long)]
+    pub(crate) keep_going: bool,
+    /// Leave out matching paths inside directories, such as '*.tmp' or /build/ (repeatable)
+    #[arg(long, value_name = "GLOB")]
+    pub(crate) exclude: Vec<Pattern>,
+    /// Leave out names inside directories that start with a dot [default: include them, like `ipfs add -H`]
+    #[arg(long)]
+    pub(crate) no_hidden: bool,
+    /// Upload the targets of symlinks [default: skip symlinks with --to, store them as links without it]
+    #[arg(long)]
+    pub(crate) follow_symlinks: bool,
     #[command(flatten)]
     pub(crate) labels: Labels,
     #[command(flatten)]
@@ -24,13 +37,13 @@ pub(crate) struct Upload {
     pub(crate) storage: Storage,
 }
 
-/// What is said of an object beside its bytes.
+/// Object metadata.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Labels {
-    /// A tag; repeat it for more
+    /// Tag to set (repeatable)
     #[arg(long = "tag", value_name = "K=V", requires = "to")]
     pub(crate) tags: Vec<Tag>,
-    /// Let others than members find and read it
+    /// Publish the object, so that other clusters can find and read it
     #[arg(long, requires = "to")]
     pub(crate) public: bool,
     /// Media type [default: guessed from the file's name]
@@ -41,51 +54,61 @@ pub(crate) struct Labels {
 /// What must be true of the object that is written to.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Preconditions {
-    /// Only if its current version, or the CID of its content, is this; `*`: only if it exists
+    /// Require this current version or CID at the destination; `*` requires that it exists
     #[arg(long, value_name = "V", requires = "to")]
     pub(crate) if_match: Option<Match>,
-    /// Only if its current version and CID are not this; `*`: only if it does not exist
+    /// Fail if the destination has this version or CID; `*` requires that it does not exist
     #[arg(long, value_name = "V", requires = "to")]
     pub(crate) if_none_match: Option<Match>,
+}
+
+impl Preconditions {
+    /// Whether a version or CID is named, which cannot hold for several objects.
+    pub(crate) fn names_one_version(&self) -> bool {
+        self.if_match.iter().chain(&self.if_none_match).any(Match::is_one)
+    }
 }
 
 /// How content is stored.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub(crate) struct Storage {
-    /// Copies of each block that this upload makes [default: the cluster's number, to which healing brings all of them later]
+    /// Replicas to write now; repair later restores the cluster's replication factor. Disables resuming [default: the cluster's factor]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
     pub(crate) replicas: Option<u8>,
-    /// How files are cut into blocks; `fastcdc` shares more between versions, but has CIDs of its own
+    /// How to split files into blocks; `fastcdc` deduplicates better between versions but gives different CIDs
     #[arg(long, value_enum)]
     pub(crate) chunker: Option<ChunkerName>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ChunkerName {
-    /// Every MiB: the CID is the one that IPFS tools compute
+    /// 1 MiB blocks, with the same CIDs as IPFS tools
     Fixed,
-    /// Where the content says so
+    /// Content-defined block boundaries
     Fastcdc,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Download {
-    /// BUCKET/KEY or a CID
+    /// BUCKET/KEY or a CID; with --recursive, BUCKET or BUCKET/PREFIX
     #[arg(value_name = "TARGET")]
-    pub(crate) target: Target,
-    /// Where to write; `-` is standard output [default: the last part of the key, or the CID]
+    pub(crate) target: String,
+    /// Download every object below PREFIX/ into the output directory
+    #[arg(short, long, conflicts_with_all = ["range", "version", "import"])]
+    pub(crate) recursive: bool,
+    /// Output file or directory; `-` is standard output [default: the last part of the key, or the CID]
     #[arg(short, long, value_name = "PATH")]
     pub(crate) output: Option<PathBuf>,
-    /// Only bytes A to B, both included and counted from 0; `A-` goes to the end
+    /// Inclusive byte range, starting at 0; `A-` reads to the end
     #[arg(long, value_name = "A-B")]
     pub(crate) range: Option<Range>,
-    /// An older version of the object
+    /// Object version [default: the current one]
     #[arg(long, value_name = "V")]
     pub(crate) version: Option<String>,
-    /// Replace a file that exists
+    /// Replace existing files, keeping their permissions
     #[arg(long)]
     pub(crate) force: bool,
-    /// Keep another cluster's public content here, under this name, instead of writing a file; TARGET is its CID
+    /// Store another cluster's public content as this object instead of writing a file; TARGET must be a CID
     #[arg(long, value_name = "BUCKET/KEY", value_parser = Name::read_for_body, conflicts_with_all = ["output", "range", "version", "force"])]
     pub(crate) import: Option<Name>,
 }
@@ -95,10 +118,10 @@ pub(crate) struct Cat {
     /// BUCKET/KEY or a CID
     #[arg(value_name = "TARGET")]
     pub(crate) target: Target,
-    /// Only bytes A to B, both included and counted from 0; `A-` goes to the end
+    /// Inclusive byte range, starting at 0; `A-` reads to the end
     #[arg(long, value_name = "A-B")]
     pub(crate) range: Option<Range>,
-    /// An older version of the object
+    /// Object version [default: the current one]
     #[arg(long, value_name = "V")]
     pub(crate) version: Option<String>,
 }
@@ -108,29 +131,29 @@ pub(crate) struct Stat {
     /// BUCKET/KEY or a CID
     #[arg(value_name = "TARGET")]
     pub(crate) target: Target,
-    /// An older version of the object
+    /// Object version [default: the current one]
     #[arg(long, value_name = "V")]
     pub(crate) version: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Where to look [default: the buckets themselves]
+    /// Bucket and key prefix to list [default: list the buckets]
     #[arg(value_name = "BUCKET[/PREFIX]")]
     pub(crate) place: Option<Place>,
-    /// Only what this user wrote, in all buckets unless one is named
+    /// List only objects written by this user, in all buckets unless one is given
     #[arg(long, value_name = "NAME")]
     pub(crate) owner: Option<String>,
-    /// Content that was uploaded without a name
+    /// List content that was uploaded without a name
     #[arg(long, conflicts_with_all = ["place", "owner", "recursive"])]
     pub(crate) pinned: bool,
-    /// Every key, also behind the next slash
+    /// List all keys instead of grouping them by folder
     #[arg(short, long)]
     pub(crate) recursive: bool,
-    /// At most so many rows
+    /// Maximum number of rows
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: Option<u64>,
-    /// Go on behind this place, `next` of an earlier listing
+    /// Continue from the `next` value of an earlier listing
     #[arg(long, value_name = "NEXT")]
     pub(crate) after: Option<String>,
 }
@@ -138,25 +161,25 @@ pub(crate) struct List {
 #[derive(Debug, Args)]
 pub(crate) struct Search {
     /// Words, prefix*, "a phrase", -not, tag:NAME, tag:NAME=VALUE, type:image, size:>1MB, owner:NAME, bucket:NAME,
-    /// cluster:NAME; all must hold
+    /// cluster:NAME; all terms must match
     #[arg(required_unless_present = "tags", value_name = "QUERY")]
     pub(crate) query: Vec<String>,
-    /// Only this cluster, by name or id
+    /// Search only this cluster, by name or ID
     #[arg(long, value_name = "NAME", conflicts_with = "local")]
     pub(crate) cluster: Option<String>,
-    /// Only the cluster that is asked: no other one learns of the query
+    /// Search only the local cluster, so that no other cluster sees the query
     #[arg(long)]
     pub(crate) local: bool,
-    /// Only what has this tag; may be repeated
+    /// Require this tag (repeatable)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
-    /// At most so many hits
+    /// Maximum number of results
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: u64,
-    /// Go on behind this place, `next` of an earlier search
+    /// Continue from the `next` value of an earlier search
     #[arg(long, value_name = "NEXT")]
     pub(crate) after: Option<String>,
-    /// Do not mark on a terminal what was looked for
+    /// Do not highlight matches
     #[arg(long, value_name = "ANY", env = "NO_COLOR", num_args = 0..=1, require_equals = true, default_missing_value = "1")]
     pub(crate) no_color: Option<String>,
 }
@@ -166,7 +189,7 @@ pub(crate) struct Publish {
     /// BUCKET/KEY, or the CID of a file or directory that you uploaded without a name; with --recursive also BUCKET or BUCKET/PREFIX/
     #[arg(required = true, value_name = "NAME")]
     pub(crate) names: Vec<String>,
-    /// The object and all objects below KEY/, or all of a bucket, that there are now
+    /// Include every existing object below KEY/ or in the bucket
     #[arg(short, long)]
     pub(crate) recursive: bool,
 }
@@ -176,29 +199,32 @@ pub(crate) struct Remove {
     /// BUCKET/KEY or a CID; with --recursive also BUCKET or BUCKET/PREFIX/
     #[arg(required = true, value_name = "TARGET")]
     pub(crate) targets: Vec<String>,
-    /// This version for good, instead of the object
+    /// Permanently remove only this version
     #[arg(long, value_name = "V", conflicts_with = "recursive")]
     pub(crate) version: Option<String>,
-    /// The object and all objects below KEY/, or all of a bucket
+    /// Also remove every object below KEY/ or in the bucket
     #[arg(short, long)]
     pub(crate) recursive: bool,
-    /// Only if its current version, or the CID of its content, is this; with --version, of that version
+    /// Require this current version or CID; with --version, the check applies to that version
     #[arg(long, value_name = "V", conflicts_with = "recursive")]
     pub(crate) if_match: Option<Match>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Copy {
-    /// The object to copy
-    #[arg(value_name = "FROM", value_parser = Name::read_for_body)]
-    pub(crate) from: Name,
-    /// The name of the copy; ending in `/`, the place where it keeps the last part of its key
+    /// Source BUCKET/KEY; with --recursive, BUCKET or BUCKET/PREFIX
+    #[arg(value_name = "FROM")]
+    pub(crate) from: String,
+    /// Destination name, or a prefix ending in `/` under which FROM keeps its last component
     #[arg(value_name = "TO")]
-    pub(crate) to: Destination,
-    /// An older version of the object
+    pub(crate) to: String,
+    /// Copy the object FROM and every object below FROM/
+    #[arg(short, long, conflicts_with = "version")]
+    pub(crate) recursive: bool,
+    /// Object version [default: the current one]
     #[arg(long, value_name = "V")]
     pub(crate) version: Option<String>,
-    /// A tag of the copy, instead of all those of the object; repeat it for more
+    /// Tag for the copy, replacing the source's tags (repeatable)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
     /// Media type of the copy
@@ -210,12 +236,15 @@ pub(crate) struct Copy {
 
 #[derive(Debug, Args)]
 pub(crate) struct Move {
-    /// The object to rename
-    #[arg(value_name = "FROM", value_parser = Name::read_for_body)]
-    pub(crate) from: Name,
-    /// Its new name; ending in `/`, the place where it keeps the last part of its key
+    /// Source BUCKET/KEY; with --recursive, BUCKET or BUCKET/PREFIX
+    #[arg(value_name = "FROM")]
+    pub(crate) from: String,
+    /// Destination name, or a prefix ending in `/` under which FROM keeps its last component
     #[arg(value_name = "TO")]
-    pub(crate) to: Destination,
+    pub(crate) to: String,
+    /// Move the object FROM and every object below FROM/
+    #[arg(short, long)]
+    pub(crate) recursive: bool,
     #[command(flatten)]
     pub(crate) conditions: Preconditions,
 }
@@ -228,7 +257,7 @@ pub(crate) struct Update {
     /// The object to replace
     #[arg(value_name = "BUCKET/KEY")]
     pub(crate) name: Name,
-    /// Only if its current version, or the CID of its content, is this
+    /// Require this current version or CID
     #[arg(long, value_name = "V")]
     pub(crate) if_match: Option<Match>,
     #[command(flatten)]
@@ -243,10 +272,10 @@ pub(crate) struct Write {
     /// A file, or `-` for standard input
     #[arg(value_name = "PATH", default_value = "-")]
     pub(crate) path: PathBuf,
-    /// Where the bytes go: the first one's place, counted from 0
+    /// Byte offset to write at, starting at 0
     #[arg(long, value_name = "N")]
     pub(crate) offset: u64,
-    /// Only if its current version, or the CID of its content, is this
+    /// Require this current version or CID
     #[arg(long, value_name = "V")]
     pub(crate) if_match: Option<Match>,
 }
@@ -259,7 +288,7 @@ pub(crate) struct Append {
     /// A file, or `-` for standard input
     #[arg(value_name = "PATH", default_value = "-")]
     pub(crate) path: PathBuf,
-    /// Only if its current version, or the CID of its content, is this
+    /// Require this current version or CID
     #[arg(long, value_name = "V")]
     pub(crate) if_match: Option<Match>,
 }
@@ -269,10 +298,10 @@ pub(crate) struct Versions {
     /// The object
     #[arg(value_name = "BUCKET/KEY")]
     pub(crate) name: Name,
-    /// At most so many rows
+    /// Maximum number of rows
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: Option<u64>,
-    /// Go on behind this place, `next` of an earlier listing
+    /// Continue from the `next` value of an earlier listing
     #[arg(long, value_name = "NEXT")]
     pub(crate) after: Option<String>,
 }
@@ -282,10 +311,10 @@ pub(crate) struct Restore {
     /// The object
     #[arg(value_name = "BUCKET/KEY")]
     pub(crate) name: Name,
-    /// The version to bring back
+    /// The version to restore
     #[arg(value_name = "V")]
     pub(crate) version: String,
-    /// Only if its current version, or the CID of its content, is this
+    /// Require this current version or CID
     #[arg(long, value_name = "V")]
     pub(crate) if_match: Option<Match>,
 }
@@ -295,13 +324,13 @@ pub(crate) struct Tags {
     /// The object
     #[arg(value_name = "BUCKET/KEY")]
     pub(crate) name: Name,
-    /// Tags to set; all others stay
+    /// Tags to set; other tags are kept
     #[arg(value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
-    /// A tag to remove; repeat it for more
+    /// Tag to remove (repeatable)
     #[arg(long, value_name = "K")]
     pub(crate) remove: Vec<String>,
-    /// Only if its current version, or the CID of its content, is this
+    /// Require this current version or CID
     #[arg(long, value_name = "V")]
     pub(crate) if_match: Option<Match>,
 }

@@ -14,6 +14,9 @@ use protocol::api::Source;
 /// What is encoded in a segment of a path: all but RFC 3986's unreserved characters.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
+/// Marks the remote side of a sync. Optional in other commands.
+pub(crate) const SCHEME: &str = "shoal://";
+
 /// Where an object is: `BUCKET/KEY`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name {
@@ -30,7 +33,7 @@ impl Name {
         let name = Self::new_in_body(bucket, key)?;
         if is_step(key) {
             return Err(format!(
-                "no URL can name the key {key:?}, which is a step between directories there; choose another, and give an object that has it another with `shoal mv`"
+                "no URL can name the key {key:?}; choose another key, or rename an existing object with `shoal mv`"
             ));
         }
         Ok(name)
@@ -43,7 +46,7 @@ impl Name {
     fn new_in_body(bucket: &str, key: &str) -> Result<Self, String> {
         check_bucket(bucket)?;
         if key.is_empty() {
-            return Err(format!("expected a key behind the slash, such as {bucket}/photo.jpg"));
+            return Err(format!("expected a key after the slash, such as {bucket}/photo.jpg"));
         }
         Ok(Self { bucket: bucket.to_owned(), key: key.to_owned() })
     }
@@ -94,7 +97,9 @@ impl FromStr for Name {
 }
 
 fn split(text: &str) -> Result<(&str, &str), String> {
-    text.split_once('/')
+    text.strip_prefix(SCHEME)
+        .unwrap_or(text)
+        .split_once('/')
         .ok_or_else(|| "expected BUCKET/KEY, such as photos/2024/oslo.jpg".to_owned())
 }
 
@@ -112,9 +117,7 @@ impl FromStr for Target {
         match text.parse() {
             Ok(cid) => Ok(Self::Content(cid)),
             Err(_) if text.contains('/') => text.parse().map(Self::Name),
-            Err(error) => Err(format!(
-                "neither BUCKET/KEY, for it has no slash, nor a CID as `shoal upload` prints it: {error}"
-            )),
+            Err(error) => Err(format!("expected BUCKET/KEY or a CID: {error}")),
         }
     }
 }
@@ -164,6 +167,7 @@ impl FromStr for Place {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.strip_prefix(SCHEME).unwrap_or(text);
         let (bucket, prefix) = text.split_once('/').unwrap_or((text, ""));
         check_bucket(bucket)?;
         Ok(Self { bucket: bucket.to_owned(), prefix: prefix.to_owned() })
@@ -223,7 +227,7 @@ fn check_bucket(bucket: &str) -> Result<(), String> {
     match bucket {
         "" => Err("expected the name of a bucket before the slash".to_owned()),
         "." | ".." => Err(format!(
-            "{bucket:?} is no bucket; a file on this machine is named with -o or as PATH"
+            "{bucket:?} is not a bucket name; expected a remote name here, not a local path"
         )),
         _ => Ok(()),
     }

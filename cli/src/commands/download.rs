@@ -14,7 +14,7 @@ use protocol::{Cid, Fault, Kind};
 
 use protocol::api::Object;
 
-use crate::args::target::Target;
+use crate::args::target::{Place, Target};
 use crate::args::{Cat, Download, Range};
 use crate::client::endpoint::Endpoints;
 use crate::commands::import;
@@ -23,27 +23,40 @@ use crate::commands::stat::dag_fault;
 use crate::failure::{Failure, io_fault, stdout_failure};
 use crate::output::{self, ObjectRow, Progress};
 use crate::transfer::fetch::{Fetch, FetchError, Written};
-use crate::transfer::part::{Part, check_target};
-use crate::transfer::tree_download;
+use crate::transfer::filter::Filter;
+use crate::transfer::remote::Folder;
+use crate::transfer::report::Report;
+use crate::transfer::target::FileTarget;
+use crate::transfer::{JOBS_DEFAULT, SyncContext, pull, tree_download};
 
 /// Downloads to a file, a directory or standard output.
 ///
 /// # Errors
 /// [`Kind::Conflict`], before anything is fetched, if the target exists; those of fetching and writing.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> Result<(), Failure> {
-    if let Some(name) = &args.import {
-        return import::run(endpoints, &args.target, name, json).await;
-    }
-    let target = match &args.output {
-        Some(output) => output.clone(),
-        None => own_name(&args.target)?,
+    let invalid = |why: String| {
+        Fault::new(Kind::Invalid, format!("cannot download {:?}: {why}; see --help", args.target))
     };
-    if target == Path::new("-") {
-        let version = args.version.as_deref();
-        return to_stdout(endpoints, (&args.target, version), args.range, json).await;
+    let source = &match args.target.parse() {
+        Ok(Target::Name(_)) | Err(_) if args.recursive => {
+            return folder(endpoints, args.target.parse().map_err(invalid)?, args, json).await;
+        }
+        parsed => parsed.map_err(invalid)?,
+    };
+    if let Some(name) = &args.import {
+        return import::run(endpoints, source, name, json).await;
     }
-    check_target(&target, args.force)?;
-    let (cid, object) = subject(endpoints, &args.target, args.version.as_deref()).await?;
+    let output = args.output.as_deref();
+    if output.is_some_and(is_stdout) {
+        return to_stdout(endpoints, (source, args.version.as_deref()), args.range, json).await;
+    }
+    let file_path = output.filter(|path| !path.is_dir() && !is_written_as_directory(path));
+    let mut target = match file_path {
+        Some(path) => path.to_owned(),
+        None => output.unwrap_or(Path::new("")).join(own_name(source)?),
+    };
+    let file_target = FileTarget::at(&target, file_path.is_some(), args.force)?;
+    let (cid, object) = subject(endpoints, source, args.version.as_deref()).await?;
     let root = endpoints.block(cid).await?;
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;
     let row = |kind, size| match object {
@@ -52,7 +65,8 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
     };
     let mut row = match content {
         Content::File { size } => {
-            let written = to_file(endpoints, cid, (root, size), &target, args).await?;
+            let written =
+                to_file(endpoints, cid, (root, size), (&target, file_target), args).await?;
             let mut row = row("file", size);
             row.bytes_written = Some(written.bytes);
             row.bytes_resumed = Some(written.bytes_resumed);
@@ -60,7 +74,14 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
         }
         Content::Directory => {
             if args.range.is_some() {
-                return Err(is_directory(cid, "a range of it cannot be downloaded").into());
+                return Err(is_directory(cid, "--range applies only to files").into());
+            }
+            // A tree goes inside an existing directory only on request, so that a rerun fails
+            // instead of nesting a second copy.
+            if let Some(path) =
+                output.filter(|path| !(path.is_dir() && is_written_as_directory(path)))
+            {
+                target = path.to_owned();
             }
             let bytes = tree_download::run(endpoints, cid, &root, &target).await?;
             let mut row = row("directory", bytes);
@@ -107,7 +128,9 @@ fn own_name(target: &Target) -> Result<PathBuf, Fault> {
     match target {
         Target::Content(cid) => Ok(PathBuf::from(cid.to_string())),
         Target::Name(name) => name.file_name().map(PathBuf::from).ok_or_else(|| {
-            let detail = format!("cannot call a file as {name} ends; name one with -o");
+            let detail = format!(
+                "{name} does not end in a file name; name one with -o, or use -r for a folder"
+            );
             Fault::new(Kind::Invalid, detail)
         }),
     }
@@ -120,7 +143,7 @@ async fn to_stdout(
     json: bool,
 ) -> Result<(), Failure> {
     if json {
-        let detail = "standard output takes the bytes themselves, so there is no JSON beside them; use `shoal download -o PATH --json`";
+        let detail = "no JSON can be printed when the content goes to standard output; use `shoal download -o PATH --json`";
         return Err(Fault::new(Kind::Invalid, detail).into());
     }
     let (cid, _) = subject(endpoints, target, version).await?;
@@ -146,39 +169,62 @@ async fn to_file(
     endpoints: &Endpoints,
     cid: Cid,
     (root, size): (Bytes, u64),
-    target: &Path,
+    (path, target): (&Path, FileTarget),
     args: &Download,
 ) -> Result<Written, Fault> {
+    let failed = |error| io_fault("cannot write", path, &error);
     let range = byte_range(cid, args.range, size)?;
-    let part = match args.range {
-        None => Part::open(target, &cid.to_string())?,
-        // A part of a leaf cannot be verified later, so a range always starts anew.
-        Some(_) => {
-            let part = Part::open(target, &format!("{cid}.{}", range.start))?;
-            part.clear()?;
-            part
+    let progress = Progress::start(&shown(path), Some(bytes_of(range, size)));
+    let fetch = fetch(endpoints, cid, root, range, &progress);
+    let written = match target {
+        FileTarget::Regular(resolved) => fetch.save(&resolved, args.force).await,
+        FileTarget::Special => {
+            let file = tokio::fs::File::options().write(true).open(path).await.map_err(failed)?;
+            fetch.run(file.into_std().await, 0).await.map_err(|error| match error {
+                FetchError::Write(error) => failed(error),
+                FetchError::Fetch(fault) => fault,
+            })
         }
     };
-    let leftover = part.bytes()?;
-    let progress = Progress::start(&shown(target), Some(bytes_of(range, size)));
-    let fetched = fetch(endpoints, cid, root, range, &progress).run(part.handle()?, leftover).await;
     progress.finish();
-    match fetched {
-        Ok(written) => part.commit(args.force).map(|()| written),
-        Err(FetchError::Write(error)) => {
-            part.discard();
-            Err(io_fault("cannot write", target, &error))
-        }
-        Err(FetchError::Fetch(mut fault)) => {
-            let may_go_on = matches!(fault.kind, Kind::Unavailable | Kind::Busy);
-            if may_go_on && args.range.is_none() && part.bytes()? > 0 {
-                fault.detail.push_str("; the same command goes on where this one stopped");
-            } else {
-                part.discard();
-            }
-            Err(fault)
-        }
-    }
+    written
+}
+
+/// Downloads every object below a prefix.
+async fn folder(
+    endpoints: &Endpoints,
+    place: Place,
+    args: &Download,
+    json: bool,
+) -> Result<(), Failure> {
+    let last = place.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(&place.bucket);
+    let default = (!matches!(last, "." | "..")).then(|| PathBuf::from(last));
+    let Some(directory) = &args.output.clone().or(default).filter(|path| !is_stdout(path)) else {
+        let detail = format!("cannot download {place}: name a directory with -o");
+        return Err(Fault::new(Kind::Invalid, detail).into());
+    };
+    let sync = SyncContext {
+        endpoints,
+        directory,
+        folder: &Folder::new(place),
+        filter: &Filter::default(),
+        report: &Report::new(true),
+        jobs: JOBS_DEFAULT.into(),
+        delete: false,
+        dry_run: false,
+    };
+    pull::run(sync, args.force).await?;
+    sync.report.summarize(json)
+}
+
+fn is_stdout(path: &Path) -> bool {
+    matches!(path.to_str(), Some("-" | "/dev/stdout" | "/dev/fd/1" | "/proc/self/fd/1"))
+}
+
+/// Whether the spelling alone means a directory, as in `out/` or `.`.
+fn is_written_as_directory(path: &Path) -> bool {
+    let text = path.as_os_str().as_encoded_bytes();
+    path.file_name().is_none() || text.ends_with(b"/") || text.ends_with(b"/.")
 }
 
 fn fetch<'a>(
@@ -197,7 +243,7 @@ fn byte_range(cid: Cid, range: Option<Range>, size: u64) -> Result<ByteRange, Fa
     let Some(range) = range else { return Ok(ByteRange::default()) };
     if range.first >= size {
         let detail = format!(
-            "cannot read {cid} from byte {}: it has {size} bytes, counted from 0",
+            "cannot read {cid} from byte {}: it has {size} bytes, and offsets start at 0",
             range.first
         );
         return Err(Fault::new(Kind::Invalid, detail));

@@ -30,8 +30,9 @@ pub(crate) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     let Target::Content(cid) = target else {
-        let detail =
-            "cannot import it: --import takes a CID; `shoal cp` copies what this cluster has";
+        let detail = format!(
+            "cannot import {target}: --import requires a CID; use `shoal cp` within a cluster"
+        );
         return Err(Fault::new(Kind::Invalid, detail).into());
     };
     let begin = Question::change(Method::POST, "uploads", format!("import {cid}"));
@@ -65,5 +66,5 @@ async fn bring(
         content_type: imported.content_type,
         public: false,
     };
-    Question::on_object(name, &op, format!("name it {name}")).ask(endpoints).await
+    Question::on_object(name, &op, format!("import {cid} as {name}")).ask(endpoints).await
 }

@@ -4,6 +4,7 @@ pub(crate) mod access;
 pub(crate) mod bucket;
 pub(crate) mod catalog;
 pub(crate) mod cluster;
+pub(crate) mod copy;
 pub(crate) mod doctor;
 pub(crate) mod download;
 pub(crate) mod import;
@@ -18,6 +19,7 @@ pub(crate) mod remove;
 pub(crate) mod repair;
 pub(crate) mod search;
 pub(crate) mod stat;
+pub(crate) mod sync;
 pub(crate) mod top;
 pub(crate) mod upload;
 
@@ -51,13 +53,14 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
     match command {
         Command::Upload(args) => upload::run(endpoints, args, json).await,
         Command::Download(args) => download::run(endpoints, args, json).await,
+        Command::Sync(args) => sync::run(endpoints, args, json).await,
         Command::Cat(args) => download::cat(endpoints, args, json).await,
         Command::Stat(args) => stat::run(endpoints, args, json).await,
         Command::Ls(args) => list::run(endpoints, args, json).await,
         Command::Search(args) => search::run(endpoints, args, json).await,
         Command::Rm(args) => remove::run(endpoints, args, json).await,
-        Command::Cp(args) => object::copy(endpoints, args, json).await,
-        Command::Mv(args) => object::rename(endpoints, args, json).await,
+        Command::Cp(args) => copy::copy(endpoints, args, json).await,
+        Command::Mv(args) => copy::rename(endpoints, args, json).await,
         Command::Update(args) => upload::update(endpoints, args, json).await,
         Command::Write(args) => patch::write(endpoints, args, json).await,
         Command::Append(args) => patch::append(endpoints, args, json).await,

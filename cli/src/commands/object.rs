@@ -1,14 +1,12 @@
-//! The commands that change what is said of an object, without its bytes: copies, names, versions, tags.
-//!
-//! Never: fetches or sends content.
+//! Reads object metadata, and implements `shoal restore` and `shoal tag`.
 
 use std::collections::BTreeMap;
 
 use protocol::api::{Object, ObjectOp};
 use protocol::{Cid, Fault, Kind};
 
-use crate::args::target::{Destination, Name};
-use crate::args::{Copy, Match, Move, Restore, Tag, Tags};
+use crate::args::target::Name;
+use crate::args::{Match, Restore, Tag, Tags};
 use crate::client::endpoint::Endpoints;
 use crate::client::request::Question;
 use crate::failure::Failure;
@@ -42,13 +40,13 @@ pub(crate) async fn look_to_change(
 ) -> Result<(Object, Match), Fault> {
     let object = look(endpoints, name, None).await?;
     let Some(version) = object.version.as_deref() else {
-        let detail = format!("cannot read the answer about {name}: it has no version");
+        let detail = format!("invalid response for {name}: it has no version");
         return Err(Fault::new(Kind::Internal, detail));
     };
     let cid = object.cid.as_deref();
     if if_match.is_some_and(|wanted| !wanted.holds_of(version, cid)) {
         let detail = format!(
-            "cannot change {name}: it is at version {version} with content {}, which is not what --if-match names; look at it and decide anew",
+            "cannot change {name}: it is at version {version} with content {}, which does not satisfy --if-match",
             cid.unwrap_or("-")
         );
         return Err(Fault::new(Kind::Precondition, detail));
@@ -63,11 +61,12 @@ pub(crate) async fn look_to_change(
 /// [`Kind::NotFound`] for a delete marker.
 pub(crate) fn cid_of(name: &Name, object: &Object) -> Result<Cid, Fault> {
     let Some(cid) = &object.cid else {
-        let detail = format!("{name} was deleted; `shoal versions {name}` lists what it was");
+        let detail =
+            format!("{name} was deleted; `shoal versions {name}` lists its earlier versions");
         return Err(Fault::new(Kind::NotFound, detail));
     };
     cid.parse().map_err(|error| {
-        let detail = format!("cannot read the answer about {name}: {cid:?} is no CID: {error}");
+        let detail = format!("invalid response for {name}: {cid:?} is not a CID: {error}");
         Fault::new(Kind::Internal, detail)
     })
 }
@@ -80,38 +79,13 @@ pub(crate) fn no_version(cid: Cid, version: Option<&str>) -> Result<(), Fault> {
     match version {
         None => Ok(()),
         Some(_) => {
-            let detail = format!("--version is of an object (BUCKET/KEY), {cid} has none");
+            let detail = format!("--version requires BUCKET/KEY; the CID {cid} has no versions");
             Err(Fault::new(Kind::Invalid, detail))
         }
     }
 }
 
-/// Gives a copy of an object a name.
-///
-/// # Errors
-/// The most telling of the peers' refusals.
-pub(crate) async fn copy(endpoints: &Endpoints, args: &Copy, json: bool) -> Result<(), Failure> {
-    let to = destination(&args.from, &args.to)?;
-    let op = ObjectOp::Copy {
-        from: args.from.source(args.version.as_deref()),
-        tags: (!args.tags.is_empty()).then(|| with_tags(BTreeMap::new(), &args.tags)),
-        content_type: args.content_type.clone(),
-    };
-    let question = Question::on_object(&to, &op, format!("copy {} to {to}", args.from));
-    let object = question.conditions(&args.conditions).ask(endpoints).await?;
-    output::object(object, json)
-}
-
-/// Gives an object another name. Errors as [`copy()`].
-pub(crate) async fn rename(endpoints: &Endpoints, args: &Move, json: bool) -> Result<(), Failure> {
-    let to = destination(&args.from, &args.to)?;
-    let op = ObjectOp::Move { from: args.from.source(None) };
-    let question = Question::on_object(&to, &op, format!("move {} to {to}", args.from));
-    let object = question.conditions(&args.conditions).ask(endpoints).await?;
-    output::object(object, json)
-}
-
-/// Makes an older version the current one. Errors as [`copy()`].
+/// Makes an older version the current one.
 pub(crate) async fn restore(
     endpoints: &Endpoints,
     args: &Restore,
@@ -163,20 +137,4 @@ fn show(object: Object, json: bool) -> Result<(), Failure> {
 fn with_tags(mut tags: BTreeMap<String, String>, more: &[Tag]) -> BTreeMap<String, String> {
     tags.extend(more.iter().map(|tag| (tag.name.clone(), tag.value.clone())));
     tags
-}
-
-/// Returns the name that is meant: in a place, an object keeps the last part of its key.
-fn destination(from: &Name, to: &Destination) -> Result<Name, Fault> {
-    let invalid = |why: String| Fault::new(Kind::Invalid, format!("cannot name it: {why}"));
-    match to {
-        Destination::Name(name) => Ok(name.clone()),
-        Destination::Place(place) => {
-            let last = from.file_name().ok_or_else(|| {
-                invalid(format!(
-                    "the last part of {from} is no name of its own; write out the new name"
-                ))
-            })?;
-            place.join(last).map_err(invalid)
-        }
-    }
 }

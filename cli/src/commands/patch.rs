@@ -16,7 +16,7 @@ use crate::client::endpoint::Endpoints;
 use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output::{self, Progress};
-use crate::transfer::send::{PIECES_AHEAD, Sending};
+use crate::transfer::send::Sending;
 use crate::transfer::source::Source;
 
 /// Overwrites a range of an object.
@@ -25,8 +25,8 @@ use crate::transfer::source::Source;
 /// Those of reading the source; the most telling of the peers' refusals.
 pub(crate) async fn write(endpoints: &Endpoints, args: &Write, json: bool) -> Result<(), Failure> {
     let doing = format!("write to {} at byte {}", args.name, args.offset);
-    let question = patch(&args.name, doing, args.if_match.as_ref());
-    run(endpoints, &args.path, &question.parameter("offset", args.offset), json).await
+    let request = patch(&args.name, doing, args.if_match.as_ref());
+    run(endpoints, &args.path, &request.parameter("offset", args.offset), json).await
 }
 
 /// Adds bytes at the end of an object. Errors as [`write()`].
@@ -35,29 +35,28 @@ pub(crate) async fn append(
     args: &Append,
     json: bool,
 ) -> Result<(), Failure> {
-    let question = patch(&args.name, format!("append to {}", args.name), args.if_match.as_ref());
-    run(endpoints, &args.path, &question.flag("append"), json).await
+    let request = patch(&args.name, format!("append to {}", args.name), args.if_match.as_ref());
+    run(endpoints, &args.path, &request.flag("append"), json).await
 }
 
 fn patch(name: &Name, doing: String, if_match: Option<&Match>) -> Question {
-    let question = Question::change(Method::PATCH, name.path("objects"), doing);
-    question.header("content-type", "application/octet-stream").if_match(if_match)
+    let request = Question::change(Method::PATCH, name.path("objects"), doing);
+    request.header("content-type", "application/octet-stream").if_match(if_match)
 }
 
 async fn run(
     endpoints: &Endpoints,
     path: &Path,
-    question: &Question,
+    request: &Question,
     json: bool,
 ) -> Result<(), Failure> {
-    let source = &Source::file_at(path)?;
+    let source = &Source::open(path).await?;
     let bar = Progress::start(&source.name(), source.bytes());
-    let (pieces_ahead, progress) = (PIECES_AHEAD, &bar);
-    let sending = Sending { endpoints, source, question, chunker: None, pieces_ahead, progress };
+    let sending = Sending { endpoints, source, request, chunker: None, progress: &bar };
     let sent = sending.run().await;
     bar.finish();
-    let object = Object::deserialize(&sent?.answer).map_err(|error| {
-        Fault::new(Kind::Internal, format!("cannot {}: unreadable answer: {error}", question.doing))
+    let object = Object::deserialize(&sent?.response).map_err(|error| {
+        Fault::new(Kind::Internal, format!("cannot {}: invalid response: {error}", request.doing))
     })?;
     output::object(object, json)
 }

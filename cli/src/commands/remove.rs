@@ -87,7 +87,7 @@ fn job(text: &str, args: &Remove) -> Result<Job, Fault> {
             object::no_version(cid, args.version.as_deref())?;
             if args.if_match.is_some() {
                 return Err(invalid(
-                    "--if-match is of an object, a CID has no versions".to_owned(),
+                    "--if-match requires BUCKET/KEY; a CID has no versions".to_owned(),
                 ));
             }
             Ok(Job::Content(cid))
@@ -97,7 +97,7 @@ fn job(text: &str, args: &Remove) -> Result<Job, Fault> {
         }
         Ok(Target::Name(name)) => Ok(Job::Object(name)),
         Err(why) if text.ends_with('/') => {
-            Err(invalid(format!("{why}; --recursive removes all that is in it")))
+            Err(invalid(format!("{why}; use --recursive to remove a folder")))
         }
         Err(why) => Err(invalid(why)),
     }
@@ -119,7 +119,7 @@ async fn one(
     let deleted: Deleted = question.ask(endpoints).await?;
     if !deleted.existed {
         let what = match &args.version {
-            Some(_) => format!("version of it; `shoal versions {name}` lists those there are"),
+            Some(_) => format!("version; list them with `shoal versions {name}`"),
             None => "object".to_owned(),
         };
         let detail = format!("cannot {}: there is no such {what}", question.doing);
@@ -137,7 +137,7 @@ async fn content(endpoints: &Endpoints, cid: Cid, report: &mut Report) -> Result
 
 /// Removes a page of objects before the next one is asked for.
 async fn below(endpoints: &Endpoints, place: &Place, report: &mut Report) -> Result<(), Failure> {
-    let unfit = |why| Fault::new(Kind::Invalid, format!("cannot remove all of {place}: {why}"));
+    let unfit = |why| Fault::new(Kind::Invalid, format!("cannot remove {place}: {why}"));
     let removed_before = report.count;
     let (at, folder) = place.at_and_below().map_err(unfit)?;
     if let Some(name) = at
@@ -158,7 +158,7 @@ async fn below(endpoints: &Endpoints, place: &Place, report: &mut Report) -> Res
         }
     }
     if report.count == removed_before {
-        let detail = format!("cannot remove {place}: there is nothing in it");
+        let detail = format!("cannot remove {place}: no object has this prefix");
         return Err(Fault::new(Kind::NotFound, detail).into());
     }
     Ok(())

@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -20,8 +21,11 @@ use protocol::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES};
 use protocol::{Cid, Codec, Fault, Kind};
 use tokio::sync::mpsc;
 
+use super::part::Part;
+use super::{blocking, is_transient};
 use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use crate::commands::stat::dag_fault;
+use crate::failure::io_fault;
 use crate::output::Progress;
 
 /// Pieces that wait to be written: they bridge a slow disk and are 4 MiB at most.
@@ -61,6 +65,32 @@ pub(crate) struct Written {
 }
 
 impl Fetch<'_> {
+    /// Downloads to a partial file, resuming an earlier one, and renames it to `target`.
+    pub(crate) async fn save(self, target: &Path, replace: bool) -> Result<Written, Fault> {
+        let is_whole = self.range == ByteRange::default();
+        let prefix = if is_whole { "" } else { "range." };
+        let part = Part::open(target, &format!("{prefix}{}", self.cid))?;
+        if !is_whole {
+            // Part of a leaf cannot be verified later, so a range does not resume.
+            part.clear()?;
+        }
+        match self.run(part.handle()?, part.bytes()?).await {
+            Ok(written) => blocking(move || part.commit(replace)).await.map(|()| written),
+            Err(FetchError::Write(error)) => {
+                part.discard();
+                Err(io_fault("cannot write", target, &error))
+            }
+            Err(FetchError::Fetch(mut fault)) => {
+                if is_transient(&fault) && is_whole && part.bytes()? > 0 {
+                    fault.detail.push_str("; run the same command to resume");
+                } else {
+                    part.discard();
+                }
+                Err(fault)
+            }
+        }
+    }
+
     /// Writes the file to `output`.
     ///
     /// `leftover`: the bytes that `output` is said to begin with already. What of it is not what it should
@@ -171,7 +201,7 @@ impl Fetch<'_> {
                 });
             }
             let Some((cid, cost, block)) = requests.next().await else {
-                let detail = format!("cannot read {}: its blocks do not add up", self.cid);
+                let detail = format!("cannot read {}: its block sizes are inconsistent", self.cid);
                 return Err(FetchError::Fetch(Fault::new(Kind::Invalid, detail)));
             };
             bytes_under_way -= cost;

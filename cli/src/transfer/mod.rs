@@ -1,8 +1,64 @@
 //! Streams files and directory trees to and from the cluster, and verifies them.
 
+pub(crate) mod compare;
 pub(crate) mod fetch;
+pub(crate) mod filter;
+mod journal;
+mod lease;
 pub(crate) mod part;
+pub(crate) mod pull;
+pub(crate) mod push;
+pub(crate) mod remote;
+pub(crate) mod report;
+mod resumable;
+pub(crate) mod scan;
 pub(crate) mod send;
 pub(crate) mod source;
+pub(crate) mod store;
+pub(crate) mod target;
 pub(crate) mod tree;
 pub(crate) mod tree_download;
+
+use protocol::{Fault, Kind};
+
+use crate::client::endpoint::Endpoints;
+
+/// Files transferred concurrently unless `--jobs` is given.
+pub(crate) const JOBS_DEFAULT: u8 = 8;
+/// Attempts for a file of a tree that changes while it is read, or meets a peer failure.
+const FILE_ATTEMPTS_MAX: u32 = 3;
+
+/// What both directions of a sync need.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SyncContext<'a> {
+    pub(crate) endpoints: &'a Endpoints,
+    pub(crate) directory: &'a std::path::Path,
+    pub(crate) folder: &'a remote::Folder,
+    pub(crate) filter: &'a filter::Filter,
+    pub(crate) report: &'a report::Report,
+    pub(crate) jobs: usize,
+    pub(crate) delete: bool,
+    pub(crate) dry_run: bool,
+}
+
+/// Runs file system work or hashing on a blocking thread.
+#[expect(clippy::disallowed_methods, reason = "the client is not simulated")]
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+) -> Result<T, Fault> {
+    tokio::task::spawn_blocking(work).await.map_err(thread_fault)?
+}
+
+fn thread_fault(error: tokio::task::JoinError) -> Fault {
+    Fault::new(Kind::Internal, format!("a worker thread failed: {error}"))
+}
+
+/// Whether the same request may succeed later.
+fn is_transient(fault: &Fault) -> bool {
+    matches!(fault.kind, Kind::Unavailable | Kind::Busy)
+}
+
+/// Yields the directories above a relative path: `a` and `a/b` for `a/b/c`.
+fn parents(path: &str) -> impl Iterator<Item = &str> {
+    path.match_indices('/').map(|(end, _)| &path[..end])
+}

@@ -1,142 +1,131 @@
-//! A file that is not finished: beside its target, under a name of its own, until it is whole.
+//! The partial file of a download. It sits beside its target and is renamed once it is durable.
 //!
-//! Its name is made of target and CID, so that the next download of the same finds it; a lock keeps two at
-//! once apart. Owns the open file. Never: touches the target before the last byte is on disk.
+//! Its name derives from the target and the CID, so that the next run finds it and resumes.
 
-use std::fs::File;
-use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::fs::{self, File, Metadata, Permissions, TryLockError};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-use protocol::{Fault, Kind};
-use rustix::fs::{AtFlags, CWD, FlockOperation, Mode, OFlags, RenameFlags};
+use protocol::{Cid, Codec, Fault, Kind};
+use rustix::fs::{CWD, Mode, OFlags, RenameFlags, XattrFlags};
+use rustix::io::Errno;
 
 use crate::failure::io_fault;
 
-/// Longest file name of common file systems, in bytes.
-const NAME_BYTES_MAX: usize = 255;
+/// Longest name of a partial file. Encrypting file systems such as eCryptfs allow no more.
+const NAME_BYTES_MAX: usize = 143;
+/// Linux limit for the value of an extended attribute, and for the list of names.
+const XATTR_BYTES_MAX: usize = 64 << 10;
 
-/// Fails if something is at `target` that may not be replaced.
-///
-/// # Errors
-/// [`Kind::Conflict`]; [`Kind::Invalid`] if it is no path of a file.
-pub(crate) fn check_target(target: &Path, force: bool) -> Result<(), Fault> {
-    let refuse = |kind, why: &str| {
-        Err(Fault::new(kind, format!("cannot write {}: {why}", target.display())))
-    };
-    if target.file_name().is_none() || target.as_os_str().as_encoded_bytes().ends_with(b"/") {
-        return refuse(Kind::Invalid, "name a file, not a directory");
-    }
-    match std::fs::symlink_metadata(target) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(io_fault("cannot write", target, &error)),
-        Ok(found) if found.is_dir() => refuse(
-            Kind::Conflict,
-            "a directory is there, which is never replaced; choose another name",
-        ),
-        Ok(found) if !found.is_file() && !found.is_symlink() => refuse(
-            Kind::Conflict,
-            "a device, a pipe or a socket is there, which is never replaced; write to it with shoal cat",
-        ),
-        Ok(_) if force => Ok(()),
-        Ok(_) => {
-            refuse(Kind::Conflict, "it exists; choose another name, or replace it with --force")
-        }
+/// Returns what is at `path`, without following a symlink.
+pub(crate) fn existing(path: &Path) -> Result<Option<Metadata>, Fault> {
+    match fs::symlink_metadata(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        found => found.map(Some).map_err(|error| io_fault("cannot write", path, &error)),
     }
 }
 
-/// Returns the directory that `target` is in.
-pub(crate) fn parent_of(target: &Path) -> &Path {
+pub(crate) fn already_exists(target: &Path) -> Fault {
+    let detail = format!("cannot write {}: it exists; use --force to replace it", target.display());
+    Fault::new(Kind::Conflict, detail)
+}
+
+/// Returns the directory that contains `target`.
+pub(super) fn parent_of(target: &Path) -> &Path {
     match target.parent() {
         Some(parent) if parent != Path::new("") => parent,
         _ => Path::new("."),
     }
 }
 
-/// An unfinished file, locked.
+/// Whether this is the name of a partial file: `.NAME.CID.part` or `.CID.part`.
+pub(super) fn is_partial(name: &str) -> bool {
+    let stem = name.strip_prefix('.').and_then(|name| name.strip_suffix(".part"));
+    stem.and_then(|stem| stem.rsplit('.').next()).is_some_and(|cid| cid.parse::<Cid>().is_ok())
+}
+
+/// Deletes a partial file unless a download is writing it.
+pub(super) fn remove_abandoned(path: &Path) -> io::Result<()> {
+    let file = File::open(path)?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => Ok(()),
+        Ok(()) | Err(TryLockError::Error(_)) => fs::remove_file(path),
+    }
+}
+
+/// A locked partial file.
 #[derive(Debug)]
-pub(crate) struct Part {
+pub(super) struct Part {
     file: File,
     path: PathBuf,
     target: PathBuf,
 }
 
 impl Part {
-    /// Opens the unfinished file of `target`, or starts one. `what`: tells contents apart, such as the CID.
-    ///
-    /// # Errors
-    /// [`Kind::Conflict`] if another process is at it, and those of opening.
-    pub(crate) fn open(target: &Path, what: &str) -> Result<Self, Fault> {
+    /// Opens or creates the partial file of `target`. `content` identifies what it will hold.
+    pub(super) fn open(target: &Path, content: &str) -> Result<Self, Fault> {
         let name = target.file_name().unwrap_or_default().to_string_lossy();
-        let mut own_name = format!(".{name}.{what}.part");
-        if own_name.len() > NAME_BYTES_MAX {
-            own_name = format!(".{what}.part");
+        let mut name = format!(".{name}.{content}.part");
+        if name.len() > NAME_BYTES_MAX {
+            name = format!(".{}.part", Cid::of(Codec::Raw, name.as_bytes()));
         }
-        let path = parent_of(target).join(own_name);
-        let failed = |error: rustix::io::Errno| io_fault("cannot write", &path, &error.into());
-        let busy = || {
-            let detail =
-                format!("cannot write {}: another download is writing it", target.display());
-            Fault::new(Kind::Conflict, detail)
+        let path = parent_of(target).join(name);
+        let failed = |error: io::Error| io_fault("cannot write", target, &error);
+        let conflict = |why: &str| {
+            let (target, path) = (target.display(), path.display());
+            Fault::new(Kind::Conflict, format!("cannot write {target}: {path} {why}"))
         };
-        // Not through a link that somebody put there.
-        let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let file = rustix::fs::open(&path, flags, Mode::from_raw_mode(0o666)).map_err(failed)?;
-        rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|_| busy())?;
-        let file = File::from(file);
-        // Between opening and locking, the one who held the lock may have given the file its final name.
-        let seen =
-            |result: io::Result<_>| result.map_err(|error| io_fault("cannot read", &path, &error));
-        let opened = seen(file.metadata())?;
-        let here = std::fs::symlink_metadata(&path).map_err(|_| busy())?;
-        if (opened.dev(), opened.ino()) != (here.dev(), here.ino()) {
-            return Err(busy());
+        // The replacement of a private file must be private from its first byte.
+        let is_replacement = existing(target)?.is_some_and(|found| found.is_file());
+        let mode = Mode::from_raw_mode(if is_replacement { 0o600 } else { 0o666 });
+        let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let (file, is_new) =
+            match rustix::fs::open(&path, flags | OFlags::CREATE | OFlags::EXCL, mode) {
+                Err(Errno::EXIST) => (rustix::fs::open(&path, flags, mode), false),
+                created => (created, true),
+            };
+        let file = File::from(file.map_err(|error| failed(error.into()))?);
+        // Some network file systems have no locks; the download proceeds there.
+        let is_locked = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+        // The previous lock holder may have renamed the file since it was opened.
+        let opened = file.metadata().map_err(failed)?;
+        if is_locked || existing(&path)?.is_none_or(|found| found.ino() != opened.ino()) {
+            return Err(conflict("is in use by another download"));
         }
-        if opened.uid() != rustix::process::geteuid().as_raw() || !opened.is_file() {
-            let detail = format!("cannot write {}: it belongs to somebody else", path.display());
-            return Err(Fault::new(Kind::Conflict, detail));
+        let is_own = opened.uid() == rustix::process::geteuid().as_raw();
+        if !(is_new || (is_own && opened.is_file() && opened.nlink() == 1)) {
+            return Err(conflict("is not a partial file of this user; remove it"));
         }
         Ok(Self { file, path, target: target.to_owned() })
     }
 
-    /// Returns how many bytes are in it.
-    ///
-    /// # Errors
-    /// As looking at the file does.
-    pub(crate) fn bytes(&self) -> Result<u64, Fault> {
-        let seen = self.file.metadata();
-        seen.map(|seen| seen.len()).map_err(|error| io_fault("cannot read", &self.path, &error))
+    pub(super) fn bytes(&self) -> Result<u64, Fault> {
+        let metadata = self.file.metadata();
+        metadata.map(|of| of.len()).map_err(|error| io_fault("cannot read", &self.path, &error))
     }
 
-    /// Returns another handle of the open file.
-    ///
-    /// # Errors
-    /// As the system does.
-    pub(crate) fn handle(&self) -> Result<File, Fault> {
+    pub(super) fn handle(&self) -> Result<File, Fault> {
         self.file.try_clone().map_err(|error| io_fault("cannot write", &self.path, &error))
     }
 
-    /// Empties it.
-    ///
-    /// # Errors
-    /// As the system does.
-    pub(crate) fn clear(&self) -> Result<(), Fault> {
+    pub(super) fn clear(&self) -> Result<(), Fault> {
         self.file.set_len(0).map_err(|error| io_fault("cannot write", &self.path, &error))
     }
 
-    /// Makes it durable and gives it its name. Without `force`, nothing that has come to be there is replaced.
-    ///
-    /// # Errors
-    /// [`Kind::Conflict`] if something is there; those of the system.
-    pub(crate) fn commit(self, force: bool) -> Result<(), Fault> {
-        let named = self.file.sync_all().and_then(|()| {
-            if force {
-                std::fs::rename(&self.path, &self.target)
+    /// Syncs the file and renames it. Without `replace`, fails if the target exists by now.
+    pub(super) fn commit(self, replace: bool) -> Result<(), Fault> {
+        if replace && let Some(old) = existing(&self.target)?.filter(Metadata::is_file) {
+            self.inherit(&old);
+        }
+        let renamed = self.file.sync_all().and_then(|()| {
+            if replace {
+                fs::rename(&self.path, &self.target)
             } else {
                 rename_new(&self.path, &self.target)
             }
         });
-        if let Err(error) = named {
+        if let Err(error) = renamed {
             let fault = io_fault("cannot write", &self.target, &error);
             self.discard();
             return Err(fault);
@@ -144,38 +133,65 @@ impl Part {
         sync_parent(&self.target)
     }
 
-    /// Removes it.
-    pub(crate) fn discard(self) {
-        // If that fails, the next download of the same uses it or cuts it.
-        drop(std::fs::remove_file(&self.path));
+    /// Copies owner, permissions, ACL and extended attributes from the file being replaced, as far
+    /// as the user's privileges and the file system allow. New content gets no set-ID bits or
+    /// capabilities.
+    fn inherit(&self, old: &Metadata) {
+        let (mut names, mut value) = (vec![0; XATTR_BYTES_MAX], vec![0; XATTR_BYTES_MAX]);
+        let length = rustix::fs::listxattr(&self.target, &mut names[..]).unwrap_or(0);
+        for name in names[..length].split(|byte| *byte == 0) {
+            if name != b"security.capability"
+                && let Ok(length) = rustix::fs::getxattr(&self.target, name, &mut value[..])
+            {
+                rustix::fs::fsetxattr(&self.file, name, &value[..length], XattrFlags::empty()).ok();
+            }
+        }
+        // Another group must not gain the old group's access.
+        let mask = if fchown(&self.file, None, Some(old.gid())).is_ok() { 0o777 } else { 0o707 };
+        drop(self.file.set_permissions(Permissions::from_mode(old.mode() & mask)));
+        drop(fchown(&self.file, Some(old.uid()), None));
+    }
+
+    pub(super) fn discard(self) {
+        // If this fails, the next download reuses or truncates the file.
+        drop(fs::remove_file(&self.path));
     }
 }
 
-/// Renames `from` to `to`, unless something is there.
-///
-/// # Errors
-/// [`io::ErrorKind::AlreadyExists`], and those of the system.
-pub(crate) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
+/// Renames a file or directory unless `to` exists.
+pub(super) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
     match rustix::fs::renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
-        // Some file systems do not know the flag. A link fails if the name is taken, too.
-        Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOSYS | rustix::io::Errno::NOTSUP)
-            if !from.is_dir() =>
-        {
-            rustix::fs::linkat(CWD, from, CWD, to, AtFlags::empty())?;
-            std::fs::remove_file(from)
+        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP | Errno::PERM) => {
+            rename_new_portably(from, to)
         }
         renamed => Ok(renamed?),
     }
 }
 
-/// Makes the name of `target` durable.
-///
-/// # Errors
-/// Those of the system.
-pub(crate) fn sync_parent(target: &Path) -> Result<(), Fault> {
+/// The same without `RENAME_NOREPLACE`, which NFS and many FUSE file systems lack.
+fn rename_new_portably(from: &Path, to: &Path) -> io::Result<()> {
+    if fs::hard_link(from, to).is_ok() {
+        return fs::remove_file(from);
+    }
+    // Directories have no hard links, and neither do some file systems.
+    match fs::symlink_metadata(to) {
+        Ok(_) => Err(Errno::EXIST.into()),
+        Err(error) if error.kind() == ErrorKind::NotFound => fs::rename(from, to),
+        Err(error) => Err(error),
+    }
+}
+
+/// Makes the directory entry of `target` durable, unless the directory is write-only or the file
+/// system cannot sync directories.
+pub(super) fn sync_parent(target: &Path) -> Result<(), Fault> {
+    use ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     let parent = parent_of(target);
-    let synced = File::open(parent).and_then(|directory| directory.sync_all());
-    synced.map_err(|error| io_fault("cannot make durable", parent, &error))
+    match File::open(parent).and_then(|directory| directory.sync_all()) {
+        Err(error) if matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported) => {
+            Ok(())
+        }
+        synced => synced.map_err(|error| io_fault("cannot sync", parent, &error)),
+    }
 }
 
 #[cfg(test)]
@@ -185,7 +201,7 @@ mod tests {
 
     use protocol::Kind;
 
-    use super::{Part, check_target, rename_new};
+    use super::{Part, rename_new, rename_new_portably};
 
     #[test]
     fn what_came_to_be_at_the_target_meanwhile_is_kept() {
@@ -211,6 +227,22 @@ mod tests {
     }
 
     #[test]
+    fn the_portable_rename_moves_files_and_directories_and_replaces_nothing() {
+        let home = tempfile::tempdir().unwrap();
+        let at = |name: &str| home.path().join(name);
+        fs::create_dir_all(at("tree/inner")).unwrap();
+        fs::create_dir(at("empty")).unwrap();
+        fs::write(at("new"), "new").unwrap();
+        fs::write(at("old"), "old").unwrap();
+        assert!(rename_new_portably(&at("tree"), &at("empty")).is_err());
+        assert!(rename_new_portably(&at("new"), &at("old")).is_err());
+        rename_new_portably(&at("tree"), &at("moved")).unwrap();
+        rename_new_portably(&at("new"), &at("moved/inner/file")).unwrap();
+        assert_eq!(fs::read(at("moved/inner/file")).unwrap(), b"new");
+        assert!(!at("new").exists());
+    }
+
+    #[test]
     fn two_downloads_of_the_same_do_not_write_one_file() {
         let home = tempfile::tempdir().unwrap();
         let target = home.path().join("target");
@@ -218,8 +250,6 @@ mod tests {
         assert_eq!(Part::open(&target, "cid").unwrap_err().kind, Kind::Conflict);
         first.commit(false).unwrap();
         assert!(target.exists());
-        assert_eq!(check_target(&target, false).unwrap_err().kind, Kind::Conflict);
-        check_target(&target, true).unwrap();
     }
 
     #[test]

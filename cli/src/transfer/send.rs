@@ -1,25 +1,20 @@
-//! Bytes on their way to a peer, as a stream, and the proof that they arrived as they were sent.
+//! Streams a source as one request body and checks the CID in the response.
 //!
-//! The root is computed here too; a peer that answers with another one has stored something else.
-//! A peer that breaks off is replaced by the next one if the bytes can be read again.
-//! Never: holds a file in memory.
+//! If a peer fails, a regular file is sent again to the next one.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: it watches real time for a transfer that stands still"
 )]
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::Bytes;
-use futures::stream::{self, Stream};
+use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol::dag::{Chunker, Root};
-use protocol::{Cid, Fault, Kind};
+use protocol::{Cid, Codec, Fault, Kind};
 use reqwest::{Body, Response};
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::sync::mpsc;
 
 use crate::args::{ChunkerName, Storage};
 use crate::client::endpoint::{Endpoint, Endpoints, First, IDLE_TIMEOUT};
@@ -28,9 +23,6 @@ use crate::client::request::Question;
 use crate::client::response::{accepted, innermost, json_body};
 use crate::output::Progress;
 use crate::transfer::source::{Reading, Source};
-
-/// Pieces of one file that are read ahead: enough to bridge a slow disk, 4 MiB of memory.
-pub(crate) const PIECES_AHEAD: usize = 4;
 
 /// What every answer to stored content says.
 #[derive(Debug, Default, Deserialize)]
@@ -45,8 +37,8 @@ struct Receipt {
 pub(crate) struct Sent {
     /// The root of the bytes that were read; `None` if it was not asked for.
     pub(crate) root: Option<Root>,
-    /// The answer.
-    pub(crate) answer: Value,
+    /// The response body.
+    pub(crate) response: Value,
 }
 
 /// One source on its way to one peer after the other.
@@ -55,10 +47,9 @@ pub(crate) struct Sending<'a> {
     pub(crate) endpoints: &'a Endpoints,
     pub(crate) source: &'a Source,
     /// The request that takes the bytes as its body.
-    pub(crate) question: &'a Question,
+    pub(crate) request: &'a Question,
     /// How the peer cuts the bytes, which its answer is checked with; `None` if it stores more than them.
     pub(crate) chunker: Option<Chunker>,
-    pub(crate) pieces_ahead: usize,
     pub(crate) progress: &'a Progress,
 }
 
@@ -71,12 +62,12 @@ impl Storage {
         }
     }
 
-    /// Adds these options to a question.
-    pub(crate) fn ask(self, question: Question) -> Question {
-        let question = question.parameter_if("replicas", self.replicas);
+    /// Adds these options to a request.
+    pub(crate) fn apply(self, request: Question) -> Question {
+        let request = request.parameter_if("replicas", self.replicas);
         match self.chunker {
-            Some(ChunkerName::Fastcdc) => question.parameter("chunker", "fastcdc"),
-            None | Some(ChunkerName::Fixed) => question,
+            Some(ChunkerName::Fastcdc) => request.parameter("chunker", "fastcdc"),
+            None | Some(ChunkerName::Fixed) => request,
         }
     }
 }
@@ -102,17 +93,27 @@ impl Sending<'_> {
 
     async fn send(&self, peer: &Endpoint) -> Result<Sent, Refusal> {
         let chunker = self.chunker.unwrap_or(Chunker::Fixed);
-        let Reading { pieces, failed, root } =
-            self.source.read(chunker, self.pieces_ahead).map_err(Refusal::Final)?;
+        let Reading { mut blocks, failed, root } = self.source.read(chunker);
+        // The request for an empty file is complete without a body, so it has to wait for the read.
+        let first = blocks.recv().await.transpose().map_err(Refusal::Final)?;
         let bytes_sent = Arc::new(AtomicU64::new(0));
-        let body = counted(pieces, Arc::clone(&bytes_sent), self.progress.clone());
+        let (counter, progress) = (Arc::clone(&bytes_sent), self.progress.clone());
+        let body = stream::iter(first.map(Ok))
+            .chain(stream::poll_fn(move |context| blocks.poll_recv(context)))
+            .try_filter(|block| std::future::ready(block.cid.codec() == Codec::Raw))
+            .map_ok(move |leaf| {
+                counter.fetch_add(leaf.bytes.len() as u64, Ordering::Relaxed);
+                progress.add(leaf.bytes.len() as u64);
+                leaf.bytes
+            });
         let answered = self.post(peer, Body::wrap_stream(body), &bytes_sent).await;
         if let Some(fault) = failed.get() {
+            self.progress.take_back(bytes_sent.load(Ordering::Relaxed));
             return Err(Refusal::Final(fault.clone()));
         }
         let stored = async {
-            let response = accepted(peer, &self.question.doing, answered?).await?;
-            json_body::<Value>(peer, &self.question.doing, response).await
+            let response = accepted(peer, &self.request.doing, answered?).await?;
+            json_body::<Value>(peer, &self.request.doing, response).await
         };
         let answer = match stored.await {
             Ok(answer) => answer,
@@ -122,7 +123,7 @@ impl Sending<'_> {
             }
         };
         if self.chunker.is_none() {
-            return Ok(Sent { root: None, answer });
+            return Ok(Sent { root: None, response: answer });
         }
         // The thread ends soon: the pieces were taken, or whoever takes them is gone.
         let root = root.await.map_err(|error| self.stopped(&error))?;
@@ -132,30 +133,31 @@ impl Sending<'_> {
             None if self.source.is_rereadable() => self.root_of_source(chunker).await?,
             None => {
                 return Err(Refusal::Final(failed.get().cloned().unwrap_or_else(|| {
-                    let doing = &self.question.doing;
-                    let detail = format!("cannot {doing}: {peer} answered before it had all bytes");
+                    let doing = &self.request.doing;
+                    let detail = format!(
+                        "cannot {doing}: {peer} responded before it received the whole body"
+                    );
                     Fault::new(Kind::Corrupt, detail)
                 })));
             }
         };
         self.confirmed(peer, &root, &answer)?;
-        Ok(Sent { root: Some(root), answer })
+        Ok(Sent { root: Some(root), response: answer })
     }
 
     /// Reads the source once more, without sending it; returns its root.
     async fn root_of_source(&self, chunker: Chunker) -> Result<Root, Refusal> {
-        let reading = self.source.read(chunker, self.pieces_ahead).map_err(Refusal::Final)?;
-        let Reading { mut pieces, failed, root } = reading;
-        while pieces.recv().await.is_some() {}
+        let Reading { mut blocks, failed, root } = self.source.read(chunker);
+        while blocks.recv().await.is_some() {}
         let root = root.await.map_err(|error| self.stopped(&error))?;
         root.ok_or_else(|| {
-            let unread = || Fault::new(Kind::Internal, format!("cannot {}", self.question.doing));
+            let unread = || Fault::new(Kind::Internal, format!("cannot {}", self.request.doing));
             Refusal::Final(failed.get().cloned().unwrap_or_else(unread))
         })
     }
 
     fn stopped(&self, error: &tokio::task::JoinError) -> Refusal {
-        let detail = format!("cannot {}: reading stopped: {error}", self.question.doing);
+        let detail = format!("cannot {}: reading stopped: {error}", self.request.doing);
         Refusal::Final(Fault::new(Kind::Internal, detail))
     }
 
@@ -166,7 +168,7 @@ impl Sending<'_> {
         body: Body,
         bytes_sent: &AtomicU64,
     ) -> Result<Response, Refusal> {
-        let mut request = self.question.request(self.endpoints, peer).body(body);
+        let mut request = self.request.request(self.endpoints, peer).body(body);
         if let Some(bytes) = self.source.bytes() {
             request = request.header(reqwest::header::CONTENT_LENGTH, bytes);
         }
@@ -177,11 +179,11 @@ impl Sending<'_> {
                 biased; // an answer counts, even if it came late
                 answered = &mut answer => return answered.map_err(|error| {
                     let bytes = bytes_sent.load(Ordering::Relaxed);
-                    let why = format!("it broke off after {bytes} bytes: {}", innermost(&error));
+                    let why = format!("the connection failed after {bytes} bytes: {}", innermost(&error));
                     if error.is_connect() {
-                        return peer.request_failed(&self.question.doing, &error);
+                        return peer.request_failed(&self.request.doing, &error);
                     }
-                    peer.broken(&self.question.doing, &why)
+                    peer.broken(&self.request.doing, &why)
                 }),
                 () = tokio::time::sleep(IDLE_TIMEOUT) => {}
             }
@@ -189,8 +191,8 @@ impl Sending<'_> {
             // A slow pipe is nobody's fault, so its silence is not held against the peer.
             if bytes == bytes_before && self.source.is_rereadable() {
                 let why =
-                    format!("nothing moved for {} s after {bytes} bytes", IDLE_TIMEOUT.as_secs());
-                return Err(peer.broken(&self.question.doing, &why));
+                    format!("no progress for {} s after {bytes} bytes", IDLE_TIMEOUT.as_secs());
+                return Err(peer.broken(&self.request.doing, &why));
             }
             bytes_before = bytes;
         }
@@ -199,12 +201,12 @@ impl Sending<'_> {
     /// Fails unless `root` is also what the peer says it stored.
     fn confirmed(&self, peer: &Endpoint, root: &Root, answer: &Value) -> Result<(), Refusal> {
         let receipt = Receipt::deserialize(answer).unwrap_or_default();
-        let cid = receipt.cid.unwrap_or_else(|| "something without a name".to_owned());
+        let cid = receipt.cid.unwrap_or_else(|| "an unknown CID".to_owned());
         if cid.parse::<Cid>() == Ok(root.cid) && receipt.size == root.size {
             return Ok(());
         }
         let detail = format!(
-            "{peer} stored {} as {cid} ({} bytes), but the bytes that were read are {} ({} bytes); do not rely on it, upload again",
+            "{peer} stored {} as {cid} ({} bytes), but the input is {} ({} bytes); do not rely on it, upload again",
             self.source.name(),
             receipt.size,
             root.cid,
@@ -219,28 +221,8 @@ fn unrepeatable(refusal: Refusal) -> Refusal {
     let others_may_help = refusal.others_may_help();
     let mut fault = refusal.into_fault();
     if others_may_help {
-        let advice =
-            "its bytes come only once, so no other peer was tried; run the whole command again";
+        let advice = "the input cannot be read twice, so no other peer was tried; run the whole command again";
         fault.detail.push_str(&format!("; {advice}"));
     }
     Refusal::Final(fault)
-}
-
-/// Returns the pieces as a body, counted as they are taken to be sent.
-fn counted(
-    pieces: mpsc::Receiver<io::Result<Bytes>>,
-    bytes_sent: Arc<AtomicU64>,
-    progress: Progress,
-) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
-    stream::unfold(pieces, move |mut pieces| {
-        let (bytes_sent, progress) = (Arc::clone(&bytes_sent), progress.clone());
-        async move {
-            let piece = pieces.recv().await?;
-            if let Ok(bytes) = &piece {
-                bytes_sent.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-                progress.add(bytes.len() as u64);
-            }
-            Some((piece, pieces))
-        }
-    })
 }

@@ -1,301 +1,312 @@
-//! The bytes of an upload: read piece by piece on a thread of their own, and named on the way.
+//! Reads the input of an upload on a blocking thread, as a stream of hashed chunks.
 //!
-//! While a piece is sent, the same piece is cut and hashed here, so that the root is known without reading
-//! twice and the peer's answer can be checked against it. Memory: the channel and one chunk.
-//! Owns the open file. Never: sends.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the client is not simulated: reading and hashing block a thread of their own"
-)]
+//! The last chunk is released only after the input is known to be complete and unchanged. A peer
+//! therefore never receives a complete request body from a failed read.
+#![expect(clippy::disallowed_methods, reason = "the client is not simulated")]
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
-use std::os::unix::fs::FileTypeExt;
+use std::os::fd::AsFd;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use protocol::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol::{Cid, Codec, Fault, Kind};
+use rustix::fs::{Mode, OFlags};
+use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use super::blocking;
 use crate::failure::io_fault;
 
-/// Bytes read and sent at a time: a whole chunk, so that fixed chunks are hashed where they were read.
+/// Bytes per read. One fixed chunk, so that fixed chunks need no copy.
 const PIECE_BYTES: usize = 1 << 20;
+/// Blocks read ahead of the network.
+const BLOCKS_AHEAD: usize = 2;
 
-/// Where the bytes come from.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
-    /// A regular file of this many bytes; can be read again.
-    File { path: PathBuf, bytes: u64 },
-    /// A pipe; its bytes come once.
-    Pipe { path: PathBuf },
-    /// Standard input; its bytes come once.
-    Stdin,
+/// An open input.
+#[derive(Clone, Debug)]
+pub(crate) struct Source {
+    path: PathBuf,
+    /// The state of a regular file when it was opened.
+    opened: Option<Arc<Metadata>>,
+    input: Input,
 }
 
-impl Source {
-    /// Returns the source at `path`, or `None` if it is a directory. `-` is standard input.
-    ///
-    /// # Errors
-    /// [`Kind::NotFound`], [`Kind::Denied`]; [`Kind::Invalid`] for what is neither file nor pipe.
-    pub(crate) fn at(path: &Path) -> Result<Option<Self>, Fault> {
-        if path == Path::new("-") {
-            return Ok(Some(Self::Stdin));
-        }
-        let found =
-            std::fs::metadata(path).map_err(|error| io_fault("cannot read", path, &error))?;
-        if found.is_dir() {
-            return Ok(None);
-        }
-        if found.is_file() {
-            return Ok(Some(Self::File { path: path.to_owned(), bytes: found.len() }));
-        }
-        if found.file_type().is_fifo() {
-            return Ok(Some(Self::Pipe { path: path.to_owned() }));
-        }
-        let detail = format!("cannot upload {}: not a file, directory or pipe", path.display());
-        Err(Fault::new(Kind::Invalid, detail))
-    }
-
-    /// Returns the source at `path`, which is no directory. Errors as [`Source::at`].
-    pub(crate) fn file_at(path: &Path) -> Result<Self, Fault> {
-        Self::at(path)?.ok_or_else(|| {
-            let detail = format!("cannot read {}: it is a directory, name a file", path.display());
-            Fault::new(Kind::Invalid, detail)
-        })
-    }
-
-    /// Returns how many bytes there are, if that is known before reading.
-    pub(crate) fn bytes(&self) -> Option<u64> {
-        match self {
-            Self::File { bytes, .. } => Some(*bytes),
-            Self::Pipe { .. } | Self::Stdin => None,
-        }
-    }
-
-    /// Says whether reading can start over.
-    pub(crate) fn is_rereadable(&self) -> bool {
-        matches!(self, Self::File { .. })
-    }
-
-    /// Returns the name people know it by.
-    pub(crate) fn name(&self) -> String {
-        match self {
-            Self::File { path, .. } | Self::Pipe { path } => path.display().to_string(),
-            Self::Stdin => "-".to_owned(),
-        }
-    }
-
-    /// Starts reading from the first byte, at most `pieces_ahead` pieces ahead of whoever takes them.
-    ///
-    /// # Errors
-    /// As opening the file does.
-    pub(crate) fn read(&self, chunker: Chunker, pieces_ahead: usize) -> Result<Reading, Fault> {
-        let (pieces_in, pieces) = mpsc::channel(pieces_ahead);
-        let failed = Arc::new(OnceLock::new());
-        let thread = Thread {
-            source: self.clone(),
-            chunker,
-            pieces: pieces_in,
-            failed: Arc::clone(&failed),
-        };
-        let root = match self {
-            Self::File { path, .. } | Self::Pipe { path } => {
-                let file =
-                    File::open(path).map_err(|error| io_fault("cannot read", path, &error))?;
-                tokio::task::spawn_blocking(move || thread.run(&file, || file.metadata()))
-            }
-            Self::Stdin => tokio::task::spawn_blocking(move || {
-                // Only regular files are looked at again afterwards.
-                thread.run(io::stdin().lock(), || Err(io::ErrorKind::Unsupported.into()))
-            }),
-        };
-        Ok(Reading { pieces, failed, root })
-    }
+#[derive(Clone, Debug)]
+enum Input {
+    /// A regular file, which can be read repeatedly.
+    File { file: Arc<File>, bytes: u64 },
+    /// A pipe or standard input: its first piece, and the rest unless it ended there.
+    Stream { head: Bytes, rest: Option<Arc<File>> },
 }
 
-/// A source that is being read.
+/// A read in progress.
 #[derive(Debug)]
 pub(crate) struct Reading {
-    /// The bytes in order; an error if they cannot be had, after which nothing comes.
-    pub(crate) pieces: mpsc::Receiver<io::Result<Bytes>>,
-    /// Why reading failed, set before the error is handed on.
+    /// The leaves in file order, with the DAG's nodes between them. An error is the last item.
+    pub(crate) blocks: mpsc::Receiver<Result<Block, Fault>>,
+    /// Set before an error is sent.
     pub(crate) failed: Arc<OnceLock<Fault>>,
-    /// The root of what was read, after all pieces were taken; `None` if they were not.
+    /// `None` if the read failed or the receiver was dropped.
     pub(crate) root: JoinHandle<Option<Root>>,
 }
 
-struct Thread {
-    source: Source,
-    chunker: Chunker,
-    pieces: mpsc::Sender<io::Result<Bytes>>,
-    failed: Arc<OnceLock<Fault>>,
+/// Opens a regular file for reading. Does not block if the path has become a FIFO.
+pub(super) fn open_regular(path: &Path) -> io::Result<(File, Metadata)> {
+    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    let metadata = file.metadata()?;
+    if !metadata.is_file() {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "not a regular file"));
+    }
+    Ok((file, metadata))
 }
 
-impl Thread {
-    fn run(self, input: impl Read, look: impl Fn() -> io::Result<Metadata>) -> Option<Root> {
-        match self.read_all(input, look) {
-            Ok(root) => root,
-            Err(fault) => {
-                let cause = io::Error::other(fault.detail.clone());
-                // Only this thread sets it, once.
-                drop(self.failed.set(fault));
-                // Whoever does not listen any more does not need to know.
-                drop(self.pieces.blocking_send(Err(cause)));
+impl Source {
+    /// Opens a regular file, a pipe, or `-` for standard input.
+    pub(crate) async fn open(path: &Path) -> Result<Self, Fault> {
+        let path = path.to_owned();
+        blocking(move || {
+            let failed = |error| io_fault("cannot read", &path, &error);
+            let file = if path == Path::new("-") {
+                File::from(io::stdin().as_fd().try_clone_to_owned().map_err(failed)?)
+            } else {
+                let metadata = std::fs::metadata(&path).map_err(failed)?;
+                if metadata.is_file() {
+                    return Self::file(&path);
+                }
+                if !metadata.file_type().is_fifo() {
+                    let detail = format!("cannot read {}: not a file or pipe", path.display());
+                    return Err(Fault::new(Kind::Invalid, detail));
+                }
+                File::open(&path).map_err(failed)?
+            };
+            let metadata = file.metadata().map_err(failed)?;
+            let opened = metadata.is_file().then(|| Arc::new(metadata));
+            let head = read_piece(&mut &file, PIECE_BYTES).map_err(failed)?;
+            let file = Arc::new(file);
+            let rest = (head.len() == PIECE_BYTES).then(|| Arc::clone(&file));
+            let source = Self { path, opened, input: Input::Stream { head, rest } };
+            source.check_unchanged(&file)?;
+            Ok(source)
+        })
+        .await
+    }
+
+    /// Opens a regular file.
+    pub(super) fn file(path: &Path) -> Result<Self, Fault> {
+        let (file, metadata) =
+            open_regular(path).map_err(|error| io_fault("cannot read", path, &error))?;
+        let input = Input::File { file: Arc::new(file), bytes: metadata.len() };
+        Ok(Self { path: path.to_owned(), opened: Some(Arc::new(metadata)), input })
+    }
+
+    /// Returns the size of a regular file.
+    pub(crate) fn bytes(&self) -> Option<u64> {
+        match self.input {
+            Input::File { bytes, .. } => Some(bytes),
+            Input::Stream { .. } => None,
+        }
+    }
+
+    pub(crate) fn is_rereadable(&self) -> bool {
+        self.bytes().is_some()
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the name to use in messages.
+    pub(crate) fn name(&self) -> String {
+        self.path.display().to_string()
+    }
+
+    /// Returns the SHA-256 of the input, or `None` for a stream that is too long to buffer.
+    pub(super) async fn sha256(&self) -> Result<Option<[u8; 32]>, Fault> {
+        if matches!(self.input, Input::Stream { rest: Some(_), .. }) {
+            return Ok(None);
+        }
+        let source = self.clone();
+        blocking(move || {
+            let mut hasher = Sha256::new();
+            source.for_each_piece(|piece| {
+                hasher.update(&piece);
+                true
+            })?;
+            Ok(Some(hasher.finalize().into()))
+        })
+        .await
+    }
+
+    /// Starts reading from the first byte.
+    pub(super) fn read(&self, chunker: Chunker) -> Reading {
+        let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);
+        let failed = Arc::new(OnceLock::new());
+        let (source, failure) = (self.clone(), Arc::clone(&failed));
+        let root = tokio::task::spawn_blocking(move || {
+            let built = source.build(chunker, |block| sender.blocking_send(Ok(block)).is_ok());
+            built.unwrap_or_else(|fault| {
+                drop(sender.blocking_send(Err(failure.get_or_init(|| fault).clone())));
                 None
-            }
-        }
+            })
+        });
+        Reading { blocks, failed, root }
     }
 
-    fn read_all(
+    /// Passes every block of the input to `emit`. Returns `None` if `emit` returns false.
+    fn build(
         &self,
-        mut input: impl Read,
-        look: impl Fn() -> io::Result<Metadata>,
+        chunker: Chunker,
+        mut emit: impl FnMut(Block) -> bool,
     ) -> Result<Option<Root>, Fault> {
-        let name = PathBuf::from(self.source.name());
-        let broken = |error: io::Error| io_fault("cannot read", &name, &error);
-        let changed = || {
-            let detail = format!("{} changed while it was read; upload it again", name.display());
-            Fault::new(Kind::Conflict, detail)
+        let (mut splitter, mut builder) = (Splitter::new(chunker), FileBuilder::new());
+        let (mut chunks, mut nodes) = (Vec::new(), Vec::new());
+        let mut emit_chunks = |chunks: &mut Vec<Bytes>| {
+            chunks.drain(..).all(|bytes| {
+                let cid = Cid::of(Codec::Raw, &bytes);
+                let length = u32::try_from(bytes.len()).expect("a chunk is at most 1 MiB");
+                builder.leaf(cid, length, &mut nodes);
+                emit(Block { cid, bytes }) && nodes.drain(..).all(&mut emit)
+            })
         };
-        let before = if self.source.is_rereadable() { Some(look().map_err(broken)?) } else { None };
-        if before.as_ref().is_some_and(|before| Some(before.len()) != self.source.bytes()) {
-            return Err(changed());
+        let is_complete = self.for_each_piece(|piece| {
+            splitter.push(piece, &mut chunks);
+            emit_chunks(&mut chunks)
+        })?;
+        splitter.finish(&mut chunks);
+        if !is_complete || !emit_chunks(&mut chunks) {
+            return Ok(None);
         }
-        let mut naming = Naming::new(self.chunker);
-        loop {
-            let mut piece = Vec::with_capacity(PIECE_BYTES);
-            (&mut input).take(PIECE_BYTES as u64).read_to_end(&mut piece).map_err(broken)?;
-            if piece.is_empty() {
-                break;
-            }
-            let piece = Bytes::from(piece);
-            let bytes_read = naming.bytes + piece.len() as u64;
-            if self.source.bytes().is_some_and(|bytes| bytes_read > bytes) {
-                return Err(changed());
-            }
-            // Sent first, hashed second: the network works while this thread does.
-            if self.pieces.blocking_send(Ok(piece.clone())).is_err() {
-                return Ok(None);
-            }
-            naming.push(piece);
-        }
-        if let Some(before) = before {
-            let after = look().map_err(broken)?;
-            if naming.bytes != before.len()
-                || after.len() != before.len()
-                || is_newer(&before, &after)
-            {
-                return Err(changed());
-            }
-        }
-        Ok(Some(naming.finish()))
+        let root = builder.finish(&mut nodes);
+        // A receiver that sends only leaves may be gone by now.
+        nodes.into_iter().all(emit);
+        Ok(Some(root))
     }
-}
 
-fn is_newer(before: &Metadata, after: &Metadata) -> bool {
-    match (before.modified(), after.modified()) {
-        (Ok(before), Ok(after)) => before != after,
-        // Without times on this system only the size tells.
-        _ => false,
-    }
-}
-
-/// Computes the root of bytes that pass by.
-#[derive(Debug)]
-struct Naming {
-    splitter: Splitter,
-    builder: FileBuilder,
-    chunks: Vec<Bytes>,
-    nodes: Vec<Block>,
-    bytes: u64,
-}
-
-impl Naming {
-    fn new(chunker: Chunker) -> Self {
-        let (chunks, nodes) = (Vec::new(), Vec::new());
-        Self {
-            splitter: Splitter::new(chunker),
-            builder: FileBuilder::new(),
-            chunks,
-            nodes,
-            bytes: 0,
+    /// Passes the input to `take` until that returns false. Returns whether it took everything.
+    fn for_each_piece(&self, mut take: impl FnMut(Bytes) -> bool) -> Result<bool, Fault> {
+        let failed = |error| io_fault("cannot read", &self.path, &error);
+        match &self.input {
+            Input::Stream { head, rest } => {
+                let mut piece = head.clone();
+                loop {
+                    let is_last = piece.len() < PIECE_BYTES;
+                    if !take(piece) {
+                        return Ok(false);
+                    }
+                    let Some(file) = rest.as_deref().filter(|_| !is_last) else { return Ok(true) };
+                    piece = read_piece(&mut &*file, PIECE_BYTES).map_err(failed)?;
+                    self.check_unchanged(file)?;
+                }
+            }
+            Input::File { file, bytes } => {
+                let mut reader = ReadAt { file, offset: 0 };
+                loop {
+                    let left = usize::try_from(bytes - reader.offset).unwrap_or(usize::MAX);
+                    let expected = left.min(PIECE_BYTES);
+                    let piece = read_piece(&mut reader, expected).map_err(failed)?;
+                    if piece.len() != expected {
+                        return Err(self.changed());
+                    }
+                    self.check_unchanged(file)?;
+                    let is_taken = take(piece);
+                    if !is_taken || left == expected {
+                        return Ok(is_taken);
+                    }
+                }
+            }
         }
     }
 
-    fn push(&mut self, piece: Bytes) {
-        self.bytes += piece.len() as u64;
-        self.splitter.push(piece, &mut self.chunks);
-        name_chunks(&mut self.builder, &mut self.chunks, &mut self.nodes);
+    /// Whether the file was modified since it was opened.
+    pub(super) fn has_changed(&self) -> bool {
+        matches!(&self.input, Input::File { file, .. } if self.check_unchanged(file).is_err())
     }
 
-    fn finish(mut self) -> Root {
-        self.splitter.finish(&mut self.chunks);
-        name_chunks(&mut self.builder, &mut self.chunks, &mut self.nodes);
-        self.builder.finish(&mut self.nodes)
+    fn check_unchanged(&self, file: &File) -> Result<(), Fault> {
+        let Some(before) = &self.opened else { return Ok(()) };
+        let now = file.metadata().map_err(|error| io_fault("cannot read", &self.path, &error))?;
+        let content = |of: &Metadata| (of.len(), of.mtime(), of.mtime_nsec());
+        let ctime = |of: &Metadata| (of.ctime(), of.ctime_nsec());
+        // ctime exposes a writer that restores mtime. Unlinking also moves it, and is harmless.
+        let is_touched = ctime(before) != ctime(&now) && before.nlink() == now.nlink();
+        if content(before) != content(&now) || is_touched {
+            return Err(self.changed());
+        }
+        Ok(())
+    }
+
+    fn changed(&self) -> Fault {
+        let detail = format!("{} changed while it was read; upload it again", self.name());
+        Fault::new(Kind::Conflict, detail)
     }
 }
 
-fn name_chunks(builder: &mut FileBuilder, chunks: &mut Vec<Bytes>, nodes: &mut Vec<Block>) {
-    for chunk in chunks.drain(..) {
-        let bytes = u32::try_from(chunk.len()).expect("a chunk is at most a MiB");
-        builder.leaf(Cid::of(Codec::Raw, &chunk), bytes, nodes);
+/// Reads at an offset of its own, because a retry can overlap with an abandoned read.
+struct ReadAt<'a> {
+    file: &'a File,
+    offset: u64,
+}
+
+impl Read for ReadAt<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let count = std::os::unix::fs::FileExt::read_at(self.file, out, self.offset)?;
+        self.offset += count as u64;
+        Ok(count)
     }
-    // The peer builds the nodes itself; here only their names count.
-    nodes.clear();
+}
+
+fn read_piece(input: &mut impl Read, expected: usize) -> io::Result<Bytes> {
+    let mut piece = Vec::with_capacity(expected);
+    input.take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
+    Ok(piece.into())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-    use std::io::{self, Cursor, Read};
-    use std::path::Path;
-    use std::sync::{Arc, OnceLock};
+    use std::fs::{self, File};
+    use std::time::SystemTime;
 
+    use protocol::Kind;
     use protocol::dag::Chunker;
-    use protocol::{Cid, Codec, Fault, Kind};
-    use tokio::sync::mpsc;
 
-    use super::{Source, Thread};
+    use super::{PIECE_BYTES, Source};
 
-    /// Reads `input` in place of the file at `path`; returns the root.
-    fn read(path: &Path, input: impl Read) -> Result<Cid, Fault> {
-        let source = Source::at(path).unwrap().unwrap();
-        let (pieces, _taken) = mpsc::channel(8);
-        let failed = Arc::new(OnceLock::new());
-        let thread = Thread { source, chunker: Chunker::Fixed, pieces, failed };
-        thread.read_all(input, || fs::metadata(path)).map(|root| root.unwrap().cid)
+    #[test]
+    fn a_file_that_changes_never_yields_its_last_byte() {
+        let changes: [fn(&File); 3] = [
+            |file| file.set_len(5).unwrap(),
+            |file| file.set_len(9 << 20).unwrap(),
+            |file| file.set_modified(SystemTime::UNIX_EPOCH).unwrap(),
+        ];
+        let home = tempfile::tempdir().unwrap();
+        let path = home.path().join("file");
+        for size in [PIECE_BYTES + 1, 2 * PIECE_BYTES] {
+            for change in changes {
+                fs::write(&path, vec![1; size]).unwrap();
+                let mut released = 0;
+                let built = Source::file(&path).unwrap().build(Chunker::Fixed, |block| {
+                    released += block.bytes.len();
+                    change(&File::options().write(true).open(&path).unwrap());
+                    true
+                });
+                assert_eq!(built.unwrap_err().kind, Kind::Conflict);
+                assert!(released < size);
+            }
+        }
     }
 
     #[test]
-    fn a_file_that_changes_while_it_is_read_is_refused() {
-        let home = tempfile::tempdir().unwrap();
-        let path = home.path().join("file");
-        fs::write(&path, b"hello").unwrap();
-        assert_eq!(read(&path, Cursor::new("hello")), Ok(Cid::of(Codec::Raw, b"hello")));
-        for other in ["hell", "hello!", ""] {
-            let fault = read(&path, Cursor::new(other)).unwrap_err();
-            assert_eq!(fault.kind, Kind::Conflict, "{other}");
-            assert!(fault.detail.contains("changed while it was read"), "{fault}");
-        }
-        // As long as before, but written to meanwhile.
-        let writes = Touching { path: &path, bytes: Cursor::new("hello") };
-        assert_eq!(read(&path, writes).unwrap_err().kind, Kind::Conflict);
-    }
-
-    struct Touching<'a> {
-        path: &'a Path,
-        bytes: Cursor<&'static str>,
-    }
-
-    impl Read for Touching<'_> {
-        fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-            let file = fs::File::options().write(true).open(self.path)?;
-            file.set_modified(std::time::SystemTime::UNIX_EPOCH)?;
-            self.bytes.read(out)
-        }
+    fn an_empty_file_that_grows_yields_nothing() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let source = Source::file(file.path()).unwrap();
+        fs::write(file.path(), "grown").unwrap();
+        let built = source.build(Chunker::Fixed, |_| panic!("a block was released"));
+        assert_eq!(built.unwrap_err().kind, Kind::Conflict);
     }
 }

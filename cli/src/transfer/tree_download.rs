@@ -4,14 +4,16 @@
 //! and everything is made new in a directory of our own, so nothing that exists can be written to.
 //! Never: goes deeper or makes more files than a bound, whatever the DAG says.
 
+use std::ffi::OsStr;
 use std::fs::File;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use protocol::dag::directory::{Entry, Listing};
-use protocol::dag::{ByteRange, Content, Ways};
+use protocol::dag::{ByteRange, Content, Ways, symlink};
 use protocol::limits::BLOCK_BYTES_MAX;
 use protocol::{Cid, Fault, Kind};
 
@@ -19,9 +21,10 @@ use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use crate::commands::stat::{dag_fault, links_of};
 use crate::failure::io_fault;
 use crate::output::Progress;
+use crate::transfer::JOBS_DEFAULT;
 use crate::transfer::fetch::{Fetch, FetchError};
 use crate::transfer::part::{parent_of, rename_new, sync_parent};
-use crate::transfer::tree::{FILES_AT_A_TIME, TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
+use crate::transfer::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 
 /// Window of each file of a tree: with all at a time, that of a single file.
 const WINDOW_BYTES: u64 = BLOCK_BYTES_MAX as u64;
@@ -59,7 +62,7 @@ pub(crate) async fn run(
     let failed = |error| io_fault("cannot write", target, &error);
     if std::fs::symlink_metadata(target).is_ok() {
         let detail = format!(
-            "cannot write {}: a directory replaces nothing; choose another name",
+            "cannot write {}: it exists, and a tree never replaces anything; choose another name",
             target.display()
         );
         return Err(Fault::new(Kind::Conflict, detail));
@@ -101,7 +104,7 @@ impl TreeDownload<'_> {
                 );
                 return Err(Fault::new(Kind::Invalid, detail));
             }
-            while running.len() < FILES_AT_A_TIME
+            while running.len() < usize::from(JOBS_DEFAULT)
                 && let Some(task) = waiting.pop()
             {
                 running.push(self.one(task));
@@ -123,6 +126,13 @@ impl TreeDownload<'_> {
 
     async fn one(&self, task: Task) -> Result<Outcome, Fault> {
         let root = self.endpoints.block_below(&task.above, task.cid).await?;
+        let link = symlink::target(task.cid, &root).map_err(|error| dag_fault(task.cid, &error))?;
+        if let Some(target) = link {
+            // Every entry is created exclusively, so no later entry can be written through this.
+            std::os::unix::fs::symlink(OsStr::from_bytes(&target), &task.path)
+                .map_err(|error| io_fault("cannot write", &task.path, &error))?;
+            return Ok(Outcome::File(0));
+        }
         match Content::of_root(task.cid, &root).map_err(|error| dag_fault(task.cid, &error))? {
             Content::Directory => self.list(&task, &root).await.map(Outcome::Folder),
             Content::File { .. } => self.file(&task, root).await.map(Outcome::File),
@@ -208,10 +218,9 @@ impl TreeDownload<'_> {
 ///
 /// At once for the whole file system: a sync for each of thousands of small files takes minutes.
 fn make_durable(path: &Path) -> std::io::Result<()> {
-    let folder = File::open(path)?;
     #[cfg(target_os = "linux")]
-    rustix::fs::syncfs(&folder)?;
+    rustix::fs::syncfs(File::open(path)?)?;
     #[cfg(not(target_os = "linux"))]
     rustix::fs::sync();
-    folder.sync_all()
+    Ok(())
 }

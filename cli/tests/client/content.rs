@@ -79,7 +79,7 @@ fn trees_come_back_as_they_were() {
     assert_eq!(names_in(&home.path().join("out/wide")).len(), 1000);
     assert_eq!(names_in(home.path()).len(), 2, "nothing else is left behind");
     let again = shoal(&[&peer.url], &["download", cid, "-o", "out", "--force"], home.path());
-    assert_exit(&again, 4, "a directory is there");
+    assert_exit(&again, 4, "a tree never replaces anything");
 }
 
 fn nested_tree() -> Vec<(String, usize)> {
@@ -124,7 +124,7 @@ fn an_upload_that_is_cut_says_so_or_goes_to_the_next_peer() {
     fs::write(home.path().join("in"), bytes_of(1, 9 * MIB)).unwrap();
     let failed = shoal(&[&cut.url], &["upload", "in"], home.path());
     assert_exit(&failed, 6, "cannot upload in: http://127.0.0.1");
-    assert_exit(&failed, 6, "it broke off after");
+    assert_exit(&failed, 6, "the connection failed after");
     assert!(failed.stdout.is_empty());
     assert_exit(&shoal(&[&cut.url, &whole.url], &["upload", "in"], home.path()), 0, "");
     assert_eq!(whole.requests_with("POST"), 1);
@@ -139,8 +139,8 @@ fn standard_input_is_not_sent_twice() {
     let stdin = fs::File::open(home.path().join("in")).unwrap();
     let failed =
         command(&[&cut.url, &whole.url], &["upload", "-"], home.path()).stdin(stdin).output();
-    assert_exit(&failed.unwrap(), 6, "its bytes come only once");
-    assert_eq!(whole.requests_with("POST"), 0);
+    assert_exit(&failed.unwrap(), 6, "the input cannot be read twice");
+    assert_eq!(whole.requests_with("POST /api/v1/content"), 0);
 }
 
 #[test]
@@ -175,9 +175,9 @@ fn an_existing_target_is_not_touched_unless_forced() {
     let forced = shoal(&[&peer.url], &["download", &cid, "-o", "out", "--force"], home.path());
     assert_exit(&forced, 0, "");
     assert_eq!(fs::read(home.path().join("out")).unwrap(), b"new");
-    fs::create_dir(home.path().join("dir")).unwrap();
+    fs::create_dir_all(home.path().join("dir").join(&cid)).unwrap();
     let refused = shoal(&[&peer.url], &["download", &cid, "-o", "dir", "--force"], home.path());
-    assert_exit(&refused, 4, "a directory is there");
+    assert_exit(&refused, 4, "it is a directory");
 }
 
 #[test]
@@ -261,9 +261,9 @@ fn ranges_are_the_same_slices_of_the_file() {
 fn trees_that_cannot_be_stored_cost_no_request() {
     let (peer, home) = (Fake::start(), home());
     write_tree(&home.path().join("in"), &[("a".to_owned(), 1)]);
-    std::os::unix::fs::symlink("a", home.path().join("in/link")).unwrap();
+    fs::create_dir_all(home.path().join("in").join("d/".repeat(257))).unwrap();
     let refused = shoal(&[&peer.url], &["upload", "in"], home.path());
-    assert_exit(&refused, 2, "in/link: a symbolic link cannot be stored");
+    assert_exit(&refused, 2, "more than 256 directories deep");
     assert_exit(&shoal(&[&peer.url], &["upload", "nowhere"], home.path()), 3, "nowhere");
     assert!(peer.state.lock().unwrap().requests.is_empty());
 }

@@ -5,7 +5,9 @@ mod cluster;
 mod conditions;
 mod content;
 mod fake;
+mod folders;
 mod https;
+mod integrity;
 mod lock;
 mod login;
 mod monitor;
@@ -58,6 +60,7 @@ fn command(peers: &[&str], args: &[&str], directory: &Path) -> Command {
     if peers.is_empty() {
         command.env_remove("SHOAL_ENDPOINT");
     }
+    command.env("XDG_CACHE_HOME", directory.join("cache-home"));
     command
 }
 

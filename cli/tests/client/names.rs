@@ -78,8 +78,7 @@ fn several_files_and_trees_keep_their_own_names() {
     );
     assert_exit(&run(&["upload", "-", "--to", "b/p/"]), 2, "no file name");
     assert_exit(&run(&["upload", "tree", "--to", "b/p", "--if-match", "7"]), 2, "about one object");
-    std::os::unix::fs::symlink("x.txt", home.path().join("tree/link")).unwrap();
-    assert_exit(&run(&["upload", "a.png", "tree", "--to", "b/p"]), 2, "a symbolic link");
+    assert_exit(&run(&["upload", "a.png", "missing", "--to", "b/p"]), 3, "missing");
     assert!(peer.state.lock().unwrap().requests.is_empty(), "refused before anything is sent");
 }
 
@@ -211,7 +210,7 @@ fn an_object_is_downloaded_by_its_blocks() {
     assert_exit(&shoal(&[&peer.url], &["download", "b/gone"], home.path()), 3, "was deleted");
     assert_exit(&shoal(&[&peer.url], &["download", "b/p/"], home.path()), 2, "name one with -o");
     let versioned = ["cat", &cid.to_string(), "--version", "7"];
-    assert_exit(&shoal(&[&peer.url], &versioned, home.path()), 2, "is of an object");
+    assert_exit(&shoal(&[&peer.url], &versioned, home.path()), 2, "requires BUCKET/KEY");
 }
 
 #[test]
@@ -326,7 +325,7 @@ fn removing_tells_what_was_there() {
     assert_eq!(text(&run(&["rm", "b/k"])), "removed b/k  version 9\n");
     assert_exit(&run(&["rm", "b/none"]), 3, "no such object");
     let failed = run(&["rm", "b/none", "--version", "1"]);
-    assert_exit(&failed, 3, "remove version 1 of b/none: there is no such version of it");
+    assert_exit(&failed, 3, "remove version 1 of b/none: there is no such version");
     assert_exit(&run(&["rm", "b/k", "--version", "3"]), 0, "");
     assert_eq!(peer.requests_with("DELETE /api/v1/objects/b/k?version=3"), 1);
     assert_exit(&run(&["rm", "b/k", "--if-match", "9"]), 0, "");
@@ -349,7 +348,7 @@ fn removing_tells_what_was_there() {
     assert_exit(&run(&["rm", "--recursive", "b/p/"]), 0, "");
     let before = peer.requests_with("DELETE");
     peer.script(below, &[(200, &listing(&[]))]);
-    assert_exit(&run(&["rm", "-r", "b/p/"]), 3, "nothing in it");
+    assert_exit(&run(&["rm", "-r", "b/p/"]), 3, "no object has this prefix");
     assert_eq!(peer.requests_with("DELETE"), before);
     assert_exit(&run(&["rm", "b/k", "word"]), 2, "BUCKET/KEY");
     assert_eq!(peer.requests_with("DELETE"), before, "all are read before one is removed");

@@ -1,0 +1,59 @@
+//! Options of `shoal sync`.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::{OsStringValueParser, TypedValueParser};
+
+use super::target::{Place, SCHEME};
+use crate::transfer::JOBS_DEFAULT;
+use crate::transfer::filter::Pattern;
+
+#[derive(Debug, Args)]
+pub(crate) struct SyncArgs {
+    /// Local directory or shoal://BUCKET/PREFIX to read
+    #[arg(value_name = "SRC", value_parser = OsStringValueParser::new().try_map(Location::parse))]
+    pub(crate) source: Location,
+    /// Local directory or shoal://BUCKET/PREFIX to update
+    #[arg(value_name = "DST", value_parser = OsStringValueParser::new().try_map(Location::parse))]
+    pub(crate) destination: Location,
+    /// Delete files in DST that are not in SRC. Excluded and skipped paths are kept
+    #[arg(long)]
+    pub(crate) delete: bool,
+    /// List what would be transferred and deleted, and change nothing
+    #[arg(short = 'n', long)]
+    pub(crate) dry_run: bool,
+    /// Ignore matching paths on both sides, such as '*.tmp' or /build/ (repeatable)
+    #[arg(long, value_name = "GLOB")]
+    pub(crate) exclude: Vec<Pattern>,
+    /// Ignore files and folders whose names start with a dot
+    #[arg(long)]
+    pub(crate) no_hidden: bool,
+    /// Upload the targets of symlinks instead of skipping them
+    #[arg(long)]
+    pub(crate) follow_symlinks: bool,
+    /// Number of files to transfer concurrently, 1 to 64
+    #[arg(short, long, value_name = "N", default_value_t = JOBS_DEFAULT, value_parser = clap::value_parser!(u8).range(1..=64))]
+    pub(crate) jobs: u8,
+}
+
+/// One side of a sync.
+#[derive(Clone, Debug)]
+pub(crate) enum Location {
+    Local(PathBuf),
+    Remote(Place),
+}
+
+impl Location {
+    fn parse(argument: OsString) -> Result<Self, String> {
+        let text = argument.to_string_lossy();
+        if text.starts_with(SCHEME) {
+            return argument.to_str().ok_or("the prefix is not UTF-8")?.parse().map(Self::Remote);
+        }
+        if text.is_empty() || text.contains("://") {
+            return Err("expected a local directory or shoal://BUCKET/PREFIX".to_owned());
+        }
+        Ok(Self::Local(argument.into()))
+    }
+}

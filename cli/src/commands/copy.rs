@@ -1,0 +1,139 @@
+//! `shoal cp` and `shoal mv`, for one object or a folder. No content is transferred.
+
+use futures::stream::{self, StreamExt};
+use protocol::api::{Object, ObjectOp};
+use protocol::{Fault, Kind};
+
+use crate::args::target::{Destination, Name, Place};
+use crate::args::{Copy, Move, Preconditions};
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::object;
+use crate::failure::Failure;
+use crate::output::{self, ObjectRow};
+use crate::transfer::filter::Filter;
+use crate::transfer::remote::Folder;
+use crate::transfer::report::Report;
+
+/// Concurrent requests. Each waits for a metadata commit.
+const REQUESTS_IN_FLIGHT: usize = 16;
+
+pub(crate) async fn copy(endpoints: &Endpoints, args: &Copy, json: bool) -> Result<(), Failure> {
+    let Copy { from, to, conditions, recursive, .. } = args;
+    let tags = args.tags.iter().map(|tag| (tag.name.clone(), tag.value.clone()));
+    let op = &|from: &Name| ObjectOp::Copy {
+        from: from.source(args.version.as_deref()),
+        tags: (!args.tags.is_empty()).then(|| tags.clone().collect()),
+        content_type: args.content_type.clone(),
+    };
+    Operation { endpoints, verb: "copy", from, to, conditions, op }.run(*recursive, json).await
+}
+
+pub(crate) async fn rename(endpoints: &Endpoints, args: &Move, json: bool) -> Result<(), Failure> {
+    let Move { from, to, conditions, recursive } = args;
+    let op = &|from: &Name| ObjectOp::Move { from: from.source(None) };
+    Operation { endpoints, verb: "move", from, to, conditions, op }.run(*recursive, json).await
+}
+
+struct Operation<'a> {
+    endpoints: &'a Endpoints,
+    verb: &'static str,
+    from: &'a str,
+    to: &'a str,
+    conditions: &'a Preconditions,
+    op: &'a dyn Fn(&Name) -> ObjectOp,
+}
+
+impl Operation<'_> {
+    async fn run(&self, recursive: bool, json: bool) -> Result<(), Failure> {
+        let endpoints = self.endpoints;
+        if !recursive {
+            let (from, to) = self.names().map_err(|why| self.fault(Kind::Invalid, &why))?;
+            return output::object(self.request(&from, &to).ask(endpoints).await?, json);
+        }
+        let (folder, plan) = &self.plan().await?;
+        let (report, mut rows) = (&Report::new(true), Vec::new());
+        let pairs = stream::iter(plan.iter().take_while(|_| !report.is_stopped()));
+        let requests = pairs.map(|(from, to)| async move {
+            let request = self.request(from, to);
+            folder
+                .retrying(endpoints, report, async |_| request.ask::<Object>(endpoints).await)
+                .await
+        });
+        let mut responses = requests.buffered(REQUESTS_IN_FLIGHT);
+        while let Some(response) = responses.next().await {
+            match response {
+                Ok(object) if json => rows.push(ObjectRow::of(object)),
+                Ok(object) => report.line(&output::object_line(&object)),
+                Err(fault) => report.fail(fault),
+            }
+        }
+        report.status().and(if json { output::json(&rows) } else { Ok(()) })
+    }
+
+    fn request(&self, from: &Name, to: &Name) -> Question {
+        let doing = format!("{} {from} to {to}", self.verb);
+        Question::on_object(to, &(self.op)(from), doing).conditions(self.conditions)
+    }
+
+    fn fault(&self, kind: Kind, why: &str) -> Fault {
+        Fault::new(kind, format!("cannot {} {} to {}: {why}", self.verb, self.from, self.to))
+    }
+
+    /// Returns the source and destination of a single object.
+    fn names(&self) -> Result<(Name, Name), String> {
+        let from =
+            Name::read_for_body(self.from).map_err(|why| format!("{why}; use -r for a folder"))?;
+        let to = match self.to.parse()? {
+            Destination::Name(name) => name,
+            Destination::Place(place) => place.join(from.file_name().ok_or(
+                "the key does not end in a file name; write out the new name, or use -r for a folder",
+            )?)?,
+        };
+        Ok((from, to))
+    }
+
+    /// Returns the destination folder and every pair of source and destination.
+    async fn plan(&self) -> Result<(Folder, Vec<(Name, Name)>), Fault> {
+        let invalid = |why: String| self.fault(Kind::Invalid, &why);
+        if self.conditions.names_one_version() {
+            return Err(invalid("with -r, a precondition must be `*`".to_owned()));
+        }
+        let from: Place = self.from.parse().map_err(invalid)?;
+        let mut to: Place = self.to.parse().map_err(invalid)?;
+        let (exact, _) = from.at_and_below().map_err(invalid)?;
+        if let Some(last) = exact.as_ref().and_then(Name::file_name)
+            && (to.prefix.is_empty() || to.prefix.ends_with('/'))
+        {
+            to.prefix.push_str(last);
+        }
+        let (source, destination) = (Folder::new(from), Folder::new(to.clone()));
+        if source.contains(&destination) {
+            return Err(invalid("the destination is the source or lies inside it".to_owned()));
+        }
+        destination.probe(self.endpoints).await?;
+        let mut plan = Vec::new();
+        if let Some(name) = exact {
+            match object::look(self.endpoints, &name, None).await {
+                Ok(_) => plan.push((name, Name::new(&to.bucket, &to.prefix).map_err(invalid)?)),
+                Err(fault) if fault.kind == Kind::NotFound => {}
+                Err(fault) => return Err(fault),
+            }
+        }
+        let listed = source.list(self.endpoints, &Filter::default()).await?;
+        for relative in listed.unwrap_or_default().into_keys() {
+            plan.push((source.name(&relative)?, destination.name(&relative)?));
+        }
+        if plan.is_empty() {
+            return Err(self.fault(Kind::NotFound, "no object has this prefix"));
+        }
+        // Moving a/b up to a maps a/b/b/x onto a/b/x. The plan is sorted by source.
+        let is_source = |name: &Name| plan.binary_search_by(|(from, _)| from.cmp(name)).is_ok();
+        if let Some((from, to)) = plan.iter().find(|(_, to)| is_source(to)) {
+            return Err(invalid(format!(
+                "{from} would overwrite {to}, which is also a source; use an intermediate prefix"
+            )));
+        }
+        Ok((destination, plan))
+    }
+}

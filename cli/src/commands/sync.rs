@@ -1,0 +1,52 @@
+//! `shoal sync`: makes a remote folder match a local directory, or the reverse.
+
+use protocol::{Fault, Kind};
+
+use crate::args::sync::{Location, SyncArgs};
+use crate::client::endpoint::Endpoints;
+use crate::failure::Failure;
+use crate::transfer::filter::Filter;
+use crate::transfer::remote::Folder;
+use crate::transfer::report::Report;
+use crate::transfer::{SyncContext, pull, push};
+
+pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> Result<(), Failure> {
+    let invalid = |why| Err(Fault::new(Kind::Invalid, format!("cannot sync: {why}")).into());
+    let (directory, place) = match (&args.source, &args.destination) {
+        (Location::Local(directory), Location::Remote(place))
+        | (Location::Remote(place), Location::Local(directory)) => (directory, place),
+        (Location::Local(_), Location::Local(_)) => {
+            return invalid(
+                "both sides are local; write the remote one as shoal://BUCKET/PREFIX".to_owned(),
+            );
+        }
+        (Location::Remote(_), Location::Remote(_)) => {
+            return invalid("both sides are remote; use `shoal cp -r`".to_owned());
+        }
+    };
+    if directory.metadata().is_ok_and(|found| !found.is_dir()) {
+        let path = directory.display();
+        return invalid(format!("{path} is not a directory; use upload or download for one file"));
+    }
+    let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
+    let sync = SyncContext {
+        endpoints,
+        directory,
+        folder: &Folder::new(place.clone()),
+        filter: &Filter { patterns: args.exclude.clone(), no_hidden: args.no_hidden },
+        report,
+        jobs: args.jobs.into(),
+        delete: args.delete,
+        dry_run: args.dry_run,
+    };
+    match args.source {
+        Location::Local(_) => push::run(sync, args.follow_symlinks).await?,
+        Location::Remote(_) => {
+            if args.follow_symlinks {
+                report.warn("--follow-symlinks applies only to uploads and is ignored");
+            }
+            pull::run(sync, true).await?;
+        }
+    }
+    report.summarize(json)
+}

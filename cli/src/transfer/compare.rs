@@ -1,0 +1,53 @@
+//! Compares a local file with an object by content. Timestamps are never trusted.
+//!
+//! The file is hashed along the object's own leaves, so any chunker gives the right result.
+
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use protocol::dag::{Leaf, LeafStep, Leaves};
+use protocol::{Fault, Kind};
+
+use super::blocking;
+use super::remote::RemoteFile;
+use super::source::open_regular;
+use crate::client::endpoint::Endpoints;
+
+/// Whether the file at `path` has the content of `remote`. An unreadable side counts as different,
+/// so that the transfer either replaces it or reports the error.
+pub(super) async fn is_identical(
+    endpoints: &Endpoints,
+    path: &Path,
+    remote: &RemoteFile,
+) -> Result<bool, Fault> {
+    let file = match open_regular(path) {
+        Ok((file, metadata)) if metadata.len() == remote.size => Arc::new(file),
+        Ok(_) | Err(_) => return Ok(false),
+    };
+    let mut leaves = Leaves::new(remote.cid, remote.size);
+    let mut compared = 0;
+    loop {
+        let matches = match leaves.step() {
+            Ok(LeafStep::End) => return Ok(compared == remote.size),
+            Ok(LeafStep::Fetch(cid)) => match endpoints.block(cid).await {
+                Ok(block) => leaves.supply(&block).is_ok(),
+                Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Corrupt) => false,
+                Err(fault) => return Err(fault),
+            },
+            Ok(LeafStep::Leaf(Leaf { start, bytes_len, cid: Some(cid) })) => {
+                compared += u64::from(bytes_len);
+                let file = Arc::clone(&file);
+                blocking(move || {
+                    let mut bytes = vec![0; bytes_len as usize];
+                    Ok(file.read_exact_at(&mut bytes, start).is_ok() && cid.matches(&bytes))
+                })
+                .await?
+            }
+            Ok(LeafStep::Leaf(_)) | Err(_) => false,
+        };
+        if !matches {
+            return Ok(false);
+        }
+    }
+}

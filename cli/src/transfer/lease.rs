@@ -1,0 +1,89 @@
+//! An upload that spans several requests. The cluster keeps its blocks while the lease lasts.
+
+use std::time::Duration;
+
+use protocol::api::UploadBegun;
+use protocol::dag::{Block, Root};
+use protocol::{Cid, Fault, Kind};
+use reqwest::Method;
+
+use super::send::Sending;
+use super::source::Source;
+use super::store::Uploader;
+use crate::args::target::segment;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+
+/// Timeout for one block. Up to 16 blocks of 1 MiB share the uplink, so this allows 1 Mbit/s.
+const BLOCK_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// Returns the timeout for a commit, during which the peer claims every block.
+pub(super) fn commit_timeout(blocks: u64) -> Duration {
+    Duration::from_secs(60 + blocks / 20)
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Lease {
+    pub(super) id: String,
+}
+
+impl Lease {
+    /// Begins an upload that expires `ttl` after its last request, or after the peer's default.
+    pub(super) async fn begin(
+        endpoints: &Endpoints,
+        doing: &str,
+        ttl: Option<Duration>,
+    ) -> Result<Self, Fault> {
+        let request = Question::change(Method::POST, "uploads", doing);
+        let with_ttl = request.clone().parameter_if("ttl_ms", ttl.map(|ttl| ttl.as_millis()));
+        let begun: UploadBegun = match with_ttl.ask(endpoints).await {
+            // Older peers reject the parameter.
+            Err(fault) if fault.kind == Kind::Invalid => request.ask(endpoints).await?,
+            begun => begun?,
+        };
+        Ok(Self { id: begun.upload })
+    }
+
+    /// Streams a source into the upload and verifies the CID that the peer computed.
+    pub(super) async fn stream(
+        &self,
+        uploader: Uploader<'_>,
+        source: &Source,
+    ) -> Result<Root, Fault> {
+        let Uploader { endpoints, storage, progress } = uploader;
+        let request =
+            Question::change(Method::POST, "content", format!("upload {}", source.name()))
+                .header("content-type", "application/octet-stream")
+                .parameter("upload", &self.id);
+        let (request, chunker) = (&storage.apply(request), Some(storage.chunker()));
+        let sent = Sending { endpoints, source, request, chunker, progress }.run().await?;
+        Ok(sent.root.expect("a chunker was given"))
+    }
+
+    pub(super) async fn put(
+        &self,
+        uploader: Uploader<'_>,
+        block: &Block,
+        doing: &str,
+    ) -> Result<(), Fault> {
+        let request = Question::change(Method::PUT, format!("blocks/{}", block.cid), doing)
+            .parameter("upload", &self.id)
+            .parameter_if("replicas", uploader.storage.replicas)
+            .within(BLOCK_TIMEOUT)
+            .bytes(block.bytes.clone());
+        uploader.endpoints.put_block(&request).await
+    }
+
+    /// Returns the request that pins `cid` with the blocks of this upload.
+    pub(super) fn pin(&self, cid: Cid, size: u64, doing: &str) -> Question {
+        Question::change(Method::PUT, format!("content/{cid}"), doing)
+            .parameter("upload", &self.id)
+            .parameter("size", size)
+    }
+
+    /// Frees uncommitted blocks. If the request fails, they are freed when the lease expires.
+    pub(super) async fn end(&self, endpoints: &Endpoints) {
+        let path = format!("uploads/{}", segment(&self.id));
+        drop(Question::change(Method::DELETE, path, "end the upload").tell(endpoints).await);
+    }
+}

@@ -1,0 +1,240 @@
+//! Syncs a remote folder to a local directory.
+//!
+//! Keys are untrusted: only plain relative paths are written. Symlinks and special files below the
+//! directory are never followed, replaced or deleted.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use protocol::dag::ByteRange;
+use protocol::{Fault, Kind};
+
+use super::compare::is_identical;
+use super::fetch::Fetch;
+use super::remote::{RemoteFile, RemoteFiles, has_children};
+use super::scan::{EntryKind, Scan};
+use super::{SyncContext, parents, part};
+use crate::failure::io_fault;
+use crate::output::Progress;
+
+/// Bytes in flight per file.
+const WINDOW_BYTES: u64 = 4 << 20;
+
+/// Fails only if a side cannot be listed at all. Other failures go to the report.
+/// Without `replace`, a local file with different content is a failure.
+pub(crate) async fn run(sync: SyncContext<'_>, replace: bool) -> Result<(), Fault> {
+    let SyncContext { endpoints, directory, folder, report, .. } = sync;
+    let mut remote = match folder.list(endpoints, sync.filter).await? {
+        Some(remote) => remote,
+        None if folder.is_bucket() => RemoteFiles::new(),
+        // A mistyped prefix must not empty the destination.
+        None => {
+            let detail = format!("cannot download {folder}: no object has this prefix");
+            return Err(Fault::new(Kind::NotFound, detail));
+        }
+    };
+    let skipped = remove_unwritable(sync, &mut remote);
+    if !sync.dry_run {
+        fs::create_dir_all(directory)
+            .map_err(|error| io_fault("cannot create", directory, &error))?;
+    }
+    let mut local = Scan::default();
+    if sync.delete && directory.exists() {
+        local = Scan::of(directory, sync.filter, false).await?;
+        local.unreadable.drain(..).for_each(|fault| report.fail(fault));
+        for path in &local.invalid_names {
+            report.skip(&path.display(), "its name is not UTF-8");
+        }
+    }
+    let (obstacles, others) = extraneous(&local, &remote, &skipped);
+    delete(sync, &obstacles).await;
+
+    let bytes = remote.values().map(|file| file.size).sum();
+    let progress = &report.start_progress(&folder.to_string(), Some(bytes));
+    // A dry run treats the obstacles as gone.
+    let removed = obstacles.iter().filter(|_| sync.dry_run).map(|(path, _)| *path).collect();
+    let puller = Puller { sync, replace, progress, removed };
+    let download = async |(relative, file): (&String, &RemoteFile)| {
+        folder.retrying(endpoints, report, async |_| puller.file(relative, file).await).await
+    };
+    report.for_each(&remote, sync.jobs, download).await;
+    delete(sync, &others).await;
+    Ok(())
+}
+
+/// Reports and removes the keys that cannot become files, and returns them.
+fn remove_unwritable(sync: SyncContext<'_>, remote: &mut RemoteFiles) -> BTreeSet<String> {
+    let skip = |key: &str, reason| sync.report.skip(&format!("{}{key}", sync.folder), reason);
+    remote.retain(|key, file| {
+        // An empty object whose key ends in a slash marks a folder.
+        if key.is_empty() && file.size == 0 {
+            return false;
+        }
+        let path = key.strip_suffix('/').filter(|_| file.size == 0).unwrap_or(key);
+        let is_safe = path.split('/').all(|part| !matches!(part, "" | "." | ".."));
+        if !is_safe {
+            skip(key, "its key is not a safe relative path; download it separately with -o");
+        }
+        is_safe
+    });
+    let clashing: BTreeSet<String> =
+        remote.keys().filter(|key| has_children(remote, key)).cloned().collect();
+    for key in &clashing {
+        skip(key, "a folder has the same name; download it separately with -o");
+        remote.remove(key);
+    }
+    clashing
+}
+
+type Deletions<'a> = Vec<(&'a str, EntryKind)>;
+
+/// Returns the local entries that the source lacks, children first: those that are in the way of a
+/// download, and all others.
+fn extraneous<'a>(
+    local: &'a Scan,
+    remote: &RemoteFiles,
+    skipped: &BTreeSet<String>,
+) -> (Deletions<'a>, Deletions<'a>) {
+    let entries = local.entries.iter().rev().map(|(path, kind)| (path.as_str(), *kind));
+    let entries = entries.filter(|(path, kind)| match kind {
+        EntryKind::File { .. } | EntryKind::Partial => {
+            !remote.contains_key(*path) && !skipped.contains(*path)
+        }
+        EntryKind::Directory => !has_children(remote, path),
+        EntryKind::Symlink | EntryKind::Skipped(_) | EntryKind::Excluded => false,
+    });
+    // On a case-insensitive file system, deleting `a` after downloading `A` would delete `A`.
+    let new_keys = remote.keys().filter(|key| !local.entries.contains_key(*key));
+    let folded = std::cell::LazyCell::new(|| {
+        new_keys.map(|key| key.to_lowercase()).collect::<BTreeSet<_>>()
+    });
+    entries.partition(|(path, _)| {
+        has_children(remote, path)
+            || parents(path).chain([*path]).any(|path| remote.contains_key(path))
+            || folded.contains(&path.to_lowercase())
+    })
+}
+
+async fn delete(sync: SyncContext<'_>, entries: &Deletions<'_>) {
+    let delete_one = async |(relative, kind): (&str, EntryKind)| {
+        // Lets Ctrl-C interrupt a long run of deletions.
+        tokio::task::yield_now().await;
+        let path = sync.directory.join(relative);
+        let removed = match kind {
+            _ if sync.dry_run => Ok(()),
+            EntryKind::Directory => fs::remove_dir(&path),
+            // The next run resumes from it.
+            EntryKind::Partial if sync.report.first_failure().is_some() => Ok(()),
+            EntryKind::Partial => part::remove_abandoned(&path),
+            EntryKind::File { .. } => fs::remove_file(&path),
+            EntryKind::Symlink | EntryKind::Skipped(_) | EntryKind::Excluded => Ok(()),
+        };
+        match removed {
+            Ok(()) if matches!(kind, EntryKind::File { .. }) => sync.report.deleted(relative),
+            // A directory stays if it holds excluded or skipped entries.
+            Err(error)
+                if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty) =>
+            {
+                return Err(io_fault("cannot delete", &path, &error));
+            }
+            Ok(()) | Err(_) => {}
+        }
+        Ok(())
+    };
+    sync.report.for_each(entries.iter().copied(), 1, delete_one).await;
+}
+
+struct Puller<'a> {
+    sync: SyncContext<'a>,
+    replace: bool,
+    progress: &'a Progress,
+    /// Paths that a dry run would have deleted by now.
+    removed: BTreeSet<&'a str>,
+}
+
+impl Puller<'_> {
+    async fn file(&self, relative: &str, remote: &RemoteFile) -> Result<(), Fault> {
+        let SyncContext { endpoints, directory, report, .. } = self.sync;
+        let path = directory.join(relative);
+        let has_parent = self.create_parents(relative, &path)?;
+        if relative.ends_with('/') {
+            return Ok(());
+        }
+        if has_parent && let Some(existing) = self.existing(relative)? {
+            if !existing.is_file() {
+                return Err(obstructed(&path, &path, &existing));
+            }
+            if is_identical(endpoints, &path, remote).await? {
+                self.progress.add(remote.size);
+                report.unchanged();
+                return Ok(());
+            }
+            if !self.replace {
+                return Err(part::already_exists(&path));
+            }
+        }
+        if !self.sync.dry_run {
+            self.download(remote, &path).await.map_err(|fault| {
+                let detail = format!("{}{relative}: {}", self.sync.folder, fault.detail);
+                Fault::new(fault.kind, detail)
+            })?;
+        }
+        report.transferred("download", relative, remote.size);
+        Ok(())
+    }
+
+    async fn download(&self, remote: &RemoteFile, path: &Path) -> Result<(), Fault> {
+        let endpoints = self.sync.endpoints;
+        let fetch = Fetch {
+            endpoints,
+            cid: remote.cid,
+            root: endpoints.block(remote.cid).await?,
+            above: &[],
+            range: ByteRange::default(),
+            window_bytes: WINDOW_BYTES,
+            progress: self.progress,
+        };
+        fetch.save(path, self.replace).await.map(drop)
+    }
+
+    /// Creates the directories above a file. Returns false if a dry run left one missing.
+    fn create_parents(&self, relative: &str, target: &Path) -> Result<bool, Fault> {
+        for parent in parents(relative) {
+            let path = self.sync.directory.join(parent);
+            match self.existing(parent)? {
+                Some(existing) if existing.is_dir() => {}
+                Some(existing) => return Err(obstructed(target, &path, &existing)),
+                None if self.sync.dry_run => return Ok(false),
+                None => {
+                    fs::create_dir(&path)
+                        .map_err(|error| io_fault("cannot create", &path, &error))?;
+                    part::sync_parent(&path)?;
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    fn existing(&self, relative: &str) -> Result<Option<fs::Metadata>, Fault> {
+        if self.removed.contains(relative) {
+            return Ok(None);
+        }
+        part::existing(&self.sync.directory.join(relative))
+    }
+}
+
+fn obstructed(target: &Path, obstacle: &Path, existing: &fs::Metadata) -> Fault {
+    let what = match existing.file_type() {
+        kind if kind.is_symlink() => "a symlink, which downloads do not follow",
+        kind if kind.is_dir() => "a directory",
+        kind if kind.is_file() => "a file",
+        _ => "a special file",
+    };
+    let (target, obstacle) = (target.display(), obstacle.display());
+    Fault::new(
+        Kind::Conflict,
+        format!("cannot write {target}: {obstacle} is {what}; move or remove it"),
+    )
+}

@@ -1,0 +1,122 @@
+//! Syncs a local directory to a remote folder.
+//!
+//! Every write and deletion is conditional on the version that was read, so a concurrent change is
+//! reported instead of overwritten. Deletions come last.
+
+use protocol::{Fault, Kind};
+use reqwest::Method;
+
+use super::compare::is_identical;
+use super::remote::RemoteFile;
+use super::scan::{EntryKind, Scan, VANISHED};
+use super::store::{Uploader, with_live_file};
+use super::{SyncContext, parents};
+use crate::args::{Labels, Match, Preconditions, Storage};
+use crate::client::request::Question;
+use crate::commands::object;
+
+/// Fails only if a side cannot be listed at all. Other failures go to the report.
+pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<(), Fault> {
+    let SyncContext { endpoints, directory, folder, filter, report, jobs, .. } = sync;
+    // Remote first: an object created after the local scan must not look extraneous.
+    let remote = match folder.list(endpoints, filter).await {
+        // The first upload creates the bucket.
+        Err(fault) if fault.kind == Kind::NotFound => None,
+        listed => listed?,
+    };
+    let remote = remote.unwrap_or_default();
+    let local = Scan::of(directory, filter, follow_symlinks).await?;
+    local.report_omissions(directory, false, report);
+    let bytes = local.files().map(|(_, bytes)| bytes).sum();
+    let progress = &report.start_progress(&folder.to_string(), Some(bytes));
+    let uploader = Uploader { endpoints, storage: Storage::default(), progress };
+    let upload = async |(relative, _): (&str, u64)| {
+        let attempt = async |is_retry| {
+            push_file(sync, uploader, relative, remote.get(relative), is_retry).await
+        };
+        folder.retrying(endpoints, report, attempt).await
+    };
+    report.for_each(local.files(), jobs, upload).await;
+    if !sync.delete {
+        return Ok(());
+    }
+    if !local.unreadable.is_empty() {
+        let directory = directory.display();
+        report.warn(&format!("nothing was deleted: {directory} could not be listed completely"));
+        return Ok(());
+    }
+    let delete = async |(relative, file): (&String, &RemoteFile)| {
+        let name = folder.name(relative)?;
+        if !sync.dry_run {
+            let request =
+                Question::change(Method::DELETE, name.path("objects"), format!("delete {name}"))
+                    .if_match(Some(&Match::version(&file.version)));
+            folder.retrying(endpoints, report, async |_| request.tell(endpoints).await).await?;
+        }
+        report.deleted(relative);
+        Ok(())
+    };
+    let extraneous = remote.iter().filter(|(relative, _)| is_extraneous(&local, relative));
+    report.for_each(extraneous, jobs, delete).await;
+    Ok(())
+}
+
+async fn push_file(
+    sync: SyncContext<'_>,
+    uploader: Uploader<'_>,
+    relative: &str,
+    listed: Option<&RemoteFile>,
+    is_retry: bool,
+) -> Result<(), Fault> {
+    let SyncContext { endpoints, report, .. } = sync;
+    let (path, name) = (sync.directory.join(relative), sync.folder.name(relative)?);
+    if let Some(listed) = listed
+        && is_identical(endpoints, &path, listed).await?
+    {
+        uploader.progress.add(listed.size);
+        report.unchanged();
+        return Ok(());
+    }
+    let mut labels = Labels::default();
+    let mut conditions = Preconditions { if_match: None, if_none_match: "*".parse().ok() };
+    if listed.is_some() || is_retry {
+        match object::look_to_change(endpoints, &name, None).await {
+            Ok((current, version)) => {
+                // The failed attempt may have been committed.
+                let stored = RemoteFile::of(&name, &current)?;
+                if is_retry && is_identical(endpoints, &path, &stored).await? {
+                    report.transferred("upload", relative, stored.size);
+                    return Ok(());
+                }
+                labels = Labels::of(current);
+                conditions = Preconditions { if_match: Some(version), if_none_match: None };
+            }
+            Err(fault) if fault.kind == Kind::NotFound => {}
+            Err(fault) => return Err(fault),
+        }
+    }
+    let uploaded = with_live_file(&path, async |source| {
+        if !sync.dry_run {
+            uploader.put(source, &name, &labels, &conditions).await?;
+        }
+        Ok(source.bytes().unwrap_or_default())
+    });
+    match uploaded.await? {
+        Some(bytes) => report.transferred("upload", relative, bytes),
+        None => report.skip(&path.display(), VANISHED),
+    }
+    Ok(())
+}
+
+/// Whether the source is known not to have this key. Nothing is known at or below a skipped path.
+fn is_extraneous(local: &Scan, key: &str) -> bool {
+    let kind = |path: &str| local.entries.get(path).copied();
+    let is_opaque = |path: &str| {
+        !matches!(kind(path), None | Some(EntryKind::Directory | EntryKind::File { .. }))
+    };
+    let is_folder_marker =
+        key.is_empty() || key.strip_suffix('/').and_then(kind) == Some(EntryKind::Directory);
+    matches!(kind(key), None | Some(EntryKind::Directory))
+        && !is_folder_marker
+        && !parents(key).any(is_opaque)
+}

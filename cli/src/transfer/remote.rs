@@ -1,0 +1,130 @@
+//! Lists a remote folder: the objects whose keys start with a prefix and a slash.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Bound;
+
+use protocol::api::{Listing, Object};
+use protocol::{Cid, Fault, Kind};
+
+use super::filter::Filter;
+use super::report::Report;
+use super::scan::{LISTING_ENTRIES_MAX, too_large};
+use super::{FILE_ATTEMPTS_MAX, is_transient};
+use crate::args::target::{Name, Place};
+use crate::client::endpoint::Endpoints;
+use crate::commands::list::{Pages, in_bucket};
+use crate::commands::object::cid_of;
+
+/// A bucket, or a prefix that ends in a slash, so that the folder `a` never includes `ab`.
+#[derive(Clone, Debug)]
+pub(crate) struct Folder(Place);
+
+/// The part of an object's metadata that a sync holds in memory.
+#[derive(Clone, Debug)]
+pub(crate) struct RemoteFile {
+    pub(super) cid: Cid,
+    pub(super) size: u64,
+    pub(super) version: String,
+}
+
+/// Objects by key relative to their folder.
+pub(crate) type RemoteFiles = BTreeMap<String, RemoteFile>;
+
+impl RemoteFile {
+    pub(super) fn of(name: &Name, object: &Object) -> Result<Self, Fault> {
+        let version = object.version.clone().unwrap_or_default();
+        Ok(Self { cid: cid_of(name, object)?, size: object.size, version })
+    }
+}
+
+impl Folder {
+    pub(crate) fn new(mut place: Place) -> Self {
+        if !place.prefix.is_empty() && !place.prefix.ends_with('/') {
+            place.prefix.push('/');
+        }
+        Self(place)
+    }
+
+    pub(super) fn is_bucket(&self) -> bool {
+        self.0.prefix.is_empty()
+    }
+
+    /// Whether `other` is this folder or lies inside it.
+    pub(crate) fn contains(&self, other: &Self) -> bool {
+        self.0.bucket == other.0.bucket && other.0.prefix.starts_with(&self.0.prefix)
+    }
+
+    /// Returns the object at a relative key.
+    pub(crate) fn name(&self, relative: &str) -> Result<Name, Fault> {
+        self.0.join(relative).map_err(|why| Fault::new(Kind::Invalid, why))
+    }
+
+    /// Lists every object that `filter` does not exclude. Returns `None` if the folder is empty.
+    pub(crate) async fn list(
+        &self,
+        endpoints: &Endpoints,
+        filter: &Filter,
+    ) -> Result<Option<RemoteFiles>, Fault> {
+        let mut files: Option<RemoteFiles> = None;
+        let mut pages = Pages::new(endpoints, in_bucket(&self.0, false), None, None);
+        while let Some(page) = pages.next::<Listing>().await? {
+            for mut object in page.objects {
+                let key = object.key.take().unwrap_or_default();
+                let name = Name { bucket: self.0.bucket.clone(), key };
+                let Some(relative) = name.key.strip_prefix(&self.0.prefix) else {
+                    let detail = format!("cannot list {self}: the response includes {name}");
+                    return Err(Fault::new(Kind::Internal, detail));
+                };
+                let files = files.get_or_insert_default();
+                if !filter.excludes_key(relative) {
+                    files.insert(relative.to_owned(), RemoteFile::of(&name, &object)?);
+                }
+                if files.len() > LISTING_ENTRIES_MAX {
+                    return Err(too_large(self));
+                }
+            }
+        }
+        Ok(files)
+    }
+
+    /// Fails unless the bucket can be listed.
+    pub(crate) async fn probe(&self, endpoints: &Endpoints) -> Result<(), Fault> {
+        in_bucket(&self.0, false).parameter("limit", 1).tell(endpoints).await
+    }
+
+    /// Runs `work` again after a transient failure; its argument is true on a retry. If the whole
+    /// cluster is unavailable, stops the command, because every other file would time out too.
+    pub(crate) async fn retrying<T>(
+        &self,
+        endpoints: &Endpoints,
+        report: &Report,
+        work: impl AsyncFn(bool) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let mut attempt = 1;
+        loop {
+            let outcome = Box::pin(work(attempt > 1)).await;
+            if !outcome.as_ref().is_err_and(is_transient) || attempt == FILE_ATTEMPTS_MAX {
+                return outcome;
+            }
+            if self.probe(endpoints).await.is_err_and(|fault| is_transient(&fault)) {
+                report.stop("stopping: the cluster is unavailable; run the same command to resume");
+                return outcome;
+            }
+            attempt += 1;
+        }
+    }
+}
+
+impl fmt::Display for Folder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// Whether any key lies below the folder `path`.
+pub(super) fn has_children(files: &RemoteFiles, path: &str) -> bool {
+    let prefix = format!("{path}/");
+    let mut following = files.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+    following.next().is_some_and(|(key, _)| key.starts_with(&prefix))
+}

@@ -1,0 +1,187 @@
+//! Counts and prints the outcomes of a command that handles many files.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::fmt::Display;
+
+use futures::future;
+use futures::stream::{self, StreamExt};
+use protocol::Fault;
+use serde::Serialize;
+
+use crate::failure::Failure;
+use crate::output::{self, Progress};
+
+#[derive(Debug, Default, Serialize)]
+struct Summary {
+    transferred: u64,
+    unchanged: u64,
+    skipped: u64,
+    failed: u64,
+    deleted: u64,
+    /// Total size of the transferred files.
+    bytes: u64,
+    dry_run: bool,
+    failures: Vec<String>,
+    /// What a dry run would do.
+    planned: Vec<PlannedAction>,
+}
+
+#[derive(Debug, Serialize)]
+struct PlannedAction {
+    action: &'static str,
+    path: String,
+}
+
+/// Shared by the concurrent transfers of one command.
+#[derive(Debug, Default)]
+pub(crate) struct Report {
+    summary: RefCell<Summary>,
+    first_failure: OnceCell<Fault>,
+    keep_going: bool,
+    is_stopped: Cell<bool>,
+    progress: RefCell<Option<Progress>>,
+}
+
+impl Report {
+    /// Without `keep_going`, the first failure stops the command.
+    pub(crate) fn new(keep_going: bool) -> Self {
+        Self { keep_going, ..Self::default() }
+    }
+
+    /// Returns a report that lists transfers and deletions as planned.
+    pub(crate) fn dry_run() -> Self {
+        let report = Self::new(true);
+        report.summary.borrow_mut().dry_run = true;
+        report
+    }
+
+    /// Starts a progress bar in place of the previous one. Messages are printed above it.
+    pub(crate) fn start_progress(&self, label: &str, bytes: Option<u64>) -> Progress {
+        self.finish_progress();
+        self.progress.borrow_mut().insert(Progress::start(label, bytes)).clone()
+    }
+
+    pub(crate) fn finish_progress(&self) {
+        if let Some(progress) = self.progress.take() {
+            progress.finish();
+        }
+    }
+
+    fn print<T>(&self, print: impl FnOnce() -> T) -> T {
+        match &*self.progress.borrow() {
+            Some(progress) => progress.suspend(print),
+            None => print(),
+        }
+    }
+
+    /// Prints a result. A closed pipe does not stop the work, or exit status 0 would be wrong.
+    pub(crate) fn line(&self, line: &str) {
+        if let Err(Failure::Told(fault)) = self.print(|| output::line(&output::plain(line))) {
+            self.fail(fault);
+        }
+    }
+
+    pub(crate) fn warn(&self, text: &str) {
+        self.print(|| output::warning(text));
+    }
+
+    pub(crate) fn skip(&self, what: &dyn Display, reason: &str) {
+        self.summary.borrow_mut().skipped += 1;
+        self.warn(&format!("skipped {what}: {reason}"));
+    }
+
+    pub(crate) fn fail(&self, fault: Fault) {
+        self.print(|| output::fault(&fault));
+        self.first_failure.get_or_init(|| fault.clone());
+        self.is_stopped.update(|is_stopped| is_stopped || !self.keep_going);
+        let mut summary = self.summary.borrow_mut();
+        summary.failed += 1;
+        summary.failures.push(fault.detail);
+    }
+
+    /// Starts no further files.
+    pub(super) fn stop(&self, reason: &str) {
+        if !self.is_stopped.replace(true) {
+            self.warn(reason);
+        }
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.is_stopped.get()
+    }
+
+    pub(super) fn first_failure(&self) -> Option<&Fault> {
+        self.first_failure.get()
+    }
+
+    pub(super) fn unchanged(&self) {
+        self.summary.borrow_mut().unchanged += 1;
+    }
+
+    pub(super) fn transferred(&self, action: &'static str, path: &str, bytes: u64) {
+        let mut summary = self.summary.borrow_mut();
+        summary.transferred += 1;
+        summary.bytes += bytes;
+        summary.plan(action, path);
+    }
+
+    pub(super) fn deleted(&self, path: &str) {
+        let mut summary = self.summary.borrow_mut();
+        summary.deleted += 1;
+        summary.plan("delete", path);
+    }
+
+    /// Runs `work` on `jobs` items at a time and records failures. After a stop, the items in
+    /// progress still finish.
+    pub(super) async fn for_each<T>(
+        &self,
+        items: impl IntoIterator<Item = T>,
+        jobs: usize,
+        work: impl AsyncFn(T) -> Result<(), Fault>,
+    ) {
+        let items = items.into_iter().take_while(|_| !self.is_stopped());
+        let outcomes = stream::iter(items).map(|item| work(item)).buffer_unordered(jobs);
+        outcomes
+            .for_each(|outcome| {
+                outcome.unwrap_or_else(|fault| self.fail(fault));
+                future::ready(())
+            })
+            .await;
+    }
+
+    /// Prints the summary and ends the command.
+    pub(crate) fn summarize(&self, json: bool) -> Result<(), Failure> {
+        self.finish_progress();
+        let mut summary = self.summary.take();
+        summary.planned.sort_by(|a, b| a.path.cmp(&b.path));
+        let printed = if json { output::json(&summary) } else { summary.print() };
+        self.status().and(printed)
+    }
+
+    /// Ends the command with the exit status of the first failure.
+    pub(crate) fn status(&self) -> Result<(), Failure> {
+        self.first_failure
+            .get()
+            .map_or(Ok(()), |fault| Err(Failure::Status(fault.kind.exit_status())))
+    }
+}
+
+impl Summary {
+    fn plan(&mut self, action: &'static str, path: &str) {
+        if self.dry_run {
+            self.planned.push(PlannedAction { action, path: path.to_owned() });
+        }
+    }
+
+    fn print(&self) -> Result<(), Failure> {
+        for PlannedAction { action, path } in &self.planned {
+            output::line(&output::plain(&format!("would {action} {path}")))?;
+        }
+        let Self { transferred, unchanged, skipped, failed, deleted, .. } = self;
+        output::line(&format!(
+            "{}{transferred} transferred ({}), {unchanged} unchanged, {skipped} skipped, {failed} failed, {deleted} deleted",
+            if self.dry_run { "dry run: " } else { "" },
+            output::bytes_text(self.bytes)
+        ))
+    }
+}

@@ -1,0 +1,123 @@
+//! Uploads a large file block by block, so that a later run can skip what was acknowledged.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use futures::stream::{self, StreamExt, TryStreamExt};
+use protocol::api::Cluster;
+use protocol::dag::Root;
+use protocol::{Cid, Codec, Fault, Kind};
+
+use super::journal::{Journal, RESUME_WINDOW};
+use super::lease::Lease;
+use super::source::{Reading, Source};
+use super::store::Uploader;
+use super::{is_transient, thread_fault};
+use crate::client::request::Question;
+
+/// Smaller files are sent in one request, which takes fewer metadata commits.
+const RESUMABLE_BYTES_MIN: u64 = 32 << 20;
+/// Unacknowledged blocks per file, and so the most that a resumed upload sends twice.
+const BLOCKS_IN_FLIGHT: usize = 8;
+
+/// A file whose blocks are stored but not committed.
+#[derive(Debug)]
+pub(super) struct StagedFile {
+    pub(super) root: Root,
+    pub(super) lease: Lease,
+    /// The lease may also hold blocks of an earlier state of the file.
+    pub(super) is_resumed: bool,
+    journal: Journal,
+}
+
+/// Whether `source` is uploaded block by block. A commit brings every block to the cluster's
+/// replica count, so an upload with its own count is streamed.
+pub(super) fn applies(uploader: Uploader<'_>, source: &Source) -> bool {
+    uploader.storage.replicas.is_none() && source.bytes() >= Some(RESUMABLE_BYTES_MIN)
+}
+
+/// Stores the blocks of `source` that no interrupted run has stored.
+pub(super) async fn stage(
+    uploader: Uploader<'_>,
+    source: &Source,
+    doing: &str,
+) -> Result<StagedFile, Fault> {
+    let endpoints = uploader.endpoints;
+    // Upload IDs are unique only within a cluster.
+    let cluster: Cluster = Question::get("cluster", doing).ask(endpoints).await?;
+    let journal = Journal::open(&cluster.id, source.path());
+    let mut interrupted = journal.load();
+    loop {
+        let is_resumed = interrupted.is_some();
+        let (lease, stored) = match interrupted.take() {
+            Some((id, stored)) => (Lease { id }, stored),
+            None => {
+                let lease = Lease::begin(endpoints, doing, Some(RESUME_WINDOW)).await?;
+                journal.reset(&lease.id);
+                (lease, BTreeSet::new())
+            }
+        };
+        let mut fault = match send(uploader, source, &lease, &stored, &journal, doing).await {
+            Ok(root) => return Ok(StagedFile { root, lease, is_resumed, journal }),
+            Err(fault) => fault,
+        };
+        if is_transient(&fault) && journal.is_persistent() {
+            fault.detail.push_str("; run the same command to resume");
+            return Err(fault);
+        }
+        // The recorded lease has expired, belongs to another user, or is garbled.
+        let is_stale = matches!(fault.kind, Kind::Conflict | Kind::Denied | Kind::Invalid);
+        if !is_resumed || !is_stale || source.has_changed() {
+            journal.remove();
+            lease.end(endpoints).await;
+            return Err(fault);
+        }
+    }
+}
+
+async fn send(
+    uploader: Uploader<'_>,
+    source: &Source,
+    lease: &Lease,
+    stored: &BTreeSet<Cid>,
+    journal: &Journal,
+    doing: &str,
+) -> Result<Root, Fault> {
+    let Reading { mut blocks, root, .. } = source.read(uploader.storage.chunker());
+    let counted = &Cell::new(0);
+    let mut previous = None;
+    let puts = stream::poll_fn(|context| blocks.poll_recv(context)).map_ok(|block| {
+        // The first block is always sent: that renews the lease, or shows that it has expired.
+        let before = previous.replace(block.cid);
+        let is_stored = before.is_some_and(|cid| cid == block.cid || stored.contains(&block.cid));
+        async move {
+            if !is_stored {
+                lease.put(uploader, &block, doing).await?;
+                journal.append(&block.cid.to_string());
+            }
+            if block.cid.codec() == Codec::Raw {
+                counted.update(|bytes| bytes + block.bytes.len() as u64);
+                uploader.progress.add(block.bytes.len() as u64);
+            }
+            Ok(())
+        }
+    });
+    let sent = puts.try_buffer_unordered(BLOCKS_IN_FLIGHT).boxed_local().try_collect::<()>().await;
+    sent.inspect_err(|_| uploader.progress.take_back(counted.get()))?;
+    Ok(root.await.map_err(thread_fault)?.expect("every block was received"))
+}
+
+impl StagedFile {
+    /// Releases the lease and the journal, unless the commit failed and a later run may succeed.
+    pub(super) async fn finish(self, uploader: Uploader<'_>, failure: Option<&Fault>) {
+        if !failure.is_some_and(is_transient) {
+            self.journal.remove();
+            self.lease.end(uploader.endpoints).await;
+        }
+    }
+
+    /// Closes the journal file but leaves it on disk, so that a tree holds no descriptor per file.
+    pub(super) fn close_journal(&mut self) {
+        self.journal.close();
+    }
+}

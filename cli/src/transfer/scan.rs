@@ -1,0 +1,149 @@
+//! Lists a local directory tree. A problem with one entry is recorded and does not stop the scan.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use protocol::{Fault, Kind};
+use walkdir::{DirEntry, WalkDir};
+
+use super::filter::Filter;
+use super::report::Report;
+use super::{blocking, part};
+use crate::failure::io_fault;
+
+/// Entries in a local or remote listing, which is held in memory.
+pub(super) const LISTING_ENTRIES_MAX: usize = 10_000_000;
+/// Why an entry that disappeared after it was listed is skipped.
+pub(crate) const VANISHED: &str = "it was deleted during the transfer";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EntryKind {
+    File {
+        bytes: u64,
+    },
+    Directory,
+    Symlink,
+    /// The partial file of an interrupted download.
+    Partial,
+    /// Cannot be stored, for this reason.
+    Skipped(&'static str),
+    Excluded,
+}
+
+/// The contents of a directory tree.
+#[derive(Debug, Default)]
+pub(crate) struct Scan {
+    /// By path relative to the top of the tree.
+    pub(crate) entries: BTreeMap<String, EntryKind>,
+    /// Paths that could not be read. The listing is complete only if there are none.
+    pub(crate) unreadable: Vec<Fault>,
+    /// Paths whose names are not UTF-8.
+    pub(crate) invalid_names: Vec<PathBuf>,
+}
+
+impl Scan {
+    /// Lists the tree below `root`. Fails only if `root` is unreadable or the tree is too large.
+    pub(crate) async fn of(root: &Path, filter: &Filter, follow: bool) -> Result<Self, Fault> {
+        let (root, filter) = (root.to_owned(), filter.clone());
+        blocking(move || Self::walk(&root, &filter, follow)).await
+    }
+
+    fn walk(root: &Path, filter: &Filter, follow: bool) -> Result<Self, Fault> {
+        std::fs::read_dir(root).map_err(|error| io_fault("cannot list", root, &error))?;
+        let mut scan = Self::default();
+        let mut walk = WalkDir::new(root).min_depth(1).follow_links(follow).into_iter();
+        while let Some(found) = walk.next() {
+            let path = match &found {
+                Ok(entry) => entry.path().to_owned(),
+                Err(error) => error.path().unwrap_or(root).to_owned(),
+            };
+            let relative = path.strip_prefix(root).unwrap_or(&path);
+            let is_directory = found.as_ref().is_ok_and(|entry| entry.file_type().is_dir());
+            let is_excluded = path != root && filter.excludes(relative, is_directory);
+            let name = relative.to_str();
+            if is_directory && (is_excluded || name.is_none()) {
+                walk.skip_current_dir();
+            }
+            let Some(name) = name else {
+                scan.invalid_names.extend((!is_excluded).then_some(path));
+                continue;
+            };
+            let kind = match found.and_then(|entry| kind_of(&entry)) {
+                _ if is_excluded => EntryKind::Excluded,
+                Ok(kind) => kind,
+                Err(error) => match skip_reason(&path, error) {
+                    Ok(reason) if path != root => EntryKind::Skipped(reason),
+                    other => {
+                        let error = other.map_or_else(|error| error, io::Error::other);
+                        scan.unreadable.push(io_fault("cannot read", &path, &error));
+                        continue;
+                    }
+                },
+            };
+            scan.entries.insert(name.to_owned(), kind);
+            if scan.entries.len() > LISTING_ENTRIES_MAX {
+                return Err(too_large(&root.display()));
+            }
+        }
+        Ok(scan)
+    }
+
+    /// Yields the regular files and their sizes.
+    pub(crate) fn files(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.entries.iter().filter_map(|(path, kind)| {
+            let EntryKind::File { bytes } = kind else { return None };
+            Some((path.as_str(), *bytes))
+        })
+    }
+
+    /// Reports everything that an upload of this tree leaves out.
+    pub(crate) fn report_omissions(&self, root: &Path, stores_symlinks: bool, report: &Report) {
+        for (path, kind) in &self.entries {
+            let reason = match kind {
+                EntryKind::Symlink if stores_symlinks => continue,
+                EntryKind::Symlink => "it is a symlink; use --follow-symlinks to upload its target",
+                EntryKind::Partial => "it is left from an interrupted download",
+                EntryKind::Skipped(reason) => reason,
+                EntryKind::File { .. } | EntryKind::Directory | EntryKind::Excluded => continue,
+            };
+            report.skip(&root.join(path).display(), reason);
+        }
+        self.unreadable.iter().for_each(|fault| report.fail(fault.clone()));
+        for path in &self.invalid_names {
+            let detail =
+                format!("cannot upload {path:?}: its name is not UTF-8; rename or exclude it");
+            report.fail(Fault::new(Kind::Invalid, detail));
+        }
+    }
+}
+
+pub(super) fn too_large(tree: &dyn std::fmt::Display) -> Fault {
+    let detail = format!(
+        "cannot list {tree}: more than {LISTING_ENTRIES_MAX} entries; transfer its subfolders separately"
+    );
+    Fault::new(Kind::Invalid, detail)
+}
+
+fn kind_of(entry: &DirEntry) -> walkdir::Result<EntryKind> {
+    Ok(match entry.file_type() {
+        kind if kind.is_dir() => EntryKind::Directory,
+        kind if kind.is_symlink() => EntryKind::Symlink,
+        kind if !kind.is_file() => EntryKind::Skipped("it is a device, FIFO or socket"),
+        _ if entry.file_name().to_str().is_some_and(part::is_partial) => EntryKind::Partial,
+        _ => EntryKind::File { bytes: entry.metadata()?.len() },
+    })
+}
+
+/// Returns why there is nothing to store at `path`, or the error if there may be something.
+fn skip_reason(path: &Path, error: walkdir::Error) -> io::Result<&'static str> {
+    use rustix::io::Errno;
+    const LOOP: &str = "it is a symlink loop";
+    let Some(error) = error.into_io_error() else { return Ok(LOOP) };
+    match Errno::from_io_error(&error) {
+        Some(Errno::LOOP) => Ok(LOOP),
+        Some(Errno::NOENT | Errno::NOTDIR) if path.is_symlink() => Ok("it is a dangling symlink"),
+        Some(Errno::NOENT) => Ok(VANISHED),
+        _ => Err(error),
+    }
+}

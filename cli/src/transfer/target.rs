@@ -1,0 +1,46 @@
+//! Decides where the download of a single file goes, following the rules of `cp`.
+
+use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
+
+use protocol::{Fault, Kind};
+
+use super::part::{already_exists, existing};
+use crate::failure::io_fault;
+
+#[derive(Debug)]
+pub(crate) enum FileTarget {
+    /// Created or replaced atomically.
+    Regular(PathBuf),
+    /// A device or FIFO, written in place.
+    Special,
+}
+
+impl FileTarget {
+    /// `is_explicit`: the user typed this file name. A name taken from a key is never written
+    /// through a symlink or to a device.
+    pub(crate) fn at(path: &Path, is_explicit: bool, force: bool) -> Result<Self, Fault> {
+        let conflict = |why: &str| {
+            Err(Fault::new(Kind::Conflict, format!("cannot write {}: {why}", path.display())))
+        };
+        let Some(entry) = existing(path)? else { return Ok(Self::Regular(path.to_owned())) };
+        // A dangling symlink is replaced like a file.
+        let followed = path.metadata().ok().filter(|_| is_explicit && entry.is_symlink());
+        let kind = followed.as_ref().unwrap_or(&entry).file_type();
+        let is_special = !kind.is_file() && !kind.is_symlink();
+        if kind.is_dir() {
+            return conflict("it is a directory; choose another name with -o");
+        }
+        if kind.is_socket() || (is_special && !is_explicit) {
+            return conflict("it is a device, FIFO or socket; name the output with -o");
+        }
+        if !force && !kind.is_char_device() && !kind.is_fifo() {
+            return Err(already_exists(path));
+        }
+        if is_special {
+            return Ok(Self::Special);
+        }
+        let resolved = if followed.is_some() { path.canonicalize() } else { Ok(path.to_owned()) };
+        resolved.map(Self::Regular).map_err(|error| io_fault("cannot write", path, &error))
+    }
+}
