@@ -71,6 +71,8 @@ pub(super) fn start(name: &str, dir: &Path, arguments: &[&str]) -> anyhow::Resul
         .args(arguments)
         .current_dir(dir)
         .env("XDG_CONFIG_HOME", std::path::absolute(dir.join("config-home"))?)
+        // Keeps upload journals out of the user's cache.
+        .env("XDG_CACHE_HOME", dir.with_extension("cache"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

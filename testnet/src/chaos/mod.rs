@@ -16,6 +16,7 @@ mod crowd;
 mod cut;
 mod drops;
 mod edit;
+mod folders;
 mod full;
 mod heal;
 mod histories;

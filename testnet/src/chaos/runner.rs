@@ -11,10 +11,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::stage::Ctx;
 use super::wait::Watch;
 use super::{
-    appends, asked, backlog, cached, catalogs, crash, crowd, drops, edit, full, heal, histories,
-    hostile, joins, leader, letters, liars, locks, members, paused, privacy, rot, scrub, search,
-    settings, silent, space, steal, stress, tickets, twenty, unlisted, unread, users, vectors,
-    winners,
+    appends, asked, backlog, cached, catalogs, crash, crowd, drops, edit, folders, full, heal,
+    histories, hostile, joins, leader, letters, liars, locks, members, paused, privacy, rot, scrub,
+    search, settings, silent, space, steal, stress, tickets, twenty, unlisted, unread, users,
+    vectors, winners,
 };
 
 /// One scenario.
@@ -216,6 +216,11 @@ const SCENARIOS: &[Scenario] = &[
         name: "space",
         shows: "deleting objects frees space on every peer without further writes",
         run: |ctx| space::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "folders",
+        shows: "a directory tree survives a round trip with a peer killed, and large uploads resume",
+        run: |ctx| folders::run(ctx).boxed_local(),
     },
 ];
 
