@@ -9,6 +9,7 @@ use core::str::FromStr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::control::ControlOp;
 use super::lease::LeaseId;
 use super::name::{
     BucketName, ContentType, DisplayName, Label, LockName, ObjectKey, Tags, UserName,
@@ -519,4 +520,6 @@ pub enum Op {
         /// Whether they may.
         public: bool,
     },
+    /// Upgrades and disaster recovery.
+    Control(ControlOp),
 }

@@ -22,6 +22,13 @@ pub(super) const CATALOG_KEY: &[u8] = b"K";
 /// How the catalog stands.
 pub(super) const CATALOG: &[u8] = b"C";
 
+/// The feature level, absent at level 1.
+pub(super) const LEVEL: &[u8] = b"L";
+/// Present while garbage collection is paused.
+pub(super) const GC_PAUSED: &[u8] = b"G";
+/// The most recent disaster recovery.
+pub(super) const RECOVERY: &[u8] = b"H";
+
 /// Letters of the tables.
 pub(super) mod table {
     pub(crate) const BUCKET: u8 = b'b';

@@ -9,10 +9,12 @@
 
 mod apply;
 mod command;
+mod control;
 mod desired;
 mod effect;
 mod keys;
 mod lease;
+mod level;
 mod name;
 mod outcome;
 pub mod query;
@@ -51,9 +53,11 @@ mod voters_test;
 
 pub use apply::{ApplyError, apply, check, may_write, recall};
 pub use command::{Actor, Change, Command, Match, NoTag, ObjectName, Op, Precondition, Tag};
+pub use control::{ControlOp, Recovery, recovery_index};
 pub use desired::desired_topology;
 pub use effect::Effect;
 pub use lease::LeaseId;
+pub use level::{FeatureLevel, UnsupportedLevel};
 pub use name::{
     BucketName, ContentType, DisplayName, Label, LockName, NameError, ObjectKey, Tags, UserName,
 };

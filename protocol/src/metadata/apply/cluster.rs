@@ -103,7 +103,7 @@ impl Step<'_> {
         Ok(Outcome::TopologySet { epoch: topology.epoch() })
     }
 
-    fn put_topology(&mut self, topology: &Topology) -> Result<(), Stop> {
+    pub(super) fn put_topology(&mut self, topology: &Topology) -> Result<(), Stop> {
         self.set(keys::topology(topology.epoch()), topology)?;
         self.set(keys::EPOCH.to_vec(), &topology.epoch())?;
         let kept = table::rows(&self.draft, &[keys::table::TOPOLOGY], None, TOPOLOGIES_KEPT + 2)?;

@@ -105,10 +105,16 @@ impl Step<'_> {
     pub(super) fn remove_member(&mut self, raft_id: u64) -> Result<Outcome, Stop> {
         self.need_admin()?;
         let member = self.member(raft_id)?;
-        let mut totals = self.totals()?;
-        if totals.members <= 1 {
+        if self.totals()?.members <= 1 {
             return Err(Refusal::LastMember.into());
         }
+        self.forget_member(&member)?;
+        Ok(Outcome::Done)
+    }
+
+    pub(super) fn forget_member(&mut self, member: &Member) -> Result<(), Stop> {
+        let raft_id = member.raft_id;
+        let mut totals = self.totals()?;
         totals.members -= 1;
         self.set_totals(&totals)?;
         let sessions: Vec<u64> = self.get(&keys::member_sessions(raft_id))?.unwrap_or_default();
@@ -121,7 +127,7 @@ impl Step<'_> {
         let at = self.at;
         self.set(keys::removed(raft_id), &at)?;
         self.effect(Effect::MembersChanged);
-        Ok(Outcome::Done)
+        Ok(())
     }
 }
 

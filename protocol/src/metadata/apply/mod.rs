@@ -7,6 +7,7 @@
 mod access;
 mod bucket;
 mod cluster;
+mod control;
 mod due;
 mod leases;
 mod lock;
@@ -45,6 +46,9 @@ pub enum ApplyError {
         /// What is wrong.
         detail: String,
     },
+    /// The cluster moved to a feature level that this build does not know.
+    #[error(transparent)]
+    Unsupported(super::UnsupportedLevel),
 }
 
 /// For queries in a reader's hands: it can do no more about a corrupt value than about a failing disk.
@@ -52,7 +56,9 @@ impl From<ApplyError> for SourceError {
     fn from(error: ApplyError) -> Self {
         match error {
             ApplyError::Source(error) => error,
-            ApplyError::Corrupt { .. } => Self { detail: error.to_string() },
+            ApplyError::Corrupt { .. } | ApplyError::Unsupported(_) => {
+                Self { detail: error.to_string() }
+            }
         }
     }
 }
@@ -183,6 +189,7 @@ impl Step<'_> {
             Op::RetireTopologies { before } => self.retire_topologies(*before),
             Op::SetCatalogKey { seed } => self.set_catalog_key(*seed),
             Op::SetPin { root, public } => self.set_pin(root, *public),
+            Op::Control(op) => self.control(op),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! Never: changes anything; decides who may ask (the `may_` functions of the parent do).
 
 mod cluster;
+mod control;
 mod list;
 mod lock;
 mod object;
@@ -19,6 +20,7 @@ pub use cluster::{
     catalog, catalog_key, due, is_removed, member, member_of, members, settings, ticket, tickets,
     topologies, topology, totals,
 };
+pub use control::{gc_paused, level, recovery};
 pub use list::{ListQuery, Listing, list};
 pub use lock::{leases, lock, lock_waiters, locks};
 pub use object::{

@@ -41,12 +41,15 @@ pub(in crate::metadata) enum Known {
 /// session lives, leaves a mark. A state that is behind others knows sessions of higher numbers than it ever opened
 /// only as not opened yet, never as closed.
 ///
+/// While garbage collection is paused, dead uploads are reported as in progress.
+///
 /// # Errors
 /// [`SourceError`] when the state cannot be read.
 pub fn upload_state(source: &dyn Source, upload: OwnerId) -> Result<UploadState, SourceError> {
     Ok(match state(source, upload)? {
         Known::Referenced => UploadState::Referenced,
         Known::Open | Known::NotOpened => UploadState::InProgress,
+        Known::Dead if super::gc_paused(source)? => UploadState::InProgress,
         Known::Dead => UploadState::Dead,
     })
 }

@@ -1,0 +1,31 @@
+//! The feature level and the state of disaster recovery.
+
+use crate::metadata::control::Recovery;
+use crate::metadata::keys;
+use crate::metadata::level::FeatureLevel;
+use crate::metadata::source::{Source, SourceError};
+use crate::metadata::table;
+
+/// Returns the cluster's feature level.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn level(source: &dyn Source) -> Result<FeatureLevel, SourceError> {
+    Ok(table::get(source, keys::LEVEL)?.unwrap_or(FeatureLevel::RELEASED))
+}
+
+/// Returns whether garbage collection is paused.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn gc_paused(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(source.get(keys::GC_PAUSED)?.is_some())
+}
+
+/// Returns the most recent disaster recovery.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn recovery(source: &dyn Source) -> Result<Option<Recovery>, SourceError> {
+    Ok(table::get(source, keys::RECOVERY)?)
+}
