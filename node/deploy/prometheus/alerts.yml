@@ -1,0 +1,65 @@
+# Alert rules for Shoal. Test changes with: promtool test rules alerts_test.yml
+groups:
+  - name: shoal
+    rules:
+      - alert: ShoalQuorumLost
+        expr: max by (cluster) (shoal_cluster_has_quorum{job="shoal"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has no quorum
+          description: Reads and writes fail. Start the stopped voters or restore their network.
+
+      - alert: ShoalPeerDown
+        expr: up{job="shoal"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Prometheus cannot reach peer {{ $labels.instance }} of cluster {{ $labels.cluster }}
+          description: Check that shoald is running and that its HTTP address is reachable.
+
+      - alert: ShoalPeerDead
+        expr: max by (cluster) (sum by (cluster, instance) (shoal_cluster_peers{job="shoal", state=~"suspect|dead"})) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Members of cluster {{ $labels.cluster }} cannot reach a peer
+          description: Find it with `shoal cluster status`, then restart or remove it.
+
+      - alert: ShoalDiskSpaceLow
+        expr: shoal_disk_free_bytes{job="shoal"} / shoal_disk_total_bytes{job="shoal"} < 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The file system of peer {{ $labels.instance }} is over 90% full
+          description: Free space on it, delete objects or add a peer.
+
+      - alert: ShoalCapacityLow
+        expr: shoal_store_used_bytes{job="shoal"} / shoal_store_capacity_bytes{job="shoal"} > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Peer {{ $labels.instance }} has used over 90% of its capacity
+          description: Raise its `capacity` setting, delete objects or add a peer.
+
+      - alert: ShoalUnderReplicated
+        expr: sum by (cluster) (shoal_repair_under_replicated_blocks{job="shoal"}) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has under-replicated blocks
+          description: Run `shoal doctor` to look for offline or full peers.
+
+      - alert: ShoalCorruptBlocks
+        expr: increase(shoal_store_corrupt_blocks_total{job="shoal"}[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Peer {{ $labels.instance }} found corrupt blocks in the last hour
+          description: Shoal repairs them from intact replicas. Check the peer's disk.

@@ -1,0 +1,147 @@
+# Each alert is checked before it is due, when it fires, and after recovery. Samples are one minute apart.
+rule_files:
+  - alerts.yml
+evaluation_interval: 1m
+
+tests:
+  - name: quorum is lost on every peer of cluster a, but only on an isolated peer of cluster b
+    interval: 1m
+    input_series:
+      - series: shoal_cluster_has_quorum{job="shoal", cluster="a", instance="a0"}
+        values: 1 1 0x4 1x3
+      - series: shoal_cluster_has_quorum{job="shoal", cluster="a", instance="a1"}
+        values: 1 1 0x4 1x3
+      - series: shoal_cluster_has_quorum{job="shoal", cluster="b", instance="b0"}
+        values: 0x10
+      - series: shoal_cluster_has_quorum{job="shoal", cluster="b", instance="b1"}
+        values: 1x10
+    alert_rule_test:
+      - { eval_time: 2m, alertname: ShoalQuorumLost, exp_alerts: [] }
+      - eval_time: 3m
+        alertname: ShoalQuorumLost
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: a }
+            exp_annotations:
+              summary: Cluster a has no quorum
+              description: Reads and writes fail. Start the stopped voters or restore their network.
+      - { eval_time: 8m, alertname: ShoalQuorumLost, exp_alerts: [] }
+
+  - name: a0 stays down, while a1 only restarts
+    interval: 1m
+    input_series:
+      - series: up{job="shoal", cluster="a", instance="a0"}
+        values: 1 1 0x4 1x3
+      - series: up{job="shoal", cluster="a", instance="a1"}
+        values: 1 1 0 0 1x6
+    alert_rule_test:
+      - { eval_time: 3m, alertname: ShoalPeerDown, exp_alerts: [] }
+      - eval_time: 4m
+        alertname: ShoalPeerDown
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a, job: shoal, instance: a0 }
+            exp_annotations:
+              summary: Prometheus cannot reach peer a0 of cluster a
+              description: Check that shoald is running and that its HTTP address is reachable.
+      - { eval_time: 8m, alertname: ShoalPeerDown, exp_alerts: [] }
+
+  - name: a peer turns from suspect to dead without resetting the alert, and draining does not count
+    interval: 1m
+    input_series:
+      - series: shoal_cluster_peers{job="shoal", cluster="a", instance="a0", state="suspect"}
+        values: 0 0 1 0x7
+      - series: shoal_cluster_peers{job="shoal", cluster="a", instance="a0", state="dead"}
+        values: 0 0 0 1x3 0x3
+      - series: shoal_cluster_peers{job="shoal", cluster="b", instance="b0", state="draining"}
+        values: 1x10
+    alert_rule_test:
+      - { eval_time: 3m, alertname: ShoalPeerDead, exp_alerts: [] }
+      - eval_time: 4m
+        alertname: ShoalPeerDead
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a }
+            exp_annotations:
+              summary: Members of cluster a cannot reach a peer
+              description: Find it with `shoal cluster status`, then restart or remove it.
+      - { eval_time: 8m, alertname: ShoalPeerDead, exp_alerts: [] }
+
+  - name: a0 has 9% of its file system free and a1 has 11%
+    interval: 1m
+    input_series:
+      - series: shoal_disk_free_bytes{job="shoal", cluster="a", instance="a0"}
+        values: 9x6 50x3
+      - series: shoal_disk_total_bytes{job="shoal", cluster="a", instance="a0"}
+        values: 100x10
+      - series: shoal_disk_free_bytes{job="shoal", cluster="a", instance="a1"}
+        values: 11x10
+      - series: shoal_disk_total_bytes{job="shoal", cluster="a", instance="a1"}
+        values: 100x10
+    alert_rule_test:
+      - { eval_time: 4m, alertname: ShoalDiskSpaceLow, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: ShoalDiskSpaceLow
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a, job: shoal, instance: a0 }
+            exp_annotations:
+              summary: The file system of peer a0 is over 90% full
+              description: Free space on it, delete objects or add a peer.
+      - { eval_time: 8m, alertname: ShoalDiskSpaceLow, exp_alerts: [] }
+
+  - name: a0 has used 91% of its capacity and a1 has used 89%
+    interval: 1m
+    input_series:
+      - series: shoal_store_used_bytes{job="shoal", cluster="a", instance="a0"}
+        values: 91x6 50x3
+      - series: shoal_store_capacity_bytes{job="shoal", cluster="a", instance="a0"}
+        values: 100x10
+      - series: shoal_store_used_bytes{job="shoal", cluster="a", instance="a1"}
+        values: 89x10
+      - series: shoal_store_capacity_bytes{job="shoal", cluster="a", instance="a1"}
+        values: 100x10
+    alert_rule_test:
+      - { eval_time: 4m, alertname: ShoalCapacityLow, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: ShoalCapacityLow
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a, job: shoal, instance: a0 }
+            exp_annotations:
+              summary: Peer a0 has used over 90% of its capacity
+              description: Raise its `capacity` setting, delete objects or add a peer.
+      - { eval_time: 8m, alertname: ShoalCapacityLow, exp_alerts: [] }
+
+  - name: repair stalls in cluster a across a change of coordinator, and finishes in cluster b
+    interval: 1m
+    input_series:
+      - series: shoal_repair_under_replicated_blocks{job="shoal", cluster="a", instance="a0"}
+        values: 40x7 0x14
+      - series: shoal_repair_under_replicated_blocks{job="shoal", cluster="a", instance="a1"}
+        values: 0x7 40x9 0x4
+      - series: shoal_repair_under_replicated_blocks{job="shoal", cluster="b", instance="b0"}
+        values: 100-10x10 0x10
+    alert_rule_test:
+      - { eval_time: 14m, alertname: ShoalUnderReplicated, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: ShoalUnderReplicated
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a }
+            exp_annotations:
+              summary: Cluster a has under-replicated blocks
+              description: Run `shoal doctor` to look for offline or full peers.
+      - { eval_time: 20m, alertname: ShoalUnderReplicated, exp_alerts: [] }
+
+  - name: a0 finds corruption, while a1 restarts with an old count
+    interval: 1m
+    input_series:
+      - series: shoal_store_corrupt_blocks_total{job="shoal", cluster="a", instance="a0"}
+        values: 0x4 2x70
+      - series: shoal_store_corrupt_blocks_total{job="shoal", cluster="a", instance="a1"}
+        values: 3x2 0x72
+    alert_rule_test:
+      - { eval_time: 4m, alertname: ShoalCorruptBlocks, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: ShoalCorruptBlocks
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a, job: shoal, instance: a0 }
+            exp_annotations:
+              summary: Peer a0 found corrupt blocks in the last hour
+              description: Shoal repairs them from intact replicas. Check the peer's disk.
+      - { eval_time: 70m, alertname: ShoalCorruptBlocks, exp_alerts: [] }

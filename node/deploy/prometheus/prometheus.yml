@@ -1,0 +1,23 @@
+# An example configuration. The alerts and the dashboard rely on the job name and the `cluster` label.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - alerts.yml
+
+scrape_configs:
+  - job_name: shoal
+    # If the peers serve HTTPS:
+    # scheme: https
+    # tls_config:
+    #   ca_file: /etc/prometheus/shoal-ca.pem
+    #
+    # If the peers run with `--private-metrics true`:
+    # authorization:
+    #   credentials_file: /etc/prometheus/shoal-token
+    static_configs:
+      # List the HTTP address of every peer, in one group per cluster.
+      - targets: ["127.0.0.1:4780"]
+        labels:
+          cluster: home
