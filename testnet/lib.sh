@@ -1,64 +1,152 @@
-# What the scripts beside this file share: finding or installing what a new machine lacks, and building.
-# Never run by itself.
+# Shared by the build, demo and test scripts: installs missing tools, selects a RocksDB and calls cargo.
+# Sourcing it changes to the repository's root.
+# shellcheck shell=bash
 
 set -euo pipefail
+caller_dir=$PWD
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+# Cargo reuses artefacts only between calls with the same profile, packages and settings.
+cargo_flags=(--config testnet/quick-build.toml --release --workspace --locked)
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
 
-need_toolchain() {
-    if ! command -v cargo >/dev/null; then
-        echo "A Rust toolchain is needed (1.95 or later). Install one with:" >&2
-        echo "    curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh" >&2
-        exit 1
-    fi
+have() { command -v "$1" >/dev/null; }
+
+fail() {
+    echo "$0: $*" >&2
+    exit 1
 }
 
-# RocksDB is compiled from source: it takes a C++ compiler, and libclang to read its headers.
-need_packages() { # what else the caller runs, each as PROGRAM:PACKAGE
-    local missing=() also
-    for also in "$@"; do
-        command -v "${also%:*}" >/dev/null || missing+=("${also#*:}")
+usage_error() {
+    echo "$0: $*; see --help" >&2
+    exit 2
+}
+
+# Resolves a path that the user gave relative to their own working directory.
+user_path() { (cd "$caller_dir" && realpath "$@"); }
+
+[ -z "${CARGO_TARGET_DIR:-}" ] || CARGO_TARGET_DIR=$(user_path -ms -- "$CARGO_TARGET_DIR")
+
+as_root() {
+    if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi
+}
+
+install_packages() { # PACKAGE...
+    [ $# -gt 0 ] || return 0
+    have apt-get || fail "install these packages and try again: $*"
+    say "Installing with apt-get: $*"
+    as_root apt-get update -qq
+    # Debian starts a package's service on installation unless policy-rc.d forbids it.
+    as_root bash -eu -s -- "$@" <<'END'
+policy=/usr/sbin/policy-rc.d
+if [ ! -e $policy ]; then
+    trap 'rm -f $policy' EXIT
+    printf '#!/bin/sh\nexit 101\n' >$policy
+    chmod +x $policy
+fi
+DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" </dev/null >/dev/null
+END
+}
+
+need_programs() { # PROGRAM:PACKAGE...
+    local missing=() pair
+    for pair in "$@"; do
+        have "${pair%:*}" || missing+=("${pair#*:}")
     done
-    command -v c++ >/dev/null || missing+=(g++)
-    command -v cmake >/dev/null || missing+=(cmake)
-    local libclang
-    # Not libclang-cpp, which machines with another part of LLVM have, and which reads no headers for us.
-    libclang=$(find /usr/lib /usr/lib64 /usr/local/lib ${LIBCLANG_PATH:+"$LIBCLANG_PATH"} \
-        \( -name 'libclang.so*' -o -name 'libclang-[0-9]*.so*' \) -print -quit 2>/dev/null || true)
-    [ -n "$libclang" ] || missing+=(libclang-dev clang)
-    [ ${#missing[@]} -eq 0 ] && return 0
-    say "Missing: ${missing[*]}"
-    local sudo=()
-    [ "$(id -u)" -eq 0 ] || sudo=(sudo)
-    if command -v apt-get >/dev/null; then
-        echo "installing with: ${sudo[*]} apt-get install -y ${missing[*]}"
-        "${sudo[@]}" apt-get update -qq
-        "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}" >/dev/null
-    else
-        echo "Install them with this system's package manager and start again." >&2
-        exit 1
-    fi
+    install_packages "${missing[@]}"
 }
 
-# The checker of the dependency policy is a program of its own, built once and kept beside what cargo builds; it has so
-# little to do that building it fast counts for more than its speed.
-need_deny() {
-    command -v cargo-deny >/dev/null && return 0
+need_prometheus() {
+    if have prometheus; then
+        need_programs promtool:promtool
+        return
+    fi
+    install_packages prometheus
+    # The tests start their own Prometheus. The packaged service would listen on every interface after a reboot, or
+    # at once if the machine's own policy-rc.d allows it.
+    as_root update-rc.d prometheus disable
+    as_root service prometheus stop >/dev/null
+}
+
+need_cargo() {
+    have cargo || fail "Rust 1.95 or later is required; install it from https://rustup.rs"
+}
+
+# Builds cargo-deny once, into the target directory. It runs so briefly that optimising it would not pay.
+need_cargo_deny() {
     local tools
     tools=$(target_dir)/tools
-    export PATH=$tools/bin:$PATH
-    command -v cargo-deny >/dev/null && return 0
-    say "Missing: cargo-deny"
-    echo "installing with: cargo install cargo-deny --locked --debug --root $tools"
+    PATH=$PATH:$tools/bin
+    have cargo-deny && return
+    say "Installing cargo-deny into $tools"
     CARGO_TARGET_DIR=$tools/target cargo install cargo-deny --version 0.20.2 --locked --debug --quiet --root "$tools"
     rm -rf "$tools/target"
 }
 
-# One profile and one feature set for everything, so that RocksDB is compiled once.
-build() {
-    say "Building (the first time takes 20 to 30 minutes on two cores, most of it RocksDB)"
-    cargo build --release --workspace --locked "$@"
+# bindgen needs libclang itself; libclang-cpp, which other LLVM tools install, does not count.
+have_libclang() {
+    [ -n "$(find /usr/lib /usr/lib64 /usr/local/lib ${LIBCLANG_PATH:+"$LIBCLANG_PATH"} \
+        \( -name 'libclang.so*' -o -name 'libclang-[0-9]*.so*' \) -print -quit 2>/dev/null)" ]
+}
+
+# Succeeds if a program links against the RocksDB in LIB_DIR and runs.
+rocksdb_works() { # LIB_DIR
+    local probe status=0
+    probe=$(mktemp -d)
+    c++ -x c++ - -o "$probe/probe" -L"$1" -Wl,-rpath,"$1" -lrocksdb <<'END' && "$probe/probe" || status=1
+extern "C" void *rocksdb_options_create();
+int main() { return rocksdb_options_create() == nullptr; }
+END
+    rm -rf "$probe"
+    return $status
+}
+
+install_rocksdb() { # PREFIX VERSION
+    local installer
+    for installer in micromamba mamba conda; do
+        have $installer || continue
+        say "Installing RocksDB $2 from conda-forge into $1"
+        $installer create -y -p "$1" --override-channels -c conda-forge "rocksdb=$2" >/dev/null && return
+        rm -rf "$1"
+    done
+    return 1
+}
+
+# Exports ROCKSDB_LIB_DIR if a prebuilt library works. Otherwise librocksdb-sys compiles its own copy.
+select_rocksdb() {
+    local version prefix compile=${ROCKSDB_COMPILE:-}
+    # These are the values that librocksdb-sys accepts.
+    if [[ ${compile,,} == @(1|true) ]]; then
+        unset ROCKSDB_LIB_DIR
+        return
+    fi
+    if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
+        ROCKSDB_LIB_DIR=$(user_path -ms -- "$ROCKSDB_LIB_DIR")
+        rocksdb_works "$ROCKSDB_LIB_DIR" || fail "cannot use the RocksDB in $ROCKSDB_LIB_DIR; correct or unset ROCKSDB_LIB_DIR"
+        return
+    fi
+    unset ROCKSDB_LIB_DIR
+    version=$(sed -n '/^name = "librocksdb-sys"$/ { n; s/^version = ".*+\(.*\)"$/\1/p }' Cargo.lock)
+    [ -n "$version" ] || fail "cannot find the RocksDB version in Cargo.lock"
+    prefix=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/rocksdb-$version
+    if { [ -e "$prefix/lib/librocksdb.so" ] || install_rocksdb "$prefix" "$version"; } && rocksdb_works "$prefix/lib"; then
+        export ROCKSDB_LIB_DIR=$prefix/lib
+        echo "Using a prebuilt RocksDB: ROCKSDB_LIB_DIR=$ROCKSDB_LIB_DIR"
+    else
+        echo "No usable prebuilt RocksDB, so it is compiled from source. A first build takes 20 to 30 minutes on two cores."
+    fi
+}
+
+prepare_build() {
+    need_cargo
+    need_programs c++:g++ cmake:cmake make:make
+    have_libclang || install_packages libclang-dev clang
+    select_rocksdb
+}
+
+run_cargo() { # SUBCOMMAND [ARGUMENT...]
+    cargo "$1" "${cargo_flags[@]}" "${@:2}"
 }
 
 target_dir() {

@@ -1,0 +1,46 @@
+name: Test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+    inputs:
+      full:
+        description: Run the long suites too
+        type: boolean
+        default: false
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    # The script installs Debian's packages. Ubuntu ships Chromium only as a snap.
+    container:
+      image: rust:1-bookworm
+      options: --init --shm-size=1g
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup component add clippy rustfmt
+      # With micromamba on PATH, the script links a prebuilt RocksDB.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - uses: Swatinem/rust-cache@v2
+        with:
+          cache-on-failure: true
+      - run: ./testnet/test ${{ inputs.full && '--full' || '' }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: browser-test-results
+          path: testnet/browser/test-results
+          if-no-files-found: ignore
