@@ -1,15 +1,12 @@
-//! Commands and flags of `testnet`. Never: does what a command says; the modules do.
+//! Commands and flags of `testnet`.
 #![expect(clippy::print_stdout, reason = "a command line prints what was asked for")]
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::Context;
 use clap::{Args as ClapArgs, Parser, Subcommand};
-use shoal_testnet::bench::{self, BenchArgs};
-use shoal_testnet::chaos;
-use shoal_testnet::harness::{Testnet, UpOptions, cables};
-use shoal_testnet::plot::{self, PlotArgs};
-use shoal_testnet::sim::{self, SimArgs};
+use shoal_testnet::harness::{Testnet, UpOptions};
 use tokio::runtime::Runtime;
 
 /// Run local Shoal clusters, simulations, fault tests and benchmarks.
@@ -40,30 +37,9 @@ enum Command {
     Status(Folder),
     /// Stop all daemons and remove the files that `up` created.
     Down(Folder),
-    /// Run the daemon code on a simulated clock, network and disk.
-    Sim(SimArgs),
-    /// Test real processes with faults and invalid input; exits with 1 on failure.
-    Chaos(Chaos),
-    /// Run benchmarks.
-    Bench(BenchArgs),
-    /// Measure and plot failover, cluster growth, repair and work stealing.
-    Plot(PlotArgs),
-}
-
-#[derive(Debug, ClapArgs)]
-struct Chaos {
-    /// Run only this scenario (repeatable).
-    #[arg(long, value_name = "NAME")]
-    only: Vec<String>,
-    /// Number of client operations in the linearizability checks.
-    #[arg(long, value_name = "N", env = "SHOAL_OPERATIONS", default_value_t = 3_000)]
-    operations: u64,
-    /// Run shard K of N: every N-th scenario, starting with the K-th.
-    #[arg(long, value_name = "K/N", default_value = "1/1")]
-    share: chaos::Share,
-    /// List the scenarios without running them.
-    #[arg(long)]
-    list: bool,
+    #[cfg(feature = "suites")]
+    #[command(flatten)]
+    Suite(crate::suites::Suite),
 }
 
 #[derive(Debug, ClapArgs)]
@@ -106,6 +82,9 @@ struct Up {
     /// Serve HTTPS with a throwaway CA, whose path is `ca_cert` in testnet.json.
     #[arg(long)]
     tls: bool,
+    /// Also start Prometheus from PATH, and Grafana if it is installed.
+    #[arg(long)]
+    observe: bool,
     /// Extra flags for every daemon, after `--`.
     #[arg(last = true)]
     flags: Vec<String>,
@@ -147,6 +126,12 @@ impl Args {
                 } else {
                     runtime.block_on(Testnet::up(&up.folder.dir, &options))?
                 };
+                if up.observe
+                    && let Err(error) = runtime.block_on(observe(&net))
+                {
+                    net.down().with_context(|| format!("cannot clean up after: {error:#}"))?;
+                    return Err(error);
+                }
                 runtime.block_on(status(&net));
             }
             Command::Kill(one) => Testnet::load(&one.folder.dir)?.kill(&one.node)?,
@@ -163,25 +148,10 @@ impl Args {
                 println!("{name}");
             }
             Command::Status(folder) => runtime.block_on(status(&Testnet::load(&folder.dir)?)),
-            Command::Sim(args) => {
-                if !sim::main(&args, &mut std::io::stdout().lock())? {
-                    return Ok(ExitCode::FAILURE);
-                }
-            }
-            Command::Bench(args) => {
-                if bench::needs_cables(&args) {
-                    cables::enter()?;
-                }
-                if !runtime.block_on(bench::main(&args, &mut std::io::stdout()))? {
-                    return Ok(ExitCode::FAILURE);
-                }
-            }
-            Command::Plot(args) => runtime.block_on(plot::main(&args, &mut std::io::stdout()))?,
             Command::Down(folder) => Testnet::load(&folder.dir)?.down()?,
-            Command::Chaos(asked) if asked.list => chaos::list(),
-            Command::Chaos(asked) => {
-                cables::enter()?;
-                if !runtime.block_on(chaos::run(&asked.only, asked.share, asked.operations))? {
+            #[cfg(feature = "suites")]
+            Command::Suite(suite) => {
+                if !suite.run(runtime)? {
                     return Ok(ExitCode::FAILURE);
                 }
             }
@@ -190,7 +160,18 @@ impl Args {
     }
 }
 
+async fn observe(net: &Testnet) -> anyhow::Result<()> {
+    let prometheus_url = net.start_prometheus().await?;
+    if net.start_grafana(&prometheus_url).await?.is_none() {
+        println!("Grafana is not installed, so only Prometheus was started");
+    }
+    Ok(())
+}
+
 async fn status(net: &Testnet) {
+    for (service, url) in net.monitoring_urls() {
+        println!("{service}: {url}");
+    }
     if let Some(path) = net.ca_cert() {
         println!("CA certificate: {}", path.display());
     }

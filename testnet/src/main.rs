@@ -1,6 +1,8 @@
-//! The program `testnet`: the command line of everything that doubts Shoal.
+//! The `testnet` command.
 
 mod args;
+#[cfg(feature = "suites")]
+mod suites;
 
 use std::process::ExitCode;
 

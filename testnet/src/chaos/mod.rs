@@ -28,6 +28,7 @@ mod letters;
 mod liars;
 mod locks;
 mod members;
+mod monitoring;
 mod outsider;
 mod paused;
 mod privacy;

@@ -222,6 +222,11 @@ const SCENARIOS: &[Scenario] = &[
         shows: "a directory tree survives a round trip with a peer killed, and large uploads resume",
         run: |ctx| folders::run(ctx).boxed_local(),
     },
+    Scenario {
+        name: "monitoring",
+        shows: "every dashboard query returns data from a real Prometheus, and failures raise alerts",
+        run: |ctx| super::monitoring::run(ctx).boxed_local(),
+    },
 ];
 
 /// One of several runs at a time, which together run all scenarios.

@@ -72,7 +72,12 @@ pub(super) fn start(node: &NodeState, flags: &[String]) -> anyhow::Result<u32> {
 
 /// Says whether a node's process is running (stopped counts, a zombie does not).
 pub(super) fn is_running(node: &NodeState) -> bool {
-    let proc = Path::new("/proc").join(node.pid.to_string());
+    runs_with_argument(node.pid, &node.data_dir)
+}
+
+/// Returns whether process `pid` is running and has `path` among its arguments.
+pub(super) fn runs_with_argument(pid: u32, path: &Path) -> bool {
+    let proc = Path::new("/proc").join(pid.to_string());
     let Ok(stat) = std::fs::read_to_string(proc.join("stat")) else { return false };
     // The state follows the command's name, which is in parentheses and may hold anything.
     let state = stat.rsplit(')').next().and_then(|rest| rest.trim_start().chars().next());
@@ -87,8 +92,8 @@ pub(super) fn is_running(node: &NodeState) -> bool {
     if arguments.is_empty() {
         return true;
     }
-    let data_dir = node.data_dir.to_string_lossy();
-    arguments.split(|byte| *byte == 0).any(|argument| argument == data_dir.as_bytes())
+    let path = path.to_string_lossy();
+    arguments.split(|byte| *byte == 0).any(|argument| argument == path.as_bytes())
 }
 
 /// Sends a signal to a node's process, if it runs.

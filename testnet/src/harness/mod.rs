@@ -8,6 +8,7 @@ mod connections;
 mod daemon;
 mod line;
 mod net;
+mod observe;
 mod ports;
 mod state;
 mod tls;

@@ -15,7 +15,7 @@ use super::connections::{self, Connection};
 use super::daemon;
 use super::ports::Ports;
 use super::state::{NodeState, State};
-use super::{tls, tokens};
+use super::{observe, tls, tokens};
 
 /// How many nodes of one network there may be: as many as one machine can run.
 const NODES_MAX: usize = 200;
@@ -108,6 +108,28 @@ impl Testnet {
     #[must_use]
     pub fn ca_cert(&self) -> Option<PathBuf> {
         tls::ca_cert(&self.dir)
+    }
+
+    /// Starts the `prometheus` on `PATH` and returns its URL. It scrapes every node, including those added later.
+    ///
+    /// # Errors
+    /// Prometheus is not installed or does not start.
+    pub async fn start_prometheus(&self) -> anyhow::Result<String> {
+        observe::start_prometheus(&self.dir, &self.state, &self.client).await
+    }
+
+    /// Starts Grafana with Shoal's dashboard and returns its URL, or `None` if Grafana is not installed.
+    ///
+    /// # Errors
+    /// Grafana does not start.
+    pub async fn start_grafana(&self, prometheus_url: &str) -> anyhow::Result<Option<String>> {
+        observe::start_grafana(&self.dir, prometheus_url, &self.client).await
+    }
+
+    /// Returns the names and URLs of the running monitoring services.
+    #[must_use]
+    pub fn monitoring_urls(&self) -> Vec<(&'static str, String)> {
+        observe::urls(&self.dir)
     }
 
     async fn complete(self) -> anyhow::Result<Self> {
@@ -456,6 +478,7 @@ impl Testnet {
         }
         self.launch(&name).await?;
         self.state.save(&self.dir)?;
+        observe::update_targets(&self.dir, &self.state)?;
         Ok(name)
     }
 
@@ -503,6 +526,7 @@ impl Testnet {
     fn stop_all(&self) -> anyhow::Result<()> {
         // All at once first: each takes its time to end.
         self.nodes().try_for_each(daemon::ask_to_end)?;
-        self.nodes().try_for_each(daemon::stop)
+        let observers = observe::stop(&self.dir);
+        self.nodes().try_for_each(daemon::stop).and(observers)
     }
 }
