@@ -5,6 +5,7 @@
 //! Never: IO, clocks, entropy, threads, async. The crate's manifest is the proof.
 
 pub mod api;
+pub mod backup;
 pub mod byte_count;
 pub mod catalog;
 pub mod cid;
