@@ -6,7 +6,10 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use etcetera::BaseStrategy;
 use node::config::{self, Config, Layer, SETTINGS, Source};
+use protocol::invite::Ticket;
 use toml::Value;
+
+use crate::daemon::recover;
 
 const ABOUT: &str = "Run a Shoal storage peer.
 
@@ -19,6 +22,12 @@ or the environment (SHOAL_DATA_DIR). Flags override the environment, which overr
 
 To add a peer, run `shoal cluster invite` to get a ticket, then on the new machine:
   shoald --join TICKET --zone rack2 --capacity 500GB";
+
+const RECOVER_HELP: &str =
+    "Without --yes, this describes what would be lost and changes nothing. Recover only one peer. \
+The other survivors then start with --rejoin TICKET and keep their blocks.
+
+If the voters are only offline, start them instead. To read data meanwhile, use --stale-reads true.";
 
 /// The parsed command line.
 #[derive(Debug)]
@@ -36,6 +45,14 @@ fn command() -> Command {
         .long("moved")
         .action(ArgAction::SetTrue)
         .help("Confirm that a moved or restored data directory is the only copy and is up to date");
+    let rejoin = Arg::new("rejoin")
+        .long("rejoin")
+        .value_name("TICKET")
+        .help("Set this peer's metadata aside and join again, keeping its blocks. Use this after a recovery, or if the metadata is corrupt");
+    let reset = Arg::new("reset-admin-token")
+        .long("reset-admin-token")
+        .action(ArgAction::SetTrue)
+        .help("Write a new admin token to the file admin-token, and revoke the previous one");
     let settings = SETTINGS.iter().map(|setting| {
         Arg::new(setting.name)
             .long(setting.name)
@@ -49,13 +66,26 @@ fn command() -> Command {
     });
     let print = Command::new("config")
         .about("Validate the settings and print them as a commented configuration file");
+    let from = Arg::new("from")
+        .long("from")
+        .value_name("FILE")
+        .value_parser(value_parser!(PathBuf))
+        .help("Restore the metadata from a backup or snapshot instead of using this peer's");
+    let yes = Arg::new("yes")
+        .long("yes")
+        .action(ArgAction::SetTrue)
+        .help("Perform the recovery instead of describing it");
+    let recover = Command::new("recover")
+        .about("Turn a stopped peer into a working cluster after the quorum is lost for good")
+        .after_help(RECOVER_HELP)
+        .args([from, yes]);
     Command::new("shoald")
         .version(env!("CARGO_PKG_VERSION"))
         .about(ABOUT)
         .after_help(AFTER_HELP)
-        .args([file, moved])
+        .args([file, moved, rejoin, reset])
         .args(settings)
-        .subcommand(print)
+        .subcommands([print, recover])
 }
 
 /// Rewrites `--cache -5MB` as `--cache=-5MB`, so that the error names the setting instead of an
@@ -87,6 +117,13 @@ impl Args {
         self.0.subcommand_name() == Some("config")
     }
 
+    /// The arguments of `shoald recover`, if that is the command.
+    pub(super) fn recovery(&self) -> Option<recover::Request> {
+        let matches = self.0.subcommand_matches("recover")?;
+        let from = matches.get_one("from").cloned();
+        Some(recover::Request { from, is_confirmed: matches.get_flag("yes") })
+    }
+
     /// The path of the configuration file.
     pub(super) fn file(&self) -> Option<&PathBuf> {
         self.0.get_one("config")
@@ -107,6 +144,17 @@ impl Args {
         let home = etcetera::choose_base_strategy().ok().map(|dirs| dirs.data_dir().join("shoal"));
         let mut config = Config::read(layers, &host, home)?;
         config.settings.moved = self.0.get_flag("moved");
+        config.reset_admin_token = self.0.get_flag("reset-admin-token");
+        if let Some(ticket) = self.0.get_one::<String>("rejoin") {
+            let ticket =
+                Ticket::from_text(ticket).map_err(|error| vec![format!("--rejoin: {error}")])?;
+            (config.rejoin, config.settings.join) = (true, Some(ticket));
+        }
+        if self.recovery().is_some() && (config.rejoin || config.reset_admin_token) {
+            let detail =
+                "--rejoin and --reset-admin-token apply when starting a peer, not to `recover`";
+            return Err(vec![detail.to_owned()]);
+        }
         Ok(config)
     }
 

@@ -150,23 +150,23 @@ impl DataDir {
         }
     }
 
-    /// Writes a file whole and durably, or not at all.
     fn write_new(&self, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
-        let (path, beside) = (self.path.join(name), self.path.join(format!("{name}.new")));
-        let write = || -> std::io::Result<()> {
-            let mut file = OpenOptions::new()
-                .create(true)
-                .truncate(true)
-                .write(true)
-                .mode(0o600)
-                .open(&beside)?;
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            fs::rename(&beside, &path)?;
-            File::open(&self.path)?.sync_all()
-        };
-        write().with_context(|| format!("cannot write {}", path.display()))
+        write_atomically(&self.path, name, bytes)
     }
+}
+
+/// Replaces a private file in `dir` atomically and durably.
+pub(super) fn write_atomically(dir: &Path, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
+    let (path, beside) = (dir.join(name), dir.join(format!("{name}.new")));
+    let write = || -> std::io::Result<()> {
+        let mut file =
+            OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&beside)?;
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        fs::rename(&beside, &path)?;
+        File::open(dir)?.sync_all()
+    };
+    write().with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Warns if a file that holds a secret grants any of the `forbidden` permissions.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::catalog::{ClusterKey, ClusterSeed};
-use protocol::invite::{JoinRequest, Ticket};
+use protocol::invite::{JoinOptions, JoinRequest, Ticket};
 use protocol::metadata::{Actor, Command, DisplayName, Member, MemberState, Op, RequestId, query};
 use protocol::topology::{ReplicaCount, Zone};
 use protocol::{Fault, Kind, PeerId};
@@ -51,6 +51,7 @@ pub(crate) struct Newcomer {
     pub(crate) name: DisplayName,
     pub(crate) zone: Zone,
     pub(crate) capacity_bytes: u64,
+    pub(crate) rejoin: bool,
 }
 
 /// Says whether this disk belongs to a cluster that it did not found just now.
@@ -90,7 +91,7 @@ pub(crate) async fn home<E: Env>(env: &E, entry: &Entry) -> Result<Home, Fault> 
                 Kind::Conflict,
                 format!(
                     "this data directory has not finished joining cluster {}; restart with the ticket \
-             (--join TICKET), or use an empty directory",
+             (--join or --rejoin), or use an empty directory",
                     home.cluster
                 ),
             ))
@@ -99,8 +100,8 @@ pub(crate) async fn home<E: Env>(env: &E, entry: &Entry) -> Result<Home, Fault> 
         (None, Entry::Found(_)) if was_member(env).await? => Err(Fault::new(
             Kind::Conflict,
             "this data directory has blocks or peer records, but its metadata/ is lost; \
-             remove this peer from its cluster and rejoin with an empty directory (--join \
-             TICKET), or create a new cluster in an empty directory",
+             start with --rejoin TICKET if the cluster still runs, or restore a backup with \
+             `shoald recover --from FILE`",
         )),
         (None, Entry::Found(_)) => {
             let mut seed = [0; 32];
@@ -143,7 +144,7 @@ pub(crate) async fn enter<E: Env>(
     entry: &Entry,
     newcomer: Newcomer,
 ) -> Result<Home, Fault> {
-    let Newcomer { peer, name, zone, capacity_bytes } = newcomer;
+    let Newcomer { peer, name, zone, capacity_bytes, rejoin } = newcomer;
     // It says where it listens once it knows.
     let addresses = Vec::new();
     let raft_id = meta.raft_id().0;
@@ -174,6 +175,9 @@ pub(crate) async fn enter<E: Env>(
                 let op = Op::SetCatalogKey { seed: ClusterSeed(seed) };
                 meta.propose(op, Actor::System, KEY_PATIENCE).await?;
             }
+            if let Some(op) = meta.plan_upgrade().await? {
+                meta.propose(op, Actor::System, KEY_PATIENCE).await?;
+            }
             let home = Home { cluster: home.cluster, stage: Stage::Member(Vec::new()) };
             home.save_with(env, Home::without_seed()).await?;
             Ok(home)
@@ -188,7 +192,8 @@ pub(crate) async fn enter<E: Env>(
                 capacity_bytes,
                 addresses,
             };
-            let welcome = request_join(env, ticket, &request).await?;
+            let options = JoinOptions { level: meta.supported_level(), rejoin };
+            let welcome = request_join(env, ticket, &request, options).await?;
             let home = Home::joined(home.cluster, &welcome);
             home.save(env).await?;
             info!(cluster = %welcome.cluster_name, "joined");

@@ -4,7 +4,7 @@
 //! the same cluster id and the same Raft id. Never: what the cluster decides; that is the metadata.
 
 use bytes::Bytes;
-use protocol::format::{FormatError, decode, encode};
+use protocol::format::{FORMAT_VERSION, FormatError, decode, encode};
 use protocol::invite::Welcome;
 use protocol::limits::GUEST_ANSWER_BYTES_MAX;
 use protocol::{ClusterId, Fault, Kind, PeerId};
@@ -17,6 +17,10 @@ const KEY: &[u8] = b"home";
 
 /// Where the secret of a cluster lies while it is being founded.
 const SEED: &[u8] = b"seed";
+
+/// The record's version at feature level 2 and above. Its body is unchanged. Version 0.1 ignores the
+/// `format` file but reads this record before anything else, and so refuses the directory.
+const LOCKED_VERSION: u8 = 2;
 
 /// What errors call it.
 const WHAT: &str = "the cluster membership record";
@@ -52,6 +56,10 @@ impl Home {
         let found =
             env.disk().get(Map::RaftState, Bytes::from_static(KEY)).await.map_err(failed)?;
         let Some(bytes) = found else { return Ok(None) };
+        let bytes = match bytes.split_first() {
+            Some((&LOCKED_VERSION, body)) => [&[FORMAT_VERSION][..], body].concat().into(),
+            Some(_) | None => bytes,
+        };
         let (cluster, stage) = decode(WHAT, &bytes, BYTES_MAX).map_err(unfit)?;
         Ok(Some(Self { cluster: ClusterId::from_bytes(cluster), stage }))
     }
@@ -73,6 +81,13 @@ impl Home {
         let bytes = encode(WHAT, &record, BYTES_MAX).map_err(unfit)?;
         batch.put(Map::RaftState, KEY, bytes);
         env.disk().write(batch, Durability::Synced).await.map_err(failed)
+    }
+
+    /// Adds the record of a cluster's only member after a disaster recovery.
+    pub(crate) fn put_recovered(cluster: ClusterId, batch: &mut Batch) -> Result<(), Fault> {
+        let record = (cluster.as_bytes(), Stage::Member(Vec::new()));
+        batch.put(Map::RaftState, KEY, locked(&encode(WHAT, &record, BYTES_MAX).map_err(unfit)?));
+        Ok(())
     }
 
     /// Returns the change that keeps the secret of a cluster that is being founded, until the cluster does.
@@ -115,6 +130,24 @@ impl Home {
                 .collect(),
         }
     }
+}
+
+/// Makes a member's data directory unreadable to version 0.1, which would not enforce permissions.
+///
+/// # Errors
+/// The disk fails.
+pub async fn lock_out_released_build<E: Env>(env: &E) -> Result<(), Fault> {
+    let found = env.disk().get(Map::RaftState, Bytes::from_static(KEY)).await.map_err(failed)?;
+    let Some(record) = found.filter(|record| record.first() == Some(&FORMAT_VERSION)) else {
+        return Ok(());
+    };
+    let mut batch = Batch::default();
+    batch.put(Map::RaftState, KEY, locked(&record));
+    env.disk().write(batch, Durability::Synced).await.map_err(failed)
+}
+
+fn locked(record: &[u8]) -> Bytes {
+    [&[LOCKED_VERSION][..], &record[1..]].concat().into()
 }
 
 fn unfit(error: FormatError) -> Fault {

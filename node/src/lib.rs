@@ -33,6 +33,7 @@ pub mod work;
 
 pub use compat::flows::{self, Planted};
 pub use entry::{Entry, Founding, is_settled};
-pub use node::{CatalogQuota, Federation, MetaProbe, Node, NodeSettings};
+pub use home::lock_out_released_build;
+pub use node::{CatalogQuota, Federation, MetaProbe, Node, NodeSettings, StartOptions};
 pub use objects::{Root, UploadOptions, Uploaded};
 pub use repair::{HealSettings, WorkSettings};

@@ -5,6 +5,7 @@
 #![expect(clippy::disallowed_methods, reason = "the process stands outside the seam")]
 
 mod args;
+mod daemon;
 mod data_dir;
 mod file_budget;
 mod run;
@@ -62,7 +63,10 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let outcome = runtime.block_on(run::run(config));
+    let outcome = match args.recovery() {
+        Some(request) => runtime.block_on(daemon::recover::run(&config.settings, &request)),
+        None => runtime.block_on(run::run(config)),
+    };
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

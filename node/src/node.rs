@@ -17,7 +17,7 @@ use protocol::api;
 use protocol::dag::ByteRange;
 use protocol::invite::Ticket;
 use protocol::limits::TICKET_ADDRESSES_MAX;
-use protocol::metadata::{Actor, Op, Outcome, RequestId, Written};
+use protocol::metadata::{Actor, Op, Outcome, RequestId, Written, query};
 use protocol::repair::RepairStatus;
 use protocol::search::Query;
 use protocol::work::Collect;
@@ -27,7 +27,7 @@ use crate::cluster::ClusterContext;
 use crate::env::Env;
 use crate::federation::{self, Catalogs};
 use crate::index::{Document, Page};
-use crate::meta::Meta;
+use crate::meta::{Freshness, Meta};
 use crate::objects::{
     self, Change, Description, Download, EditAt, ObjectContext, Root, UploadOptions, Uploaded,
 };
@@ -37,7 +37,7 @@ use crate::search::{Scope, Search, Searched};
 use crate::store::Usage;
 use crate::work::LetterWish;
 
-pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings};
+pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings, StartOptions};
 pub(crate) use subsystems::Subsystems;
 
 /// A running peer. Clones are handles to the same one.
@@ -166,6 +166,10 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// [`Kind::Busy`] when the queue is full; [`Kind::Unavailable`] when the peer shuts down.
     pub async fn collect(&self) -> Result<(), Fault> {
+        if self.meta().read(Freshness::Local, query::gc_paused).await? {
+            let detail = "garbage collection is paused; resume it with `shoal gc --resume`";
+            return Err(Fault::new(Kind::Conflict, detail));
+        }
         let there: Vec<PeerId> = {
             let view = self.objects().peers.view();
             view.peers().keys().copied().filter(|peer| view.is_there(*peer)).collect()

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use node::api::http::{self, Api, ServerCertificate};
-use node::config::Config;
+use node::api::http::{self, Api, RouterOptions, ServerCertificate};
+use node::config::{Config, Settings};
 use node::disk::RealDisk;
 use node::env::Disk;
 use node::env::real::RealEnv;
@@ -17,7 +17,7 @@ use node::peers::Placements;
 use node::store::StoreSettings;
 use node::{
     CatalogQuota, Entry, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings,
-    Planted, WorkSettings, access, is_settled,
+    Planted, StartOptions, WorkSettings, access, is_settled,
 };
 use prometheus_client::registry::Registry;
 use protocol::metadata::DisplayName;
@@ -30,6 +30,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::daemon::{admin_token, format, rejoin, snapshots};
 use crate::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
 use crate::file_budget::FileBudget;
 
@@ -47,7 +48,11 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 /// # Errors
 /// Whatever keeps the daemon from starting, and a failed disk or a defect that ends it.
 pub(super) async fn run(config: Config) -> anyhow::Result<()> {
-    let Config { settings, tls, print_admin_token, sources, .. } = config;
+    let Config { settings, tls, print_admin_token, sources, .. } = config.clone();
+    format::check(&settings.data_dir)?;
+    if let Some(ticket) = &settings.join {
+        format::check_cluster(&settings.data_dir, "ticket", ticket.cluster)?;
+    }
     let FileBudget { http: mut server_options, peer_connections, table_files } =
         FileBudget::acquire();
     if let Some(files) = &tls {
@@ -64,19 +69,13 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         .with_context(|| format!("cannot listen for HTTP on {} (set by --http)", settings.http))?;
     // Where any port would do, the one that was taken.
     let http = listener.local_addr().context("the HTTP listener has no address")?;
+    let set_aside = match &settings.join {
+        Some(ticket) if config.rejoin => rejoin::prepare(data_dir.path(), ticket)?,
+        Some(_) | None => None,
+    };
     let disk = RealDisk::open_with_file_limit(data_dir.path(), table_files)
         .with_context(|| format!("cannot open the data directory {}", data_dir.path().display()))?;
-    let capacity_bytes = match settings.capacity_bytes {
-        Some(bytes) => bytes,
-        None => {
-            disk.space()
-                .await
-                .context("cannot read the size of the file system; set --capacity")?
-                .total_bytes
-                / 10
-                * 9
-        }
-    };
+    let capacity_bytes = capacity_of(&settings, &disk).await?;
     let net = RealNet::start(&NetSettings {
         key,
         listen: settings.listen.clone(),
@@ -121,7 +120,9 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         }),
         false => None,
     };
-    let node = Node::start(
+    let mut start_options = StartOptions::default();
+    start_options.rejoin = config.rejoin;
+    let started = Node::start_with(
         env,
         NodeSettings {
             entry,
@@ -142,8 +143,22 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
             planted: Planted::default(),
             meta: MetaProbe::default(),
         },
-    )
-    .await?;
+        start_options,
+    );
+    let node = match (started.await, set_aside) {
+        (Err(fault), Some(set_aside)) if fault.kind == Kind::Denied => {
+            disk.close().await;
+            set_aside.undo()?;
+            bail!("{fault}. The previous metadata is back in place");
+        }
+        (started, _) => started?,
+    };
+    format::update(&node, data_dir.path()).await?;
+    tokio::spawn(format::follow(node.clone(), settings.data_dir.clone()));
+    tokio::spawn(snapshots::run(node.clone(), settings.data_dir.clone(), config.snapshot_interval));
+    if config.reset_admin_token {
+        admin_token::reset(&node, data_dir.path()).await;
+    }
 
     let mut registry = Registry::with_prefix("shoal");
     node.register_metrics(&mut registry);
@@ -156,7 +171,10 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         private_metrics: settings.private_metrics,
     });
     let stop = CancellationToken::new();
-    let router = http::router_with_guest_rate(Arc::clone(&api), settings.guest_rate);
+    let mut router_options = RouterOptions::default();
+    router_options.guest_rate = settings.guest_rate;
+    router_options.stale_reads = config.stale_reads;
+    let router = http::router_with(Arc::clone(&api), router_options);
     let server = tokio::spawn(http::serve_with(listener, router, server_options, stop.clone()));
     info!(
         cluster = %node.cluster(),
@@ -204,6 +222,16 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     outcome
 }
 
+/// Returns the configured capacity, or 90% of the file system.
+pub(super) async fn capacity_of(settings: &Settings, disk: &RealDisk) -> anyhow::Result<u64> {
+    if let Some(bytes) = settings.capacity_bytes {
+        return Ok(bytes);
+    }
+    let space = disk.space().await;
+    Ok(space.context("cannot read the size of the file system; set --capacity")?.total_bytes / 10
+        * 9)
+}
+
 /// Returns at the first signal, or with the reason why this daemon cannot go on. After a signal, the next
 /// one ends the process at once.
 async fn until_the_end(node: &Node<RealEnv>, failed: &CancellationToken) -> anyhow::Result<()> {
@@ -233,7 +261,7 @@ async fn until_the_end(node: &Node<RealEnv>, failed: &CancellationToken) -> anyh
 /// Returns what the owner is told of why the peer cannot go on.
 fn told(reason: &Fault) -> String {
     let Fault { kind, detail, .. } = reason;
-    if *kind == Kind::Conflict {
+    if *kind == Kind::Conflict || detail.contains("is newer than this build") {
         return detail.clone();
     }
     if detail.contains("Too many open files") {

@@ -13,6 +13,7 @@ use crate::limits::{
     ADDRESS_BYTES_MAX, CLUSTER_PEERS_MAX, GUEST_ANSWER_BYTES_MAX, GUEST_QUESTION_BYTES_MAX,
     NAME_BYTES_MAX, PEER_ADDRESSES_MAX, TICKET_ADDRESSES_MAX,
 };
+use crate::metadata::FeatureLevel;
 use crate::topology::Zone;
 use crate::wire::is_address;
 use crate::{Cid, ClusterId, Codec, PeerId, WallTime};
@@ -174,7 +175,39 @@ enum AnswerBytes {
     Refused { kind: u32, detail: String },
 }
 
+/// What a joining peer says about itself beyond the fields that version 0.1 knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinOptions {
+    /// The highest feature level that it supports.
+    pub level: FeatureLevel,
+    /// Whether it has discarded its metadata and replaces the member with the same key.
+    pub rejoin: bool,
+}
+
+/// The first byte of a join request with [`JoinOptions`].
+const JOIN_VERSION_2: u8 = 2;
+
 impl JoinRequest {
+    /// Returns the request in version 2: the options, then the bytes of [`Self::encode`].
+    #[must_use]
+    pub fn encode_with(&self, options: JoinOptions) -> Bytes {
+        [&[JOIN_VERSION_2][..], &bytes_of(&options)[1..], &self.encode()[..]].concat().into()
+    }
+
+    /// Decodes a request of either version.
+    ///
+    /// # Errors
+    /// As [`Self::decode`].
+    pub fn decode_with_options(bytes: &[u8]) -> Result<(Self, JoinOptions), Fault> {
+        let (options, request) = match bytes.split_first() {
+            Some((&JOIN_VERSION_2, rest)) => postcard::take_from_bytes(rest).map_err(|error| {
+                Fault::new(Kind::Invalid, format!("cannot decode the join request: {error}"))
+            })?,
+            Some(_) | None => (JoinOptions { level: FeatureLevel::RELEASED, rejoin: false }, bytes),
+        };
+        Ok((Self::decode(request)?, options))
+    }
+
     /// Returns the question's bytes.
     #[must_use]
     pub fn encode(&self) -> Bytes {
@@ -326,6 +359,12 @@ mod tests {
             addresses: vec!["/ip4/192.0.2.2/tcp/4779".to_owned()],
         };
         assert_eq!(JoinRequest::decode(&request.encode()), Ok(request.clone()));
+        let options = super::JoinOptions { level: super::FeatureLevel(2), rejoin: true };
+        let extended = request.encode_with(options);
+        assert_eq!(extended, [&[2, 2, 1][..], &request.encode()[..]].concat());
+        assert_eq!(JoinRequest::decode_with_options(&extended), Ok((request.clone(), options)));
+        let (_, released) = JoinRequest::decode_with_options(&request.encode()).unwrap();
+        assert_eq!((released.level.0, released.rejoin), (1, false));
         let welcome = Welcome {
             cluster_name: "home".to_owned(),
             peers: vec![(

@@ -257,6 +257,34 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         change: PeerChange,
     },
+    /// Show or change the replication factor and the grace period
+    #[command(after_help = "Example: shoal cluster config --replicas 3 --grace 7d\n\n\
+                      Existing data gains or loses replicas in the background; watch `shoal repair status`.")]
+    Config {
+        /// Replication factor, from 1 to 8
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=8))]
+        replicas: Option<u8>,
+        /// How long data deleted from now on can be restored; at most 30d
+        #[arg(long, value_name = "TIME", value_parser = duration)]
+        grace: Option<Duration>,
+    },
+    /// Enable new features once every peer runs the current version
+    #[command(after_help = "Example: shoal cluster upgrade\n\n\
+                      This raises the cluster's feature level. Every member must be online. Afterwards, no peer can \
+                      return to an older version.")]
+    Upgrade,
+    /// Save a snapshot of the cluster's metadata to a file
+    #[command(after_help = "Example: shoal cluster backup metadata.backup\n\n\
+                      The file holds names, versions, users and secrets, but no content. Restore it with \
+                      `shoald recover --from FILE`.")]
+    Backup {
+        /// File to write
+        #[arg(value_name = "FILE")]
+        file: std::path::PathBuf,
+        /// Replace an existing file
+        #[arg(long)]
+        force: bool,
+    },
 }
 
 #[derive(Debug, Args)]

@@ -281,7 +281,14 @@ pub(crate) enum Command {
     #[command(after_help = "Example: shoal gc\n\n\
                       Peers also collect garbage automatically. Deleted objects remain restorable until the \
                       grace period ends.")]
-    Gc,
+    Gc {
+        /// Stop freeing blocks on all peers until --resume
+        #[arg(long, conflicts_with = "resume")]
+        pause: bool,
+        /// Resume collection, which is paused after a disaster recovery
+        #[arg(long)]
+        resume: bool,
+    },
     /// Show a peer's job queue, and retry or discard failed jobs
     #[command(after_help = "Example: shoal queue --json\n\n\
                       Each peer has its own queue. Select the peer with --endpoint.")]

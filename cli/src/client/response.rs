@@ -48,6 +48,14 @@ pub(crate) async fn accepted(
     doing: &str,
     response: Response,
 ) -> Result<Response, Refusal> {
+    if response.headers().contains_key(protocol::api::STALE_HEADER) {
+        static WARNED: std::sync::Once = std::sync::Once::new();
+        WARNED.call_once(|| {
+            crate::output::warning(&format!(
+                "warning: {peer} has no quorum and served a stale read; recent changes may be missing"
+            ));
+        });
+    }
     let status = response.status();
     if status.is_success() {
         return Ok(response);

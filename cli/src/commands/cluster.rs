@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use protocol::api::{Cluster, CreateInvite, Invited, Invites, Peer, SetPeer};
+use protocol::api::{Cluster, CreateInvite, Invited, Invites, Peer, SetClusterSettings, SetPeer};
 use protocol::{Fault, Kind};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
@@ -19,6 +19,7 @@ use crate::args::{ClusterCommand, Invite, PeerChange};
 use crate::client::endpoint::{ANSWER_TIMEOUT, Endpoints};
 use crate::client::request::Question;
 use crate::client::status;
+use crate::commands::{backup, settings};
 use crate::failure::Failure;
 use crate::output::{self, Progress};
 
@@ -43,7 +44,7 @@ pub(crate) async fn run(
         ClusterCommand::Status => {
             let cluster = read(endpoints).await?;
             if json {
-                return output::json(&cluster);
+                return output::json(&settings::with_versions(endpoints, &cluster).await);
             }
             output::line(&output::plain(&summary(&cluster)))?;
             table(cluster.peers)
@@ -85,6 +86,12 @@ pub(crate) async fn run(
             output::line(&output::plain(&format!("removed {}  {}", peer.peer_id, peer.name)))
         }
         ClusterCommand::Set { peer, change } => set(endpoints, peer, change, json).await,
+        ClusterCommand::Config { replicas, grace } => {
+            let change = SetClusterSettings { replicas: *replicas, grace_ms: grace.map(millis) };
+            settings::config(endpoints, &change, json).await
+        }
+        ClusterCommand::Upgrade => settings::upgrade(endpoints, json).await,
+        ClusterCommand::Backup { file, force } => backup::run(endpoints, file, *force, json).await,
     }
 }
 

@@ -1,6 +1,7 @@
 //! One module per command, and the dispatch to them.
 
 pub(crate) mod access;
+pub(crate) mod backup;
 pub(crate) mod bucket;
 pub(crate) mod catalog;
 pub(crate) mod cluster;
@@ -18,6 +19,7 @@ pub(crate) mod queue;
 pub(crate) mod remove;
 pub(crate) mod repair;
 pub(crate) mod search;
+pub(crate) mod settings;
 pub(crate) mod stat;
 pub(crate) mod sync;
 pub(crate) mod top;
@@ -79,7 +81,8 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Doctor { strict } => doctor::run(endpoints, *strict, json).await,
         Command::Repair(what) => repair::run(endpoints, what, json).await,
         Command::Scrub(what) => repair::scrub(endpoints, what, json).await,
-        Command::Gc => repair::collect(endpoints, json).await,
+        Command::Gc { pause: false, resume: false } => repair::collect(endpoints, json).await,
+        Command::Gc { pause, .. } => settings::pause_gc(endpoints, *pause, json).await,
         Command::Queue { what } => queue::run(endpoints, what.as_ref(), json).await,
     }
 }

@@ -8,31 +8,47 @@ use crate::failure::Failure;
 
 /// Prints the health sentence and a table of peers, within 100 columns.
 pub(crate) fn print(status: &Status) -> Result<(), Failure> {
-    let cluster = format!("Cluster {} ({})", status.cluster_name, status.cluster_id);
+    let mut cluster = format!("Cluster {} ({})", status.cluster_name, status.cluster_id);
+    if status.feature_level > 0 {
+        cluster += &format!(", feature level {}", status.feature_level);
+    }
+    if status.gc_paused {
+        cluster += ". Garbage collection is paused; resume it with `shoal gc --resume`.";
+    }
     for paragraph in [&status.health.summary, &cluster] {
         super::line(&(wrap(paragraph, prose_width()).join("\n") + "\n"))?;
     }
     let rows = status.peers.iter().map(|member| {
         let peer = &member.peer;
         [
-            elide(name(peer), 20),
+            elide(name(peer), 18),
             // A prefix, so that commands accept it as PEER.
             peer.peer_id.chars().take(14).collect(),
             state(member).to_owned(),
             role(status, peer).to_owned(),
-            elide(zone(peer), 14),
+            elide(zone(peer), 10),
+            elide(version(member), 7),
             byte_count::format(peer.used),
             byte_count::format(peer.capacity),
         ]
     });
     super::table(
-        ["NAME", "ID", "STATE", "ROLE", "ZONE", "USED", "CAPACITY"],
+        ["NAME", "ID", "STATE", "ROLE", "ZONE", "VERSION", "USED", "CAPACITY"],
         &rows.collect::<Vec<_>>(),
     )
 }
 
 pub(crate) fn name(peer: &Peer) -> &str {
     if peer.name.is_empty() { &peer.peer_id } else { &peer.name }
+}
+
+fn version(member: &PeerStatus) -> &str {
+    match &member.stats {
+        Some(stats) => &stats.version,
+        // Only that version responds without statistics.
+        None if member.rtt_ms.is_some() => "0.1.0",
+        None => "-",
+    }
 }
 
 pub(crate) fn zone(peer: &Peer) -> &str {

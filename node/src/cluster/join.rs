@@ -4,10 +4,14 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use protocol::invite::{
-    JoinRequest, Ticket, WELCOME_PEERS_MAX, Welcome, decode_answer, encode_answer, secret_hash,
+    JoinOptions, JoinRequest, Ticket, WELCOME_PEERS_MAX, Welcome, decode_answer, encode_answer,
+    secret_hash,
 };
-use protocol::metadata::{Actor, DisplayName, Member, MemberState, Op, Outcome, query};
+use protocol::metadata::{
+    Actor, DisplayName, FeatureLevel, Member, MemberState, Op, Outcome, Source, TicketState, query,
+};
 use protocol::{ClusterId, Fault, Kind, PeerId};
 use tokio::sync::mpsc;
 use tracing::{info, warn};
@@ -32,8 +36,16 @@ pub(crate) async fn request_join<E: Env>(
     env: &E,
     ticket: &Ticket,
     request: &JoinRequest,
+    options: JoinOptions,
 ) -> Result<Welcome, Fault> {
-    let question = request.encode();
+    match send(env, ticket, request.encode_with(options)).await {
+        // Version 0.1 cannot decode the options.
+        Err(fault) if fault.kind == Kind::Invalid => send(env, ticket, request.encode()).await,
+        outcome => outcome,
+    }
+}
+
+async fn send<E: Env>(env: &E, ticket: &Ticket, question: Bytes) -> Result<Welcome, Fault> {
     let mut last = Fault::new(Kind::Unavailable, "no peer in the ticket was contacted");
     for attempt in 0..JOIN_ATTEMPTS {
         if attempt > 0 {
@@ -89,7 +101,7 @@ async fn admit<E: Env>(
     from: PeerId,
     question: &[u8],
 ) -> Result<Welcome, Fault> {
-    let request = JoinRequest::decode(question)?;
+    let (request, options) = JoinRequest::decode_with_options(question)?;
     if request.cluster != cluster {
         return Err(Fault::new(
             Kind::Denied,
@@ -101,7 +113,7 @@ async fn admit<E: Env>(
     }
     let name = DisplayName::new(&request.name)
         .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
-    let member = Member {
+    let mut member = Member {
         raft_id: request.raft_id,
         peer: from,
         name,
@@ -111,10 +123,22 @@ async fn admit<E: Env>(
         state: MemberState::Active,
         joined: protocol::WallTime::default(),
     };
-    let op = Op::Join { secret_hash: secret_hash(&request.secret), member };
+    check_level(meta, options.level).await?;
+    let (secret_hash, raft_id) = (secret_hash(&request.secret), member.raft_id);
+    if options.rejoin {
+        remove_predecessor(meta, secret_hash, &mut member).await?;
+    }
+    let op = Op::Join { secret_hash, member };
     let outcome = meta.propose(op, Actor::System, JOIN_TIMEOUT).await?;
     if !matches!(outcome, Outcome::Joined { .. }) {
         return Err(Fault::new(Kind::Internal, "unexpected result type for a metadata command"));
+    }
+    // The level may have been raised between the check and the commit.
+    if let Err(fault) = check_level(meta, options.level).await {
+        if fault.kind == Kind::Denied {
+            meta.propose(Op::RemoveMember { raft_id }, Actor::System, JOIN_TIMEOUT).await?;
+        }
+        return Err(fault);
     }
     let (settings, members) = meta
         .read(Freshness::Local, |state| {
@@ -126,4 +150,44 @@ async fn admit<E: Env>(
         peers.map(|member| (member.peer, member.addresses)).take(WELCOME_PEERS_MAX).collect();
     let cluster_name = settings.map(|settings| settings.name.to_string()).unwrap_or_default();
     Ok(Welcome { cluster_name, peers })
+}
+
+/// Rejects a peer that could not apply the cluster's log.
+async fn check_level<E: Env>(meta: &Meta<E>, supported: FeatureLevel) -> Result<(), Fault> {
+    // Older peers are rare, and only they need the latest level.
+    let freshness =
+        if supported < meta.supported_level() { Freshness::Latest } else { Freshness::Local };
+    let level = meta.read(freshness, query::level).await?;
+    if supported >= level {
+        return Ok(());
+    }
+    let detail = format!(
+        "the cluster is at feature level {level}, but the joining peer supports only level {supported}; install a newer version of Shoal on it"
+    );
+    Err(Fault::new(Kind::Denied, detail))
+}
+
+/// Removes the earlier Raft identity of a rejoining peer, whose zone is kept by default.
+///
+/// The connection proves that the peer holds that member's key. An invalid ticket removes nothing,
+/// and the join then reports it.
+async fn remove_predecessor<E: Env>(
+    meta: &Meta<E>,
+    secret_hash: [u8; 32],
+    member: &mut Member,
+) -> Result<(), Fault> {
+    let peer = member.peer;
+    let read = move |state: &dyn Source| {
+        Ok(query::member_of(state, peer)?.zip(query::ticket(state, &secret_hash)?))
+    };
+    let Some((old, ticket)) = meta.read(Freshness::Latest, read).await? else { return Ok(()) };
+    let is_valid = ticket.state == TicketState::Open && meta.env().wall() < ticket.expires;
+    if old.raft_id != member.raft_id && is_valid {
+        let op = Op::RemoveMember { raft_id: old.raft_id };
+        meta.propose(op, Actor::System, JOIN_TIMEOUT).await?;
+        if member.zone.name().is_empty() {
+            member.zone = old.zone;
+        }
+    }
+    Ok(())
 }

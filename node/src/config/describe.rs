@@ -24,6 +24,10 @@ impl Config {
                 "tls-cert" => self.tls.as_ref().map(|tls| quoted(&tls.cert.to_string_lossy())),
                 "tls-key" => self.tls.as_ref().map(|tls| quoted(&tls.key.to_string_lossy())),
                 "print-admin-token" => Some(self.print_admin_token.to_string()),
+                "stale-reads" => Some(self.stale_reads.to_string()),
+                "snapshot-interval" => {
+                    Some(quoted(&super::value::format_duration(self.snapshot_interval)))
+                }
                 name => value_of(&self.settings, name),
             };
             entry(setting.name, setting.help, value)

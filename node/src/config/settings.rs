@@ -30,6 +30,14 @@ pub struct Config {
     pub tls: Option<TlsFiles>,
     /// `print-admin-token`
     pub print_admin_token: bool,
+    /// `stale-reads`
+    pub stale_reads: bool,
+    /// `snapshot-interval`
+    pub snapshot_interval: Duration,
+    /// `--rejoin`, which exists only as a flag. Its ticket is in [`Settings::join`].
+    pub rejoin: bool,
+    /// `--reset-admin-token`, which exists only as a flag.
+    pub reset_admin_token: bool,
     /// Where each explicitly given setting came from.
     pub sources: BTreeMap<&'static str, Source>,
     /// Input that was accepted but is probably a mistake.
@@ -130,10 +138,23 @@ impl Config {
         let tls = reader.take("tls-cert", value::path).zip(reader.take("tls-key", value::path));
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
         let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(true);
+        let stale_reads = reader.take("stale-reads", value::boolean).unwrap_or(false);
+        let snapshot_interval =
+            reader.take("snapshot-interval", seconds).unwrap_or(SNAPSHOT_INTERVAL);
         if !reader.errors.is_empty() {
             return Err(reader.errors);
         }
-        Ok(Self { settings, tls, print_admin_token, sources, warnings: reader.warnings })
+        Ok(Self {
+            settings,
+            tls,
+            print_admin_token,
+            stale_reads,
+            snapshot_interval,
+            rejoin: false,
+            reset_admin_token: false,
+            sources,
+            warnings: reader.warnings,
+        })
     }
 }
 
@@ -214,6 +235,9 @@ const THREE: ReplicaCount = match ReplicaCount::new(3) {
 
 /// An hour: long enough to notice a mistake, short enough that space comes back the same day.
 const GRACE: Duration = Duration::from_secs(3600);
+
+/// The default grace period, so that the blocks of the newest snapshot normally still exist.
+const SNAPSHOT_INTERVAL: Duration = GRACE;
 
 /// Less than this is no absence, since connections break and come back, and no time to read everything in.
 const SECONDS_MIN: Duration = Duration::from_secs(1);

@@ -72,12 +72,12 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "replicas",
         value_name: "N",
-        help: "Replication factor, from 1 to 8. Applies only when this peer creates the cluster. Default: 3.",
+        help: "Replication factor, from 1 to 8. Applies when this peer creates the cluster; change it later with `shoal cluster config`. Default: 3.",
     },
     SettingInfo {
         name: "grace",
         value_name: "TIME",
-        help: "How long deleted data can be restored before its space is reclaimed. Applies only when this peer creates the cluster. Default: 1h.",
+        help: "How long deleted data can be restored before its space is reclaimed. Applies when this peer creates the cluster; change it later with `shoal cluster config`. Default: 1h.",
     },
     SettingInfo {
         name: "away",
@@ -178,6 +178,16 @@ pub const SETTINGS: &[SettingInfo] = &[
         name: "print-admin-token",
         value_name: "BOOL",
         help: "Print the admin token to standard output when creating a cluster. Set this to false under a service manager, which logs the output. The token is always saved as `admin-token` in the data directory. Default: true.",
+    },
+    SettingInfo {
+        name: "stale-reads",
+        value_name: "BOOL",
+        help: "Serve reads from this peer's copy of the metadata when there is no quorum. Such responses carry `X-Shoal-Stale: true`. They can miss recent writes, and recently revoked tokens and grants still work. Default: false.",
+    },
+    SettingInfo {
+        name: "snapshot-interval",
+        value_name: "TIME",
+        help: "Time between automatic metadata snapshots. The last three are kept in `snapshots/` in the data directory. At least 1s. Default: 1h.",
     },
 ];
 

@@ -37,8 +37,7 @@ const GLANCE_ROWS_MAX: usize = 64;
 pub const TABLE_FILES_MAX: usize = 256;
 
 /// The remedy for corrupt metadata.
-const REPLACE_PEER: &str =
-    "remove this peer from the cluster and join again with an empty data directory";
+const REPLACE_PEER: &str = "get a ticket with `shoal cluster invite` and start this peer with --rejoin TICKET, which keeps its blocks";
 
 /// An open index: the database of one home.
 pub(super) struct Index {
@@ -267,7 +266,8 @@ fn corrupt_raft_log(InvalidTail { path, offset, later, .. }: &InvalidTail) -> St
     let marker = path.with_file_name(TRUNCATED_MARKER);
     let (path, marker) = (path.display(), marker.display());
     format!(
-        "the Raft log {path} is corrupt at byte {offset}; {REPLACE_PEER}. If no other peer is left, you can discard the \
+        "the Raft log {path} is corrupt at byte {offset}; {REPLACE_PEER}. If no other peer is left, restore a snapshot with \
+         `shoald recover --from`, or discard the \
          most recent metadata changes with: truncate -s {offset} {path}{later} && touch {marker}"
     )
 }

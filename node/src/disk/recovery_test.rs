@@ -169,7 +169,7 @@ async fn a_peer_does_not_go_on_without_what_it_agreed_to() {
         case.write(1..9, 1..9).await;
         case.flip(damaged);
         let error = case.open().unwrap_err().to_string();
-        assert!(error.contains("join again with an empty data directory"), "{error}");
+        assert!(error.contains("--rejoin TICKET"), "{error}");
         // Nothing was changed by the attempt: with the bit as it was all is there.
         case.harm(damaged, |log, at| log[at - 1] ^= 1);
         assert_eq!(case.found().await.0, [1, 2, 3, 4, 5, 6, 7, 8]);

@@ -145,7 +145,7 @@ fn views(
     view.collect()
 }
 
-fn all_members(source: &dyn Source) -> Result<Vec<Member>, SourceError> {
+pub(super) fn all_members(source: &dyn Source) -> Result<Vec<Member>, SourceError> {
     let mut all: Vec<Member> = Vec::new();
     loop {
         let after = all.last().map(|member| member.raft_id);

@@ -5,13 +5,13 @@
 
 use std::fmt;
 use std::future::Future;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use protocol::fault_injection::{Bug, Bugs};
-use protocol::metadata::{Command, Effect, Outcome};
+use protocol::metadata::{Command, Effect, FeatureLevel, Outcome};
 use protocol::raft::{Identity, decode, encode};
 use protocol::{ClusterId, Fault, Instant, Kind, PeerId};
 use tokio::sync::{Mutex, Semaphore};
@@ -72,6 +72,9 @@ struct Inner<E: Env> {
     is_heard: AtomicBool,
     question: Question,
     quiet: Quiet,
+    corruption: OnceLock<String>,
+    /// A lower level than this build's, when it stands in for an older one.
+    level_limit: OnceLock<FeatureLevel>,
 }
 
 impl<E: Env> Clone for Meta<E> {
@@ -135,6 +138,8 @@ impl<E: Env> Meta<E> {
             is_heard: AtomicBool::new(false),
             question: Question::default(),
             quiet,
+            corruption: OnceLock::new(),
+            level_limit: OnceLock::new(),
             env,
         };
         let meta = Self { inner: Arc::new(inner) };
@@ -368,6 +373,19 @@ impl<E: Env> Meta<E> {
         &self.inner.read_indexes
     }
 
+    pub(super) fn corruption_slot(&self) -> &OnceLock<String> {
+        &self.inner.corruption
+    }
+
+    /// Sets the level that this peer claims to support. Only the first call has an effect.
+    pub(crate) fn limit_level(&self, level: FeatureLevel) {
+        self.inner.level_limit.get_or_init(|| level.min(FeatureLevel::LATEST));
+    }
+
+    pub(crate) fn supported_level(&self) -> FeatureLevel {
+        self.inner.level_limit.get().copied().unwrap_or(FeatureLevel::LATEST)
+    }
+
     pub(super) fn quiet(&self) -> &Quiet {
         &self.inner.quiet
     }
@@ -430,5 +448,9 @@ pub(crate) fn forget_identity() -> Batch {
 }
 
 fn unreadable(error: impl ToString) -> Fault {
-    Fault::new(Kind::Internal, format!("cannot open the metadata: {}", error.to_string()))
+    let mut detail = format!("cannot open the metadata: {}", error.to_string());
+    if detail.contains("corrupt") && !detail.contains("--rejoin") {
+        detail += "; start this peer with --rejoin TICKET, which keeps its blocks";
+    }
+    Fault::new(Kind::Internal, detail)
 }

@@ -27,9 +27,9 @@ use crate::env::{Change, Disk, DiskError, Env, Home, Map};
 /// Keys of [`Map::RaftState`].
 pub(super) const IDENTITY: &[u8] = b"identity";
 pub(super) const PROGRESS: &[u8] = b"progress";
-const VOTE: &[u8] = b"vote";
-const COMMITTED: &[u8] = b"committed";
-const PURGED: &[u8] = b"purged";
+pub(super) const VOTE: &[u8] = b"vote";
+pub(super) const COMMITTED: &[u8] = b"committed";
+pub(super) const PURGED: &[u8] = b"purged";
 
 /// Bytes of durable entries kept in memory, for followers that are a little behind: some seconds of a busy log.
 const CACHE_BYTES_MAX: usize = 4 << 20;

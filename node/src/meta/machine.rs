@@ -16,7 +16,7 @@ use openraft::OptionalSend;
 use openraft::storage::{
     ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, SnapshotMeta,
 };
-use protocol::metadata::{Command, Draft, Effect, Source, apply, encode_answer};
+use protocol::metadata::{Command, Draft, Effect, Source, apply, encode_answer, query};
 use protocol::raft::{Configured, Content, Progress, Record, encode};
 
 use super::convert;
@@ -94,7 +94,7 @@ impl<E: Env> fmt::Debug for Machine<E> {
 }
 
 /// Keys with their new values; `None` removes one.
-type Changes = Vec<(Bytes, Option<Bytes>)>;
+pub(super) type Changes = Vec<(Bytes, Option<Bytes>)>;
 
 /// What applying a batch of entries gave.
 struct Step {
@@ -116,6 +116,7 @@ impl<E: Env> Machine<E> {
         observer: Observer,
     ) -> Result<Self, DiskError> {
         let progress = env.disk().query(Home::Metadata, read_progress).await?;
+        check_level(env, progress.generation).await?;
         let mut batch = Batch::default();
         batch.delete_range(Map::Metadata, Bytes::new(), key_in(progress.generation, &[]));
         batch.delete_range(Map::Metadata, end_of(progress.generation), end_of(u32::MAX));
@@ -215,6 +216,7 @@ impl<E: Env> Machine<E> {
 
     /// Makes a generation the state, and removes all before it, in one write.
     async fn take_over(&self, meta: &Meta, generation: u32) -> Result<(), DiskError> {
+        check_level(&self.env, generation).await?;
         let progress = Progress {
             generation,
             applied: meta.last_log_id.map(convert::place),
@@ -240,8 +242,16 @@ impl<E: Env> Machine<E> {
     }
 }
 
+/// Refuses a state that a newer build has written, because this one would apply commands differently.
+async fn check_level<E: Env>(env: &E, generation: u32) -> Result<(), DiskError> {
+    let read = move |reader: &dyn MapReader| Ok(query::level(&Generation::new(reader, generation)));
+    let level = env.disk().query(Home::Metadata, read).await?;
+    let level = level.map_err(|error| DiskError::Failed { detail: error.detail })?;
+    level.check_supported().map_err(|error| DiskError::Failed { detail: error.to_string() })
+}
+
 /// Returns the batch of what entries changed in a generation, and how far they were applied.
-fn batch_of(generation: u32, changes: &Changes, progress: Bytes) -> Batch {
+pub(super) fn batch_of(generation: u32, changes: &Changes, progress: Bytes) -> Batch {
     let mut batch = Batch::default();
     for (key, value) in changes {
         let key = key_in(generation, key);

@@ -6,6 +6,7 @@
 //! Owns the home of metadata on the disk. Never: decides what a command does, or who should vote.
 //! Source: Ongaro and Ousterhout, "In search of an understandable consensus algorithm", 2014.
 
+mod backup;
 mod check_in;
 mod controller;
 mod convert;
@@ -14,6 +15,7 @@ mod effects;
 mod flusher;
 mod handle;
 mod leases;
+mod level;
 mod log;
 mod machine;
 mod members;
@@ -22,6 +24,7 @@ mod network;
 mod propose;
 mod quiet;
 mod read;
+pub mod recovery;
 mod rows;
 mod runtime;
 mod serve;
@@ -34,9 +37,11 @@ mod types;
 mod watch;
 
 pub use crate::compat::planted::MetaPlanted as Planted;
+pub use backup::Backup;
 pub use effects::{Effects, Told};
 pub use handle::Meta;
 pub(crate) use handle::forget_identity;
+pub use level::Build;
 pub use metrics::MetaMetrics;
 pub use read::Freshness;
 pub use settings::{MetaSettings, Observed, Observer};

@@ -55,6 +55,8 @@ impl<E: Env> Meta<E> {
     /// # Errors
     /// As there.
     pub async fn submit(&self, command: Command, patience: Duration) -> Result<Outcome, Fault> {
+        // An older member would stop on a command above the cluster's level.
+        self.require_level(command.op.required_level()).await?;
         let began = self.env().now();
         let end = began.after(patience);
         let bytes = command.encode();

@@ -15,12 +15,13 @@ use protocol::metadata::{Source, SourceError};
 use protocol::raft::{Answer, Ask};
 use protocol::{Fault, Instant, Kind, PeerId};
 use tokio::sync::oneshot;
+use tracing::error;
 
 use super::handle::Meta;
 use super::propose::{leader_of, watch_leader, watch_successor};
 use super::serve::failed;
 use super::source::Generation;
-use crate::env::{Disk, Env, Home};
+use crate::env::{Disk, DiskError, Env, Home};
 
 /// How long a read of the latest state looks for a leader: over one election, and what comes of it.
 const READ_PATIENCE: Duration = Duration::from_secs(10);
@@ -83,11 +84,28 @@ impl<E: Env> Meta<E> {
                 }
             }
         }
-        let outcome = self
-            .env()
-            .disk()
-            .query(Home::Metadata, move |reader| Ok(question(&Generation::current(reader)?)));
-        outcome.await.map_err(failed)?.map_err(failed)
+        let outcome = self.env().disk().query(Home::Metadata, move |reader| {
+            let state = Generation::current(reader)?;
+            let result = question(&state);
+            Ok(state.corruption().map_or(Ok(result), Err))
+        });
+        outcome.await.flatten().map_err(|error| self.read_failed(&error))?.map_err(failed)
+    }
+
+    /// Returns the error of a failed read. Corruption is remembered, so that the peer stays unready.
+    pub(super) fn read_failed(&self, error: &DiskError) -> Fault {
+        if let DiskError::Corrupt { detail } = error
+            && self.corruption_slot().set(detail.clone()).is_ok()
+        {
+            error!(err = %detail, "the metadata is corrupt; this peer is no longer ready");
+        }
+        failed(error)
+    }
+
+    /// Returns the first corruption found in this peer's metadata since it started.
+    #[must_use]
+    pub fn corruption(&self) -> Option<&str> {
+        self.corruption_slot().get().map(String::as_str)
     }
 
     /// Returns once this peer has applied what is asked for: for the latest, everything that was committed before the
@@ -174,6 +192,7 @@ impl<E: Env> Meta<E> {
                 | Answer::Misdelivered
                 | Answer::Seats(_)
                 | Answer::Noted
+                | Answer::Version { .. }
                 | Answer::Outdated(_) => {}
             }
             if self.env().now() >= end {

@@ -12,6 +12,7 @@ use protocol::{Fault, Kind, PeerId};
 
 use super::convert;
 use super::handle::Meta;
+use super::level::Build;
 use super::types::Entry;
 use crate::env::Env;
 use bytes::Bytes;
@@ -57,7 +58,7 @@ impl<E: Env> Meta<E> {
                 self.ready_for(from, peer, false).await?;
             }
             // These take no word from this peer that it might have forgotten.
-            Ask::Propose(_) | Ask::ReadIndex | Ask::Seats | Ask::CheckIn(_) => {}
+            Ask::Propose(_) | Ask::ReadIndex | Ask::Seats | Ask::CheckIn(_) | Ask::Version => {}
         }
         match ask {
             Ask::Append { ballot, previous, entries, committed } => {
@@ -127,6 +128,10 @@ impl<E: Env> Meta<E> {
                 Ok(Answer::Seats(seats.collect()))
             }
             Ask::CheckIn(marks) => self.note(from, &marks).await,
+            Ask::Version => {
+                let Build { version, level } = self.own_build();
+                Ok(Answer::Version { version, level })
+            }
         }
     }
 }

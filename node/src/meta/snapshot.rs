@@ -44,15 +44,15 @@ impl<E: Env> fmt::Debug for Contents<E> {
 }
 
 /// Pages of a frozen state, one after the other.
-pub(super) struct Pages<'a, V> {
-    view: &'a V,
+pub(super) struct Pages<V> {
+    view: V,
     next: Bytes,
     until: Bytes,
 }
 
-impl<'a, V: DiskView> Pages<'a, V> {
-    pub(super) fn new(view: &'a V, generation: u32) -> Self {
-        Self { view, next: key_in(generation, &[]), until: end_of(generation) }
+impl<V: DiskView> Pages<V> {
+    pub(super) fn new(view: &V, generation: u32) -> Self {
+        Self { view: view.clone(), next: key_in(generation, &[]), until: end_of(generation) }
     }
 
     /// Returns the next page, its keys without their prefix; an empty one at the end.

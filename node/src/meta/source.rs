@@ -3,6 +3,8 @@
 //! Each snapshot that a peer takes over is written under a prefix of its own, so that it becomes the state by one
 //! small write. Never: caches.
 
+use std::cell::OnceCell;
+
 use bytes::Bytes;
 use protocol::metadata::{Source, SourceError};
 use protocol::raft::{Progress, decode};
@@ -17,17 +19,31 @@ pub(super) const PREFIX_BYTES: usize = 4;
 pub(super) struct Generation<'a> {
     reader: &'a dyn MapReader,
     number: u32,
+    /// The first corruption that a read met.
+    corruption: OnceCell<String>,
 }
 
 impl<'a> Generation<'a> {
     /// Returns a generation.
     pub(super) fn new(reader: &'a dyn MapReader, number: u32) -> Self {
-        Self { reader, number }
+        Self { reader, number, corruption: OnceCell::new() }
     }
 
     /// Returns which one it is.
     pub(super) const fn number(&self) -> u32 {
         self.number
+    }
+
+    /// Returns the corruption that reads have met, which [`SourceError`] cannot distinguish.
+    pub(super) fn corruption(self) -> Option<DiskError> {
+        self.corruption.into_inner().map(|detail| DiskError::Corrupt { detail })
+    }
+
+    fn failed(&self, error: &DiskError) -> SourceError {
+        if let DiskError::Corrupt { detail } = error {
+            self.corruption.get_or_init(|| detail.clone());
+        }
+        SourceError { detail: error.to_string() }
     }
 
     /// Returns the generation that counts.
@@ -68,14 +84,10 @@ pub(super) fn end_of(generation: u32) -> Bytes {
     }
 }
 
-fn failed(error: &DiskError) -> SourceError {
-    SourceError { detail: error.to_string() }
-}
-
 impl Source for Generation<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, SourceError> {
         let key = key_in(self.number, key);
-        self.reader.get(Map::Metadata, &key).map_err(|error| failed(&error))
+        self.reader.get(Map::Metadata, &key).map_err(|error| self.failed(&error))
     }
 
     fn scan(
@@ -87,7 +99,7 @@ impl Source for Generation<'_> {
         let from = key_in(self.number, from);
         let until = until.map_or_else(|| end_of(self.number), |until| key_in(self.number, until));
         let page = self.reader.scan(Map::Metadata, &from, Some(&until), limit);
-        let page = page.map_err(|error| failed(&error))?;
+        let page = page.map_err(|error| self.failed(&error))?;
         let stripped = |(key, value): (Bytes, Bytes)| (key.slice(PREFIX_BYTES..), value);
         Ok(page.into_iter().map(stripped).collect())
     }

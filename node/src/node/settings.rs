@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use protocol::ClusterId;
-use protocol::metadata::DisplayName;
+use protocol::metadata::{DisplayName, FeatureLevel};
 use protocol::repair::ScrubSettings;
 use protocol::topology::Zone;
 use protocol::transfer::SpreadRule;
@@ -51,6 +51,22 @@ pub struct NodeSettings {
     /// Test-only defects of agreement, and eyes on it.
     #[doc(hidden)]
     pub meta: MetaProbe,
+}
+
+/// Options of [`super::Node::start_with`].
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct StartOptions {
+    /// Whether a joining peer replaces the member that has its key.
+    pub rejoin: bool,
+    /// The highest feature level that the peer claims. The simulator lowers it to model older builds.
+    pub level: FeatureLevel,
+}
+
+impl Default for StartOptions {
+    fn default() -> Self {
+        Self { rejoin: false, level: FeatureLevel::LATEST }
+    }
 }
 
 /// How a peer takes part among other clusters.

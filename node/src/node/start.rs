@@ -12,7 +12,7 @@ use protocol::wire::Class;
 use protocol::{Fault, Kind, PeerId};
 use tokio::sync::mpsc;
 
-use super::{Federation, Node, NodeSettings, Subsystems};
+use super::{Federation, Node, NodeSettings, StartOptions, Subsystems};
 use crate::cache::BlockCache;
 use crate::cluster;
 use crate::entry::{self, Newcomer};
@@ -39,6 +39,18 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// Fails if the store cannot be opened or the cluster rejects the peer.
     pub async fn start(env: E, settings: NodeSettings) -> Result<Self, Fault> {
+        Self::start_with(env, settings, StartOptions::default()).await
+    }
+
+    /// Like [`Self::start`], with options.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_with(
+        env: E,
+        settings: NodeSettings,
+        options: StartOptions,
+    ) -> Result<Self, Fault> {
         let home = entry::home(&env, &settings.entry).await?;
         let cluster = home.cluster;
         let store = store::start(env.clone(), settings.store_settings()).await?;
@@ -46,6 +58,7 @@ impl<E: Env> Node<E> {
         let mut meta_settings = settings.meta_settings(cluster);
         meta_settings.observer = settings.meta.observer.clone();
         let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
+        meta.limit_level(options.level);
         let (heal, heal_inbox) = Heal::new();
         let (work, work_inbox, tasks) = Work::new();
         let (scrub, scrub_inbox) = Scrub::new();
@@ -66,6 +79,7 @@ impl<E: Env> Node<E> {
             name: settings.name.clone(),
             zone: settings.zone.clone(),
             capacity_bytes: settings.store.capacity_bytes,
+            rejoin: options.rejoin,
         };
         let home = entry::enter(&env, &meta, home, &settings.entry, newcomer).await?;
         let first = home.first_peers();

@@ -7,3 +7,4 @@ mod process;
 mod secrets;
 mod settings;
 mod tls;
+mod upgrade;

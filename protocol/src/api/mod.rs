@@ -12,6 +12,7 @@ mod object;
 mod queue;
 mod range;
 mod search;
+mod settings;
 mod status;
 
 use core::time::Duration;
@@ -37,6 +38,7 @@ pub use object::{
 pub use queue::{DeadLetter, Moved, Queue};
 pub use range::{Asked, Part};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
+pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use status::{PeerStats, PeerStatus, Status};
 
 /// An error, as a problem document (RFC 9457).

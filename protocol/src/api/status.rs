@@ -20,6 +20,12 @@ pub struct Status {
     pub leader: Option<String>,
     /// Configured replication factor.
     pub replicas: u64,
+    /// The cluster's feature level.
+    #[serde(default)]
+    pub feature_level: u32,
+    /// Whether garbage collection is paused.
+    #[serde(default)]
+    pub gc_paused: bool,
     /// Overall health.
     pub health: Health,
     /// Repair and scrub progress, combined over the reachable peers.

@@ -29,6 +29,8 @@ pub mod voters;
 #[cfg(test)]
 mod cluster_test;
 #[cfg(test)]
+mod control_test;
+#[cfg(test)]
 mod desired_test;
 #[cfg(test)]
 mod format_test;

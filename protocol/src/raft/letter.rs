@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::mark::{Mark, Marks};
 use super::value::{Ballot, Configured, Place, Record, decode, encode};
 use crate::format::{Blob, FormatError, blob};
+use crate::metadata::FeatureLevel;
 use crate::record::checksum;
 
 /// Bytes of the checksum at the end of every message.
@@ -125,6 +126,8 @@ pub enum Ask {
     Seats,
     /// Take note of my marks: until you have, I exchange no votes and no entries with you.
     CheckIn(Marks),
+    /// Requests the member's build. Version 0.1 cannot decode this and replies `invalid`.
+    Version,
 }
 
 /// What became of entries that were to be appended.
@@ -180,6 +183,13 @@ pub enum Answer {
     Noted,
     /// To [`Ask::CheckIn`]: this mark was shown before, and those do not go on from it.
     Outdated(Mark),
+    /// To [`Ask::Version`].
+    Version {
+        /// The daemon's version.
+        version: String,
+        /// The highest feature level that it supports.
+        level: FeatureLevel,
+    },
 }
 
 #[cfg(test)]

@@ -80,6 +80,7 @@ fn questions_travel_as_they_always_did() {
     lies(Ask::Propose(Bytes::from_static(b"put")), "06 03707574");
     lies(Ask::ReadIndex, "07");
     lies(Ask::Seats, "08");
+    lies(Ask::Version, "0a");
     let marks = Marks { latest: Mark { number: 2, nonce: 300 }, earlier: vec![5, 300] };
     lies(Ask::CheckIn(marks), "09 02 ac02 02 05 ac02");
 }
@@ -102,6 +103,8 @@ fn answers_travel_as_they_always_did() {
     lies(&Answer::Misdelivered, "09");
     lies(&Answer::Seats(vec![(2, [3; 32])]), &format!("0a 01 02 {}", "03".repeat(32)));
     lies(&Answer::Noted, "0b");
+    let level = crate::metadata::FeatureLevel(2);
+    lies(&Answer::Version { version: "1".to_owned(), level }, "0d013102");
     lies(&Answer::Outdated(Mark { number: 2, nonce: 300 }), "0c 02 ac02");
 }
 

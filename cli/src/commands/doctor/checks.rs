@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::api::{HealthState, Peer, PeerStatus, Status};
 use protocol::byte_count::format as bytes;
+use protocol::metadata::FeatureLevel;
 
 use super::Severity::{self, Failure, Unknown, Warning};
 use super::{Check, Finding};
@@ -19,7 +20,17 @@ const FILE_LIMIT_MIN: u64 = 4096;
 
 pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
     let checks = [quorum, reachability, replication, zones, clock_skew, disk_space, file_limits];
-    checks.iter().flat_map(|check| check(&snapshot.status)).chain(versions(snapshot)).collect()
+    let findings = checks.iter().flat_map(|check| check(&snapshot.status));
+    findings.chain(versions(snapshot)).chain(paused_gc(&snapshot.status)).collect()
+}
+
+fn paused_gc(status: &Status) -> Vec<Finding> {
+    let mut check = Check::new("gc");
+    if status.gc_paused {
+        let message = "garbage collection is paused, so deleted data keeps its space";
+        check.report(Warning, message, "Check `shoal fsck`, then run `shoal gc --resume`.");
+    }
+    check.findings
 }
 
 fn quorum(status: &Status) -> Vec<Finding> {
@@ -235,6 +246,10 @@ fn versions(snapshot: &Snapshot) -> Vec<Finding> {
     } else if !peers_by_version.contains_key(client) {
         let message = format!("versions differ: {client} on this client; {groups}");
         check.report(Warning, message, "Install the same version of shoal and shoald.");
+    } else if (1..FeatureLevel::LATEST.0).contains(&snapshot.status.feature_level) {
+        let message =
+            format!("the cluster is still at feature level {}", snapshot.status.feature_level);
+        check.report(Warning, message, "Run `shoal cluster upgrade` to enable the newer features.");
     }
     check.or_pass(format!("this client and every reachable peer run {client}"))
 }

@@ -125,7 +125,11 @@ pub(super) async fn guard(
     request: Request,
     next: Next,
 ) -> Result<Response, Failure> {
-    let attempts = if request.method().is_safe() { &[Freshness::Latest] } else { LOCAL_FIRST };
+    let attempts = match request.extensions().get::<super::stale::ReadLocally>() {
+        Some(_) => &[Freshness::Local],
+        None if request.method().is_safe() => &[Freshness::Latest],
+        None => LOCAL_FIRST,
+    };
     authenticate(&api, &services, attempts, request, next).await
 }
 

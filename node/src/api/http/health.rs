@@ -33,8 +33,12 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
         let is_member = query::member(state, own)?.is_some();
         Ok((is_member, query::topologies(state)?.first().map(Topology::epoch)))
     };
-    let (is_member, agreed) = api.node.meta().read(Freshness::Local, read).await?;
+    let found = api.node.meta().read(Freshness::Local, read).await;
     let unready = |detail: &str| Err(Failure(Fault::new(Kind::Unavailable, detail)));
+    if api.node.meta().corruption().is_some() {
+        return unready("this peer's metadata is corrupt; restart it with --rejoin TICKET");
+    }
+    let (is_member, agreed) = found?;
     if !is_member {
         return unready("this peer is still joining the cluster");
     }

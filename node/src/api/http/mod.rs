@@ -1,6 +1,7 @@
 //! The HTTP API: its router and shared state. `protocol::api` defines the JSON types.
 
 mod auth;
+mod backup;
 mod blocks;
 mod body;
 mod buckets;
@@ -28,6 +29,8 @@ mod search;
 mod server;
 mod session;
 mod session_store;
+mod settings;
+mod stale;
 mod status;
 mod users;
 
@@ -92,6 +95,7 @@ struct Services {
     sessions: Mutex<SessionStore>,
     cookie_name: String,
     event_streams: Arc<Semaphore>,
+    backups: Arc<Semaphore>,
     /// The uptime from which a failed request may be logged as a warning again.
     next_warning_s: AtomicU64,
 }
@@ -106,6 +110,7 @@ impl Services {
             sessions: Mutex::default(),
             cookie_name: session::cookie_name(api.node.peers().view().own()),
             event_streams: Arc::new(Semaphore::new(status::STREAMS_MAX)),
+            backups: Arc::new(Semaphore::new(backup::BACKUPS_MAX)),
             next_warning_s: AtomicU64::new(0),
         }
     }
@@ -115,15 +120,30 @@ impl Services {
     }
 }
 
-/// Returns the routes of the API, with the default guest rate.
-pub fn router(api: Arc<Api>) -> Router {
-    router_with_guest_rate(api, GUEST_RATE)
+/// Options of [`router_with`].
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct RouterOptions {
+    /// Bytes per second that public links share.
+    pub guest_rate: u64,
+    /// Whether to serve reads from the local metadata when there is no quorum.
+    pub stale_reads: bool,
 }
 
-/// Returns the routes of the API and starts its monitoring tasks. Public links share `guest_rate`
-/// bytes per second.
-pub fn router_with_guest_rate(api: Arc<Api>, guest_rate: u64) -> Router {
-    let services = Arc::new(Services::start(&api, guest_rate));
+impl Default for RouterOptions {
+    fn default() -> Self {
+        Self { guest_rate: GUEST_RATE, stale_reads: false }
+    }
+}
+
+/// Returns the routes of the API, with the default options.
+pub fn router(api: Arc<Api>) -> Router {
+    router_with(api, RouterOptions::default())
+}
+
+/// Returns the routes of the API and starts its monitoring tasks.
+pub fn router_with(api: Arc<Api>, options: RouterOptions) -> Router {
+    let services = Arc::new(Services::start(&api, options.guest_rate));
     let guarded: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
         .routes(routes!(objects::owned))
         .routes(routes!(objects::list))
@@ -143,6 +163,9 @@ pub fn router_with_guest_rate(api: Arc<Api>, guest_rate: u64) -> Router {
         .routes(routes!(locks::show, locks::change))
         .routes(routes!(cluster::set, cluster::remove))
         .routes(routes!(cluster::drain))
+        .routes(routes!(settings::upgrade))
+        .routes(routes!(settings::set_gc))
+        .routes(routes!(backup::download))
         .routes(routes!(cluster::invites, cluster::invite))
         .routes(routes!(cluster::withdraw))
         .routes(routes!(users::whoami))
@@ -154,6 +177,7 @@ pub fn router_with_guest_rate(api: Arc<Api>, guest_rate: u64) -> Router {
         .routes(routes!(status::show))
         .routes(routes!(status::events))
         .routes(routes!(cluster::show))
+        .routes(routes!(settings::show, settings::set))
         .routes(routes!(cluster::peers, cluster::add))
         .routes(routes!(repair::show))
         .routes(routes!(repair::scrub))
@@ -165,8 +189,12 @@ pub fn router_with_guest_rate(api: Arc<Api>, guest_rate: u64) -> Router {
         OpenApiRouter::new().routes(routes!(session::show, session::create, session::delete));
     let local = middleware::from_fn_with_state(Arc::clone(&api), auth::guard_local);
     let guard = middleware::from_fn_with_state(Arc::clone(&api), auth::guard);
-    let (routes, description) = described(guarded)
-        .route_layer(guard)
+    let mut guarded = described(guarded).route_layer(guard);
+    if options.stale_reads {
+        let stale = middleware::from_fn_with_state(Arc::clone(&api), stale::allow);
+        guarded = guarded.route_layer(stale);
+    }
+    let (routes, description) = guarded
         .merge(described(without_quorum).route_layer(local.clone()))
         .merge(described(session))
         .routes(routes!(public::read))

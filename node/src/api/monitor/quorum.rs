@@ -17,7 +17,8 @@ const FAILED_CHECKS_AT_STARTUP: u32 = 10;
 /// Explains why there is no quorum, from local state. Returns `None` if there is one.
 pub(in crate::api) async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
     let cluster = node.env().in_time(LOCAL_TIMEOUT, cluster(node)).await.ok()?;
-    api::quorum_error(&cluster.peers, node.meta().in_touch().is_ok())
+    let reason = api::quorum_error(&cluster.peers, node.meta().in_touch().is_ok())?;
+    Some(format!("{reason}; if a majority of voters is lost for good, see `shoald recover --help`"))
 }
 
 /// Logs each outage once, and its end.

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use protocol::api::{Health, Peer, PeerStatus, RepairStatus, Status};
+use protocol::metadata::{Source, query};
 use protocol::wire::{Class, Reply, Request};
 use protocol::{Fault, PeerId};
 
 use super::cluster;
 use crate::env::Env;
 use crate::env::real::RealEnv;
+use crate::meta::Freshness;
 use crate::node::Node;
 use crate::peers::fetch_stats;
 
@@ -27,7 +29,11 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
     let topology = view.placement().topology();
     let has_leader = node.meta().in_touch().is_ok();
     let health = Health::assess(&cluster.peers, has_leader, topology.copies(), &repair);
+    let read = |state: &dyn Source| Ok((query::level(state)?.0, query::gc_paused(state)?));
+    let (feature_level, gc_paused) = node.meta().read(Freshness::Local, read).await?;
     Ok(Status {
+        feature_level,
+        gc_paused,
         time_ms: node.env().wall().as_unix_millis(),
         cluster_id: cluster.id,
         cluster_name: cluster.name,

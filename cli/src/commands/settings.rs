@@ -1,0 +1,118 @@
+//! `shoal cluster config`, `shoal cluster upgrade`, and pausing garbage collection.
+
+use std::time::Duration;
+
+use protocol::api::{Cluster, ClusterSettings, SetClusterSettings, SetGc};
+use protocol::{Fault, Kind};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::failure::Failure;
+use crate::output;
+
+/// Longer than a peer waits for the other members' versions.
+const VERSIONS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Units for the grace period, largest first, in milliseconds.
+const UNITS: [(&str, u64); 4] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
+
+/// Applies a change, if there is one, and prints the settings.
+pub(crate) async fn config(
+    endpoints: &Endpoints,
+    change: &SetClusterSettings,
+    json: bool,
+) -> Result<(), Failure> {
+    let request = if *change == SetClusterSettings::default() {
+        read()
+    } else {
+        Question::change(Method::PATCH, "cluster/settings", "change the settings").json(change)
+    };
+    let settings = send(endpoints, &request).await?;
+    if usize::from(settings.replicas) > settings.members.len() && change.replicas.is_some() {
+        output::warning(&format!(
+            "warning: blocks get only {} replicas until more peers join",
+            settings.members.len()
+        ));
+    }
+    print(&settings, json)
+}
+
+/// Raises the feature level.
+pub(crate) async fn upgrade(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
+    let request = Question::change(Method::POST, "cluster/upgrade", "upgrade the cluster");
+    let settings = send(endpoints, &request).await?;
+    if json {
+        return output::json(&settings);
+    }
+    output::line(&format!("the cluster is at feature level {}", settings.feature_level))
+}
+
+/// Pauses or resumes garbage collection.
+pub(crate) async fn pause_gc(
+    endpoints: &Endpoints,
+    paused: bool,
+    json: bool,
+) -> Result<(), Failure> {
+    let doing = format!("{} garbage collection", if paused { "pause" } else { "resume" });
+    let request = Question::change(Method::PUT, "cluster/gc", doing).json(&SetGc { paused });
+    let settings = send(endpoints, &request).await?;
+    if json {
+        return output::json(&settings);
+    }
+    output::line(&format!("garbage collection is {}", gc_state(&settings)))
+}
+
+/// Returns the cluster as JSON, with versions and the feature level if the endpoint reports them.
+pub(crate) async fn with_versions(endpoints: &Endpoints, cluster: &Cluster) -> Value {
+    let mut document = json!(cluster);
+    let request = read().within(VERSIONS_TIMEOUT).impatient();
+    if let Ok(settings) = request.ask::<ClusterSettings>(endpoints).await {
+        document["feature_level"] = settings.feature_level.into();
+        for (at, peer) in cluster.peers.iter().enumerate() {
+            let member = settings.members.iter().find(|member| member.peer_id == peer.peer_id);
+            document["peers"][at]["version"] =
+                json!(member.and_then(|member| member.version.as_ref()));
+        }
+    }
+    document
+}
+
+/// Explains the 404 of a peer that predates a route.
+pub(crate) fn explain_missing_route(mut fault: Fault) -> Fault {
+    if fault.kind == Kind::NotFound {
+        fault.detail += "; this peer runs an older version, so upgrade it or use another endpoint";
+    }
+    fault
+}
+
+fn read() -> Question {
+    Question::get("cluster/settings", "read the settings")
+}
+
+async fn send(endpoints: &Endpoints, request: &Question) -> Result<ClusterSettings, Fault> {
+    request.ask(endpoints).await.map_err(explain_missing_route)
+}
+
+const fn gc_state(settings: &ClusterSettings) -> &'static str {
+    if settings.gc_paused { "paused" } else { "running" }
+}
+
+fn print(settings: &ClusterSettings, json: bool) -> Result<(), Failure> {
+    if json {
+        return output::json(settings);
+    }
+    let unit = UNITS.into_iter().find(|(_, unit)| settings.grace_ms.is_multiple_of(*unit));
+    let (suffix, unit) = unit.unwrap_or(("ms", 1));
+    let versions = settings.members.iter().map(|member| {
+        format!("{} {}", member.name, member.version.as_deref().unwrap_or("offline"))
+    });
+    output::fields(&[
+        ("Replicas", settings.replicas.to_string()),
+        ("Grace period", format!("{}{suffix}", settings.grace_ms / unit)),
+        ("Garbage collection", gc_state(settings).to_owned()),
+        ("Feature level", settings.feature_level.to_string()),
+        ("Versions", versions.collect::<Vec<_>>().join(", ")),
+    ])
+}

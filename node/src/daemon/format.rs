@@ -1,0 +1,102 @@
+//! The files that say what a data directory holds, readable without opening a database.
+//!
+//! `format` is the highest feature level that the peer has applied. `cluster-id` outlives the loss of
+//! the metadata, and keeps the blocks from being taken into another cluster, which would free them.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use anyhow::{Context, bail};
+use node::Node;
+use node::env::real::RealEnv;
+use node::meta::Freshness;
+use protocol::ClusterId;
+use protocol::metadata::{Effect, FeatureLevel, query};
+use tracing::warn;
+
+use crate::data_dir::write_atomically;
+
+const FORMAT: &str = "format";
+const CLUSTER_ID: &str = "cluster-id";
+
+/// How long to wait before retrying a failed update.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+fn read(dir: &Path, name: &str) -> anyhow::Result<Option<String>> {
+    let path = dir.join(name);
+    match fs::read(&path) {
+        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned())),
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>
+        {
+            Ok(None)
+        }
+        Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+    }
+}
+
+/// Refuses a directory that a newer build has written. Call this before touching anything in it.
+pub(crate) fn check(dir: &Path) -> anyhow::Result<Option<FeatureLevel>> {
+    let Some(text) = read(dir, FORMAT)? else { return Ok(None) };
+    let Some(level @ 1..) = text.split_whitespace().next().and_then(|word| word.parse().ok())
+    else {
+        bail!(
+            "{} is corrupt: it must contain a format number. If no newer version of Shoal has used this directory, delete the file",
+            dir.join(FORMAT).display()
+        );
+    };
+    if FeatureLevel(level) > FeatureLevel::LATEST {
+        bail!(
+            "the data directory {} has format {level}, but this build supports formats up to {}; install a newer version of Shoal. Nothing was changed",
+            dir.display(),
+            FeatureLevel::LATEST
+        );
+    }
+    Ok(Some(FeatureLevel(level)))
+}
+
+/// Refuses a ticket or backup (`source`) of another cluster than the directory's.
+pub(crate) fn check_cluster(dir: &Path, source: &str, cluster: ClusterId) -> anyhow::Result<()> {
+    match read(dir, CLUSTER_ID)? {
+        Some(own) if own != cluster.to_string() => bail!(
+            "the {source} is for cluster {cluster}, but this data directory belongs to cluster {}; use an empty directory",
+            own.escape_debug()
+        ),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Records the cluster and raises the format, where they differ.
+pub(crate) fn record(dir: &Path, cluster: ClusterId, level: FeatureLevel) -> anyhow::Result<()> {
+    if check(dir)?.is_none_or(|recorded| recorded < level) {
+        write_atomically(dir, FORMAT, format!("{level}\n").as_bytes())?;
+    }
+    if read(dir, CLUSTER_ID)? != Some(cluster.to_string()) {
+        write_atomically(dir, CLUSTER_ID, format!("{cluster}\n").as_bytes())?;
+    }
+    Ok(())
+}
+
+/// Brings the files up to date with the peer's metadata.
+pub(crate) async fn update(node: &Node<RealEnv>, dir: &Path) -> anyhow::Result<()> {
+    let level = node.meta().read(Freshness::Local, query::level).await?;
+    if level > FeatureLevel::RELEASED {
+        node::lock_out_released_build(node.env()).await?;
+    }
+    let (dir, cluster) = (dir.to_owned(), node.cluster());
+    tokio::task::spawn_blocking(move || record(&dir, cluster, level)).await?
+}
+
+/// Keeps the files up to date until the peer stops.
+pub(crate) async fn follow(node: Node<RealEnv>, dir: PathBuf) {
+    let mut changes = node.meta().effects(|effect| *effect == Effect::SettingsChanged);
+    loop {
+        if let Err(error) = update(&node, &dir).await {
+            warn!(err = %format_args!("{error:#}"), "cannot record the data format; will retry");
+            tokio::time::sleep(RETRY_DELAY).await;
+        } else if changes.next().await.is_none() {
+            return;
+        }
+    }
+}

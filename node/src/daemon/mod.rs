@@ -1,0 +1,34 @@
+//! The parts of `shoald` that manage files in the data directory: upgrades, snapshots and recovery.
+
+pub(crate) mod admin_token;
+pub(crate) mod format;
+pub(crate) mod recover;
+pub(crate) mod rejoin;
+pub(crate) mod snapshots;
+
+use protocol::WallTime;
+use time::OffsetDateTime;
+
+fn civil(at: WallTime) -> OffsetDateTime {
+    let seconds = i64::try_from(at.as_unix_millis() / 1_000).unwrap_or(i64::MAX);
+    OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH)
+}
+
+/// Formats a time for file names that sort by age, such as `20310102T030405Z`.
+fn timestamp(at: WallTime) -> String {
+    let at = civil(at);
+    let ((year, month, day), (hour, minute, second)) = (at.to_calendar_date(), at.to_hms());
+    format!("{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month))
+}
+
+/// Formats a time for messages, such as `2031-01-02 03:04:05 UTC`.
+fn time_text(at: WallTime) -> String {
+    let at = civil(at);
+    let (hour, minute, second) = at.to_hms();
+    format!("{} {hour:02}:{minute:02}:{second:02} UTC", at.date())
+}
+
+fn now() -> WallTime {
+    let elapsed = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    WallTime::from_unix_millis(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX))
+}

@@ -1,0 +1,200 @@
+//! `shoald recover`: explains and performs a disaster recovery on a stopped peer.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow, ensure};
+use node::config::Settings;
+use node::disk::RealDisk;
+use node::env::real::fill;
+use node::meta::recovery::{self, Inspection, Survivor};
+use node::net::identity::peer_id_of;
+use protocol::backup::{BackupDecoder, BackupHeader, Rows};
+use protocol::metadata::{DisplayName, FeatureLevel, Member, MemberState};
+use protocol::{ClusterId, PeerId};
+
+use super::{format, now, rejoin, snapshots, time_text};
+use crate::data_dir::DataDir;
+use crate::run::capacity_of;
+
+/// Bytes of a backup read at a time.
+const CHUNK_BYTES: usize = 1 << 20;
+
+const CONSEQUENCES: &str = "\
+Recovery makes this peer the only member and permanently locks out all others.
+  - Locks may be lost. Unused join tickets are revoked.
+  - Objects stay unreadable until a peer that has their blocks rejoins.
+  - Garbage collection is paused until you run `shoal gc --resume`.
+Stop any old peer that still runs: it may keep serving, or accepting writes, on its own.";
+
+const NEXT_STEPS: &str = "\
+Recovered. Next:
+  1. Start this peer as usual. Add --reset-admin-token if you have no admin token.
+  2. For each other survivor, run `shoal cluster invite`, then start it with --rejoin TICKET.
+  3. Run `shoal fsck` to list the objects that lost blocks.
+  4. Run `shoal gc --resume` once you no longer need blocks that the metadata does not refer to.";
+
+/// The arguments of the command.
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) from: Option<PathBuf>,
+    pub(crate) is_confirmed: bool,
+}
+
+/// Describes the recovery, and performs it if the operator has confirmed it.
+pub(crate) async fn run(settings: &Settings, request: &Request) -> anyhow::Result<()> {
+    let dir = &settings.data_dir;
+    format::check(dir)?;
+    let cluster = match &request.from {
+        Some(file) => from_backup(settings, file, request.is_confirmed).await?,
+        None => from_survivor(settings, request.is_confirmed).await?,
+    };
+    if !request.is_confirmed {
+        return say("Nothing was changed. To proceed, run the command again with --yes.");
+    }
+    format::record(dir, cluster, FeatureLevel::LATEST)?;
+    say(NEXT_STEPS)
+}
+
+async fn from_survivor(settings: &Settings, is_confirmed: bool) -> anyhow::Result<ClusterId> {
+    let dir = &settings.data_dir;
+    let unusable = |reason: &dyn std::fmt::Display| {
+        let snapshot = snapshots::list(dir).pop();
+        let hint = snapshot.map(|path| format!(", such as the snapshot {}", path.display()));
+        anyhow!(
+            "cannot recover from {}: {reason}. Use another survivor, or --from with a backup{}",
+            dir.display(),
+            hint.unwrap_or_default()
+        )
+    };
+    if !dir.join("metadata").is_dir() {
+        return Err(unusable(&"it has no metadata"));
+    }
+    let data_dir = DataDir::take(dir)?;
+    let peer = peer_id_of(&data_dir.key()?);
+    let disk = RealDisk::open(dir).map_err(|error| unusable(&error))?;
+    let outcome = async {
+        let found = recovery::inspect(&disk).await.map_err(|fault| unusable(&fault.detail))?;
+        say(&describe_survivor(&found, peer))?;
+        if is_confirmed {
+            recovery::recover(&disk, survivor(settings, &disk, peer).await?).await?;
+            // The old identity is retired, so it no longer matters whether the directory is a copy.
+            data_dir.check_place(true)?;
+        }
+        Ok(found.settings.cluster)
+    };
+    let outcome = outcome.await;
+    disk.close().await;
+    outcome
+}
+
+async fn from_backup(
+    settings: &Settings,
+    path: &Path,
+    is_confirmed: bool,
+) -> anyhow::Result<ClusterId> {
+    let dir = &settings.data_dir;
+    let unusable = || format!("cannot restore {}", path.display());
+    let mut file = File::open(path).with_context(unusable)?;
+    let header = read_backup(&mut file, async |_| Ok(())).await.with_context(unusable)?;
+    format::check_cluster(dir, "backup", header.cluster)?;
+    say(&describe_backup(&header, dir))?;
+    if !is_confirmed {
+        return Ok(header.cluster);
+    }
+    file.rewind().with_context(|| format!("{} must be a regular file", path.display()))?;
+    let data_dir = DataDir::take(dir)?;
+    let peer = peer_id_of(&data_dir.key()?);
+    if let Some(old) = rejoin::move_metadata_aside(dir)? {
+        say(&format!("The previous metadata is now in {}.", old.display()))?;
+    }
+    let disk = RealDisk::open(dir)?;
+    let outcome = async {
+        let store = async |rows: Rows| Ok(recovery::restore_rows(&disk, rows).await?);
+        let restored = read_backup(&mut file, store).await.with_context(unusable)?;
+        ensure!(restored == header, "{} changed while it was being read", path.display());
+        recovery::finish_restore(&disk, &header, survivor(settings, &disk, peer).await?).await?;
+        data_dir.check_place(true)
+    };
+    let outcome = outcome.await;
+    disk.close().await;
+    outcome.map(|()| header.cluster)
+}
+
+/// Verifies a backup and passes its rows to `consume`.
+async fn read_backup(
+    file: &mut File,
+    mut consume: impl AsyncFnMut(Rows) -> anyhow::Result<()>,
+) -> anyhow::Result<BackupHeader> {
+    let (mut decoder, mut chunk) = (BackupDecoder::default(), vec![0; CHUNK_BYTES]);
+    loop {
+        let length = file.read(&mut chunk)?;
+        if length == 0 {
+            return Ok(decoder.finish()?);
+        }
+        let rows = decoder.push(&chunk[..length])?;
+        if !rows.is_empty() {
+            consume(rows).await?;
+        }
+    }
+}
+
+async fn survivor(settings: &Settings, disk: &RealDisk, peer: PeerId) -> anyhow::Result<Survivor> {
+    let mut random = [0; 8];
+    fill(&mut random);
+    let member = Member {
+        raft_id: u64::from_le_bytes(random).max(1),
+        peer,
+        name: DisplayName::new(&settings.name)?,
+        zone: settings.zone.clone(),
+        capacity_bytes: capacity_of(settings, disk).await?,
+        addresses: Vec::new(),
+        state: MemberState::Active,
+        joined: now(),
+    };
+    Ok(Survivor { member, now: now() })
+}
+
+fn describe_survivor(found: &Inspection, own: PeerId) -> String {
+    let Inspection { settings, members, last_index, tail_entries, objects } = found;
+    let others = members.iter().filter(|member| member.peer != own);
+    let others: Vec<String> = others.map(|member| member.name.to_string()).collect();
+    let others = if others.is_empty() { "none".to_owned() } else { others.join(", ") };
+    format!(
+        "Cluster:           {} ({})\n\
+         Last log index:    {last_index} ({tail_entries} entries not yet applied)\n\
+         Objects:           {objects}\n\
+         Members to remove: {others}\n\n\
+         Changes that never reached this peer are lost, even acknowledged ones. If several peers\n\
+         survive, recover the one with the highest log index.\n\n{CONSEQUENCES}\n",
+        settings.name, settings.cluster
+    )
+}
+
+fn describe_backup(header: &BackupHeader, dir: &Path) -> String {
+    let BackupHeader { name, cluster, index, created, grace_ms, .. } = header;
+    let freed = if now() > created.after_millis(*grace_ms) {
+        "\nThe backup is older than the grace period, so it may list objects whose blocks were freed."
+    } else {
+        ""
+    };
+    format!(
+        "Cluster:        {name} ({cluster})\n\
+         Backup taken:   {}\n\
+         Last log index: {index}\n\n\
+         The backup replaces the metadata in {}. All later changes are lost,\n\
+         and tokens that were revoked since then become valid again.{freed}\n\n{CONSEQUENCES}\n",
+        time_text(*created),
+        dir.display()
+    )
+}
+
+fn say(text: &str) -> anyhow::Result<()> {
+    match writeln!(io::stdout(), "{text}") {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(error).context("cannot write to standard output")
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}

@@ -1,0 +1,96 @@
+//! Automatic local snapshots of the metadata, in the backup format.
+//!
+//! A snapshot reads every row, so it also detects corruption that no request has met yet.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use anyhow::{Context, ensure};
+use node::Node;
+use node::env::real::RealEnv;
+use node::env::{Disk, Env};
+use tokio::io::AsyncWriteExt;
+use tracing::{debug, warn};
+
+const DIRECTORY: &str = "snapshots";
+const EXTENSION: &str = "backup";
+const PARTIAL: &str = "snapshot.partial";
+
+/// How many snapshots a peer keeps.
+const KEPT: usize = 3;
+
+/// How long after startup an overdue snapshot is taken.
+const FIRST_DELAY: Duration = Duration::from_secs(60);
+
+/// Space that a snapshot leaves free, so that it cannot stall Raft.
+const RESERVE_BYTES: u64 = 64 << 20;
+
+/// Returns the snapshots in a data directory, oldest first.
+pub(crate) fn list(data_dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(data_dir.join(DIRECTORY)).into_iter().flatten().flatten();
+    let paths = entries.map(|entry| entry.path());
+    let mut paths: Vec<_> =
+        paths.filter(|path| path.extension().is_some_and(|found| found == EXTENSION)).collect();
+    paths.sort();
+    paths
+}
+
+/// Verifies the metadata, then takes a snapshot every `interval` until the peer stops.
+pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Duration) {
+    // Corruption is logged and latched by the read itself.
+    if let Ok(mut backup) = node.meta().backup().await {
+        while let Ok(Some(_)) = backup.next().await {}
+    }
+    let age = list(&data_dir).pop().and_then(|path| path.metadata().ok()?.modified().ok());
+    let age = age.and_then(|modified| modified.elapsed().ok()).unwrap_or(interval);
+    let mut delay = interval.saturating_sub(age).max(FIRST_DELAY.min(interval));
+    let mut saved = None;
+    loop {
+        tokio::time::sleep(delay).await;
+        delay = interval;
+        let applied = node.meta().applied();
+        // An idle cluster must not rotate its distinct snapshots out.
+        if saved == Some(applied) {
+            continue;
+        }
+        match save(&node, &data_dir).await {
+            Ok(path) => {
+                debug!(path = %path.display(), "metadata snapshot saved");
+                saved = Some(applied);
+            }
+            Err(error) => {
+                warn!(err = %format_args!("{error:#}"), "cannot save a metadata snapshot");
+                drop(tokio::fs::remove_file(data_dir.join(DIRECTORY).join(PARTIAL)).await);
+            }
+        }
+    }
+}
+
+async fn save(node: &Node<RealEnv>, data_dir: &Path) -> anyhow::Result<PathBuf> {
+    let directory = data_dir.join(DIRECTORY);
+    let partial = directory.join(PARTIAL);
+    let name = format!("metadata-{}.{EXTENSION}", super::timestamp(node.env().wall()));
+    let path = directory.join(name);
+    let unwritable = || format!("cannot write {}", partial.display());
+    let mut backup = node.meta().backup().await?;
+    tokio::fs::create_dir_all(&directory).await.with_context(unwritable)?;
+    let mut file = tokio::fs::File::create(&partial).await.with_context(unwritable)?;
+    while let Some(chunk) = backup.next().await? {
+        let free_bytes = node.env().disk().space().await?.free_bytes;
+        ensure!(free_bytes > RESERVE_BYTES, "the file system is almost full");
+        file.write_all(&chunk).await.with_context(unwritable)?;
+    }
+    file.flush().await.with_context(unwritable)?;
+    file.sync_all().await.with_context(unwritable)?;
+    let (data_dir, saved) = (data_dir.to_owned(), path.clone());
+    let rotate = move || -> io::Result<()> {
+        fs::rename(&partial, &saved)?;
+        fs::File::open(&directory)?.sync_all()?;
+        // After a clock step, the new snapshot may not sort last.
+        let older = list(&data_dir).into_iter().rev().filter(|path| *path != saved);
+        older.skip(KEPT - 1).try_for_each(fs::remove_file)
+    };
+    tokio::task::spawn_blocking(rotate).await?.context("cannot rotate the snapshots")?;
+    Ok(path)
+}
