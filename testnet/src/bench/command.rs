@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
+use super::backup::{self, Backup};
 use super::cache::{self, Rates};
 use super::catalogs::{self, Catalogs};
 use super::meta::{self, Metadata};
@@ -41,6 +42,8 @@ enum Bench {
     Search,
     /// Federated search over five clusters: latency, freshness, recall, partitions and traffic.
     Catalogs,
+    /// Time and memory to restore and back up the metadata.
+    Backup,
     /// Metadata commit rate, compared with synced appends, and operations on a large bucket.
     Meta,
 }
@@ -55,7 +58,7 @@ pub struct BenchArgs {
     /// Same as the NAME argument.
     #[arg(long, value_name = "NAME", value_enum)]
     only: Option<Bench>,
-    /// Objects in the bucket of the metadata benchmark.
+    /// Objects in the bucket of the metadata and backup benchmarks.
     #[arg(long, value_name = "N", default_value_t = meta::OBJECTS_DEFAULT, value_parser = clap::value_parser!(u64).range(30_000..))]
     objects: u64,
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
@@ -106,6 +109,8 @@ struct Results {
     #[serde(skip_serializing_if = "Option::is_none")]
     metadata: Option<Metadata>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    backup: Option<Backup>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     cache: Option<Rates>,
     #[serde(skip_serializing_if = "Option::is_none")]
     search: Option<Searches>,
@@ -130,6 +135,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         moves: None,
         slow: None,
         metadata: None,
+        backup: None,
         cache: None,
         search: None,
         catalogs: None,
@@ -175,6 +181,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured = meta::run(&scratch, args.objects, args.repeat).await?;
         show(args, out, &measured.tables())?;
         results.metadata = Some(measured);
+    }
+    if wants(Bench::Backup) {
+        let measured = backup::run(&scratch, args.objects).await?;
+        show(args, out, &measured.tables())?;
+        results.backup = Some(measured);
     }
     if wants(Bench::Cache) {
         let measured = cache::run();

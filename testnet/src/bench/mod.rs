@@ -3,6 +3,7 @@
 //! Each brings up networks of its own in a folder of its own and takes them down again; that of the cache needs none.
 //! Never: judges speed by a fixed number; machines differ, so raw figures of the same run stand beside it.
 
+mod backup;
 mod cache;
 mod catalogs;
 mod client;

@@ -14,6 +14,7 @@ mod client;
 mod crash;
 mod crowd;
 mod cut;
+mod drills;
 mod drops;
 mod edit;
 mod folders;

@@ -218,6 +218,36 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| space::run(ctx).boxed_local(),
     },
     Scenario {
+        name: "upgrade",
+        shows: "peers restart one at a time under load, and the feature level rises afterwards",
+        run: |ctx| super::drills::reconfigure::upgrade(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "replicas",
+        shows: "the replication factor goes from 2 to 3 and back under load",
+        run: |ctx| super::drills::reconfigure::replicas(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "survivor",
+        shows: "one of three peers serves stale reads, is recovered, and ignores the old majority",
+        run: |ctx| super::drills::disaster::survivor(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "minority",
+        shows: "two of five peers are recovered, and fsck names exactly the unreadable objects",
+        run: |ctx| super::drills::disaster::minority(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "restore",
+        shows: "a backup restores a cluster that lost all metadata and its admin token",
+        run: |ctx| super::drills::disaster::restore(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "rejoin",
+        shows: "a peer with corrupt metadata is not ready, and rejoins with its blocks",
+        run: |ctx| super::drills::disaster::rejoin(ctx).boxed_local(),
+    },
+    Scenario {
         name: "folders",
         shows: "a directory tree survives a round trip with a peer killed, and large uploads resume",
         run: |ctx| folders::run(ctx).boxed_local(),

@@ -17,4 +17,6 @@ pub mod tokens;
 pub use connections::Connection;
 pub use daemon::{log_tail, program};
 pub use net::{Testnet, UpOptions};
+#[cfg(feature = "suites")]
+pub(crate) use ports::free_ports;
 pub use state::{ClusterState, NodeState, State};

@@ -61,3 +61,10 @@ impl Ports {
         anyhow::bail!("no port is free for both TCP and UDP")
     }
 }
+
+/// Returns ports that are free now.
+#[cfg(feature = "suites")]
+pub(crate) fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
+    let mut ports = Ports::new(None);
+    (0..count).map(|_| ports.take()).collect()
+}

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use node::env::Env as _;
 use node::index::Id;
-use node::{Entry, Node, NodeSettings};
+use node::{Entry, Node, NodeSettings, StartOptions};
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::{ClusterId, Fault};
 use tokio::sync::oneshot;
@@ -33,6 +33,7 @@ pub(super) struct Host {
 struct State {
     /// How it comes into the cluster: not known before somebody invites it.
     entry: Option<Entry>,
+    options: StartOptions,
     node: Option<Node<SimEnv>>,
     is_member: bool,
     /// Whether its disk was lost: it never comes back, another one takes its place.
@@ -92,6 +93,18 @@ impl Host {
         lock(&self.state).entry = Some(entry);
     }
 
+    /// Sets the feature level that its build supports from the next start on.
+    #[cfg(test)]
+    pub(super) fn set_level(&self, level: protocol::metadata::FeatureLevel) {
+        lock(&self.state).options.level = level;
+    }
+
+    /// Makes its next join replace its earlier membership.
+    #[cfg(test)]
+    pub(super) fn set_rejoining(&self) {
+        lock(&self.state).options.rejoin = true;
+    }
+
     /// Says whether the machine could run and does not.
     pub(super) fn is_down(&self) -> bool {
         let state = lock(&self.state);
@@ -105,10 +118,11 @@ impl Host {
         }
         let Some(entry) = lock(&self.state).entry.clone() else { return };
         let settings = NodeSettings { entry, ..self.settings.clone() };
+        let options = lock(&self.state).options;
         let env = self.machine.boot();
         let host = Arc::clone(self);
         env.clone().spawn("node", async move {
-            match Node::start(env.clone(), settings).await {
+            match Node::start_with(env.clone(), settings, options).await {
                 Ok(node) => {
                     host.started(node.clone());
                     let reason = node.failed().await;

@@ -25,6 +25,8 @@ mod late_leader_test;
 mod newcomer_test;
 mod operator;
 mod plan;
+#[cfg(test)]
+mod recovery_test;
 mod redundancy;
 mod requests;
 #[cfg(test)]

@@ -1,0 +1,169 @@
+//! Time and memory to restore and back up the metadata of many objects.
+//!
+//! The first backup is generated with the state machine, which is faster than uploading the objects.
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, anyhow, ensure};
+use bytes::Bytes;
+use protocol::backup::{BackupEncoder, BackupHeader};
+use protocol::invite::secret_hash;
+use protocol::metadata::{
+    self, Actor, BucketName, Content, ContentType, DisplayName, Draft, FeatureLevel, Member,
+    MemberState, ObjectKey, Op, Precondition, RequestId, Tags, UserName, upload_in,
+};
+use protocol::topology::{ReplicaCount, Zone};
+use protocol::{Cid, ClusterId, Codec, PeerId, WallTime};
+use serde::Serialize;
+use tokio::process::Command;
+
+use super::report::Table;
+use super::scratch::Scratch;
+use crate::chaos::wait::{PATIENCE, pause, until};
+use crate::harness::{free_ports, program};
+use crate::http::Http;
+use crate::process::peak_bytes;
+
+const TOKEN: &str = "benchmark";
+const PAGE_ROWS: usize = 4_096;
+
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Cost {
+    seconds: f64,
+    peak_bytes: u64,
+}
+
+/// The results.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Backup {
+    objects: u64,
+    file_bytes: u64,
+    restore: Cost,
+    client: Cost,
+    daemon_peak_bytes: u64,
+}
+
+impl Backup {
+    pub(super) fn tables(&self) -> Vec<Table> {
+        let title = format!("backup: {} objects, {} MiB", self.objects, self.file_bytes >> 20);
+        let mut table = Table::new(title, &["process", "seconds", "peak MiB"]);
+        let daemon = Cost { peak_bytes: self.daemon_peak_bytes, ..self.client };
+        let rows = [
+            ("shoald recover --from", self.restore),
+            ("shoal cluster backup", self.client),
+            ("serving daemon", daemon),
+        ];
+        for (name, cost) in rows {
+            table.row([
+                name.to_owned(),
+                format!("{:.1}", cost.seconds),
+                (cost.peak_bytes >> 20).to_string(),
+            ]);
+        }
+        table.remark("the daemon builds its search index during the backup");
+        vec![table]
+    }
+}
+
+pub(super) async fn run(scratch: &Scratch, objects: u64) -> anyhow::Result<Backup> {
+    let dir = tempfile::tempdir_in(scratch.path())?;
+    generate(&dir.path().join("generated"), objects)?;
+    let command = |name: &str, arguments: &[&str]| {
+        let mut command = Command::new(program(name)?);
+        command.env_clear().current_dir(dir.path()).args(arguments);
+        command.stdout(Stdio::null()).kill_on_drop(true);
+        anyhow::Ok(command)
+    };
+    let restore = ["recover", "--data-dir=data", "--from=generated", "--yes"];
+    let restore = measure(command("shoald", &restore)?).await?;
+
+    let address = format!("127.0.0.1:{}", free_ports(1)?[0]);
+    let flags =
+        ["--data-dir=data", "--listen=/ip4/127.0.0.1/tcp/0", "--log=error", "--http", &address];
+    let mut daemon = command("shoald", &flags)?.spawn()?;
+    let (http, url) = (Http::new()?, format!("http://{address}"));
+    until(PATIENCE, async || Ok(http.get(&format!("{url}/readyz")).await.map(drop)?)).await?;
+    let backup = ["cluster", "backup", "saved", "--endpoint", &url, "--token", TOKEN];
+    let client = measure(command("shoal", &backup)?).await?;
+    let daemon_peak_bytes = daemon.id().and_then(peak_bytes).context("the daemon exited")?;
+    daemon.kill().await?;
+    let file_bytes = fs::metadata(dir.path().join("saved"))?.len();
+    Ok(Backup { objects, file_bytes, restore, client, daemon_peak_bytes })
+}
+
+async fn measure(mut command: Command) -> anyhow::Result<Cost> {
+    let (started, mut child, mut peak) = (Instant::now(), command.spawn()?, 0);
+    loop {
+        peak = child.id().and_then(peak_bytes).unwrap_or(peak);
+        if let Some(status) = child.try_wait()? {
+            ensure!(status.success(), "{command:?} failed: {status}");
+            return Ok(Cost { seconds: started.elapsed().as_secs_f64(), peak_bytes: peak });
+        }
+        pause(Duration::from_millis(10)).await;
+    }
+}
+
+fn generate(path: &Path, objects: u64) -> anyhow::Result<()> {
+    let (cluster, name) = (ClusterId::from_bytes([1; 16]), DisplayName::new("bench")?);
+    let (created, grace_ms) = (WallTime::default(), 3_600_000);
+    let empty = BTreeMap::<Bytes, Bytes>::new();
+    let (mut state, mut index) = (Draft::new(&empty), 0_u64);
+    let mut apply = |actor: Actor, op: Op| {
+        index += 1;
+        let request = RequestId(u128::from(index).to_be_bytes());
+        let command = metadata::Command { request, at: created, actor, op };
+        metadata::apply(&mut state, index, &command)?.map_err(|refusal| anyhow!("{refusal}"))?;
+        state.take_effects();
+        anyhow::Ok(index)
+    };
+    let first = Member {
+        raft_id: 1,
+        peer: PeerId::from_public_key([1; 32]),
+        name: name.clone(),
+        zone: Zone::default(),
+        capacity_bytes: 1 << 40,
+        addresses: Vec::new(),
+        state: MemberState::Active,
+        joined: created,
+    };
+    let (admin_token_hash, replicas) = (secret_hash(TOKEN.as_bytes()), ReplicaCount::MIN);
+    apply(
+        Actor::System,
+        Op::Found { cluster, name: name.clone(), first, admin_token_hash, replicas, grace_ms },
+    )?;
+    let session = apply(Actor::System, Op::OpenSession { raft_id: 1, ttl_ms: 60_000 })?;
+    for number in 0..objects {
+        let content = Content {
+            root: Cid::of(Codec::Raw, &number.to_be_bytes()),
+            size: 8,
+            content_type: ContentType::default(),
+            upload: upload_in(session, number),
+        };
+        let op = Op::Put {
+            bucket: BucketName::new("photos")?,
+            key: ObjectKey::new(&format!("album-{}/image-{number}.jpg", number / 1_000))?,
+            content,
+            tags: Tags::default(),
+            public: false,
+            precondition: Precondition::default(),
+            create_bucket: true,
+        };
+        apply(Actor::User(UserName::admin()), op)?;
+    }
+    let header =
+        BackupHeader { level: FeatureLevel::RELEASED, cluster, name, index, created, grace_ms };
+    let (mut encoder, start) = BackupEncoder::start(header)?;
+    let mut file = File::create(path)?;
+    file.write_all(&start)?;
+    for page in state.into_changes().chunks(PAGE_ROWS) {
+        let rows = page.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
+        file.write_all(&encoder.rows(rows.collect())?)?;
+    }
+    Ok(file.write_all(&encoder.finish()?)?)
+}

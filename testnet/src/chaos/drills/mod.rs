@@ -1,0 +1,5 @@
+//! The procedures of the operations and recovery guides, run with the commands that they document.
+
+pub(super) mod disaster;
+pub(super) mod reconfigure;
+mod site;

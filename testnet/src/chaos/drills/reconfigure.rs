@@ -1,0 +1,131 @@
+//! Changes to a cluster under load: a rolling upgrade, and a new replication factor.
+#![expect(clippy::disallowed_methods, reason = "the released build is named by the environment")]
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use rustix::process::Signal;
+
+use super::site::{Client, Site};
+use crate::chaos::stage::Ctx;
+use crate::chaos::wait::{pause, until};
+use crate::content::Content;
+use crate::harness::program;
+
+const ALL: [usize; 3] = [0, 1, 2];
+
+/// How long load runs between two steps.
+const STEP: Duration = Duration::from_secs(2);
+
+/// Repair waits 30 s before it copies a block, and again before it drops one.
+const REBALANCE_TIMEOUT: Duration = Duration::from_secs(240);
+
+/// Runs `change` while a client that knows all endpoints writes and reads. No request may fail.
+async fn under_load(
+    client: Client,
+    sizes: &[u64],
+    change: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<Vec<Content>> {
+    let is_done = Cell::new(false);
+    let load = async {
+        let mut written = Vec::new();
+        for (seed, size) in (1_000..).zip(sizes.iter().cycle()) {
+            let content = Content { seed, size: *size };
+            client.upload(&ALL, content).await?;
+            written.push(content);
+            client.download(&ALL, written[written.len() / 2]).await?.expect(0)?;
+            if is_done.get() {
+                break;
+            }
+            pause(Duration::from_millis(100)).await;
+        }
+        anyhow::Ok(written)
+    };
+    let change = async { change.await.map(|()| is_done.set(true)) };
+    Ok(tokio::try_join!(load, change)?.0)
+}
+
+/// Restarts three peers one at a time, from the build in `SHOAL_RELEASED` if that is set.
+pub(in crate::chaos) async fn upgrade(ctx: &Ctx) -> anyhow::Result<()> {
+    let released = std::env::var_os("SHOAL_RELEASED").map(std::path::absolute).transpose()?;
+    if released.is_none() {
+        ctx.note("SHOAL_RELEASED is not set, so the peers start on the current build");
+    }
+    let first = released.clone().unwrap_or(program("shoald")?);
+    let mut site = Site::start_with(ctx, first, ALL.len(), &[]).await?;
+    site.program = program("shoald")?;
+    let client = site.client.clone();
+    let written = under_load(client, &[500, 100_000, 1_200_000], async {
+        for peer in ALL {
+            pause(STEP).await;
+            if released.is_some() && peer > 0 {
+                let refused = site.client.run(&[0], &["cluster", "upgrade"]).await?.expect(4)?;
+                refused.expect_one_line(&["p2 runs version 0.1.0"])?;
+                site.client.run(&[0], &["gc", "--pause"]).await?.expect(4)?;
+            }
+            site.stop(peer, Signal::TERM).await?;
+            site.launch(peer, &[])?;
+            site.wait_until_ready(ctx, peer).await?;
+        }
+        site.wait_for_voters(0, ALL.len()).await?;
+        let settings = site.client.json(&ALL, &["cluster", "upgrade"]).await?;
+        ensure!(settings["feature_level"] == settings["latest_feature_level"], "{settings}");
+        site.client.run(&ALL, &["gc", "--pause"]).await?.expect(0)?;
+        pause(STEP).await;
+        Ok(())
+    });
+    let written = Box::pin(written).await?;
+    for peer in ALL {
+        site.client.verify(&[peer], &written).await?;
+    }
+    ctx.note(format!("{} uploads and as many downloads; none failed", written.len()));
+
+    let Some(released) = released else { return Ok(()) };
+    site.stop(2, Signal::TERM).await?;
+    site.program = released;
+    site.launch(2, &[])?;
+    ensure!(site.exit_status(2).await? == Some(1), "the released build opened a newer directory");
+    std::fs::remove_dir_all(site.data_dir(2))?;
+    let ticket = site.client.run(&[0], &["cluster", "invite"]).await?.expect(0)?.out;
+    site.launch(2, &["--join", ticket.trim()])?;
+    site.exit_status(2).await?;
+    ensure!(site.log(2).contains("feature level"), "{}", site.log(2));
+    Ok(())
+}
+
+/// Raises the replication factor from 2 to 3, and lowers it again.
+pub(in crate::chaos) async fn replicas(ctx: &Ctx) -> anyhow::Result<()> {
+    const OBJECTS: u32 = 24;
+    const SIZE: u64 = 1 << 20;
+    let site = Site::start(ctx, ALL.len(), &["--replicas", "2"]).await?;
+    let contents: Vec<Content> = (0..OBJECTS).map(|seed| Content { seed, size: SIZE }).collect();
+    for content in &contents {
+        site.client.upload(&ALL, *content).await?;
+    }
+    // The load adds far less than one object's size, so the used space counts the large replicas.
+    let has_replicas = async |count: u64| {
+        pause(Duration::from_secs(1)).await;
+        let peers = site.client.json(&ALL, &["cluster", "peers"]).await?;
+        let used =
+            peers.as_array().context("no peers")?.iter().filter_map(|peer| peer["used"].as_u64());
+        let stored = used.sum::<u64>() / SIZE;
+        ensure!(stored == count * u64::from(OBJECTS), "{stored} replicas of {OBJECTS} objects");
+        Ok(())
+    };
+    let written = under_load(site.client.clone(), &[8], async {
+        for count in [3, 2] {
+            let change = ["cluster", "config", "--replicas", &count.to_string(), "--grace", "2h"];
+            let settings = site.client.json(&ALL, &change).await?;
+            ensure!(
+                settings["replicas"] == count && settings["grace_ms"] == 7_200_000,
+                "{settings}"
+            );
+            let took = until(REBALANCE_TIMEOUT, async || has_replicas(count).await).await?;
+            ctx.note(format!("{count} replicas after {} s", took.as_secs()));
+        }
+        Ok(())
+    });
+    let written = Box::pin(written).await?;
+    site.client.verify(&ALL, &[contents, written].concat()).await
+}
