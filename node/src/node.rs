@@ -3,6 +3,7 @@
 //! Generic over the machine below, so that the simulator runs exactly this. [`Node::start`] wires its services to each other. Never: the
 //! API, the process, the command line.
 
+mod restricted;
 mod settings;
 mod start;
 mod subsystems;
@@ -127,7 +128,7 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// As [`Search`] says: a page too far behind, a cluster that is not known, no index.
     pub async fn search(&self, query: Query, scope: Scope, page: Page) -> Result<Searched, Fault> {
-        self.search.search(&self.subsystems.search, &self.catalogs, query, scope, page).await
+        self.search_within(None, query, scope, page).await
     }
 
     /// Returns what is known of other clusters.

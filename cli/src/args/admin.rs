@@ -3,7 +3,9 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
+
+use protocol::limits::TOKEN_TTL_MS_MAX;
 
 use super::value::{bytes, duration, identifier};
 
@@ -46,6 +48,14 @@ fn interval(text: &str) -> Result<Duration, String> {
         return Err("expected at least 100ms".to_owned());
     }
     Ok(interval)
+}
+
+fn token_lifetime(text: &str) -> Result<Duration, String> {
+    let lifetime = duration(text)?;
+    if lifetime.is_zero() || lifetime > Duration::from_millis(TOKEN_TTL_MS_MAX) {
+        return Err("expected more than 0 and at most 3650d".to_owned());
+    }
+    Ok(lifetime)
 }
 
 fn ticket_lifetime(text: &str) -> Result<Duration, String> {
@@ -115,7 +125,9 @@ pub(crate) struct BucketSettings {
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
     /// Create a user; give it a token with `shoal key create --user NAME`
-    #[command(after_help = "Example: shoal user create ann")]
+    #[command(
+        after_help = "Example: shoal user create ann --restricted\n\nWithout --restricted, the user can read every bucket."
+    )]
     Create {
         /// User name: 1 to 64 letters, digits, `.`, `_` or `-`
         #[arg(value_name = "NAME", value_parser = identifier)]
@@ -123,11 +135,28 @@ pub(crate) enum UserCommand {
         /// Make the user an administrator
         #[arg(long)]
         admin: bool,
+        /// Show the user only the buckets that they own or were granted
+        #[arg(long, conflicts_with = "admin")]
+        restricted: bool,
+    },
+    /// Restrict an existing user, or lift the restriction
+    #[command(after_help = "Example: shoal user set ann --restricted")]
+    #[command(group(ArgGroup::new("change").required(true)))]
+    Set {
+        /// User name
+        #[arg(value_name = "NAME", value_parser = identifier)]
+        name: String,
+        /// Show the user only the buckets that they own or were granted
+        #[arg(long, group = "change")]
+        restricted: bool,
+        /// Let the user read every bucket
+        #[arg(long, group = "change")]
+        unrestricted: bool,
     },
     /// List users
     #[command(after_help = "Example: shoal user ls")]
     Ls,
-    /// Remove a user and revoke its tokens; fails if the user owns buckets
+    /// Remove a user and revoke its tokens and grants; fails if the user owns buckets
     #[command(after_help = "Example: shoal user rm ann")]
     Rm {
         /// User name
@@ -142,7 +171,7 @@ pub(crate) enum UserCommand {
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
     /// Create a token and print it; it cannot be shown again
-    #[command(after_help = "Example: shoal key create --user ann --label laptop")]
+    #[command(after_help = "Example: shoal key create --user ann --label laptop --expires 30d")]
     Create {
         /// User that the token authenticates [default: the current user]
         #[arg(long, value_name = "NAME")]
@@ -150,6 +179,9 @@ pub(crate) enum KeyCommand {
         /// Label that identifies the token in listings
         #[arg(long, value_name = "TEXT", default_value = "")]
         label: String,
+        /// Token lifetime, in seconds or with a unit, up to 3650d [default: no expiry]
+        #[arg(long, value_name = "TIME", value_parser = token_lifetime)]
+        expires: Option<Duration>,
     },
     /// List tokens, without their secrets
     #[command(after_help = "Example: shoal key ls")]

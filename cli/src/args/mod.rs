@@ -1,5 +1,6 @@
 //! Command-line definitions. Their doc comments are the `--help` text and the source of `docs/cli.md`.
 
+mod access;
 mod admin;
 mod object;
 pub(crate) mod parse;
@@ -11,6 +12,7 @@ mod value;
 
 use clap::{Args, Parser, Subcommand};
 
+pub(crate) use access::{AuditArgs, GrantArgs};
 pub(crate) use admin::{
     BucketCommand, BucketSettings, CatalogCommand, ClusterCommand, Invite, JobSelection,
     KeyCommand, Lock, PeerChange, QueueCommand, RepairCommand, ScrubCommand, Top, UserCommand,
@@ -241,11 +243,22 @@ pub(crate) enum Command {
     #[command(subcommand, after_help = "Example: shoal bucket create photos")]
     Bucket(BucketCommand),
     /// Manage users
-    #[command(subcommand, after_help = "Example: shoal user create ann")]
+    #[command(subcommand, after_help = "Example: shoal user create ann --restricted")]
     User(UserCommand),
     /// Manage API tokens
     #[command(subcommand, after_help = "Example: shoal key create --user ann --label laptop")]
     Key(KeyCommand),
+    /// Give a user access to a bucket, revoke it, or list grants
+    #[command(
+        after_help = "Examples:\n  shoal grant photos --user ann --read\n  shoal grant photos --user ann --revoke\n  \
+        shoal grant photos        (the grants on a bucket)\n  shoal grant --user ann    (the grants of a user)\n\n\
+        The bucket's owner and administrators manage its grants. A new grant replaces the user's earlier one."
+    )]
+    Grant(GrantArgs),
+    /// Show recent administrative actions, newest first
+    #[command(after_help = "Example: shoal audit --limit 20\n\n\
+        The log covers users, tokens, grants, buckets, members and cluster settings. It requires an administrator.")]
+    Audit(AuditArgs),
     /// Show cluster health and manage peers
     #[command(subcommand, after_help = "Example: shoal cluster status")]
     Cluster(ClusterCommand),
@@ -355,6 +368,12 @@ mod tests {
             "shoal bucket rm b",
             "shoal user create ann --admin",
             "shoal user ls",
+            "shoal user create ann --restricted",
+            "shoal user set ann --unrestricted",
+            "shoal key create --expires 30d",
+            "shoal grant",
+            "shoal grant b --user ann --write",
+            "shoal audit --limit 5",
             "shoal user rm ann",
             "shoal key create --user ann --label l",
             "shoal key ls",
@@ -417,6 +436,13 @@ mod tests {
             "shoal catalog",
             "shoal search x --local --cluster y",
             "shoal queue p",
+            "shoal user create ann --restricted --admin",
+            "shoal user set ann",
+            "shoal user set ann --restricted --unrestricted",
+            "shoal key create --expires 0",
+            "shoal grant b --read",
+            "shoal grant --user ann --read",
+            "shoal grant b --user ann --read --revoke",
             "shoal queue retry",
             "shoal queue retry --all 7",
             "shoal queue forget x",

@@ -23,6 +23,7 @@ use reqwest::{Method, RequestBuilder, Url};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
+use crate::client::origin::Origin;
 use crate::client::refusal::{BUSY_WAIT_MAX, Refusal};
 use crate::client::request::Question;
 use crate::client::response::{answer, body, innermost, verified};
@@ -276,8 +277,8 @@ impl Endpoints {
     ///
     /// # Errors
     /// The most telling of the peers' refusals: [`Kind::Corrupt`] if one had only a corrupt copy.
-    pub(crate) async fn block(&self, cid: Cid) -> Result<Bytes, Fault> {
-        self.block_below(&[], cid).await
+    pub(crate) async fn block(&self, origin: Origin<'_>, cid: Cid) -> Result<Bytes, Fault> {
+        self.block_below(origin, &[], cid).await
     }
 
     /// Returns the bytes of a block, verified, of this cluster or of another's public content. `above`: the blocks that lead to it,
@@ -285,7 +286,12 @@ impl Endpoints {
     ///
     /// # Errors
     /// As [`Self::block`].
-    pub(crate) async fn block_below(&self, above: &[Cid], cid: Cid) -> Result<Bytes, Fault> {
+    pub(crate) async fn block_below(
+        &self,
+        origin: Origin<'_>,
+        above: &[Cid],
+        cid: Cid,
+    ) -> Result<Bytes, Fault> {
         let permit = self.block_requests.acquire().await;
         let _permit = permit.expect("the semaphore is never closed");
         // Nobody of another cluster answers for one that is deeper, and this one needs no way.
@@ -293,6 +299,7 @@ impl Endpoints {
         let below = above.iter().map(Cid::to_string).collect::<Vec<_>>().join(",");
         let question = Question::get(format!("blocks/{cid}"), format!("get block {cid}"))
             .parameter_if("below", Some(below).filter(|below| !below.is_empty()));
+        let question = origin.apply(question);
         self.ask(First::InTurn, async |peer| {
             let response = question.ask_peer(self, peer).await?;
             let bytes = body(peer, response, BLOCK_BYTES_MAX as usize).await?;

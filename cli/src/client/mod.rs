@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 pub(crate) mod endpoint;
+pub(crate) mod origin;
 pub(crate) mod profile;
 pub(crate) mod refusal;
 pub(crate) mod request;

@@ -62,10 +62,10 @@ impl Token {
     pub(crate) fn rejection(&self, url: &Url) -> &'static str {
         match (self, self.of(url).is_some()) {
             (Self::Given(_), _) => {
-                "the token is invalid or revoked; pass another with --token or SHOAL_TOKEN"
+                "the token is invalid or revoked, or has expired; pass another with --token or SHOAL_TOKEN"
             }
             (Self::Saved(..), true) => {
-                "the profile's token is invalid or revoked; run `shoal login` again"
+                "the profile's token is invalid or revoked, or has expired; run `shoal login` again"
             }
             (Self::Saved(..), false) => {
                 "the profile's token was not sent because this endpoint is not in the profile; run `shoal login` for it, or use --token or SHOAL_TOKEN"

@@ -2,7 +2,10 @@
 //!
 //! Never: stores a token; it is printed once.
 
-use protocol::api::{CreateToken, CreateUser, Secret, Tokens, User, Users};
+use protocol::api::{
+    NewToken, NewUser, SecretDetails, SetUser, Token, TokenDetails, TokenList, UserDetails,
+    UserList,
+};
 use reqwest::Method;
 use serde_json::json;
 
@@ -24,23 +27,30 @@ pub(crate) async fn users(
     json: bool,
 ) -> Result<(), Failure> {
     match what {
-        UserCommand::Create { name, admin } => {
-            let body = CreateUser { name: name.clone(), admin: *admin };
+        UserCommand::Create { name, admin, restricted } => {
+            let body = NewUser { name: name.clone(), admin: *admin, restricted: *restricted };
             let question = Question::change(Method::POST, "users", format!("create user {name}"));
             show(&question.json(&body).ask(endpoints).await?, json)
+        }
+        UserCommand::Set { name, restricted, .. } => {
+            let (path, doing) = (format!("users/{}", segment(name)), format!("change user {name}"));
+            let request = Question::change(Method::PATCH, path, doing);
+            show(&request.json(&SetUser { restricted: *restricted }).ask(endpoints).await?, json)
         }
         UserCommand::Ls => {
             let question = Question::get("users", "list users");
             let mut pages = Pages::new(endpoints, question, None, None);
-            let mut users = Users { users: Vec::new(), next: None };
-            while let Some(page) = pages.next::<Users>().await? {
+            let mut users = UserList { users: Vec::new(), next: None };
+            while let Some(page) = pages.next::<UserList>().await? {
                 users.users.extend(page.users);
             }
             if json {
                 return output::json(&users);
             }
-            let row = |user: User| [user.name, user.role, user.created];
-            let rows: Vec<_> = users.users.into_iter().map(row).collect();
+            let row = |details: &UserDetails| {
+                [&details.user.name, role(details), &details.user.created].map(str::to_owned)
+            };
+            let rows: Vec<_> = users.users.iter().map(row).collect();
             output::table(["USER", "ROLE", "CREATED"], &rows)
         }
         UserCommand::Rm { name } => {
@@ -57,11 +67,15 @@ pub(crate) async fn users(
     }
 }
 
-fn show(user: &User, json: bool) -> Result<(), Failure> {
+fn role(details: &UserDetails) -> &str {
+    if details.restricted { "restricted" } else { &details.user.role }
+}
+
+fn show(user: &UserDetails, json: bool) -> Result<(), Failure> {
     if json {
         return output::json(user);
     }
-    output::line(&output::plain(&format!("user {}  role {}", user.name, user.role)))
+    output::line(&output::plain(&format!("user {}  role {}", user.user.name, role(user))))
 }
 
 /// Does what is asked with tokens.
@@ -74,30 +88,29 @@ pub(crate) async fn keys(
     json: bool,
 ) -> Result<(), Failure> {
     match what {
-        KeyCommand::Create { user, label } => {
-            let body = CreateToken { user: user.clone(), label: label.clone() };
+        KeyCommand::Create { user, label, expires } => {
+            let expires_in_ms =
+                expires.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+            let body = NewToken { user: user.clone(), label: label.clone(), expires_in_ms };
             let question = Question::change(Method::POST, "tokens", "create a token");
-            let secret: Secret = question.json(&body).ask(endpoints).await?;
+            let secret: SecretDetails = question.json(&body).ask(endpoints).await?;
             if json {
                 return output::json(&secret);
             }
             // The token alone, so that a script can take it.
-            output::line(&output::plain(&secret.token))
+            output::line(&output::plain(&secret.secret.token))
         }
         KeyCommand::Ls => {
             let question = Question::get("tokens", "list tokens");
             let mut pages = Pages::new(endpoints, question, None, None);
-            let mut tokens = Tokens { tokens: Vec::new(), next: None };
-            while let Some(page) = pages.next::<Tokens>().await? {
+            let mut tokens = TokenList { tokens: Vec::new(), next: None };
+            while let Some(page) = pages.next::<TokenList>().await? {
                 tokens.tokens.extend(page.tokens);
             }
             if json {
                 return output::json(&tokens);
             }
-            let rows = tokens.tokens.into_iter();
-            let rows: Vec<_> =
-                rows.map(|token| [token.id, token.user, token.created, token.label]).collect();
-            output::table(["ID", "USER", "CREATED", "LABEL"], &rows)
+            token_table(tokens.tokens)
         }
         KeyCommand::Revoke { id } => {
             let (path, doing) = (format!("tokens/{}", segment(id)), format!("revoke token {id}"));
@@ -108,4 +121,20 @@ pub(crate) async fn keys(
             output::line(&output::plain(&format!("revoked token {id}")))
         }
     }
+}
+
+/// The expiry column appears only if a token has one, so that existing scripts keep their columns.
+fn token_table(tokens: Vec<TokenDetails>) -> Result<(), Failure> {
+    if tokens.iter().all(|token| token.expires.is_none()) {
+        let row = |TokenDetails { token, .. }| [token.id, token.user, token.created, token.label];
+        let rows: Vec<_> = tokens.into_iter().map(row).collect();
+        return output::table(["ID", "USER", "CREATED", "LABEL"], &rows);
+    }
+    let row = |details: TokenDetails| {
+        let Token { id, user, created, label } = details.token;
+        let expires = if details.expired { Some("expired".to_owned()) } else { details.expires };
+        [id, user, created, expires.unwrap_or_else(|| "never".to_owned()), label]
+    };
+    let rows: Vec<_> = tokens.into_iter().map(row).collect();
+    output::table(["ID", "USER", "CREATED", "EXPIRES", "LABEL"], &rows)
 }

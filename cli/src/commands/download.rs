@@ -17,6 +17,7 @@ use protocol::api::Object;
 use crate::args::target::{Place, Target};
 use crate::args::{Cat, Download, Range};
 use crate::client::endpoint::Endpoints;
+use crate::client::origin::Origin;
 use crate::commands::import;
 use crate::commands::object;
 use crate::commands::stat::dag_fault;
@@ -57,7 +58,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
     };
     let file_target = FileTarget::at(&target, file_path.is_some(), args.force)?;
     let (cid, object) = subject(endpoints, source, args.version.as_deref()).await?;
-    let root = endpoints.block(cid).await?;
+    let version = object.as_ref().and_then(|object| object.version.clone());
+    let origin = origin(source, version.as_deref());
+    let root = endpoints.block(origin, cid).await?;
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;
     let row = |kind, size| match object {
         Some(object) => ObjectRow { kind: Some(kind), ..ObjectRow::of(object) },
@@ -66,7 +69,8 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
     let mut row = match content {
         Content::File { size } => {
             let written =
-                to_file(endpoints, cid, (root, size), (&target, file_target), args).await?;
+                to_file(endpoints, (origin, cid), (root, size), (&target, file_target), args)
+                    .await?;
             let mut row = row("file", size);
             row.bytes_written = Some(written.bytes);
             row.bytes_resumed = Some(written.bytes_resumed);
@@ -123,6 +127,13 @@ async fn subject(
     }
 }
 
+const fn origin<'a>(target: &'a Target, version: Option<&'a str>) -> Origin<'a> {
+    match target {
+        Target::Name(name) => Origin::Object(name, version),
+        Target::Content(_) => Origin::Cid,
+    }
+}
+
 /// Returns the name of the file that a target is downloaded to if none is said.
 fn own_name(target: &Target) -> Result<PathBuf, Fault> {
     match target {
@@ -146,8 +157,9 @@ async fn to_stdout(
         let detail = "no JSON can be printed when the content goes to standard output; use `shoal download -o PATH --json`";
         return Err(Fault::new(Kind::Invalid, detail).into());
     }
-    let (cid, _) = subject(endpoints, target, version).await?;
-    let root = endpoints.block(cid).await?;
+    let (cid, object) = subject(endpoints, target, version).await?;
+    let origin = origin(target, object.as_ref().and_then(|object| object.version.as_deref()));
+    let root = endpoints.block(origin, cid).await?;
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;
     let Content::File { size } = content else {
         return Err(is_directory(cid, "download it to a path with -o").into());
@@ -156,7 +168,8 @@ async fn to_stdout(
     let stdout = std::io::stdout().as_fd().try_clone_to_owned();
     let stdout = stdout.map_err(|error| stdout_failure(&error))?;
     let progress = Progress::start("cat", Some(bytes_of(range, size)));
-    let fetched = fetch(endpoints, cid, root, range, &progress).run(File::from(stdout), 0).await;
+    let fetched =
+        fetch(endpoints, (origin, cid), root, range, &progress).run(File::from(stdout), 0).await;
     progress.finish();
     match fetched {
         Ok(_) => Ok(()),
@@ -167,7 +180,7 @@ async fn to_stdout(
 
 async fn to_file(
     endpoints: &Endpoints,
-    cid: Cid,
+    (origin, cid): (Origin<'_>, Cid),
     (root, size): (Bytes, u64),
     (path, target): (&Path, FileTarget),
     args: &Download,
@@ -175,7 +188,7 @@ async fn to_file(
     let failed = |error| io_fault("cannot write", path, &error);
     let range = byte_range(cid, args.range, size)?;
     let progress = Progress::start(&shown(path), Some(bytes_of(range, size)));
-    let fetch = fetch(endpoints, cid, root, range, &progress);
+    let fetch = fetch(endpoints, (origin, cid), root, range, &progress);
     let written = match target {
         FileTarget::Regular(resolved) => fetch.save(&resolved, args.force).await,
         FileTarget::Special => {
@@ -229,13 +242,13 @@ fn is_written_as_directory(path: &Path) -> bool {
 
 fn fetch<'a>(
     endpoints: &'a Endpoints,
-    cid: Cid,
+    (origin, cid): (Origin<'a>, Cid),
     root: Bytes,
     range: ByteRange,
     progress: &'a Progress,
 ) -> Fetch<'a> {
     let window_bytes = DOWNLOAD_WINDOW_BYTES.into();
-    Fetch { endpoints, cid, root, above: &[], range, window_bytes, progress }
+    Fetch { endpoints, origin, cid, root, above: &[], range, window_bytes, progress }
 }
 
 /// Returns the range that is meant, cut to the file as HTTP does.

@@ -3,7 +3,9 @@
 //! A page is printed before the next one is asked for, so that a bucket of any size needs little memory.
 //! Never: sorts; peers answer in order.
 
-use protocol::api::{Bucket, Buckets, Listing, Object, Tokens, Users, Versions as VersionsPage};
+use protocol::api::{
+    AuditLog, Bucket, Buckets, Listing, Object, TokenList, UserList, Versions as VersionsPage,
+};
 use protocol::{Fault, Kind};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -188,7 +190,17 @@ impl Page for VersionsPage {
     }
 }
 
-impl Page for Users {
+impl Page for AuditLog {
+    fn row_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    fn next(&self) -> Option<&String> {
+        self.next.as_ref()
+    }
+}
+
+impl Page for UserList {
     fn row_count(&self) -> usize {
         self.users.len()
     }
@@ -198,7 +210,7 @@ impl Page for Users {
     }
 }
 
-impl Page for Tokens {
+impl Page for TokenList {
     fn row_count(&self) -> usize {
         self.tokens.len()
     }
@@ -261,7 +273,7 @@ impl<'a> Pages<'a> {
     }
 
     /// Says on standard error that there is more, where --limit ended the listing.
-    fn tell_rest(&self) -> Result<(), Failure> {
+    pub(crate) fn tell_rest(&self) -> Result<(), Failure> {
         if let (false, Some(after)) = (self.has_ended, &self.after) {
             output::warning(&format!(
                 "more results are available; continue with --after {after:?}"

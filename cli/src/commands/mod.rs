@@ -1,6 +1,7 @@
 //! One module per command, and the dispatch to them.
 
 pub(crate) mod access;
+pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod bucket;
 pub(crate) mod catalog;
@@ -8,6 +9,7 @@ pub(crate) mod cluster;
 pub(crate) mod copy;
 pub(crate) mod doctor;
 pub(crate) mod download;
+pub(crate) mod grant;
 pub(crate) mod import;
 pub(crate) mod list;
 pub(crate) mod lock;
@@ -76,6 +78,8 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Bucket(what) => bucket::run(endpoints, what, json).await,
         Command::User(what) => access::users(endpoints, what, json).await,
         Command::Key(what) => access::keys(endpoints, what, json).await,
+        Command::Grant(args) => grant::run(endpoints, args, json).await,
+        Command::Audit(args) => audit::run(endpoints, args, json).await,
         Command::Cluster(what) => cluster::run(endpoints, what, json).await,
         Command::Top(args) => top::run(endpoints, args, json).await,
         Command::Doctor { strict } => doctor::run(endpoints, *strict, json).await,

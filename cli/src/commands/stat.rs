@@ -14,6 +14,7 @@ use protocol::{Cid, Codec, Fault};
 use crate::args::Stat;
 use crate::args::target::{Name, Target};
 use crate::client::endpoint::Endpoints;
+use crate::client::origin::Origin;
 use crate::client::request::Question;
 use crate::commands::list::Pages;
 use crate::commands::object;
@@ -33,7 +34,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
     let row = match &args.target {
         Target::Content(cid) => {
             object::no_version(*cid, version)?;
-            look(endpoints, *cid).await?.0
+            look(endpoints, Origin::Cid, *cid).await?.0
         }
         Target::Name(name) => {
             let object = object::look(endpoints, name, version).await?;
@@ -52,7 +53,8 @@ async fn look_at_object(
         // A delete marker, which was asked for by its version.
         return Ok(ObjectRow::of(object));
     }
-    let (seen, blocks) = look(endpoints, object::cid_of(name, &object)?).await?;
+    let origin = Origin::Object(name, object.version.as_deref());
+    let (seen, blocks) = look(endpoints, origin, object::cid_of(name, &object)?).await?;
     let mut row = ObjectRow {
         kind: seen.kind,
         dag_bytes: seen.dag_bytes,
@@ -63,7 +65,8 @@ async fn look_at_object(
     };
     let before = version_before(endpoints, name, row.version.as_deref()).await?;
     if let (Some(blocks), Some(before)) = (blocks, before) {
-        let (_, blocks_before) = look(endpoints, before).await?;
+        let origin = Origin::Object(name, before.version.as_deref());
+        let (_, blocks_before) = look(endpoints, origin, object::cid_of(name, &before)?).await?;
         if let Some(before) = blocks_before {
             let (count, bytes) = blocks.count_without(&before);
             (row.new_blocks, row.new_block_bytes) = (Some(count), Some(bytes));
@@ -72,18 +75,18 @@ async fn look_at_object(
     Ok(row)
 }
 
-/// Returns the content of the latest version before `version` that is still listed and has some.
+/// Returns the latest version before `version` that has content.
 async fn version_before(
     endpoints: &Endpoints,
     name: &Name,
     version: Option<&str>,
-) -> Result<Option<Cid>, Fault> {
+) -> Result<Option<Object>, Fault> {
     let question = Question::get(name.path("versions"), format!("list the versions of {name}"));
     let after = version.map(str::to_owned);
     let mut pages = Pages::new(endpoints, question, None, after);
     while let Some(page) = pages.next::<Versions>().await? {
-        if let Some(older) = page.versions.iter().find(|older| older.cid.is_some()) {
-            return object::cid_of(name, older).map(Some);
+        if let Some(older) = page.versions.into_iter().find(|older| older.cid.is_some()) {
+            return Ok(Some(older));
         }
     }
     Ok(None)
@@ -129,14 +132,18 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
 }
 
 /// Returns what `cid` is, and its blocks if it is a file that is not too large.
-async fn look(endpoints: &Endpoints, cid: Cid) -> Result<(ObjectRow, Option<Blocks>), Fault> {
-    let block = endpoints.block(cid).await?;
+async fn look(
+    endpoints: &Endpoints,
+    origin: Origin<'_>,
+    cid: Cid,
+) -> Result<(ObjectRow, Option<Blocks>), Fault> {
+    let block = endpoints.block(origin, cid).await?;
     let wrong = |error: DagError| dag_fault(cid, &error);
     let content = Content::of_root(cid, &block).map_err(wrong)?;
     let (links, dag_bytes) = links_of(cid, &block).map_err(wrong)?;
     let (mut row, blocks) = match content {
         Content::File { size } => {
-            let blocks = Blocks::of_file(endpoints, cid, (block, size)).await?;
+            let blocks = Blocks::of_file(endpoints, origin, cid, (block, size)).await?;
             (ObjectRow::new(cid, "file", size), blocks)
         }
         Content::Directory => (ObjectRow::new(cid, "directory", dag_bytes), None),
@@ -159,6 +166,7 @@ impl Blocks {
     /// verified root block.
     async fn of_file(
         endpoints: &Endpoints,
+        origin: Origin<'_>,
         cid: Cid,
         (root, size): (Bytes, u64),
     ) -> Result<Option<Self>, Fault> {
@@ -173,8 +181,11 @@ impl Blocks {
                     blocks.extend(leaf.cid.map(|cid| (cid, u64::from(leaf.bytes_len))));
                 }
                 LeafStep::Fetch(node) => {
-                    let bytes =
-                        if node == cid { root.clone() } else { endpoints.block(node).await? };
+                    let bytes = if node == cid {
+                        root.clone()
+                    } else {
+                        endpoints.block_below(origin, leaves.ancestors(), node).await?
+                    };
                     blocks.insert((node, bytes.len() as u64));
                     leaves.supply(&bytes).map_err(wrong)?;
                 }

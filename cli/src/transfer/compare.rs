@@ -12,6 +12,7 @@ use protocol::{Fault, Kind};
 use super::blocking;
 use super::remote::RemoteFile;
 use super::source::open_regular;
+use crate::args::target::Name;
 use crate::client::endpoint::Endpoints;
 
 /// Whether the file at `path` has the content of `remote`. An unreadable side counts as different,
@@ -19,6 +20,7 @@ use crate::client::endpoint::Endpoints;
 pub(super) async fn is_identical(
     endpoints: &Endpoints,
     path: &Path,
+    name: &Name,
     remote: &RemoteFile,
 ) -> Result<bool, Fault> {
     let file = match open_regular(path) {
@@ -30,11 +32,13 @@ pub(super) async fn is_identical(
     loop {
         let matches = match leaves.step() {
             Ok(LeafStep::End) => return Ok(compared == remote.size),
-            Ok(LeafStep::Fetch(cid)) => match endpoints.block(cid).await {
-                Ok(block) => leaves.supply(&block).is_ok(),
-                Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Corrupt) => false,
-                Err(fault) => return Err(fault),
-            },
+            Ok(LeafStep::Fetch(cid)) => {
+                match endpoints.block_below(remote.origin(name), leaves.ancestors(), cid).await {
+                    Ok(block) => leaves.supply(&block).is_ok(),
+                    Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Corrupt) => false,
+                    Err(fault) => return Err(fault),
+                }
+            }
             Ok(LeafStep::Leaf(Leaf { start, bytes_len, cid: Some(cid) })) => {
                 compared += u64::from(bytes_len);
                 let file = Arc::clone(&file);

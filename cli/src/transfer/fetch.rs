@@ -24,6 +24,7 @@ use tokio::sync::mpsc;
 use super::part::Part;
 use super::{blocking, is_transient};
 use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use crate::client::origin::Origin;
 use crate::commands::stat::dag_fault;
 use crate::failure::io_fault;
 use crate::output::Progress;
@@ -44,6 +45,7 @@ pub(crate) enum FetchError {
 #[derive(Clone, Debug)]
 pub(crate) struct Fetch<'a> {
     pub(crate) endpoints: &'a Endpoints,
+    pub(crate) origin: Origin<'a>,
     pub(crate) cid: Cid,
     /// The verified root block.
     pub(crate) root: Bytes,
@@ -139,7 +141,7 @@ impl Fetch<'_> {
             if wanted.bytes_hint == 0 {
                 // A node, which is not part of the output.
                 let above = self.above(ways, wanted.cid)?;
-                let block = self.endpoints.block_below(&above, wanted.cid).await;
+                let block = self.endpoints.block_below(self.origin, &above, wanted.cid).await;
                 let block = block.map_err(FetchError::Fetch)?;
                 ways.learn(wanted.cid, &block).map_err(|error| self.wrong(&error))?;
                 reader.supply(wanted.cid, block).map_err(|error| self.wrong(&error))?;
@@ -197,7 +199,11 @@ impl Fetch<'_> {
                 bytes_under_way += cost;
                 let above = self.above(ways, wanted.cid)?;
                 requests.push(async move {
-                    (wanted.cid, cost, self.endpoints.block_below(&above, wanted.cid).await)
+                    (
+                        wanted.cid,
+                        cost,
+                        self.endpoints.block_below(self.origin, &above, wanted.cid).await,
+                    )
                 });
             }
             let Some((cid, cost, block)) = requests.next().await else {

@@ -16,6 +16,7 @@ use super::fetch::Fetch;
 use super::remote::{RemoteFile, RemoteFiles, has_children};
 use super::scan::{EntryKind, Scan};
 use super::{SyncContext, parents, part};
+use crate::args::target::Name;
 use crate::failure::io_fault;
 use crate::output::Progress;
 
@@ -162,11 +163,12 @@ impl Puller<'_> {
         if relative.ends_with('/') {
             return Ok(());
         }
+        let name = self.sync.folder.listed_name(relative);
         if has_parent && let Some(existing) = self.existing(relative)? {
             if !existing.is_file() {
                 return Err(obstructed(&path, &path, &existing));
             }
-            if is_identical(endpoints, &path, remote).await? {
+            if is_identical(endpoints, &path, &name, remote).await? {
                 self.progress.add(remote.size);
                 report.unchanged();
                 return Ok(());
@@ -176,7 +178,7 @@ impl Puller<'_> {
             }
         }
         if !self.sync.dry_run {
-            self.download(remote, &path).await.map_err(|fault| {
+            self.download(&name, remote, &path).await.map_err(|fault| {
                 let detail = format!("{}{relative}: {}", self.sync.folder, fault.detail);
                 Fault::new(fault.kind, detail)
             })?;
@@ -185,12 +187,14 @@ impl Puller<'_> {
         Ok(())
     }
 
-    async fn download(&self, remote: &RemoteFile, path: &Path) -> Result<(), Fault> {
+    async fn download(&self, name: &Name, remote: &RemoteFile, path: &Path) -> Result<(), Fault> {
         let endpoints = self.sync.endpoints;
+        let origin = remote.origin(name);
         let fetch = Fetch {
             endpoints,
+            origin,
             cid: remote.cid,
-            root: endpoints.block(remote.cid).await?,
+            root: endpoints.block(origin, remote.cid).await?,
             above: &[],
             range: ByteRange::default(),
             window_bytes: WINDOW_BYTES,

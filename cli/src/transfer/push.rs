@@ -71,7 +71,7 @@ async fn push_file(
     let SyncContext { endpoints, report, .. } = sync;
     let (path, name) = (sync.directory.join(relative), sync.folder.name(relative)?);
     if let Some(listed) = listed
-        && is_identical(endpoints, &path, listed).await?
+        && is_identical(endpoints, &path, &name, listed).await?
     {
         uploader.progress.add(listed.size);
         report.unchanged();
@@ -84,7 +84,7 @@ async fn push_file(
             Ok((current, version)) => {
                 // The failed attempt may have been committed.
                 let stored = RemoteFile::of(&name, &current)?;
-                if is_retry && is_identical(endpoints, &path, &stored).await? {
+                if is_retry && is_identical(endpoints, &path, &name, &stored).await? {
                     report.transferred("upload", relative, stored.size);
                     return Ok(());
                 }

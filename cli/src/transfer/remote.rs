@@ -13,6 +13,7 @@ use super::scan::{LISTING_ENTRIES_MAX, too_large};
 use super::{FILE_ATTEMPTS_MAX, is_transient};
 use crate::args::target::{Name, Place};
 use crate::client::endpoint::Endpoints;
+use crate::client::origin::Origin;
 use crate::commands::list::{Pages, in_bucket};
 use crate::commands::object::cid_of;
 
@@ -36,6 +37,10 @@ impl RemoteFile {
         let version = object.version.clone().unwrap_or_default();
         Ok(Self { cid: cid_of(name, object)?, size: object.size, version })
     }
+
+    pub(super) fn origin<'a>(&'a self, name: &'a Name) -> Origin<'a> {
+        Origin::Object(name, Some(&self.version))
+    }
 }
 
 impl Folder {
@@ -58,6 +63,11 @@ impl Folder {
     /// Returns the object at a relative key.
     pub(crate) fn name(&self, relative: &str) -> Result<Name, Fault> {
         self.0.join(relative).map_err(|why| Fault::new(Kind::Invalid, why))
+    }
+
+    /// Returns the name of a listed object, even if no URL can hold its key.
+    pub(super) fn listed_name(&self, relative: &str) -> Name {
+        Name { bucket: self.0.bucket.clone(), key: format!("{}{relative}", self.0.prefix) }
     }
 
     /// Lists every object that `filter` does not exclude. Returns `None` if the folder is empty.

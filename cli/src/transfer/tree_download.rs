@@ -18,6 +18,7 @@ use protocol::limits::BLOCK_BYTES_MAX;
 use protocol::{Cid, Fault, Kind};
 
 use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use crate::client::origin::Origin;
 use crate::commands::stat::{dag_fault, links_of};
 use crate::failure::io_fault;
 use crate::output::Progress;
@@ -125,7 +126,7 @@ impl TreeDownload<'_> {
     }
 
     async fn one(&self, task: Task) -> Result<Outcome, Fault> {
-        let root = self.endpoints.block_below(&task.above, task.cid).await?;
+        let root = self.endpoints.block_below(Origin::Cid, &task.above, task.cid).await?;
         let link = symlink::target(task.cid, &root).map_err(|error| dag_fault(task.cid, &error))?;
         if let Some(target) = link {
             // Every entry is created exclusively, so no later entry can be written through this.
@@ -144,7 +145,16 @@ impl TreeDownload<'_> {
         let output = File::create_new(&task.path).map_err(failed)?;
         let (endpoints, progress, range) = (self.endpoints, self.progress, ByteRange::default());
         let (cid, above, window_bytes) = (task.cid, &task.above[..], WINDOW_BYTES);
-        let fetch = Fetch { endpoints, cid, root, above, range, window_bytes, progress };
+        let fetch = Fetch {
+            endpoints,
+            origin: Origin::Cid,
+            cid,
+            root,
+            above,
+            range,
+            window_bytes,
+            progress,
+        };
         match fetch.run(output, 0).await {
             Ok(written) => Ok(written.bytes),
             Err(FetchError::Write(error)) => Err(failed(error)),
@@ -197,7 +207,7 @@ impl TreeDownload<'_> {
                 let way = to(ways.to(shard).map_err(wrong)?);
                 requests.push(async move {
                     let above = &way[..way.len() - 1];
-                    let block = self.endpoints.block_below(above, shard).await;
+                    let block = self.endpoints.block_below(Origin::Cid, above, shard).await;
                     (shard, way, block)
                 });
             }

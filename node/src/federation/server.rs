@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::catalog::{Answer, Head, Left, Question, SignedEntry, Tally};
-use protocol::dag::pb::Node as DagNode;
+
 use protocol::format::Blob;
-use protocol::limits::READ_LINKS_MAX;
+
 use protocol::metadata::query;
 use protocol::search::Query;
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol::{Cid, Fault, Kind};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
@@ -22,7 +22,7 @@ use super::local_catalog::{EntryList, LocalCatalog, signed};
 use super::{Catalogs, FederationContext};
 use crate::env::{Env, GuestQuestion};
 use crate::meta::Freshness;
-use crate::objects::{Root, block};
+use crate::objects::block_at_path;
 
 /// Requests served concurrently.
 const REQUESTS_MAX: usize = 16;
@@ -235,20 +235,5 @@ async fn public_block<E: Env>(
     if !is_public.await? {
         return Ok(Answer::NotFound);
     }
-    let mut at = root;
-    for next in path {
-        if at.codec() != Codec::DagPb {
-            return Ok(Answer::NotFound);
-        }
-        let parent = block(&context.objects, Root::Named(at)).await?;
-        let links = move || {
-            let node = DagNode::decode(&parent, READ_LINKS_MAX);
-            node.is_ok_and(|node| node.links.iter().any(|link| link.cid == next))
-        };
-        if !context.env.compute(links).await {
-            return Ok(Answer::NotFound);
-        }
-        at = next;
-    }
-    Ok(Answer::Block(block(&context.objects, Root::Named(at)).await?))
+    Ok(block_at_path(&context.objects, root, &path).await?.map_or(Answer::NotFound, Answer::Block))
 }

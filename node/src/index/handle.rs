@@ -8,6 +8,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
+use protocol::metadata::BucketName;
 use protocol::search::Query;
 use protocol::{Cid, ClusterId, Fault, Kind, WallTime};
 use tantivy::collector::{Count, TopDocs};
@@ -325,6 +326,26 @@ impl Index {
         let asked = query::of_others(query, among, &others.0.fields);
         let theirs = others.search_in(&asked, &all, page, now);
         Ok([ours?, theirs?])
+    }
+
+    /// Like [`Self::search_both`], for the local objects in `buckets`. Scores ignore how rare a word
+    /// is, because that would reveal the words of other buckets.
+    pub(crate) fn search_within(
+        &self,
+        buckets: &[BucketName],
+        others: Option<(&Self, Option<&[ClusterId]>)>,
+        query: &Query,
+        page: Page,
+        now: WallTime,
+    ) -> Result<Vec<Found>, Fault> {
+        let now = now.as_unix_millis();
+        let visible = query::within(query, buckets, &self.0.fields);
+        let mut found = vec![self.search_in(&visible, &AllAlike, page, now)?];
+        if let Some((others, among)) = others {
+            let asked = query::of_others(query, among, &others.0.fields);
+            found.push(others.search_in(&asked, &AllAlike, page, now)?);
+        }
+        Ok(found)
     }
 
     /// Searches what is public alone, for those who are to learn nothing of the rest, not even by how long it takes: how rare a word is

@@ -6,6 +6,7 @@
 use std::ops::Bound;
 
 use protocol::ClusterId;
+use protocol::metadata::BucketName;
 use protocol::search::relevance::{
     ALIKE_SCORE, NAME_BOOST, PART_ALIKE_SCORE, PART_SCORE, PREFIX_SCORE, errors_forgiven,
     part_errors_forgiven,
@@ -14,7 +15,7 @@ use protocol::search::{Clause, Query, Wanted};
 use tantivy::Term;
 use tantivy::query::{
     AllQuery, BooleanQuery, BoostQuery, ConstScoreQuery, DisjunctionMaxQuery, EmptyQuery,
-    FuzzyTermQuery, Occur, PhraseQuery, Query as TantivyQuery, RangeQuery, TermQuery,
+    FuzzyTermQuery, Occur, PhraseQuery, Query as TantivyQuery, RangeQuery, TermQuery, TermSetQuery,
 };
 use tantivy::schema::{Field, IndexRecordOption};
 
@@ -40,6 +41,13 @@ pub(super) fn of_public(query: &Query, fields: &Fields) -> Asked {
 /// Returns what tantivy is asked.
 pub(super) fn of(query: &Query, fields: &Fields) -> Asked {
     read(query, fields, &fields.all, None)
+}
+
+/// Returns a query that matches only objects in `buckets`.
+pub(super) fn within(query: &Query, buckets: &[BucketName], fields: &Fields) -> Asked {
+    let terms = buckets.iter().map(|name| Term::from_field_text(fields.all.bucket, name.as_str()));
+    let visible: Asked = Box::new(ConstScoreQuery::new(Box::new(TermSetQuery::new(terms)), 0.0));
+    Box::new(BooleanQuery::new(vec![(Occur::Must, of(query, fields)), (Occur::Must, visible)]))
 }
 
 /// Returns what tantivy is asked for entries of other clusters; `among`: of these alone.

@@ -10,7 +10,9 @@ mod idempotency;
 mod locks;
 mod metrics;
 mod multipart;
+mod path;
 mod propose;
+mod provenance;
 mod release;
 pub(crate) mod replica;
 mod root;
@@ -29,5 +31,6 @@ pub use upload::{UploadOptions, Uploaded};
 pub use write::{Change, Description, pin_content, put_object};
 
 pub(crate) use context::TransferState;
+pub(crate) use path::block_at_path;
 pub(crate) use propose::{new_request, propose};
 pub(crate) use upload::{ClaimOutcome, ReplicaWrite};

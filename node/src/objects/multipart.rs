@@ -12,12 +12,13 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use lru::LruCache;
 use protocol::metadata::{
-    Actor, Asked, Op, Outcome, Reference, RequestId, Source, UserName, query, recall,
+    Actor, Asked, Op, Outcome, Principal, Reference, RequestId, Source, UserName, query, recall,
 };
 use protocol::{Cid, Fault, Instant, Kind, OwnerId};
 
 use super::idempotency::request_of;
 use super::propose::{COMMIT_TIMEOUT, submit, was_refused};
+use super::provenance::require_uploaded;
 use super::upload::{
     OnFailure, Piece, UploadOptions, Uploaded, adopt, upload_block, upload_pieces,
 };
@@ -131,7 +132,7 @@ pub async fn put_block<E: Env>(
 }
 
 /// Commits or pins multipart content, after verifying that the upload in `op` references every
-/// block.
+/// block. A restricted user must have uploaded them all.
 ///
 /// # Errors
 /// [`Kind::Conflict`] if a block is missing, [`Kind::Invalid`] if the content does not match `op`,
@@ -143,14 +144,24 @@ pub async fn refer<E: Env>(
     op: Op,
 ) -> Result<Outcome, Fault> {
     let request = request_of(request, &actor, &Asked::Change(&op))?;
-    let has_result = move |state: &dyn Source| Ok(recall(state, request)?.is_some());
+    let user = actor.user().cloned();
+    let read = move |state: &dyn Source| {
+        let principal = user.as_ref().map(|user| Principal::named(state, user)).transpose()?;
+        Ok((recall(state, request)?.is_some(), principal.flatten()))
+    };
+    let (has_result, principal) = context.meta.read(Freshness::Latest, read).await?;
     // A retry gets its original result, even after the upload has ended.
-    if !context.meta.read(Freshness::Latest, has_result).await? {
+    if !has_result {
         let reference = Reference::of(&op).ok_or_else(|| {
             Fault::new(Kind::Internal, "the command does not reference an upload")
         })?;
-        let adopting = adopt(context, reference.upload, reference.root);
-        let audited = while_renewed(context, &actor, reference.upload, adopting).await?;
+        let adopting = async {
+            if let Some(principal) = principal.filter(Principal::is_restricted) {
+                require_uploaded(context, &principal.user().name, reference.root).await?;
+            }
+            adopt(context, reference.upload, reference.root).await
+        };
+        let audited = while_renewed(context, &actor, reference.upload, Box::pin(adopting)).await?;
         reference
             .check(&audited)
             .map_err(|misfit| Fault::new(misfit.kind(), misfit.to_string()))?;

@@ -6,8 +6,8 @@
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use protocol::metadata::{
-    Actor, Asked, Content, ContentType, ObjectName, Op, Outcome, Precondition, RequestId, Source,
-    Tags, UploadState, Written, check, may_write, query,
+    Access, Actor, Asked, BucketName, Content, ContentType, ObjectName, Op, Outcome, Precondition,
+    Principal, RequestId, Source, SourceError, Tags, UploadState, Written, check, query,
 };
 use protocol::{Fault, Kind, OwnerId};
 use tracing::debug;
@@ -99,15 +99,16 @@ async fn precheck<E: Env>(
     context: &ObjectContext<E>,
     change: &Change,
 ) -> Result<Option<Written>, Fault> {
-    let Some(user) = change.actor.user().cloned() else { return Ok(None) };
+    if change.actor.user().is_none() {
+        return Ok(None);
+    }
     for freshness in [Freshness::Local, Freshness::Latest] {
-        let (name, requester, request) = (change.name.clone(), user.clone(), change.request);
+        let (name, requester, request) =
+            (change.name.clone(), change.actor.clone(), change.request);
         let read = move |state: &dyn Source| {
-            let bucket = query::bucket(state, &name.bucket)?;
-            let user = query::user(state, &requester)?;
             let object = query::object(state, &name.bucket, &name.key)?;
-            let may =
-                bucket.is_none_or(|bucket| user.is_some_and(|user| may_write(&bucket, &user)));
+            let may = query::bucket(state, &name.bucket)?.is_none()
+                || access(state, &requester, &name.bucket)? >= Some(Access::Write);
             Ok((may, object, recorded_result(state, request)?))
         };
         let (may, object, recorded) = context.meta.read(freshness, read).await?;
@@ -197,6 +198,17 @@ pub async fn pin_content<E: Env>(
 /// Returns the error for a command result of the wrong type.
 pub(super) fn unexpected_outcome() -> Fault {
     Fault::new(Kind::Internal, "unexpected result type for a metadata command")
+}
+
+/// Returns the actor's access to a bucket, or `None` if the bucket is missing or hidden.
+pub(super) fn access(
+    state: &dyn Source,
+    actor: &Actor,
+    bucket: &BucketName,
+) -> Result<Option<Access>, SourceError> {
+    let Some(user) = actor.user() else { return Ok(Some(Access::Manage)) };
+    let Some(principal) = Principal::named(state, user)? else { return Ok(None) };
+    Ok(principal.bucket(state, bucket)?.map(|(_, access)| access))
 }
 
 /// Returns the error for a write without permission.

@@ -129,6 +129,7 @@ impl<E: Env> Rpc<E> {
             | Request::Release { .. }
             | Request::Owners { .. }
             | Request::Inventory { .. }
+            | Request::Referenced { .. }
             | Request::RepairStatus => Purse::Others,
         };
         let credit = self.shared.credit(to, class, purse);
@@ -207,6 +208,7 @@ fn cost_bytes(request: &Request) -> u32 {
         | Request::HasBlocks { .. }
         | Request::Release { .. }
         | Request::Owners { .. }
+        | Request::Referenced { .. }
         | Request::RepairStatus => 0,
     };
     bytes.clamp(CREDIT_BYTES_MIN, CREDIT_BYTES)

@@ -19,7 +19,7 @@ use lru::LruCache;
 use protocol::api::Mark;
 use protocol::catalog::{Known, Reach};
 use protocol::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
-use protocol::metadata::query;
+use protocol::metadata::{BucketName, ObjectKey, Source, SourceError, query};
 use protocol::search::{Clause, Query, Wanted};
 use protocol::{ClusterId, Fault, Instant, Kind, WallTime};
 use tokio::sync::Semaphore;
@@ -157,7 +157,8 @@ impl Search {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs a search and marks the catalogs that produced hits as used.
+    /// Runs a search and marks the catalogs that produced hits as used. With `buckets`, local
+    /// objects are searched only in those.
     ///
     /// # Errors
     /// [`Kind::Invalid`] for a page beyond [`SEARCH_DEPTH_MAX`], [`Kind::NotFound`] for an unknown
@@ -168,7 +169,7 @@ impl Search {
         context: &SearchContext<E>,
         catalogs: &Catalogs,
         query: Query,
-        scope: Scope,
+        (scope, buckets): (Scope, Option<Vec<BucketName>>),
         page: Page,
     ) -> Result<Searched, Fault> {
         let own = self.index.clone().ok_or_else(no_index)?;
@@ -206,7 +207,8 @@ impl Search {
         let is_all = wanted.others.len() == known.len();
         let ids: Vec<ClusterId> = wanted.others.iter().map(|known| known.cluster).collect();
         let among = (!is_all).then_some(ids);
-        let own = wanted.own.then_some(own);
+        let is_restricted = buckets.is_some();
+        let own = wanted.own.then_some((own, buckets));
         let indexes = (own, others.clone().map(|others| (others, among)));
         let local_query = self.search_local(context, indexes, query.clone(), first, wall);
         let (found, results) = tokio::join!(local_query, remote_query);
@@ -215,7 +217,11 @@ impl Search {
             RemoteResults::default()
         });
         let found = found?.into_iter().chain([theirs]);
-        let found = merge(found, if is_alone { Page { after: 0, ..page } } else { page });
+        let mut found = merge(found, if is_alone { Page { after: 0, ..page } } else { page });
+        if is_restricted {
+            let read = move |state: &dyn Source| without_removed(state, &found);
+            found = context.meta.read(Freshness::Local, read).await?;
+        }
         let took = context.env.now().since(now).as_micros();
         context.metrics.searches.inc();
         context.metrics.searches_micros.inc_by(u64::try_from(took).unwrap_or(u64::MAX));
@@ -286,7 +292,7 @@ impl Search {
     async fn search_local<E: Env>(
         &self,
         context: &SearchContext<E>,
-        (own, others): (Option<Index>, Option<RemoteIndex>),
+        (own, others): (Option<LocalIndex>, Option<RemoteIndex>),
         query: Query,
         page: Page,
         wall: WallTime,
@@ -295,11 +301,15 @@ impl Search {
         // Hold the permit until the search ends, even if the client disconnects.
         let search = move || {
             let found = guarded(|| match (own, others) {
-                (Some(own), Some((others, among))) => {
+                (Some((own, Some(buckets))), others) => {
+                    let others = others.as_ref().map(|(index, among)| (index, among.as_deref()));
+                    own.search_within(&buckets, others, &query, page, wall)
+                }
+                (Some((own, None)), Some((others, among))) => {
                     let others = (&others, among.as_deref());
                     own.search_both(others, &query, page, wall).map(Vec::from)
                 }
-                (Some(own), None) => Ok(vec![own.search(&query, page, wall)?]),
+                (Some((own, None)), None) => Ok(vec![own.search(&query, page, wall)?]),
                 (None, Some((others, among))) => {
                     Ok(vec![others.search_others(among.as_deref(), &query, page, wall)?])
                 }
@@ -359,6 +369,26 @@ impl<E: Env> PublicSearch for PublicIndex<E> {
 fn no_index() -> Fault {
     Fault::new(Kind::Unavailable, "this peer has no search index; use another peer")
 }
+
+/// Drops local hits whose version no longer exists. A lagging index may still hold objects of a
+/// removed bucket whose name now belongs to another user.
+fn without_removed(state: &dyn Source, found: &Found) -> Result<Found, SourceError> {
+    let mut kept = Found { hits: Vec::new(), total: found.total };
+    for hit in &found.hits {
+        let Document { bucket, key, version, listed, .. } = &hit.document;
+        if let (None, Ok(bucket), Ok(key)) = (listed, BucketName::new(bucket), ObjectKey::new(key))
+            && query::version(state, &bucket, &key, *version)?.is_none()
+        {
+            kept.total = kept.total.saturating_sub(1);
+        } else {
+            kept.hits.push(hit.clone());
+        }
+    }
+    Ok(kept)
+}
+
+/// The local index and the buckets to search in it, or `None` for all.
+type LocalIndex = (Index, Option<Vec<BucketName>>);
 
 /// The catalog index and the clusters to search in it, or `None` for all.
 type RemoteIndex = (Index, Option<Vec<ClusterId>>);

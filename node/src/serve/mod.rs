@@ -81,6 +81,9 @@ impl<E: Env> Handler for PeerHandler<E> {
             Request::HasBlocks { cids } => {
                 Ok(Reply::Held { held: store.has(cids).await?, bytes: Vec::new() })
             }
+            Request::Referenced { cids, owners } => {
+                Ok(Reply::Held { held: store.referenced(cids, owners).await?, bytes: Vec::new() })
+            }
             Request::Release { owner } => {
                 let (blocks, bytes) = store.release(owner).await?;
                 Ok(Reply::Released { blocks, bytes })

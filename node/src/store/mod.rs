@@ -26,6 +26,7 @@ mod read;
 mod real_test;
 mod reclaim;
 mod recovery;
+mod references;
 mod release;
 mod scrub;
 #[cfg(test)]

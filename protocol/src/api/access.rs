@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 pub struct User {
     /// User name.
     pub name: String,
-    /// `admin` has full access; `user` can read everything and write to their own buckets.
+    /// `admin` has full access; `user` is limited by bucket ownership and grants.
     pub role: String,
     /// Creation time (RFC 3339).
     pub created: String,

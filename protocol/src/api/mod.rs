@@ -9,6 +9,7 @@ mod digest;
 mod health;
 mod lock;
 mod object;
+mod permissions;
 mod queue;
 mod range;
 mod search;
@@ -34,6 +35,11 @@ pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
 pub use object::{
     Bucket, Buckets, Deleted, Listing, Object, ObjectOp, SetBucket, SetContent, Source,
     UploadBegun, Versions,
+};
+pub use permissions::{
+    AuditLog, AuditRecord, BucketDetails, BucketList, Grant, GrantAccess, Grants, NewToken,
+    NewUser, OBJECT_HEADER, SecretDetails, SessionDetails, SetGrant, SetUser, TokenDetails,
+    TokenList, UserDetails, UserList, VERSION_HEADER,
 };
 pub use queue::{DeadLetter, Moved, Queue};
 pub use range::{Asked, Part};

@@ -48,6 +48,8 @@ pub enum LeafStep {
 pub struct Leaves {
     /// Children still to be visited, the innermost node's last.
     path: Vec<vec::IntoIter<Child>>,
+    /// The node that each entry of `path` came from.
+    ancestors: Vec<Cid>,
     /// Where the next leaf begins.
     at: u64,
     /// The node to be fetched, and the bytes of the file its parent says are below it; the root's are not known.
@@ -64,7 +66,7 @@ impl Leaves {
         let leaf = u32::try_from(size).ok().filter(|len| is_leaf && *len > 0);
         let leaf = leaf.map(|bytes_len| Leaf { start: 0, bytes_len, cid: Some(root) });
         let awaited = (!is_leaf).then_some((root, None));
-        Self { path: Vec::new(), at: 0, awaited, inside: leaf }
+        Self { path: Vec::new(), ancestors: Vec::new(), at: 0, awaited, inside: leaf }
     }
 
     /// Returns what comes next. The same fetch is asked for until it is supplied.
@@ -83,6 +85,7 @@ impl Leaves {
             match children.next() {
                 None => {
                     self.path.pop();
+                    self.ancestors.pop();
                 }
                 Some(child) if child.file_bytes == 0 => {}
                 Some(child) if child.cid.codec() == Codec::DagPb => {
@@ -103,12 +106,18 @@ impl Leaves {
         Ok(LeafStep::End)
     }
 
+    /// Returns the nodes from the root down to the parent of the block to be fetched.
+    #[must_use]
+    pub fn ancestors(&self) -> &[Cid] {
+        &self.ancestors
+    }
+
     /// Gives the block that was asked for. `bytes` were verified against its name.
     ///
     /// # Errors
     /// [`DagError`] when it does not fit the DAG, or is no part of a file.
     pub fn supply(&mut self, bytes: &Bytes) -> Result<(), DagError> {
-        let Some((_, said)) = self.awaited.take() else { return Ok(()) };
+        let Some((cid, said)) = self.awaited.take() else { return Ok(()) };
         let node = FileNode::decode(bytes)?;
         if said.is_some_and(|said| said != node.file_bytes) {
             return Err(malformed("the size differs from the size in the parent node"));
@@ -119,6 +128,7 @@ impl Leaves {
         let inside = u32::try_from(node.data.len()).unwrap_or(u32::MAX);
         self.inside = (inside > 0).then_some(Leaf { start: self.at, bytes_len: inside, cid: None });
         self.path.push(node.children.into_iter());
+        self.ancestors.push(cid);
         Ok(())
     }
 }

@@ -110,3 +110,13 @@ pub const LIST_ROWS_MAX: usize = 1000;
 
 /// Rows that a scan reads from disk per batch.
 pub const SCAN_ROWS: usize = 256;
+
+/// Grants per bucket, and per user. One command removes them all, and one response lists them.
+pub const GRANTS_MAX: usize = 1000;
+
+/// Longest lifetime of a token that expires: ten years.
+pub const TOKEN_TTL_MS_MAX: u64 = 3650 * 86_400_000;
+
+/// Audit entries kept for administrators and peers, and as many again for other users. Each takes
+/// about 100 bytes.
+pub const AUDIT_LOG_ENTRIES: u64 = 10_000;

@@ -72,3 +72,8 @@ pub const OWNERS_MAX: usize = 64;
 
 /// Longest error message on the wire. The sender truncates longer ones.
 pub const DETAIL_BYTES_MAX: usize = 512;
+
+/// Owners in one `Referenced` request. They share the frame head with the CIDs.
+pub const REFERENCED_OWNERS_MAX: usize = 1024;
+const _: () =
+    assert!(HAS_CIDS_MAX * 40 + REFERENCED_OWNERS_MAX * 20 <= FRAME_HEAD_BYTES_MAX as usize);

@@ -9,6 +9,7 @@ use core::str::FromStr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::access::AccessOp;
 use super::control::ControlOp;
 use super::lease::LeaseId;
 use super::name::{
@@ -522,4 +523,6 @@ pub enum Op {
     },
     /// Upgrades and disaster recovery.
     Control(ControlOp),
+    /// Restricted users, grants and token expiry.
+    Access(AccessOp),
 }

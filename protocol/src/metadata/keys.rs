@@ -4,6 +4,7 @@
 //! that people choose has a NUL in it, so keys of one table sort as the list of their parts.
 //! Never: reads or writes.
 
+use super::audit::AuditClass;
 use super::lease::LeaseId;
 use super::name::{BucketName, LockName, ObjectKey, UserName};
 use super::value::Due;
@@ -61,6 +62,13 @@ pub(super) mod table {
     pub(crate) const TOPOLOGY: u8 = b'e';
     pub(crate) const REQUEST: u8 = b'q';
     pub(crate) const REQUEST_SLOT: u8 = b'Q';
+    pub(crate) const ACCOUNT: u8 = b'r';
+    pub(crate) const ACCOUNT_PIN: u8 = b'P';
+    pub(crate) const GRANT: u8 = b'a';
+    pub(crate) const USER_GRANT: u8 = b'A';
+    pub(crate) const TOKEN_EXPIRY: u8 = b'X';
+    pub(crate) const AUDIT: u8 = b'j';
+    pub(crate) const AUDIT_RING: u8 = b'J';
 }
 
 /// Builds one key, part by part.
@@ -245,6 +253,11 @@ pub(super) fn lease(id: &LeaseId) -> Vec<u8> {
     .end()
 }
 
+/// The prefix of the leases of uploads.
+pub(super) fn upload_leases() -> Vec<u8> {
+    vec![table::LEASE, 1]
+}
+
 pub(super) fn session(session: u64) -> Vec<u8> {
     Key::of(table::SESSION).number(session).end()
 }
@@ -301,4 +314,56 @@ pub(super) fn request(id: &[u8; 16]) -> Vec<u8> {
 
 pub(super) fn request_slot(slot: u64) -> Vec<u8> {
     Key::of(table::REQUEST_SLOT).number(slot).end()
+}
+
+pub(super) fn account(user: &UserName) -> Vec<u8> {
+    Key::of(table::ACCOUNT).text(user.as_str()).end()
+}
+
+/// Pins of the user who was created at this log index.
+pub(super) fn account_pins(since: u64) -> Key {
+    Key::of(table::ACCOUNT_PIN).number(since)
+}
+
+pub(super) fn account_pin(since: u64, root: &Cid) -> Vec<u8> {
+    account_pins(since).bytes(&root.to_bytes()).end()
+}
+
+pub(super) fn grants_on(bucket: &BucketName) -> Key {
+    Key::of(table::GRANT).ended(bucket.as_str())
+}
+
+pub(super) fn grant(bucket: &BucketName, user: &UserName) -> Vec<u8> {
+    grants_on(bucket).text(user.as_str()).end()
+}
+
+pub(super) fn grants_of(user: &UserName) -> Key {
+    Key::of(table::USER_GRANT).ended(user.as_str())
+}
+
+pub(super) fn user_grant(user: &UserName, bucket: &BucketName) -> Vec<u8> {
+    grants_of(user).text(bucket.as_str()).end()
+}
+
+pub(super) fn token_expiry(id: u64) -> Vec<u8> {
+    Key::of(table::TOKEN_EXPIRY).number(id).end()
+}
+
+/// Audit entries of one class, newest first.
+pub(super) fn audits(class: AuditClass) -> Key {
+    Key::of(table::AUDIT).bytes(&[class as u8])
+}
+
+pub(super) fn audit(class: AuditClass, index: u64) -> Vec<u8> {
+    audits(class).number(!index).end()
+}
+
+/// How many entries of a class were ever recorded.
+pub(super) fn audit_count(class: AuditClass) -> Vec<u8> {
+    Key::of(table::AUDIT_RING).bytes(&[class as u8]).end()
+}
+
+/// The log index of the entry that is dropped when this slot is reused.
+pub(super) fn audit_slot(class: AuditClass, slot: u64) -> Vec<u8> {
+    Key(audit_count(class)).number(slot).end()
 }

@@ -72,6 +72,7 @@ impl Op {
                 FeatureLevel::RELEASED
             }
             Self::Control(ControlOp::PauseGc { .. }) => FeatureLevel::ACCESS_CONTROL,
+            Self::Access(_) => FeatureLevel::ACCESS_CONTROL,
             _ => FeatureLevel::RELEASED,
         }
     }

@@ -7,7 +7,9 @@
 //! `docs/protocol.md`, "Metadata".
 //! Never: IO of its own, clocks, chance; loads or scans a whole table; says who is alive.
 
+mod access;
 mod apply;
+mod audit;
 mod command;
 mod control;
 mod desired;
@@ -17,6 +19,7 @@ mod lease;
 mod level;
 mod name;
 mod outcome;
+mod principal;
 pub mod query;
 mod reference;
 mod refusal;
@@ -53,7 +56,9 @@ mod testing;
 #[cfg(test)]
 mod voters_test;
 
+pub use access::{Access, AccessOp, Grant};
 pub use apply::{ApplyError, apply, check, may_write, recall};
+pub use audit::AuditEntry;
 pub use command::{Actor, Change, Command, Match, NoTag, ObjectName, Op, Precondition, Tag};
 pub use control::{ControlOp, Recovery, recovery_index};
 pub use desired::desired_topology;
@@ -64,6 +69,7 @@ pub use name::{
     BucketName, ContentType, DisplayName, Label, LockName, NameError, ObjectKey, Tags, UserName,
 };
 pub use outcome::{Outcome, Written, decode_answer, encode_answer};
+pub use principal::Principal;
 pub use query::{ListQuery, Listing, NamedObject, UploadState};
 pub use reference::{Misfit, Reference};
 pub use refusal::{Bounded, Need, Quota, Refusal};

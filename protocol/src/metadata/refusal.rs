@@ -33,6 +33,8 @@ pub enum Bounded {
     Leases,
     /// Waiters of one lock.
     Waiters,
+    /// Grants on one bucket, or of one user.
+    Grants,
 }
 
 /// A bound of a bucket.
@@ -61,6 +63,13 @@ pub enum Need {
     },
     /// Only a user may, not a peer for itself.
     User,
+    /// Write access to a bucket.
+    WriteAccess {
+        /// The bucket.
+        bucket: BucketName,
+    },
+    /// A lock name within a bucket that the restricted user has access to.
+    BucketLock,
 }
 
 /// Why a command was not carried out.
@@ -125,7 +134,7 @@ pub enum Refusal {
     },
     /// Nobody could do anything any more.
     #[error(
-        "this would leave the cluster without an administrator token; first create another token for {user}, or one for an administrator other than {user}"
+        "this would leave the cluster without an administrator token that does not expire; first create another token for {user}, or one for an administrator other than {user}"
     )]
     LastAdmin {
         /// Which.
@@ -325,6 +334,32 @@ pub enum Refusal {
         /// Its holder.
         owner: LockName,
     },
+    /// A bucket of this name exists, and is hidden from the user.
+    #[error("the bucket name {bucket} is not available; choose another name")]
+    BucketNameTaken {
+        /// The name.
+        bucket: BucketName,
+    },
+    /// The user has no grant on the bucket.
+    #[error("user {user} has no grant on bucket {bucket}; list grants with `shoal grant {bucket}`")]
+    NoGrant {
+        /// The bucket.
+        bucket: BucketName,
+        /// The user.
+        user: UserName,
+    },
+    /// The token's lifetime has ended.
+    #[error("token {id} has expired; use another token")]
+    TokenExpired {
+        /// The token's id.
+        id: u64,
+    },
+    /// A token that expires tried to create one that would last longer.
+    #[error("the token in use expires in {} s and cannot create a token that outlives it; choose a shorter lifetime with --expires", left_ms / 1000)]
+    TokenOutlivesCreator {
+        /// The remaining lifetime of the token in use, in milliseconds.
+        left_ms: u64,
+    },
 }
 
 fn needed(need: &Need) -> String {
@@ -335,6 +370,8 @@ fn needed(need: &Need) -> String {
         }
         Need::Owner { user } => format!("this requires user {user} or an administrator"),
         Need::User => "this requires a user token".to_owned(),
+Need::WriteAccess { bucket } => format!("this requires write access to bucket {bucket}"),
+Need::BucketLock => "a restricted user's locks must be named BUCKET/NAME, in a bucket that the user can write to".to_owned(),
     }
 }
 
@@ -342,6 +379,7 @@ const fn bounded(what: Bounded) -> &'static str {
     match what {
         Bounded::Users => "too many users; remove some first",
         Bounded::Tokens => "too many tokens for this user; revoke some first",
+        Bounded::Grants => "too many grants on this bucket or for this user; revoke some first",
         Bounded::Buckets => "too many buckets; remove some first",
         Bounded::Members => "too many members; remove some first",
         Bounded::Tickets => {
@@ -375,6 +413,8 @@ impl Refusal {
             Self::Invalid { .. } | Self::HoldsLock { .. } => Kind::Invalid,
             Self::UnknownActor { .. }
             | Self::TokenRevoked { .. }
+            | Self::TokenExpired { .. }
+            | Self::TokenOutlivesCreator { .. }
             | Self::Denied { .. }
             | Self::TicketUnknown
             | Self::TicketExpired { .. }
@@ -387,6 +427,7 @@ impl Refusal {
                 | Bounded::Tokens
                 | Bounded::Buckets
                 | Bounded::Members
+                | Bounded::Grants
                 | Bounded::Tickets => Kind::Full,
             },
             Self::QuotaExceeded { .. } => Kind::Full,
@@ -396,6 +437,7 @@ impl Refusal {
             | Self::NoObject { .. }
             | Self::NoVersion { .. }
             | Self::NoPin { .. }
+            | Self::NoGrant { .. }
             | Self::NoTicket { .. }
             | Self::NoMember { .. } => Kind::NotFound,
             Self::PreconditionFailed { .. } => Kind::Precondition,
@@ -405,6 +447,7 @@ impl Refusal {
             | Self::LastAdmin { .. }
             | Self::TokenExists
             | Self::BucketExists { .. }
+            | Self::BucketNameTaken { .. }
             | Self::BucketNotEmpty { .. }
             | Self::UploadExpired { .. }
             | Self::UploadMismatch { .. }

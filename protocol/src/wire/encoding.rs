@@ -18,7 +18,7 @@ use super::schema::{Outcome, Payload, RequestKind};
 use crate::error::{Fault, Kind};
 use crate::limits::{
     DETAIL_BYTES_MAX, FRAME_BODY_BYTES_MAX, FRAME_HEAD_BYTES_MAX, GOSSIP_ENTRIES_MAX, HAS_CIDS_MAX,
-    OWNERS_MAX, PEER_ADDRESSES_MAX,
+    OWNERS_MAX, PEER_ADDRESSES_MAX, REFERENCED_OWNERS_MAX,
 };
 use crate::topology::Zone;
 use crate::{Cid, OwnerId, PeerId};
@@ -160,6 +160,11 @@ fn encode_request(request: &Request, body: &mut Bytes) -> Result<RequestKind, Wi
             RequestKind::Inventory(schema::Empty {})
         }
         Request::RepairStatus => RequestKind::RepairStatus(schema::Empty {}),
+        Request::Referenced { cids, owners } => {
+            at_most("owners", owners.len(), REFERENCED_OWNERS_MAX)?;
+            let owners = owners.iter().map(encode_owner).collect();
+            RequestKind::Referenced(schema::Referenced { cids: encode_cids(cids)?, owners })
+        }
     })
 }
 
@@ -183,6 +188,11 @@ fn decode_request(kind: RequestKind, body: &Bytes) -> Result<Request, WireError>
         RequestKind::Meta(schema::Empty {}) => Request::Meta { body: body.clone() },
         RequestKind::Inventory(schema::Empty {}) => Request::Inventory { body: body.clone() },
         RequestKind::RepairStatus(schema::Empty {}) => Request::RepairStatus,
+        RequestKind::Referenced(schema::Referenced { cids, owners }) => {
+            at_most("owners", owners.len(), REFERENCED_OWNERS_MAX)?;
+            let owners = owners.iter().map(decode_owner).collect::<Result<_, _>>()?;
+            Request::Referenced { cids: decode_cids(&cids)?, owners }
+        }
     })
 }
 

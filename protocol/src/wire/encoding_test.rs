@@ -101,6 +101,10 @@ fn golden() -> Vec<(Message, String)> {
         ),
         (request(Request::RepairStatus), of("0a07 0807 10dc0b 5a00")),
         (
+            request(Request::Referenced { cids: vec![cid(1)], owners: vec![owner(3)] }),
+            of(&format!("0a3f 0807 10dc0b 6238 0a24{} 1210{owner_hex}", cid_hex(1))),
+        ),
+        (
             reply(Err(Fault::busy("full up", Duration::from_millis(250)))),
             of("1212 0807 120e 0805 120766756c6c207570 18fa01"),
         ),

@@ -109,6 +109,13 @@ pub enum Request {
     },
     /// How does repair stand in the partitions that you see to?
     RepairStatus,
+    /// Reports which blocks at least one of the owners references. Needs feature level 2.
+    Referenced {
+        /// At most [`crate::limits::HAS_CIDS_MAX`] blocks.
+        cids: Vec<Cid>,
+        /// At most [`crate::limits::REFERENCED_OWNERS_MAX`] owners.
+        owners: Vec<OwnerId>,
+    },
 }
 
 /// What became of a block that was to be kept.

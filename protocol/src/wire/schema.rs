@@ -33,7 +33,7 @@ pub(super) struct Request {
     pub(super) id: u64,
     #[prost(uint64, tag = "2")]
     pub(super) patience_ms: u64,
-    #[prost(oneof = "RequestKind", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "RequestKind", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub(super) kind: Option<RequestKind>,
 }
 
@@ -59,6 +59,16 @@ pub(super) enum RequestKind {
     Inventory(Empty),
     #[prost(message, tag = "11")]
     RepairStatus(Empty),
+    #[prost(message, tag = "12")]
+    Referenced(Referenced),
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Referenced {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub(super) cids: Vec<Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub(super) owners: Vec<Bytes>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

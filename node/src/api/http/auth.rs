@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use protocol::metadata::{Actor, Role, User, query};
+use protocol::metadata::{Actor, Principal, Role, Source, User, query};
 use protocol::{Fault, Kind};
 
 use super::problem::{self, Failure};
@@ -17,6 +17,7 @@ use super::session_store::SecretHash;
 use super::{Api, Services, session};
 use crate::access;
 use crate::api::monitor::quorum_error;
+use crate::env::Env;
 use crate::meta::Freshness;
 
 /// The freshness that `GET` handlers read with. [`guard`] has already waited for every write that
@@ -25,24 +26,33 @@ pub(super) const GUARDED: Freshness = Freshness::Local;
 
 /// The authenticated user and the id of their token.
 #[derive(Clone, Debug)]
-pub(super) struct Caller(pub(super) User, u64);
+pub(super) struct Caller {
+    pub(super) principal: Principal,
+    token: u64,
+}
 
 impl Caller {
+    pub(super) const fn user(&self) -> &User {
+        self.principal.user()
+    }
+
     /// Returns the actor for a command. The command applies only if the token is still valid then.
     pub(super) fn actor(&self) -> Actor {
-        Actor::Bearer { user: self.0.name.clone(), token: self.1 }
+        Actor::Bearer { user: self.user().name.clone(), token: self.token }
     }
 
     pub(super) fn is_admin(&self) -> bool {
-        self.0.role == Role::Admin
+        self.user().role == Role::Admin
     }
 
     pub(super) fn must_be_admin(&self) -> Result<(), Failure> {
         if self.is_admin() {
             return Ok(());
         }
-        let detail =
-            format!("user {} is not an administrator; use an administrator's token", self.0.name);
+        let detail = format!(
+            "user {} is not an administrator; use an administrator's token",
+            self.user().name
+        );
         Err(Failure(Fault::new(Kind::Denied, detail)))
     }
 }
@@ -82,7 +92,8 @@ impl Credential {
         Ok(Some(Self::Session(session)))
     }
 
-    /// Looks the user up with each freshness in turn, until one finds the token.
+    /// Looks the user up with each freshness in turn, until one finds the token. An expired token
+    /// has no user.
     pub(super) async fn caller(
         self,
         api: &Api,
@@ -95,10 +106,16 @@ impl Credential {
         };
         let Some(token) = token else { return Ok(None) };
         for freshness in attempts {
-            let found =
-                api.node.meta().read(*freshness, move |state| query::user_of_token(state, &token));
-            if let Some((user, id)) = found.await? {
-                return Ok(Some(Caller(user, id)));
+            let read = move |state: &dyn Source| {
+                let Some((user, token)) = query::user_of_token(state, &token)? else {
+                    return Ok(None);
+                };
+                let caller = Caller { principal: Principal::of(state, user)?, token };
+                Ok(Some((caller, query::token_expiry(state, token)?)))
+            };
+            if let Some((caller, expires)) = api.node.meta().read(*freshness, read).await? {
+                let is_expired = expires.is_some_and(|expires| api.node.env().wall() >= expires);
+                return Ok((!is_expired).then_some(caller));
             }
         }
         Ok(None)
@@ -181,8 +198,7 @@ async fn authenticate(
     Ok(response)
 }
 
-pub(super) const INVALID_TOKEN: &str =
-    "a valid token is required: this one is mistyped, revoked or belongs to another cluster";
+pub(super) const INVALID_TOKEN: &str = "a valid token is required: this one is mistyped, expired, revoked or belongs to another cluster";
 
 pub(super) fn unauthorized(detail: &str) -> Response {
     let mut response =

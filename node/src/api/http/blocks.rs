@@ -8,25 +8,36 @@ use axum::body::Body;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
+use bytes::Bytes;
+use percent_encoding::percent_decode;
 use protocol::limits::{BLOCK_BYTES_MAX, WAY_BLOCKS_MAX};
-use protocol::{Cid, OwnerId, api};
+use protocol::metadata::{ObjectName, Source};
+use protocol::{Cid, Fault, Kind, OwnerId, api};
 
-use super::auth::Caller;
+use super::auth::{Caller, GUARDED};
 use super::content::{CidPath, options, parse_cid, upload_of};
 use super::entity::{Entity, Payload};
+use super::objects::{name_of, version_of};
 use super::params::Params;
 use super::problem::Failure;
 use super::{Api, body, named};
+use crate::objects::block_at_path;
 
 /// Downloads one block.
 ///
 /// To read a block of another cluster, set `below` to the comma-separated CIDs on the path from a
 /// published root to the block's parent.
-#[utoipa::path(get, path = "/api/v1/blocks/{cid}", params(("below" = Option<String>, Query)),
+///
+/// A restricted user always needs that path. Its root must be published, pinned by the user, or the
+/// content of the object that `X-Shoal-Object` names as percent-encoded `BUCKET/KEY`. For an older
+/// version of the object, also send `X-Shoal-Version`.
+#[utoipa::path(get, path = "/api/v1/blocks/{cid}", params(("below" = Option<String>, Query),
+        ("X-Shoal-Object" = Option<String>, Header), ("X-Shoal-Version" = Option<String>, Header)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
 pub(super) async fn read(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     cid: CidPath,
     Query(query): Query<Vec<(String, String)>>,
     method: Method,
@@ -43,9 +54,58 @@ pub(super) async fn read(
     if above.len() > WAY_BLOCKS_MAX {
         return Err(Failure::invalid(format!("below must list at most {WAY_BLOCKS_MAX} CIDs")));
     }
-    let bytes = api.node.block_below(above, cid).await?;
+    let object = object_of(&headers)?;
+    let bytes = if caller.principal.is_restricted() {
+        read_restricted(&api, caller, object, &above, cid).await?
+    } else {
+        api.node.block_below(above, cid).await?
+    };
     let entity = Entity::immutable(cid, Payload::Block(bytes), "application/vnd.ipld.raw");
     entity.serve(&api, &method, &headers).await
+}
+
+/// An object and optionally one of its versions.
+type ObjectRef = (ObjectName, Option<u64>);
+
+fn object_of(headers: &HeaderMap) -> Result<Option<ObjectRef>, Failure> {
+    let Some(value) = headers.get(api::OBJECT_HEADER) else { return Ok(None) };
+    let text = percent_decode(value.as_bytes()).decode_utf8().unwrap_or_default();
+    let (bucket, key) = text
+        .split_once('/')
+        .ok_or_else(|| Failure::invalid("X-Shoal-Object must be BUCKET/KEY, percent-encoded"))?;
+    let version = headers.get(api::VERSION_HEADER);
+    let version = version.map(|value| version_of(&String::from_utf8_lossy(value.as_bytes())));
+    Ok(Some((name_of(bucket, key)?, version.transpose()?)))
+}
+
+/// Reads a block only if it lies below a root that the caller may read.
+async fn read_restricted(
+    api: &Api,
+    caller: Caller,
+    object: Option<ObjectRef>,
+    above: &[Cid],
+    cid: Cid,
+) -> Result<Bytes, Fault> {
+    let (root, path) = match above.split_first() {
+        Some((root, between)) => (*root, [between, &[cid]].concat()),
+        None => (cid, Vec::new()),
+    };
+    let named = object.clone();
+    let read = move |state: &dyn Source| match &named {
+        Some((name, version)) => caller.principal.may_read_root_of(state, &root, name, *version),
+        None => caller.principal.may_read_root(state, &root),
+    };
+    let detail = match (api.node.meta().read(GUARDED, read).await?, object) {
+        (true, _) => match block_at_path(api.node.objects(), root, &path).await? {
+            Some(bytes) => return Ok(bytes),
+            None => format!("block {cid} is not at the given path below {root}"),
+        },
+        (false, Some((ObjectName { bucket, key }, _))) => {
+            format!("object {bucket}/{key} does not exist or no longer has the content {root}")
+        }
+        (false, None) => return api.node.remote_block(root, &path).await,
+    };
+    Err(Fault::new(Kind::NotFound, detail))
 }
 
 /// Stores one block of an upload.

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use protocol::api;
-use protocol::metadata::{BucketName, Op, Source, UserName, query};
+use protocol::metadata::{BucketName, Op, Source, UserName};
 
 use super::auth::{Caller, GUARDED};
 use super::params::Params;
@@ -14,42 +14,44 @@ use super::problem::Failure;
 use super::{Api, PAGE_MAX, documents, limit_of, missing, named, proposed};
 use crate::meta::Freshness;
 
-/// Lists buckets, sorted by name.
-#[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::Buckets)),
+/// Lists the buckets that the caller can see, sorted by name.
+#[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::BucketList)),
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::Buckets>, Failure> {
+) -> Result<Json<api::BucketList>, Failure> {
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| named(BucketName::new(&text))).transpose()?;
     let limit = limit_of(&mut params)?;
-    let read = move |state: &dyn Source| query::buckets(state, after.as_ref(), limit);
+    let read = move |state: &dyn Source| caller.principal.buckets(state, after.as_ref(), limit);
     let found = api.node.meta().read(GUARDED, read).await?;
-    let next = found.last().filter(|_| found.len() == limit).map(|last| last.name.to_string());
+    let next = found.last().filter(|_| found.len() == limit).map(|(last, _)| last.name.to_string());
     debug_assert!(limit <= PAGE_MAX);
-    Ok(Json(api::Buckets { buckets: found.iter().map(documents::bucket).collect(), next }))
+    Ok(Json(api::BucketList { buckets: found.iter().map(documents::bucket).collect(), next }))
 }
 
 /// Returns a bucket's settings and usage.
-#[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::Bucket)))]
+#[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::BucketDetails)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     Path(name): Path<String>,
-) -> Result<Json<api::Bucket>, Failure> {
-    bucket(&api, named(BucketName::new(&name))?).await.map(Json)
+) -> Result<Json<api::BucketDetails>, Failure> {
+    bucket(&api, caller, named(BucketName::new(&name))?).await.map(Json)
 }
 
 /// Creates a bucket.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}", request_body = api::SetBucket,
-    responses((status = 201, body = api::Bucket)))]
+    responses((status = 201, body = api::BucketDetails)))]
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Option<Json<api::SetBucket>>,
-) -> Result<(StatusCode, Json<api::Bucket>), Failure> {
+) -> Result<(StatusCode, Json<api::BucketDetails>), Failure> {
     let name = named(BucketName::new(&name))?;
     proposed(&api, &caller, &headers, Op::CreateBucket { name: name.clone() }).await?;
     if let Some(Json(set)) = body
@@ -57,22 +59,22 @@ pub(super) async fn create(
     {
         proposed(&api, &caller, &HeaderMap::new(), set_op(name.clone(), set)?).await?;
     }
-    Ok((StatusCode::CREATED, Json(bucket(&api, name).await?)))
+    Ok((StatusCode::CREATED, Json(bucket(&api, caller, name).await?)))
 }
 
 /// Updates a bucket's owner, quotas or version limit.
 #[utoipa::path(patch, path = "/api/v1/buckets/{name}", request_body = api::SetBucket,
-    responses((status = 200, body = api::Bucket)))]
+    responses((status = 200, body = api::BucketDetails)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
     Json(set): Json<api::SetBucket>,
-) -> Result<Json<api::Bucket>, Failure> {
+) -> Result<Json<api::BucketDetails>, Failure> {
     let name = named(BucketName::new(&name))?;
     proposed(&api, &caller, &headers, set_op(name.clone(), set)?).await?;
-    bucket(&api, name).await.map(Json)
+    bucket(&api, caller, name).await.map(Json)
 }
 
 /// Removes an empty bucket.
@@ -99,9 +101,13 @@ fn set_op(name: BucketName, set: api::SetBucket) -> Result<Op, Failure> {
     })
 }
 
-async fn bucket(api: &Api, name: BucketName) -> Result<api::Bucket, Failure> {
+async fn bucket(
+    api: &Api,
+    caller: Caller,
+    name: BucketName,
+) -> Result<api::BucketDetails, Failure> {
     let wanted = name.clone();
-    let read = move |state: &dyn Source| query::bucket(state, &wanted);
+    let read = move |state: &dyn Source| caller.principal.bucket(state, &wanted);
     let found = api.node.meta().read(Freshness::Latest, read).await?;
     let found = found.ok_or_else(|| missing::bucket(&name))?;
     Ok(documents::bucket(&found))

@@ -100,6 +100,8 @@ pub(super) async fn store(
 }
 
 /// Pins a root whose blocks were uploaded one by one.
+///
+/// A restricted user must have sent every block in an upload that has not ended.
 #[utoipa::path(put, path = "/api/v1/content/{cid}",
     params(("upload" = String, Query), ("size" = u64, Query)), responses((status = 201)))]
 pub(super) async fn pin(
@@ -147,12 +149,13 @@ pub(super) async fn import(
     Ok(Json(api::Imported { cid, size, content_type, tags: tags.unwrap_or_default() }))
 }
 
-/// Lists pinned content.
+/// Lists pinned content. A restricted user sees only their own pins.
 #[utoipa::path(get, path = "/api/v1/content",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
     responses((status = 200, body = api::Listing)))]
 pub(super) async fn pins(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<api::Listing>, Failure> {
     let mut params = Params::new(query);
@@ -162,9 +165,7 @@ pub(super) async fn pins(
     };
     let limit = limit_of(&mut params)?;
     let read = move |state: &dyn Source| {
-        let found = query::pins(state, after.as_ref().map(|(root, user)| (root, user)), limit)?;
-        let each = found.iter().map(|pin| query::pin(state, &pin.root, &pin.user));
-        Ok(each.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect::<Vec<_>>())
+        caller.principal.pins(state, after.as_ref().map(|(root, user)| (root, user)), limit)
     };
     let found = api.node.meta().read(GUARDED, read).await?;
     let next = found.last().filter(|_| found.len() == limit).map(|(last, _)| last);
@@ -184,12 +185,15 @@ fn pin_after(text: &str) -> Result<(Cid, UserName), Failure> {
 }
 
 /// Downloads content by its CID.
+///
+/// A restricted user can read only their own pins and published content.
 #[utoipa::path(get, path = "/api/v1/content/{cid}",
     params(("download" = Option<String>, Query), ("type" = Option<String>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
 pub(super) async fn read(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     cid: CidPath,
     Query(query): Query<Vec<(String, String)>>,
     method: Method,
@@ -197,8 +201,12 @@ pub(super) async fn read(
 ) -> Result<Response, Failure> {
     let root = parse_cid(cid)?;
     let mut params = Params::new(query);
-    let entity =
-        Entity::immutable(root, Payload::File(Root::Bare(root)), "application/octet-stream");
+    let is_readable = !caller.principal.is_restricted() || {
+        let read = move |state: &dyn Source| caller.principal.may_read_root(state, &root);
+        api.node.meta().read(GUARDED, read).await?
+    };
+    let payload = if is_readable { Payload::File(Root::Bare(root)) } else { Payload::Remote(root) };
+    let entity = Entity::immutable(root, payload, "application/octet-stream");
     let entity = entity.with_download_name(&mut params)?.with_preview_type(&mut params)?;
     entity.serve(&api, &method, &headers).await
 }
@@ -218,7 +226,7 @@ pub(super) async fn set(
 ) -> Result<Json<api::Object>, Failure> {
     let root = parse_cid(cid)?;
     proposed(&api, &caller, &headers, Op::SetPin { root, public: set.public }).await?;
-    let user = caller.0.name.clone();
+    let user = caller.user().name.clone();
     let read = move |state: &dyn Source| query::pin(state, &root, &user);
     let pin = api.node.meta().read(GUARDED, read).await?;
     let pin = pin.ok_or_else(|| {

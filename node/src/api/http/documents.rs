@@ -5,7 +5,7 @@
 use protocol::api;
 use protocol::metadata::query::NamedObject;
 use protocol::metadata::{
-    Bucket, ObjectName, ObjectVersion, Pin, Role, Ticket, Token, User, Written,
+    Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, Ticket, Token, User, Written,
 };
 use protocol::{Fault, Kind, WallTime};
 use time::OffsetDateTime;
@@ -98,9 +98,9 @@ pub(super) fn pin((pin, is_public): &(Pin, bool)) -> api::Object {
     }
 }
 
-/// Returns a bucket.
-pub(super) fn bucket(bucket: &Bucket) -> api::Bucket {
-    api::Bucket {
+/// Returns a bucket and the caller's access to it.
+pub(super) fn bucket((bucket, access): &(Bucket, Access)) -> api::BucketDetails {
+    let bucket = api::Bucket {
         name: bucket.name.to_string(),
         owner: bucket.owner.to_string(),
         created: time_text(bucket.created),
@@ -110,29 +110,34 @@ pub(super) fn bucket(bucket: &Bucket) -> api::Bucket {
         keep_versions: bucket.keep_versions,
         quota_bytes: bucket.quota_bytes,
         quota_objects: bucket.quota_objects,
-    }
+    };
+    api::BucketDetails { bucket, access: access.to_string() }
 }
 
 /// Returns a user.
-pub(super) fn user(user: &User) -> api::User {
-    let role = match user.role {
+pub(super) fn user(principal: &Principal) -> api::UserDetails {
+    let User { name, role, created, .. } = principal.user();
+    let role = match role {
         Role::Admin => "admin",
         Role::User => "user",
     };
-    api::User {
-        name: user.name.to_string(),
-        role: role.to_owned(),
-        created: time_text(user.created),
-    }
+    let user =
+        api::User { name: name.to_string(), role: role.to_owned(), created: time_text(*created) };
+    api::UserDetails { user, restricted: principal.is_restricted() }
 }
 
 /// Returns a token without its secret.
-pub(super) fn token(token: &Token) -> api::Token {
-    api::Token {
+pub(super) fn token(token: &Token, expires: Option<WallTime>, now: WallTime) -> api::TokenDetails {
+    let token = api::Token {
         id: token.id.to_string(),
         user: token.user.to_string(),
         label: token.label.to_string(),
         created: time_text(token.created),
+    };
+    api::TokenDetails {
+        token,
+        expires: expires.map(time_text),
+        expired: expires.is_some_and(|expires| now >= expires),
     }
 }
 

@@ -31,6 +31,8 @@ const FILE_NAME_BYTES_MAX: usize = 255;
 /// Where the bytes of a response come from.
 pub(super) enum Payload {
     File(Root),
+    /// A file that only other clusters are asked for.
+    Remote(Cid),
     Block(Bytes),
 }
 
@@ -40,6 +42,10 @@ impl Payload {
         match self {
             Self::File(root) => {
                 let download = api.node.download(*root, ByteRange { start, end }).await?;
+                Ok((download.size(), body::of_download(download)))
+            }
+            Self::Remote(root) => {
+                let download = api.node.download_remote(*root, ByteRange { start, end }).await?;
                 Ok((download.size(), body::of_download(download)))
             }
             Self::Block(bytes) => {
@@ -146,7 +152,7 @@ impl Entity {
             return Err(Fault::new(Kind::Denied, detail).into());
         }
         if self.validators.is_not_modified(headers, &self.name)? {
-            if matches!(self.payload, Payload::File(Root::Bare(_))) {
+            if matches!(self.payload, Payload::File(Root::Bare(_)) | Payload::Remote(_)) {
                 // Nothing has checked yet that this CID exists.
                 self.payload.size(api).await?;
             }

@@ -6,8 +6,9 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use protocol::Fault;
 use protocol::api::{self, LockAnswer, LockOp, LockState};
-use protocol::metadata::{Lock, Op, Outcome, Source, query};
+use protocol::metadata::{Access, Lock, Op, Outcome, Source, query};
 
 use super::auth::{Caller, GUARDED};
 use super::params::Params;
@@ -27,6 +28,8 @@ const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 const WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// Acquires, renews or releases a lock.
+///
+/// A restricted user needs a name of the form `BUCKET/NAME`, and write access to that bucket.
 #[utoipa::path(post, path = "/api/v1/locks/{*name}", request_body = api::LockRequest,
     responses((status = 200, body = LockAnswer), (status = 202, body = LockAnswer),
         (status = 409, body = api::Problem)))]
@@ -89,12 +92,17 @@ pub(super) async fn change(
 #[utoipa::path(get, path = "/api/v1/locks/{*name}", responses((status = 200, body = api::Lock)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     Path(name): Path<String>,
 ) -> Result<Json<api::Lock>, Failure> {
     let name = lock_name(&name)?;
     let wanted = name.clone();
-    let read = move |state: &dyn Source| query::lock(state, &wanted);
-    let found = api.node.meta().read(GUARDED, read).await?;
+    let read = move |state: &dyn Source| {
+        let allowed = caller.principal.authorize_lock(state, &wanted, Access::Read)?;
+        let lock = query::lock(state, &wanted)?;
+        Ok(allowed.map(|()| lock))
+    };
+    let found = api.node.meta().read(GUARDED, read).await?.map_err(Fault::from)?;
     Ok(Json(match found {
         Some(lock) => document(&lock),
         None => api::Lock { name: name.to_string(), owner: None, fence: None, waiting: 0 },
@@ -106,12 +114,13 @@ pub(super) async fn show(
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<api::Locks>, Failure> {
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| lock_name(&text)).transpose()?;
     let limit = limit_of(&mut params)?;
-    let read = move |state: &dyn Source| query::locks(state, after.as_ref(), limit);
+    let read = move |state: &dyn Source| caller.principal.locks(state, after.as_ref(), limit);
     let found = api.node.meta().read(GUARDED, read).await?;
     let next = found.last().filter(|_| found.len() == limit).map(|last| last.name.to_string());
     Ok(Json(api::Locks { locks: found.iter().map(document).collect(), next }))

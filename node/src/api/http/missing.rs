@@ -1,10 +1,12 @@
 //! Not-found errors that say which part of a name is missing: the bucket, the key or the version.
+//!
+//! A bucket that is hidden from the caller is reported as missing.
 
-use protocol::metadata::{BucketName, ObjectName, Source, query};
+use protocol::metadata::{BucketName, ObjectName, Principal, Source, query};
 use protocol::{Fault, Kind};
 
 use super::Api;
-use super::auth::GUARDED;
+use super::auth::{Caller, GUARDED};
 use super::problem::Failure;
 use crate::meta::Freshness;
 
@@ -13,10 +15,15 @@ pub(super) fn bucket(name: &BucketName) -> Failure {
 }
 
 /// Explains why a read found no object, or not the requested version.
-pub(super) async fn object(api: &Api, name: &ObjectName, version: Option<u64>) -> Failure {
-    let name = name.clone();
+pub(super) async fn object(
+    api: &Api,
+    caller: &Caller,
+    name: &ObjectName,
+    version: Option<u64>,
+) -> Failure {
+    let (name, principal) = (name.clone(), caller.principal.clone());
     let explain = move |state: &dyn Source| {
-        if query::bucket(state, &name.bucket)?.is_none() {
+        if principal.bucket(state, &name.bucket)?.is_none() {
             return Ok(bucket(&name.bucket));
         }
         let newest = query::versions(state, &name.bucket, &name.key, None, 1)?.pop();
@@ -33,12 +40,15 @@ pub(super) async fn object(api: &Api, name: &ObjectName, version: Option<u64>) -
 /// Replaces the not-found error of a write if the whole bucket is missing.
 pub(super) async fn check_bucket<T>(
     api: &Api,
+    caller: &Caller,
     name: &BucketName,
     result: Result<T, Failure>,
 ) -> Result<T, Failure> {
     if matches!(&result, Err(Failure(fault)) if fault.kind == Kind::NotFound) {
-        let wanted = name.clone();
-        let read = move |state: &dyn Source| query::bucket(state, &wanted);
+        let (wanted, user) = (name.clone(), caller.user().clone());
+        // The caller of a write may have been loaded from stale state.
+        let read =
+            move |state: &dyn Source| Principal::of(state, user.clone())?.bucket(state, &wanted);
         if let Ok(None) = api.node.meta().read(Freshness::Latest, read).await {
             return Err(bucket(name));
         }

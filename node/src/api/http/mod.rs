@@ -1,5 +1,6 @@
 //! The HTTP API: its router and shared state. `protocol::api` defines the JSON types.
 
+mod audit;
 mod auth;
 mod backup;
 mod blocks;
@@ -12,6 +13,7 @@ mod content;
 mod digest;
 mod documents;
 mod entity;
+mod grants;
 mod guests;
 mod headers;
 mod health;
@@ -170,7 +172,10 @@ pub fn router_with(api: Arc<Api>, options: RouterOptions) -> Router {
         .routes(routes!(cluster::withdraw))
         .routes(routes!(users::whoami))
         .routes(routes!(users::list, users::create))
-        .routes(routes!(users::remove))
+        .routes(routes!(users::set, users::remove))
+        .routes(routes!(grants::list))
+        .routes(routes!(grants::set, grants::revoke))
+        .routes(routes!(audit::list))
         .routes(routes!(users::tokens, users::create_token))
         .routes(routes!(users::revoke_token));
     let without_quorum: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()

@@ -30,7 +30,7 @@ use crate::meta::Freshness;
 use crate::objects::{Change, Description, EditAt, new_request};
 
 /// Header with the version of an object.
-const VERSION: HeaderName = HeaderName::from_static("x-shoal-version");
+const VERSION: HeaderName = HeaderName::from_static(api::VERSION_HEADER);
 /// Header with the user who wrote an object.
 const OWNER: HeaderName = HeaderName::from_static("x-shoal-owner");
 /// Header with one tag of an object.
@@ -41,7 +41,7 @@ pub(super) fn name_of(bucket: &str, key: &str) -> Result<ObjectName, Failure> {
     Ok(ObjectName { bucket: named(BucketName::new(bucket))?, key: named(ObjectKey::new(key))? })
 }
 
-fn version_of(text: &str) -> Result<u64, Failure> {
+pub(super) fn version_of(text: &str) -> Result<u64, Failure> {
     text.parse().map_err(|_| {
         Failure::invalid(format!("{text:?} is not a valid version (expected a decimal number)"))
     })
@@ -89,7 +89,7 @@ pub(super) async fn put(
     let name = change.name.clone();
     let written = api.node.put_object(change, description.clone(), pieces, options).await?;
     let status = if written.replaced.is_some() { StatusCode::OK } else { StatusCode::CREATED };
-    Ok(answered(status, documents::written(&name, &written, &description, &caller.0)))
+    Ok(answered(status, documents::written(&name, &written, &description, caller.user())))
 }
 
 /// Overwrites part of an object or appends to it.
@@ -120,7 +120,8 @@ pub(super) async fn patch(
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
     let written = api.node.edit_object(change, at, pieces, options).await;
-    let written = missing::check_bucket(&api, &name.bucket, written.map_err(Failure)).await?;
+    let written =
+        missing::check_bucket(&api, &caller, &name.bucket, written.map_err(Failure)).await?;
     object_at(&api, &caller, name, written, &Description::default()).await
 }
 
@@ -132,6 +133,7 @@ pub(super) async fn patch(
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
 pub(super) async fn read(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     Path((bucket, key)): Path<(String, String)>,
     Query(query): Query<Vec<(String, String)>>,
     method: Method,
@@ -141,8 +143,8 @@ pub(super) async fn read(
     let mut params = Params::new(query);
     let version = params.take("version")?.map(|text| version_of(&text)).transpose()?;
     let meta = params.flag("meta")?.unwrap_or(false);
-    let Some((found, current)) = look(&api, &name, version, GUARDED).await? else {
-        return Err(missing::object(&api, &name, version).await);
+    let Some((found, current)) = look(&api, &caller, &name, version, GUARDED).await? else {
+        return Err(missing::object(&api, &caller, &name, version).await);
     };
     let object = documents::object(&name, &found, current);
     let subject = format!("{bucket}/{key}");
@@ -232,7 +234,8 @@ pub(super) async fn act(
         }
         false => proposed(&api, &caller, &headers, op).await,
     };
-    let Outcome::Written(written) = missing::check_bucket(&api, &source_bucket, outcome).await?
+    let Outcome::Written(written) =
+        missing::check_bucket(&api, &caller, &source_bucket, outcome).await?
     else {
         return Err(documents::other_answer().into());
     };
@@ -298,6 +301,7 @@ fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<O
     responses((status = 200, body = api::Listing)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     Path(bucket): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<api::Listing>, Failure> {
@@ -312,13 +316,11 @@ pub(super) async fn list(
     };
     let wanted = bucket.clone();
     let read = move |state: &dyn Source| {
-        let exists = query::bucket(state, &wanted)?.is_some();
-        Ok((exists, query::list(state, &wanted, &list)?))
+        let visible = caller.principal.bucket(state, &wanted)?;
+        visible.map(|_| query::list(state, &wanted, &list)).transpose()
     };
-    let (exists, found) = api.node.meta().read(GUARDED, read).await?;
-    if !exists {
-        return Err(missing::bucket(&bucket));
-    }
+    let found =
+        api.node.meta().read(GUARDED, read).await?.ok_or_else(|| missing::bucket(&bucket))?;
     Ok(Json(api::Listing {
         objects: found.objects.iter().map(documents::named_object).collect(),
         prefixes: found.prefixes,
@@ -326,7 +328,7 @@ pub(super) async fn list(
     }))
 }
 
-/// Lists one user's objects across all buckets.
+/// Lists one user's objects across all buckets that the caller can see.
 #[utoipa::path(get, path = "/api/v1/objects",
     params(("owner" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
     responses((status = 200, body = api::Listing)))]
@@ -338,7 +340,7 @@ pub(super) async fn owned(
     let mut params = Params::new(query);
     let owner = match params.take("owner")? {
         Some(text) => named(UserName::new(&text))?,
-        None => caller.0.name.clone(),
+        None => caller.user().name.clone(),
     };
     let after = match params.take("after")? {
         Some(text) => {
@@ -350,7 +352,8 @@ pub(super) async fn owned(
         None => None,
     };
     let limit = limit_of(&mut params)?;
-    let read = move |state: &dyn Source| query::owned(state, &owner, after.as_ref(), limit);
+    let read =
+        move |state: &dyn Source| caller.principal.objects_of(state, &owner, after.as_ref(), limit);
     let found = api.node.meta().read(GUARDED, read).await?;
     let next = found.last().filter(|_| found.len() == limit);
     let next = next.map(|last| format!("{}/{}", last.name.bucket, last.name.key));
@@ -364,6 +367,7 @@ pub(super) async fn owned(
     responses((status = 200, body = api::Versions), (status = 404, body = api::Problem)))]
 pub(super) async fn versions(
     State(api): State<Arc<Api>>,
+    caller: Caller,
     Path((bucket, key)): Path<(String, String)>,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<api::Versions>, Failure> {
@@ -371,15 +375,18 @@ pub(super) async fn versions(
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| version_of(&text)).transpose()?;
     let limit = limit_of(&mut params)?;
-    let wanted = name.clone();
+    let (wanted, principal) = (name.clone(), caller.principal.clone());
     let read = move |state: &dyn Source| {
+        if !principal.may_read(state, &wanted.bucket)? {
+            return Ok((None, Vec::new()));
+        }
         let current =
             query::object(state, &wanted.bucket, &wanted.key)?.map(|current| current.version);
         Ok((current, query::versions(state, &wanted.bucket, &wanted.key, after, limit)?))
     };
     let (current, found) = api.node.meta().read(GUARDED, read).await?;
     if found.is_empty() && after.is_none() {
-        return Err(missing::object(&api, &name, None).await);
+        return Err(missing::object(&api, &caller, &name, None).await);
     }
     let next = found.last().filter(|_| found.len() == limit).map(|last| last.version.to_string());
     let versions = found
@@ -392,12 +399,16 @@ pub(super) async fn versions(
 /// Returns the given or the current version of an object, and whether it is the current one.
 async fn look(
     api: &Api,
+    caller: &Caller,
     name: &ObjectName,
     version: Option<u64>,
     freshness: Freshness,
 ) -> Result<Option<(ObjectVersion, bool)>, Failure> {
-    let wanted = name.clone();
+    let (wanted, principal) = (name.clone(), caller.principal.clone());
     let read = move |state: &dyn Source| {
+        if !principal.may_read(state, &wanted.bucket)? {
+            return Ok(None);
+        }
         let current = query::object(state, &wanted.bucket, &wanted.key)?;
         let is_current = |found: &ObjectVersion| {
             current.as_ref().is_some_and(|current| current.version == found.version)
@@ -422,11 +433,12 @@ async fn object_at(
     told: &Description,
 ) -> Result<Response, Failure> {
     let version = written.version;
-    let object = match look(api, &name, Some(version), Freshness::Since(version)).await? {
+    let object = match look(api, caller, &name, Some(version), Freshness::Since(version)).await? {
         Some((found, current)) => documents::object(&name, &found, current),
-        None => {
-            api::Object { current: false, ..documents::written(&name, &written, told, &caller.0) }
-        }
+        None => api::Object {
+            current: false,
+            ..documents::written(&name, &written, told, caller.user())
+        },
     };
     Ok(answered(StatusCode::OK, object))
 }

@@ -171,7 +171,7 @@ fn tell_bytes(body: &mut Value) {
 /// Says whether changes at this path take the id of a request. What makes secrets does not: they are told once.
 fn is_repeatable(path: &str) -> bool {
     let rest = path.strip_prefix("/api/v1/").unwrap_or_default();
-    let is_kind = ["buckets", "users", "content", "locks", "cluster/peers"];
+    let is_kind = ["buckets", "grants", "users", "content", "locks", "cluster/peers"];
     is_kind.iter().any(|kind| rest.starts_with(kind)) && !rest.ends_with("tokens")
 }
 

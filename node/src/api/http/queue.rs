@@ -15,10 +15,17 @@ use crate::work::LetterWish;
 /// Returns this peer's job queue.
 ///
 /// Each peer has its own queue. A stolen job counts as `granted` on its owner and as `taken` on the
-/// peer that runs it.
+/// peer that runs it. Failed jobs name blocks, so a restricted user gets only their number.
 #[utoipa::path(get, path = "/api/v1/queue", responses((status = 200, body = api::Queue)))]
-pub(super) async fn show(State(api): State<Arc<Api>>) -> Result<Json<api::Queue>, Failure> {
-    Ok(Json(api.node.queue().await?))
+pub(super) async fn show(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+) -> Result<Json<api::Queue>, Failure> {
+    let mut queue = api.node.queue().await?;
+    if caller.principal.is_restricted() {
+        queue.dead_letters.clear();
+    }
+    Ok(Json(queue))
 }
 
 /// Retries a job that failed permanently on this peer.

@@ -7,11 +7,12 @@ use axum::Json;
 use axum::extract::{Query, State};
 use protocol::catalog::Reach;
 use protocol::limits::{SEARCH_CLUSTERS_MAX, SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
+use protocol::metadata::Source;
 use protocol::search::Query as Wish;
 use protocol::{WallTime, api};
 
 use super::Api;
-use super::auth::Caller;
+use super::auth::{Caller, GUARDED};
 use super::documents::time_text;
 use super::params::Params;
 use super::problem::Failure;
@@ -22,7 +23,7 @@ use crate::search::{Asked, FoundHit, Part, Scope, Searched};
 /// Hits of a page unless more are asked for.
 const HITS: usize = 20;
 
-/// Searches local objects and the published objects of other clusters.
+/// Searches the local objects that the caller can see, and the published objects of other clusters.
 ///
 /// `q` accepts words, `prefix*`, `"a phrase"`, `-excluded`, `tag:NAME`, `tag:NAME=VALUE`, `type:`,
 /// `size:>1MB`, `owner:`, `bucket:` and `cluster:`. Longer words match with one or two typos. An
@@ -37,7 +38,7 @@ const HITS: usize = 20;
     responses((status = 200, body = api::Found)))]
 pub(super) async fn find(
     State(api): State<Arc<Api>>,
-    _caller: Caller,
+    caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<api::Found>, Failure> {
     let mut params = Params::new(query);
@@ -61,7 +62,12 @@ pub(super) async fn find(
     };
     let page = Page { after, limit: limit.min(SEARCH_HITS_MAX) };
     let begun = api.node.env().now();
-    let searched = api.node.search(wish, scope, page).await?;
+    let mut buckets = None;
+    if caller.principal.is_restricted() {
+        let read = move |state: &dyn Source| caller.principal.bucket_filter(state);
+        buckets = api.node.meta().read(GUARDED, read).await?;
+    }
+    let searched = api.node.search_within(buckets, wish, scope, page).await?;
     let took = api.node.env().now().since(begun);
     Ok(Json(document(searched, page, millis(took))))
 }

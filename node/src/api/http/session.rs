@@ -24,11 +24,12 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Signs in: exchanges a token for a session cookie.
 ///
-/// Works without quorum. The session is valid on this peer for seven days, or until the peer restarts.
+/// Works without quorum. The session is valid on this peer for seven days, or until the peer restarts
+/// or the token expires.
 /// This request, and every write that uses the cookie, must send `X-Shoal-CSRF: 1`.
 #[utoipa::path(post, path = "/api/v1/session", request_body = api::CreateSession, security(()),
     params(("X-Shoal-CSRF" = String, Header)),
-    responses((status = 200, body = api::User), (status = 401, body = api::Problem)))]
+    responses((status = 200, body = api::UserDetails), (status = 401, body = api::Problem)))]
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
@@ -57,21 +58,21 @@ pub(super) async fn create(
     let id = format!("{:032x}", u128::from_le_bytes(secret));
     services.sessions().insert(access::hash_of(&id), token, env.now());
     let cookie = set_cookie(&services, &request, &id, SESSION_LIFETIME);
-    Ok(([cookie], Json(documents::user(&caller.0))).into_response())
+    Ok(([cookie], Json(documents::user(&caller.principal))).into_response())
 }
 
 /// Returns the signed-in user, or null. Works without quorum.
-#[utoipa::path(get, path = "/api/v1/session", security(()), responses((status = 200, body = api::Session)))]
+#[utoipa::path(get, path = "/api/v1/session", security(()), responses((status = 200, body = api::SessionDetails)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     headers: HeaderMap,
-) -> Result<Json<api::Session>, Failure> {
+) -> Result<Json<api::SessionDetails>, Failure> {
     let caller = match Credential::of(&services, &Method::GET, &headers)? {
         Some(credential) => credential.local_caller(&api, &services).await?,
         None => None,
     };
-    Ok(Json(api::Session { user: caller.map(|caller| documents::user(&caller.0)) }))
+    Ok(Json(api::SessionDetails { user: caller.map(|caller| documents::user(&caller.principal)) }))
 }
 
 /// Signs out: invalidates the session and clears its cookie.

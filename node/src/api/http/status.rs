@@ -31,7 +31,7 @@ pub(super) async fn show(
 /// Streams the cluster status as server-sent events.
 ///
 /// Sends a `status` event about once a second, with the JSON of `GET /api/v1/status`. Works without
-/// quorum. The stream ends when the peer stops, the session ends or the token is revoked.
+/// quorum. The stream ends when the peer stops, the session ends or the token is revoked or expires.
 #[utoipa::path(get, path = "/api/v1/events",
     responses((status = 200, body = String, content_type = "text/event-stream"), (status = 429, body = api::Problem)))]
 pub(super) async fn events(

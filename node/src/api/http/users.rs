@@ -6,7 +6,9 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use protocol::api;
-use protocol::metadata::{Label, Op, Outcome, Role, Source, UserName, query};
+use protocol::metadata::{
+    AccessOp, Label, Op, Outcome, Principal, Role, Source, Token, UserName, query,
+};
 use protocol::{Fault, Kind};
 
 use super::auth::{Caller, GUARDED};
@@ -18,9 +20,9 @@ use crate::env::Env;
 use crate::meta::Freshness;
 
 /// Returns the authenticated user.
-#[utoipa::path(get, path = "/api/v1/whoami", responses((status = 200, body = api::User)))]
-pub(super) async fn whoami(caller: Caller) -> Json<api::User> {
-    Json(documents::user(&caller.0))
+#[utoipa::path(get, path = "/api/v1/whoami", responses((status = 200, body = api::UserDetails)))]
+pub(super) async fn whoami(caller: Caller) -> Json<api::UserDetails> {
+    Json(documents::user(&caller.principal))
 }
 
 /// Lists users.
@@ -28,44 +30,75 @@ pub(super) async fn whoami(caller: Caller) -> Json<api::User> {
 /// Requires an administrator.
 #[utoipa::path(get, path = "/api/v1/users",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::Users)))]
+    responses((status = 200, body = api::UserList)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::Users>, Failure> {
+) -> Result<Json<api::UserList>, Failure> {
     caller.must_be_admin()?;
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| named(UserName::new(&text))).transpose()?;
     let limit = limit_of(&mut params)?;
-    let read = move |state: &dyn Source| query::users(state, after.as_ref(), limit);
+    let read = move |state: &dyn Source| {
+        let users = query::users(state, after.as_ref(), limit)?.into_iter();
+        users.map(|user| Principal::of(state, user)).collect::<Result<Vec<_>, _>>()
+    };
     let found = api.node.meta().read(GUARDED, read).await?;
-    let next = found.last().filter(|_| found.len() == limit).map(|last| last.name.to_string());
-    Ok(Json(api::Users { users: found.iter().map(documents::user).collect(), next }))
+    let next =
+        found.last().filter(|_| found.len() == limit).map(|last| last.user().name.to_string());
+    Ok(Json(api::UserList { users: found.iter().map(documents::user).collect(), next }))
 }
 
 /// Creates a user.
 ///
 /// Requires an administrator.
-#[utoipa::path(post, path = "/api/v1/users", request_body = api::CreateUser,
-    responses((status = 201, body = api::User)))]
+#[utoipa::path(post, path = "/api/v1/users", request_body = api::NewUser,
+    responses((status = 201, body = api::UserDetails)))]
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     caller: Caller,
     headers: HeaderMap,
-    Json(create): Json<api::CreateUser>,
-) -> Result<(StatusCode, Json<api::User>), Failure> {
+    Json(create): Json<api::NewUser>,
+) -> Result<(StatusCode, Json<api::UserDetails>), Failure> {
     let name = named(UserName::new(&create.name))?;
-    let role = if create.admin { Role::Admin } else { Role::User };
-    proposed(&api, &caller, &headers, Op::CreateUser { name: name.clone(), role }).await?;
-    let read = move |state: &dyn Source| query::user(state, &name);
-    let found = api.node.meta().read(Freshness::Latest, read).await?;
-    let found = found
-        .ok_or_else(|| Fault::new(Kind::Conflict, "the new user was removed by another request"))?;
-    Ok((StatusCode::CREATED, Json(documents::user(&found))))
+    let op = match (create.admin, create.restricted) {
+        (true, true) => return Err(Failure::invalid("an administrator cannot be restricted")),
+        (true, false) => Op::CreateUser { name: name.clone(), role: Role::Admin },
+        (false, false) => Op::CreateUser { name: name.clone(), role: Role::User },
+        (false, true) => Op::Access(AccessOp::CreateRestrictedUser { name: name.clone() }),
+    };
+    proposed(&api, &caller, &headers, op).await?;
+    Ok((StatusCode::CREATED, current(&api, name).await?))
 }
 
-/// Removes a user and revokes their tokens.
+/// Restricts a user or lifts the restriction.
+///
+/// Takes effect for all of the user's tokens and sessions. Requires an administrator.
+#[utoipa::path(patch, path = "/api/v1/users/{name}", request_body = api::SetUser,
+    responses((status = 200, body = api::UserDetails)))]
+pub(super) async fn set(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    Json(set): Json<api::SetUser>,
+) -> Result<Json<api::UserDetails>, Failure> {
+    let name = named(UserName::new(&name))?;
+    let op = AccessOp::SetRestricted { name: name.clone(), restricted: set.restricted };
+    proposed(&api, &caller, &headers, Op::Access(op)).await?;
+    current(&api, name).await
+}
+
+async fn current(api: &Api, name: UserName) -> Result<Json<api::UserDetails>, Failure> {
+    let read = move |state: &dyn Source| Principal::named(state, &name);
+    let found = api.node.meta().read(Freshness::Latest, read).await?;
+    let found = found
+        .ok_or_else(|| Fault::new(Kind::Conflict, "the user was removed by another request"))?;
+    Ok(Json(documents::user(&found)))
+}
+
+/// Removes a user and revokes their tokens and grants.
 ///
 /// The user must not own a bucket. Requires an administrator.
 #[utoipa::path(delete, path = "/api/v1/users/{name}", responses((status = 204)))]
@@ -83,45 +116,62 @@ pub(super) async fn remove(
 /// Lists the caller's tokens, or all tokens for an administrator.
 #[utoipa::path(get, path = "/api/v1/tokens",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::Tokens)))]
+    responses((status = 200, body = api::TokenList)))]
 pub(super) async fn tokens(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::Tokens>, Failure> {
+) -> Result<Json<api::TokenList>, Failure> {
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| id_of(&text, "a token")).transpose()?;
     let limit = limit_of(&mut params)?;
-    let of = (!caller.is_admin()).then(|| caller.0.name.clone());
-    let read = move |state: &dyn Source| query::tokens(state, of.as_ref(), after, limit);
+    let now = api.node.env().wall();
+    let of = (!caller.is_admin()).then(|| caller.user().name.clone());
+    let read = move |state: &dyn Source| {
+        let tokens = query::tokens(state, of.as_ref(), after, limit)?;
+        let document =
+            |token: &Token| Ok(documents::token(token, query::token_expiry(state, token.id)?, now));
+        tokens.iter().map(document).collect::<Result<Vec<_>, _>>()
+    };
     let found = api.node.meta().read(GUARDED, read).await?;
-    let next = found.last().filter(|_| found.len() == limit).map(|last| last.id.to_string());
-    Ok(Json(api::Tokens { tokens: found.iter().map(documents::token).collect(), next }))
+    let next = found.last().filter(|_| found.len() == limit).map(|last| last.token.id.clone());
+    Ok(Json(api::TokenList { tokens: found, next }))
 }
 
 /// Creates a token. The secret appears only in this response.
-#[utoipa::path(post, path = "/api/v1/tokens", request_body = api::CreateToken,
-    responses((status = 201, body = api::Secret)))]
+///
+/// A token that expires can create only tokens that expire no later.
+#[utoipa::path(post, path = "/api/v1/tokens", request_body = api::NewToken,
+    responses((status = 201, body = api::SecretDetails)))]
 pub(super) async fn create_token(
     State(api): State<Arc<Api>>,
     caller: Caller,
-    Json(create): Json<api::CreateToken>,
-) -> Result<(StatusCode, Json<api::Secret>), Failure> {
+    Json(create): Json<api::NewToken>,
+) -> Result<(StatusCode, Json<api::SecretDetails>), Failure> {
     let user = match create.user {
         Some(name) => named(UserName::new(&name))?,
-        None => caller.0.name.clone(),
+        None => caller.user().name.clone(),
     };
     let mut secret = [0; 32];
     api.node.env().fill_secret(&mut secret);
     let token = access::text_of(&secret);
     let label = named(Label::new(&create.label))?;
-    let op = Op::CreateToken { user: user.clone(), hash: access::hash_of(&token), label };
+    let (owner, hash) = (user.to_string(), access::hash_of(&token));
+    let op = match create.expires_in_ms {
+        Some(ttl_ms) => Op::Access(AccessOp::CreateExpiringToken { user, hash, label, ttl_ms }),
+        None => Op::CreateToken { user, hash, label },
+    };
     let outcome = proposed(&api, &caller, &HeaderMap::new(), op).await?;
     let Outcome::TokenCreated { id } = outcome else {
         return Err(documents::other_answer().into());
     };
-    let secret = api::Secret { id: id.to_string(), user: user.to_string(), token };
-    Ok((StatusCode::CREATED, Json(secret)))
+    let mut expires = None;
+    if create.expires_in_ms.is_some() {
+        let read = move |state: &dyn Source| query::token_expiry(state, id);
+        expires = api.node.meta().read(Freshness::Since(id), read).await?.map(documents::time_text);
+    }
+    let secret = api::Secret { id: id.to_string(), user: owner, token };
+    Ok((StatusCode::CREATED, Json(api::SecretDetails { secret, expires })))
 }
 
 /// Revokes a token.

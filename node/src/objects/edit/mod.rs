@@ -15,8 +15,8 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, stream};
 use protocol::dag::ByteRange;
 use protocol::metadata::{
-    Asked, Content, ObjectName, ObjectVersion, Precondition, RequestId, Source, SourceError, Tag,
-    Written, check, may_write, query,
+    Access, Asked, Content, ObjectName, ObjectVersion, Precondition, RequestId, Source,
+    SourceError, Tag, Written, check, query,
 };
 use protocol::{Cid, Fault, Kind};
 
@@ -24,7 +24,7 @@ use self::pieces::{Edit, pieces};
 use super::idempotency::{BodyPosition, body_matches, body_mismatch, recorded_result, request_of};
 use super::propose::was_refused;
 use super::upload::{OnFailure, UploadOptions, upload_pieces};
-use super::write::{Change, Description, commit, denied, roll_back};
+use super::write::{Change, Description, access, commit, denied, roll_back};
 use super::{ObjectContext, Root, download};
 use crate::env::Env;
 use crate::meta::Freshness;
@@ -152,15 +152,10 @@ async fn attempt<E: Env>(
 ) -> Result<Attempt, Fault> {
     let (name, actor, ids) = (change.name.clone(), change.actor.clone(), attempts.to_vec());
     let read = move |state: &dyn Source| {
-        let may = match (query::bucket(state, &name.bucket)?, actor.user()) {
-            (Some(bucket), Some(user)) => {
-                query::user(state, user)?.is_some_and(|user| may_write(&bucket, &user))
-            }
-            (None, _) | (_, None) => true,
-        };
-        Ok((progress_of(state, &ids)?, may, query::object(state, &name.bucket, &name.key)?))
+        let access = access(state, &actor, &name.bucket)?;
+        Ok((progress_of(state, &ids)?, access, query::object(state, &name.bucket, &name.key)?))
     };
-    let (next, may, found) = context.meta.read(Freshness::Latest, read).await?;
+    let (next, access, found) = context.meta.read(Freshness::Latest, read).await?;
     let request = match next {
         EditProgress::Attempt(request) => request,
         EditProgress::Committed(written) => {
@@ -176,7 +171,7 @@ async fn attempt<E: Env>(
             return Err(Fault::new(Kind::Conflict, detail));
         }
     };
-    if !may {
+    if access.ok_or_else(|| no_object(&change.name))? < Access::Write {
         return Err(denied(&change.actor, &change.name));
     }
     let old = found.ok_or_else(|| no_object(&change.name))?;

@@ -1,16 +1,20 @@
 //! Users, their tokens, and who may do what.
 
-use super::step::{Rights, Step, Stop, check_room};
-use crate::limits::{USER_TOKENS_MAX, USERS_MAX};
+use super::step::{Rights, Step, Stop, check_room, invalid};
+use crate::WallTime;
+use crate::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX, USERS_MAX};
+use crate::metadata::access::Account;
 use crate::metadata::effect::Effect;
-use crate::metadata::keys;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::table;
 use crate::metadata::value::{Bucket, Role, Token, User};
+use crate::metadata::{keys, query};
 
-/// Says whether a user may write in a bucket: its owner and administrators.
+/// Returns whether a user owns a bucket or is an administrator. This ignores grants; use
+/// [`crate::metadata::Principal`] to check permissions.
 #[must_use]
 pub fn may_write(bucket: &Bucket, user: &User) -> bool {
     user.role == Role::Admin || bucket.owner == user.name
@@ -31,6 +35,9 @@ impl Step<'_> {
         self.set(keys::user(name), &user)?;
         let made = self.index;
         self.set(keys::making(name), &made)?;
+        if self.level()? >= FeatureLevel::ACCESS_CONTROL {
+            self.set(keys::account(name), &Account { restricted: false, since: Some(made) })?;
+        }
         Ok(Outcome::Done)
     }
 
@@ -63,6 +70,10 @@ impl Step<'_> {
         }
         self.delete(keys::user(name));
         self.delete(keys::making(name));
+        self.delete(keys::account(name));
+        for grant in query::grants_of(&self.draft, name)? {
+            self.forget_grant(&grant.bucket, name);
+        }
         self.effect(Effect::TokensChanged);
         Ok(Outcome::Done)
     }
@@ -73,8 +84,49 @@ impl Step<'_> {
         hash: &[u8; 32],
         label: &Label,
     ) -> Result<Outcome, Stop> {
+        self.add_token(user, hash, label, None)
+    }
+
+    pub(super) fn create_expiring_token(
+        &mut self,
+        user: &UserName,
+        hash: &[u8; 32],
+        label: &Label,
+        ttl_ms: u64,
+    ) -> Result<Outcome, Stop> {
+        if !(1..=TOKEN_TTL_MS_MAX).contains(&ttl_ms) {
+            let days = TOKEN_TTL_MS_MAX / 86_400_000;
+            return Err(invalid(format!(
+                "a token's lifetime must be between 1 ms and {days} days"
+            )));
+        }
+        self.add_token(user, hash, label, Some(self.at.after_millis(ttl_ms)))
+    }
+
+    fn add_token(
+        &mut self,
+        user: &UserName,
+        hash: &[u8; 32],
+        label: &Label,
+        expires: Option<WallTime>,
+    ) -> Result<Outcome, Stop> {
         self.need_self(user)?;
+        // Otherwise the holder of a token could escape its expiry.
+        if let Some(limit) = self.token_expiry()?
+            && expires.is_none_or(|expires| expires > limit)
+        {
+            let left_ms = limit.as_unix_millis().saturating_sub(self.at.as_unix_millis());
+            return Err(Refusal::TokenOutlivesCreator { left_ms }.into());
+        }
         let mut of = self.existing_user(user)?;
+        if of.tokens >= USER_TOKENS_MAX {
+            for (id, expires) in self.expiries(user)? {
+                if expires.is_some_and(|expires| self.at >= expires) {
+                    self.forget_token(id)?;
+                    of.tokens -= 1;
+                }
+            }
+        }
         if self.get::<Token>(&keys::token(hash))?.is_some() {
             return Err(Refusal::TokenExists.into());
         }
@@ -86,6 +138,9 @@ impl Step<'_> {
         let token = Token { id, user, hash: *hash, label, created: self.at };
         self.set(keys::token(hash), &token)?;
         self.set(keys::token_id(id), hash)?;
+        if let Some(expires) = expires {
+            self.set(keys::token_expiry(id), &expires)?;
+        }
         self.mark(keys::tokens_of(&token.user).number(id).end());
         self.effect(Effect::TokensChanged);
         Ok(Outcome::TokenCreated { id })
@@ -102,7 +157,8 @@ impl Step<'_> {
             return Err(Refusal::NoToken { id }.into());
         }
         let user: Option<User> = self.get(&keys::user(&token.user))?;
-        if user.as_ref().is_some_and(|user| user.role == Role::Admin && user.tokens <= 1)
+        if user.as_ref().is_some_and(|user| user.role == Role::Admin)
+            && self.permanent_tokens(&token.user)? == [id]
             && !self.has_other_admin(&token.user)?
         {
             return Err(Refusal::LastAdmin { user: token.user }.into());
@@ -116,12 +172,32 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    /// Says whether somebody else can act as an administrator. Cost: O(users), which are bounded.
+    /// Says whether somebody else has an administrator token that does not expire. Cost: O(users), which are bounded.
     fn has_other_admin(&self, name: &UserName) -> Result<bool, Stop> {
         let limit = usize::try_from(USERS_MAX).unwrap_or(usize::MAX);
         let users: Vec<User> = table::values(&self.draft, &[keys::table::USER], None, limit)?;
-        let is_other = |user: &User| user.name != *name && user.role == Role::Admin;
-        Ok(users.iter().any(|user| is_other(user) && user.tokens > 0))
+        for user in users.iter().filter(|user| user.name != *name && user.role == Role::Admin) {
+            if !self.permanent_tokens(&user.name)?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the id and expiry of each of a user's tokens.
+    fn expiries(&self, user: &UserName) -> Result<Vec<(u64, Option<WallTime>)>, Stop> {
+        let prefix = keys::tokens_of(user).end();
+        let mut tokens = Vec::new();
+        for (key, _) in table::rows(&self.draft, &prefix, None, USER_TOKENS_MAX as usize)? {
+            let id = table::number_in(&key)?;
+            tokens.push((id, query::token_expiry(&self.draft, id)?));
+        }
+        Ok(tokens)
+    }
+
+    fn permanent_tokens(&self, user: &UserName) -> Result<Vec<u64>, Stop> {
+        let tokens = self.expiries(user)?.into_iter();
+        Ok(tokens.filter(|(_, expires)| expires.is_none()).map(|(id, _)| id).collect())
     }
 
     fn forget_token(&mut self, id: u64) -> Result<(), Stop> {
@@ -131,6 +207,7 @@ impl Step<'_> {
             }
             self.delete(keys::token(&hash));
             self.delete(keys::token_id(id));
+            self.delete(keys::token_expiry(id));
         }
         Ok(())
     }

@@ -2,16 +2,18 @@
 
 use super::step::{Rights, Step, Stop, check_room, invalid};
 use crate::limits::{BUCKETS_MAX, KEEP_VERSIONS_MAX};
+use crate::metadata::access::Access;
 use crate::metadata::command::Op;
-use crate::metadata::keys;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::value::{Bucket, User};
+use crate::metadata::{keys, query};
 
 impl Step<'_> {
     pub(super) fn create_bucket(&mut self, name: &BucketName) -> Result<Outcome, Stop> {
         if let Some(bucket) = self.get::<Bucket>(&keys::bucket(name))? {
+            self.need_not_hidden(&bucket)?;
             return Err(Refusal::BucketExists { bucket: name.clone(), owner: bucket.owner }.into());
         }
         self.new_bucket(name)?;
@@ -19,7 +21,7 @@ impl Step<'_> {
     }
 
     /// Makes a bucket that belongs to whoever asks.
-    pub(super) fn new_bucket(&mut self, name: &BucketName) -> Result<Bucket, Stop> {
+    pub(super) fn new_bucket(&mut self, name: &BucketName) -> Result<(), Stop> {
         let owner = match &self.rights {
             Rights::System => UserName::admin(),
             Rights::Admin(user) | Rights::User(user) => user.clone(),
@@ -41,7 +43,7 @@ impl Step<'_> {
             bytes: 0,
         };
         self.set_bucket_value(&bucket)?;
-        Ok(bucket)
+        self.audit(Op::CreateBucket { name: name.clone() })
     }
 
     fn own_bucket(&mut self, owner: &UserName) -> Result<(), Stop> {
@@ -59,8 +61,7 @@ impl Step<'_> {
     }
 
     pub(super) fn remove_bucket(&mut self, name: &BucketName) -> Result<Outcome, Stop> {
-        let bucket = self.bucket(name)?;
-        self.need_owner(&bucket)?;
+        let bucket = self.bucket_for(name, Access::Manage)?;
         if bucket.versions > 0 {
             let Bucket { objects, versions, .. } = bucket;
             return Err(Refusal::BucketNotEmpty { bucket: name.clone(), objects, versions }.into());
@@ -69,6 +70,9 @@ impl Step<'_> {
         totals.buckets = totals.buckets.saturating_sub(1);
         self.set_totals(&totals)?;
         self.disown_bucket(&bucket.owner)?;
+        for grant in query::grants_on(&self.draft, name)? {
+            self.forget_grant(name, &grant.user);
+        }
         self.delete(keys::bucket(name));
         Ok(Outcome::Done)
     }
@@ -77,8 +81,7 @@ impl Step<'_> {
         let Op::SetBucket { name, owner, keep_versions, quota_bytes, quota_objects } = op else {
             return Err(invalid("not a change of a bucket"));
         };
-        let mut bucket = self.bucket(name)?;
-        self.need_owner(&bucket)?;
+        let mut bucket = self.bucket_for(name, Access::Manage)?;
         if owner.is_some() || quota_bytes.is_some() || quota_objects.is_some() {
             self.need_admin()?;
         }
@@ -88,6 +91,7 @@ impl Step<'_> {
             self.own_bucket(owner)?;
             self.disown_bucket(&bucket.owner)?;
             bucket.owner = owner.clone();
+            self.forget_grant(name, owner);
         }
         if let Some(keep) = keep_versions {
             if keep.is_some_and(|keep| !(1..=KEEP_VERSIONS_MAX).contains(&keep)) {

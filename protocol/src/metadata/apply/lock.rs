@@ -22,6 +22,7 @@ impl Step<'_> {
         owner: &LockName,
         ttl_ms: u64,
     ) -> Result<Outcome, Stop> {
+        self.need_lock(name)?;
         let Some(mut lock) = self.get::<Lock>(&keys::lock(name))? else {
             let fence = self.index;
             let holder = LeaseId::LockHolder { name: name.clone(), fence };
@@ -69,6 +70,7 @@ impl Step<'_> {
     }
 
     fn held(&self, name: &LockName, owner: &LockName, fence: u64) -> Result<LeaseId, Stop> {
+        self.need_lock(name)?;
         let lease = LeaseId::LockHolder { name: name.clone(), fence };
         let lock: Option<Lock> = self.get(&keys::lock(name))?;
         match lock {
@@ -126,6 +128,7 @@ impl Step<'_> {
     }
 
     pub(super) fn withdraw(&mut self, name: &LockName, owner: &LockName) -> Result<Outcome, Stop> {
+        self.need_lock(name)?;
         let lock: Option<Lock> = self.get(&keys::lock(name))?;
         // Told that it has no place any more, a holder would keep everybody waiting for as long as its lease lasts.
         if let Some(lock) = lock.filter(|lock| lock.holder.owner == *owner) {

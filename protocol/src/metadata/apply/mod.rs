@@ -5,10 +5,12 @@
 //! Never: looks at anything but the command, its index and the state.
 
 mod access;
+mod audit;
 mod bucket;
 mod cluster;
 mod control;
 mod due;
+mod grant;
 mod leases;
 mod lock;
 mod member;
@@ -19,6 +21,7 @@ mod ticket;
 mod upload;
 mod write;
 
+use super::audit::is_audited;
 use super::command::{Command, Op, Precondition};
 use super::keys;
 use super::outcome::{Outcome, decode_answer, encode_answer};
@@ -133,6 +136,14 @@ impl Step<'_> {
             return self.found(&command.op);
         }
         self.enter(&command.actor)?;
+        let outcome = self.dispatch(command)?;
+        if is_audited(&command.op) {
+            self.audit(command.op.clone())?;
+        }
+        Ok(outcome)
+    }
+
+    fn dispatch(&mut self, command: &Command) -> Result<Outcome, Stop> {
         match &command.op {
             Op::Found { .. } | Op::SetCluster { .. } => self.set_cluster(&command.op),
             Op::CreateUser { name, role } => self.create_user(name, *role),
@@ -190,6 +201,7 @@ impl Step<'_> {
             Op::SetCatalogKey { seed } => self.set_catalog_key(*seed),
             Op::SetPin { root, public } => self.set_pin(root, *public),
             Op::Control(op) => self.control(op),
+            Op::Access(op) => self.change_access(op),
         }
     }
 }

@@ -5,6 +5,7 @@
 use super::step::{Step, Stop, invalid};
 use super::upload::Release;
 use crate::limits::MATCH_TAGS_MAX;
+use crate::metadata::access::Access;
 use crate::metadata::command::{Match, ObjectName, Op, Precondition, Tag};
 use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
@@ -32,12 +33,13 @@ impl Step<'_> {
         let Op::Put { bucket, key, content, tags, public, precondition, create_bucket } = op else {
             return Err(invalid("not a put"));
         };
-        let record = match self.get::<Bucket>(&keys::bucket(bucket))? {
-            Some(record) => record,
-            None if *create_bucket => self.new_bucket(bucket)?,
-            None => return Err(Refusal::NoBucket { bucket: bucket.clone() }.into()),
-        };
-        self.need_owner(&record)?;
+        if *create_bucket {
+            match self.get::<Bucket>(&keys::bucket(bucket))? {
+                Some(record) => self.need_not_hidden(&record)?,
+                None => self.new_bucket(bucket)?,
+            }
+        }
+        let record = self.bucket_for(bucket, Access::Write)?;
         check(precondition, self.current(bucket, key)?.as_ref())?;
         self.check_upload(content.upload)?;
         let new = NewVersion { content: content.clone(), tags: tags.clone(), public: *public };
@@ -88,8 +90,7 @@ impl Step<'_> {
         key: &ObjectKey,
         precondition: &Precondition,
     ) -> Result<Outcome, Stop> {
-        let record = self.bucket(bucket)?;
-        self.need_owner(&record)?;
+        let record = self.bucket_for(bucket, Access::Write)?;
         let current = self.current(bucket, key)?;
         check(precondition, current.as_ref())?;
         if current.is_none() {
@@ -106,8 +107,7 @@ impl Step<'_> {
         version: u64,
         precondition: &Precondition,
     ) -> Result<Outcome, Stop> {
-        let record = self.bucket(bucket)?;
-        self.need_owner(&record)?;
+        self.bucket_for(bucket, Access::Write)?;
         let found: Option<ObjectVersion> = self.get(&keys::version(bucket, key, version))?;
         check(precondition, found.as_ref())?;
         let Some(found) = found else { return Ok(Outcome::Deleted { version: None }) };
@@ -121,15 +121,12 @@ impl Step<'_> {
         else {
             return Err(invalid("not a copy"));
         };
-        // Reading takes the same rights as writing, for now.
-        let source = self.bucket(&from.bucket)?;
-        self.need_owner(&source)?;
+        self.bucket_for(&from.bucket, Access::Read)?;
         let source = match version {
             Some(version) => self.existing_version(&from.bucket, &from.key, *version)?,
             None => self.existing_object(&from.bucket, &from.key)?,
         };
-        let record = self.bucket(&to.bucket)?;
-        self.need_owner(&record)?;
+        let record = self.bucket_for(&to.bucket, Access::Write)?;
         check(from_precondition, Some(&source))?;
         check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
         let mut new = NewVersion::of(source).ok_or_else(|| no_object(&from.bucket, &from.key))?;
@@ -154,11 +151,9 @@ impl Step<'_> {
         if from == to {
             return Err(invalid("an object cannot be moved to its own name"));
         }
-        let source = self.bucket(&from.bucket)?;
-        self.need_owner(&source)?;
+        let source = self.bucket_for(&from.bucket, Access::Write)?;
         let current = self.existing_object(&from.bucket, &from.key)?;
-        let target = self.bucket(&to.bucket)?;
-        self.need_owner(&target)?;
+        let target = self.bucket_for(&to.bucket, Access::Write)?;
         check(from_precondition, Some(&current))?;
         check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
         let new = NewVersion::of(current).ok_or_else(|| no_object(&from.bucket, &from.key))?;
@@ -174,8 +169,7 @@ impl Step<'_> {
         version: u64,
         precondition: &Precondition,
     ) -> Result<Outcome, Stop> {
-        let record = self.bucket(bucket)?;
-        self.need_owner(&record)?;
+        let record = self.bucket_for(bucket, Access::Write)?;
         let old = self.existing_version(bucket, key, version)?;
         let current = self.current(bucket, key)?;
         check(precondition, current.as_ref())?;
@@ -189,8 +183,7 @@ impl Step<'_> {
         let Op::SetObject { bucket, key, tags, content_type, public, precondition } = op else {
             return Err(invalid("not a change of an object"));
         };
-        let record = self.bucket(bucket)?;
-        self.need_owner(&record)?;
+        let record = self.bucket_for(bucket, Access::Write)?;
         let current = self.existing_object(bucket, key)?;
         check(precondition, Some(&current))?;
         let mut new = NewVersion::of(current.clone()).ok_or_else(|| no_object(bucket, key))?;

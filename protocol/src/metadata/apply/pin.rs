@@ -1,20 +1,27 @@
 //! Content without a name: kept by its CID, for a user.
 
-use super::step::{Rights, Step, Stop};
+use super::step::{Rights, Step, Stop, invalid};
 use super::upload::Release;
 use crate::limits::PURGE_STEP;
 use crate::metadata::effect::Effect;
-use crate::metadata::keys;
+use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::Refusal;
 use crate::metadata::table;
 use crate::metadata::value::Pin;
+use crate::metadata::{keys, query};
 use crate::{Cid, OwnerId};
 
 impl Step<'_> {
     pub(super) fn pin(&mut self, root: &Cid, size: u64, upload: OwnerId) -> Result<Outcome, Stop> {
         let user = self.need_user()?;
         self.check_upload(upload)?;
+        if let Some(since) = query::account(&self.draft, &user)?.since
+            && !query::has_pin(&self.draft, root, &user)?
+        {
+            self.set_aside_pin(root, &user)?;
+            self.set(keys::account_pin(since, root), root)?;
+        }
         let key = keys::pin(root, &user);
         let before: Option<Pin> = self.get(&key)?;
         // The new one first, so that an upload that is pinned again is at no moment without a reference.
@@ -26,9 +33,22 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
+    /// Moves a pin that a removed user left under this name, so that the new user can neither
+    /// unpublish nor remove it.
+    fn set_aside_pin(&mut self, root: &Cid, user: &UserName) -> Result<(), Stop> {
+        let Some((pin, is_public)) = query::pin(&self.draft, root, user)? else { return Ok(()) };
+        let name = UserName::new(&format!("removed.{}", self.index));
+        let name = name.map_err(|error| invalid(error.to_string()))?;
+        if is_public {
+            self.delete(keys::public_pin(root, user));
+            self.mark(keys::public_pin(root, &name));
+        }
+        Ok(self.set(keys::pin(root, &name), &Pin { user: name, ..pin })?)
+    }
+
     pub(super) fn set_pin(&mut self, root: &Cid, is_public: bool) -> Result<Outcome, Stop> {
         let user = self.need_user()?;
-        if !self.draft_has(&keys::pin(root, &user))? {
+        if !query::has_pin(&self.draft, root, &user)? {
             return Err(Refusal::NoPin { root: *root }.into());
         }
         if is_public {
@@ -43,7 +63,11 @@ impl Step<'_> {
     pub(super) fn unpin(&mut self, root: &Cid) -> Result<Outcome, Stop> {
         let (mut pins, mut more) = (Vec::new(), false);
         match &self.rights {
-            Rights::User(user) => pins.extend(self.get::<Pin>(&keys::pin(root, user))?),
+            Rights::User(user) => {
+                if query::has_pin(&self.draft, root, user)? {
+                    pins.extend(self.get::<Pin>(&keys::pin(root, user))?);
+                }
+            }
             Rights::System | Rights::Admin(_) => {
                 let prefix = keys::pins_of(root).end();
                 pins = table::values(&self.draft, &prefix, None, PURGE_STEP + 1)?;
@@ -55,6 +79,9 @@ impl Step<'_> {
             return Err(Refusal::NoPin { root: *root }.into());
         }
         for pin in &pins {
+            if let Some(since) = query::account(&self.draft, &pin.user)?.since {
+                self.delete(keys::account_pin(since, root));
+            }
             self.delete(keys::pin(root, &pin.user));
             self.delete(keys::public_pin(root, &pin.user));
             self.drop_upload(pin.upload, Release::AfterGrace)?;

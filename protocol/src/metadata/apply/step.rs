@@ -5,15 +5,17 @@ use serde::de::DeserializeOwned;
 
 use super::ApplyError;
 use crate::WallTime;
+use crate::metadata::access::Access;
 use crate::metadata::command::Actor;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
-use crate::metadata::name::{BucketName, UserName};
+use crate::metadata::name::{BucketName, LockName, UserName};
+use crate::metadata::principal::Principal;
 use crate::metadata::query;
 use crate::metadata::refusal::{Bounded, Need, Refusal};
 use crate::metadata::source::{Draft, Source, SourceError};
 use crate::metadata::table;
-use crate::metadata::value::{Bucket, Role, Settings, Totals, User};
+use crate::metadata::value::{Bucket, Role, Settings, Totals};
 
 /// Why a command goes no further.
 #[derive(Debug)]
@@ -58,11 +60,21 @@ pub(super) struct Step<'a> {
     /// When it was proposed.
     pub(super) at: WallTime,
     pub(super) rights: Rights,
+    pub(super) actor: Actor,
+    /// `None` for a peer itself.
+    principal: Option<Principal>,
 }
 
 impl<'a> Step<'a> {
     pub(super) fn new(base: &'a (dyn Source + 'a), index: u64, at: WallTime) -> Self {
-        Self { draft: Draft::new(base), index, at, rights: Rights::System }
+        Self {
+            draft: Draft::new(base),
+            index,
+            at,
+            rights: Rights::System,
+            actor: Actor::System,
+            principal: None,
+        }
     }
 
     /// Finds out the rights of whoever asks, in a cluster that was founded.
@@ -75,15 +87,27 @@ impl<'a> Step<'a> {
         {
             return Err(Refusal::TokenRevoked { id: *token }.into());
         }
-        self.rights = match actor.user() {
-            None => Rights::System,
-            Some(name) => match self.get::<User>(&keys::user(name))? {
-                None => return Err(Refusal::UnknownActor { user: name.clone() }.into()),
-                Some(User { role: Role::Admin, .. }) => Rights::Admin(name.clone()),
-                Some(User { role: Role::User, .. }) => Rights::User(name.clone()),
-            },
+        self.actor = actor.clone();
+        if let Actor::Bearer { token, .. } = actor
+            && self.token_expiry()?.is_some_and(|expires| self.at >= expires)
+        {
+            return Err(Refusal::TokenExpired { id: *token }.into());
+        }
+        let Some(name) = actor.user() else { return Ok(()) };
+        let principal = Principal::named(&self.draft, name)?;
+        let principal = principal.ok_or_else(|| Refusal::UnknownActor { user: name.clone() })?;
+        self.rights = match principal.user().role {
+            Role::Admin => Rights::Admin(name.clone()),
+            Role::User => Rights::User(name.clone()),
         };
+        self.principal = Some(principal);
         Ok(())
+    }
+
+    /// Returns when the token that sent this command expires.
+    pub(super) fn token_expiry(&self) -> Result<Option<WallTime>, Stop> {
+        let Actor::Bearer { token, .. } = self.actor else { return Ok(None) };
+        Ok(query::token_expiry(&self.draft, token)?)
     }
 
     // ---- Values ----------------------------------------------------------------------------
@@ -169,13 +193,32 @@ impl<'a> Step<'a> {
         self.user().cloned().ok_or_else(|| self.denied(Need::User))
     }
 
-    /// Refuses everybody but the owner of a bucket, administrators and the peers themselves.
-    pub(super) fn need_owner(&self, bucket: &Bucket) -> Result<(), Stop> {
-        match &self.rights {
-            Rights::System | Rights::Admin(_) => Ok(()),
-            Rights::User(name) if *name == bucket.owner => Ok(()),
-            Rights::User(_) => Err(self.denied(Need::BucketOwner { bucket: bucket.name.clone() })),
+    /// Returns a bucket if the actor has the `needed` access to it.
+    pub(super) fn bucket_for(&self, name: &BucketName, needed: Access) -> Result<Bucket, Stop> {
+        match &self.principal {
+            Some(principal) => Ok(principal.authorize(&self.draft, name, needed)??),
+            None => self.bucket(name),
         }
+    }
+
+    /// Refuses to create a bucket whose name is taken by one that the actor cannot see.
+    pub(super) fn need_not_hidden(&self, bucket: &Bucket) -> Result<(), Stop> {
+        if let Some(principal) = &self.principal
+            && principal.access(&self.draft, bucket)?.is_none()
+        {
+            return Err(Refusal::BucketNameTaken { bucket: bucket.name.clone() }.into());
+        }
+        Ok(())
+    }
+
+    /// Refuses a lock name that the actor may not use.
+    pub(super) fn need_lock(&self, name: &LockName) -> Result<(), Stop> {
+        let Some(principal) = &self.principal else { return Ok(()) };
+        Ok(principal.authorize_lock(&self.draft, name, Access::Write)??)
+    }
+
+    pub(super) fn is_restricted(&self) -> bool {
+        self.principal.as_ref().is_some_and(Principal::is_restricted)
     }
 }
 

@@ -9,6 +9,7 @@ use crate::limits::MEMBER_SESSIONS_MAX;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
 use crate::metadata::lease::LeaseId;
+use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::query;
 use crate::metadata::refusal::Refusal;
@@ -160,15 +161,23 @@ impl Step<'_> {
             return Err(Refusal::UploadExpired { upload }.into());
         }
         if let Some(user) = &lease.user {
-            self.need_self(user)?;
+            self.need_uploader(user, upload)?;
         }
         self.renew_lease(id, None)
+    }
+
+    /// Refuses another user's upload. A restricted user does not learn whose it is.
+    fn need_uploader(&self, user: &UserName, upload: OwnerId) -> Result<(), Stop> {
+        if self.is_restricted() && self.user() != Some(user) {
+            return Err(Refusal::UploadExpired { upload }.into());
+        }
+        self.need_self(user)
     }
 
     pub(super) fn end_upload_asked(&mut self, upload: OwnerId) -> Result<Outcome, Stop> {
         let lease: Option<Lease> = self.get(&keys::lease(&LeaseId::Upload(upload)))?;
         if let Some(user) = lease.and_then(|lease| lease.user) {
-            self.need_self(&user)?;
+            self.need_uploader(&user, upload)?;
         }
         self.end_upload(upload)?;
         Ok(Outcome::Done)

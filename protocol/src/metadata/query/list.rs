@@ -60,7 +60,11 @@ pub fn list(
         Some(owner) => keys::owned_by(owner).ended(bucket.as_str()).end(),
         None => keys::objects(bucket).end(),
     };
-    Ok(Walk { source, bucket, query, base, page: Listing::default(), rows: 0 }.run()?)
+    let since = match &query.owner {
+        Some(owner) => super::account(source, owner)?.since,
+        None => None,
+    };
+    Ok(Walk { source, bucket, query, base, since, page: Listing::default(), rows: 0 }.run()?)
 }
 
 struct Walk<'a> {
@@ -69,6 +73,8 @@ struct Walk<'a> {
     query: &'a ListQuery,
     /// What all keys of the table begin with that are of the bucket.
     base: Vec<u8>,
+    /// Older versions were written by a removed user with the owner's name.
+    since: Option<u64>,
     page: Listing,
     rows: usize,
 }
@@ -111,6 +117,12 @@ impl Walk<'_> {
             let mut skipped = false;
             for (at, value) in &rows {
                 let key = self.key_in(at)?;
+                if let Some(since) = self.since
+                    && self.object(&key, value)?.version < since
+                {
+                    from = keys::next(at.to_vec());
+                    continue;
+                }
                 let folded = self.folded(key.as_str()).map(str::to_owned);
                 if self.rows == limit {
                     // There is more: the page ends with the row before.

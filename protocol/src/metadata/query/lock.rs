@@ -1,10 +1,11 @@
 //! Locks and leases.
 
 use super::page;
-use crate::limits::LOCK_WAITERS_MAX;
+use crate::OwnerId;
+use crate::limits::{LEASES_MAX, LOCK_WAITERS_MAX};
 use crate::metadata::keys;
 use crate::metadata::lease::LeaseId;
-use crate::metadata::name::LockName;
+use crate::metadata::name::{LockName, UserName};
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
 use crate::metadata::value::{Lease, Lock, LockWaiter};
@@ -30,6 +31,21 @@ pub fn locks(
     Ok(table::values(source, &[keys::table::LOCK], from.as_deref(), page(limit))?)
 }
 
+/// Returns a page of the held locks whose names start with `prefix`.
+pub(in crate::metadata) fn locks_under(
+    source: &dyn Source,
+    prefix: &str,
+    after: Option<&LockName>,
+    limit: usize,
+) -> Result<Vec<Lock>, SourceError> {
+    let prefix = keys::Key::of(keys::table::LOCK).text(prefix).end();
+    let from = after.map(|after| keys::next(keys::lock(after))).filter(|from| *from > prefix);
+    if from.as_ref().is_some_and(|from| !from.starts_with(&prefix)) {
+        return Ok(Vec::new());
+    }
+    Ok(table::values(source, &prefix, from.as_deref(), page(limit))?)
+}
+
 /// Returns who waits for a lock, the next one first: at most [`LOCK_WAITERS_MAX`].
 ///
 /// # Errors
@@ -50,4 +66,22 @@ pub fn leases(
 ) -> Result<Vec<Lease>, SourceError> {
     let from = after.map(|after| keys::next(keys::lease(after)));
     Ok(table::values(source, &[keys::table::LEASE], from.as_deref(), page(limit))?)
+}
+
+/// Returns a user's unfinished uploads, sorted by id. Cost: a scan of all unfinished uploads.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn uploads_of(source: &dyn Source, user: &UserName) -> Result<Vec<OwnerId>, SourceError> {
+    let limit = usize::try_from(LEASES_MAX).unwrap_or(usize::MAX);
+    let mut uploads = Vec::new();
+    for lease in table::values::<Lease>(source, &keys::upload_leases(), None, limit)? {
+        if let LeaseId::Upload(upload) = lease.id
+            && lease.user.as_ref() == Some(user)
+            && !super::is_left_behind(source, &lease)?
+        {
+            uploads.push(upload);
+        }
+    }
+    Ok(uploads)
 }

@@ -2,8 +2,9 @@
 //!
 //! Every function reads one consistent state, given as a [`super::Source`]. Pages are in order; to go on, pass the last
 //! one's key as `after`. A `limit` above [`LIST_ROWS_MAX`] counts as that.
-//! Never: changes anything; decides who may ask (the `may_` functions of the parent do).
+//! Never: changes anything; decides who may ask ([`super::Principal`] does).
 
+mod access;
 mod cluster;
 mod control;
 mod list;
@@ -16,13 +17,14 @@ use super::command::ObjectName;
 use super::value::ObjectVersion;
 use crate::limits::LIST_ROWS_MAX;
 
+pub use access::{audit_log, grants_of, grants_on, token_expiry};
 pub use cluster::{
     catalog, catalog_key, due, is_removed, member, member_of, members, settings, ticket, tickets,
     topologies, topology, totals,
 };
 pub use control::{gc_paused, level, recovery};
 pub use list::{ListQuery, Listing, list};
-pub use lock::{leases, lock, lock_waiters, locks};
+pub use lock::{leases, lock, lock_waiters, locks, uploads_of};
 pub use object::{
     bucket, buckets, is_public, object, owned, pin, pins, pins_of, public_roots, published,
     version, versions,
@@ -30,6 +32,9 @@ pub use object::{
 pub use upload::{UploadState, is_upload_of, upload_state};
 pub use user::{is_valid, tokens, user, user_of_token, users};
 
+pub(super) use access::{account, grant, has_pin, pins_by};
+pub(super) use lock::locks_under;
+pub(super) use object::owned_in;
 pub(super) use upload::{Known, is_left_behind, state};
 
 /// An object under its name.

@@ -83,10 +83,41 @@ pub fn owned(
     after: Option<&ObjectName>,
     limit: usize,
 ) -> Result<Vec<NamedObject>, SourceError> {
+    owned_in(source, user, after, limit, &|_| Ok(true))
+}
+
+/// Like [`owned`], for the buckets that `is_visible` accepts.
+pub(in crate::metadata) fn owned_in(
+    source: &dyn Source,
+    user: &UserName,
+    after: Option<&ObjectName>,
+    limit: usize,
+    is_visible: &dyn Fn(&BucketName) -> Result<bool, SourceError>,
+) -> Result<Vec<NamedObject>, SourceError> {
+    let since = super::account(source, user)?.since.unwrap_or(0);
     let prefix = keys::owned_by(user).end();
-    let from = after.map(|after| keys::next(keys::owned(user, &after.bucket, &after.key)));
-    let rows = table::rows(source, &prefix, from.as_deref(), page(limit))?;
-    rows.iter().map(|(key, _)| Ok(named(source, &prefix, key)?)).collect()
+    let mut from = after.map(|after| keys::next(keys::owned(user, &after.bucket, &after.key)));
+    let (mut found, limit) = (Vec::new(), page(limit));
+    while found.len() < limit {
+        let rows = table::rows(source, &prefix, from.as_deref(), limit - found.len())?;
+        if rows.is_empty() {
+            break;
+        }
+        for (key, _) in rows {
+            let named = named(source, &prefix, &key)?;
+            if !is_visible(&named.name.bucket)? {
+                let bucket = keys::owned_by(user).ended(named.name.bucket.as_str());
+                from = Some(keys::behind(&bucket.end()));
+                break;
+            }
+            from = Some(keys::next(key.to_vec()));
+            // An older object was written by a removed user of the same name.
+            if named.object.version >= since {
+                found.push(named);
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// Returns the object that an entry of the owners' index stands for.

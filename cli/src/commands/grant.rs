@@ -1,0 +1,60 @@
+//! `shoal grant`: lists, gives and revokes access to buckets.
+
+use protocol::api::{Grant, GrantAccess, Grants, SetGrant};
+use reqwest::Method;
+use serde_json::json;
+
+use crate::args::GrantArgs;
+use crate::args::target::segment;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::failure::Failure;
+use crate::output;
+
+pub(crate) async fn run(
+    endpoints: &Endpoints,
+    args: &GrantArgs,
+    json: bool,
+) -> Result<(), Failure> {
+    let is_change = args.read || args.write || args.revoke;
+    let (Some(bucket), Some(user), true) = (&args.bucket, &args.user, is_change) else {
+        return list(endpoints, args, json).await;
+    };
+    let path = format!("grants/{}/{}", segment(bucket), segment(user));
+    if args.revoke {
+        let doing = format!("revoke the access of {user} to {bucket}");
+        Question::change(Method::DELETE, path, doing).tell(endpoints).await?;
+        if json {
+            return output::json(&json!({ "bucket": bucket, "user": user }));
+        }
+        return output::line(&output::plain(&format!("revoked the grant of {user} on {bucket}")));
+    }
+    let access = if args.write { GrantAccess::Write } else { GrantAccess::Read };
+    let request = Question::change(Method::PUT, path, format!("grant {user} access to {bucket}"));
+    let grant: Grant = request.json(&SetGrant { access }).ask(endpoints).await?;
+    if json {
+        return output::json(&grant);
+    }
+    let access = access_text(grant.access);
+    output::line(&output::plain(&format!("granted {user} {access} access to {bucket}")))
+}
+
+async fn list(endpoints: &Endpoints, args: &GrantArgs, json: bool) -> Result<(), Failure> {
+    let request = Question::get("grants", "list grants")
+        .parameter_if("bucket", args.bucket.as_ref())
+        .parameter_if("user", args.user.as_ref());
+    let grants: Grants = request.ask(endpoints).await?;
+    if json {
+        return output::json(&grants);
+    }
+    let row = |grant: Grant| [grant.bucket, grant.user, access_text(grant.access).to_owned()];
+    let rows: Vec<_> = grants.grants.into_iter().map(row).collect();
+    output::table(["BUCKET", "USER", "ACCESS"], &rows)
+}
+
+const fn access_text(access: GrantAccess) -> &'static str {
+    match access {
+        GrantAccess::Read => "read",
+        GrantAccess::Write => "write",
+    }
+}

@@ -1,0 +1,63 @@
+//! Reads for users who may not see everything that the cluster stores.
+
+use bytes::Bytes;
+use protocol::dag::ByteRange;
+use protocol::metadata::BucketName;
+use protocol::search::Query;
+use protocol::{Cid, Fault, Kind};
+
+use super::Node;
+use crate::env::Env;
+use crate::federation;
+use crate::index::Page;
+use crate::objects::Download;
+use crate::search::{Scope, Searched};
+
+impl<E: Env> Node<E> {
+    /// Like [`Self::search`]. With `buckets`, other local buckets affect neither hits nor scores.
+    pub(crate) async fn search_within(
+        &self,
+        buckets: Option<Vec<BucketName>>,
+        query: Query,
+        scope: Scope,
+        page: Page,
+    ) -> Result<Searched, Fault> {
+        let context = &self.subsystems.search;
+        self.search.search(context, &self.catalogs, query, (scope, buckets), page).await
+    }
+
+    /// Downloads what another cluster published, without looking at this cluster's blocks.
+    pub(crate) async fn download_remote(
+        &self,
+        root: Cid,
+        range: ByteRange,
+    ) -> Result<Download, Fault> {
+        if !self.catalogs.is_on() {
+            return Err(not_readable(root));
+        }
+        let fetched = federation::fetch(&self.subsystems.federation, &self.catalogs, root, range);
+        fetched.await.map_err(|fault| explained(root, fault))
+    }
+
+    /// Like [`Self::download_remote`], for the last block of a path.
+    pub(crate) async fn remote_block(&self, root: Cid, path: &[Cid]) -> Result<Bytes, Fault> {
+        if !self.catalogs.is_on() {
+            return Err(not_readable(root));
+        }
+        let chain = [&[root], path].concat();
+        let fetched = federation::fetch_block(&self.subsystems.federation, &self.catalogs, &chain);
+        fetched.await.map_err(|fault| explained(root, fault))
+    }
+}
+
+fn explained(root: Cid, fault: Fault) -> Fault {
+    if fault.kind == Kind::NotFound { not_readable(root) } else { fault }
+}
+
+fn not_readable(root: Cid) -> Fault {
+    let detail = format!(
+        "content {root} was not found among your pins or published content; a restricted user \
+         reads other content as BUCKET/KEY"
+    );
+    Fault::new(Kind::NotFound, detail)
+}

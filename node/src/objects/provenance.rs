@@ -1,0 +1,124 @@
+//! Checks that a restricted user uploaded every block of a DAG that they want to name or pin.
+//!
+//! Otherwise a CID alone, or a node that links to one, would give access to anybody's data. A block
+//! counts if one of the user's unfinished uploads references it, which takes sending its bytes. The
+//! result does not depend on what other users store.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::join_all;
+use protocol::dag::pb::Node;
+use protocol::limits::{
+    AUDIT_NODES_MAX, BLOCK_REQUEST_TIMEOUT, HAS_CIDS_MAX, READ_LINKS_MAX, REFERENCED_OWNERS_MAX,
+};
+use protocol::metadata::{Source, UserName, query};
+use protocol::placement::Partition;
+use protocol::wire::{Class, Reply, Request};
+use protocol::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
+
+use super::replica::unexpected_reply;
+use super::{ObjectContext, Root, block};
+use crate::env::Env;
+use crate::meta::Freshness;
+
+/// Walks the DAG and reads each interior node only after it is confirmed.
+///
+/// # Errors
+/// [`Kind::Conflict`] names a block that `user` did not upload.
+pub(super) async fn require_uploaded<E: Env>(
+    context: &ObjectContext<E>,
+    user: &UserName,
+    root: Cid,
+) -> Result<(), Fault> {
+    let _permit = context.admit()?;
+    let name = user.clone();
+    let uploads = move |state: &dyn Source| query::uploads_of(state, &name);
+    let uploads = context.meta.read(Freshness::Latest, uploads).await?;
+
+    let (mut nodes, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut links = vec![root];
+    loop {
+        for batch in links.chunks(HAS_CIDS_MAX) {
+            confirm(context, &uploads, batch).await?;
+        }
+        nodes.extend(links.iter().filter(|cid| cid.codec() == Codec::DagPb && seen.insert(**cid)));
+        if seen.len() > AUDIT_NODES_MAX {
+            let detail = format!("{root} has more than {AUDIT_NODES_MAX} nodes");
+            return Err(Fault::new(Kind::Invalid, detail));
+        }
+        let Some(cid) = nodes.pop() else { return Ok(()) };
+        let node = Node::decode(&block(context, Root::Named(cid)).await?, READ_LINKS_MAX);
+        let node =
+            node.map_err(|error| Fault::new(Kind::Invalid, format!("block {cid}: {error}")))?;
+        links = node.links.iter().map(|link| link.cid).collect();
+    }
+}
+
+/// Asks one replica about each block, then all online peers about the blocks that remain.
+async fn confirm<E: Env>(
+    context: &ObjectContext<E>,
+    uploads: &[OwnerId],
+    cids: &[Cid],
+) -> Result<(), Fault> {
+    let mut missing: BTreeSet<Cid> = cids.iter().copied().collect();
+    let mut failure = None;
+    for ask_all in [false, true] {
+        let requests = plan(context, &missing, ask_all);
+        for owners in uploads.chunks(REFERENCED_OWNERS_MAX) {
+            let calls =
+                requests.iter().map(|(peer, cids)| referenced(context, *peer, cids, owners));
+            for response in join_all(calls).await {
+                match response {
+                    Ok(found) => found.iter().for_each(|cid| _ = missing.remove(cid)),
+                    Err(fault) => failure = Some(fault),
+                }
+            }
+        }
+    }
+    let Some(cid) = missing.first() else { return Ok(()) };
+    let detail = format!(
+        "block {cid} is not part of your uploads: upload it first, or copy its object by name"
+    );
+    // A peer that failed may have the reference.
+    Err(failure.unwrap_or_else(|| Fault::new(Kind::Conflict, detail)))
+}
+
+fn plan<E: Env>(
+    context: &ObjectContext<E>,
+    cids: &BTreeSet<Cid>,
+    ask_all: bool,
+) -> BTreeMap<PeerId, Vec<Cid>> {
+    let view = context.peers.view();
+    let online = |peer: &PeerId| *peer == view.own() || view.is_there(*peer);
+    let mut requests: BTreeMap<PeerId, Vec<Cid>> = BTreeMap::new();
+    for cid in cids {
+        let peers: Vec<PeerId> = if ask_all {
+            view.peers().keys().copied().filter(online).collect()
+        } else {
+            let replicas = view.placement().replica_set(Partition::of(cid));
+            replicas.filter(online).min_by_key(|peer| *peer != view.own()).into_iter().collect()
+        };
+        for peer in peers {
+            requests.entry(peer).or_default().push(*cid);
+        }
+    }
+    requests
+}
+
+/// Returns the blocks that one of `owners` references on `peer`.
+async fn referenced<E: Env>(
+    context: &ObjectContext<E>,
+    peer: PeerId,
+    cids: &[Cid],
+    owners: &[OwnerId],
+) -> Result<Vec<Cid>, Fault> {
+    let held = if peer == context.peers.view().own() {
+        context.store.referenced(cids.to_vec(), owners.to_vec()).await?
+    } else {
+        let request = Request::Referenced { cids: cids.to_vec(), owners: owners.to_vec() };
+        let reply = context.rpc.call(peer, Class::Control, request, BLOCK_REQUEST_TIMEOUT).await?;
+        let Reply::Held { held, .. } = reply else { return Err(unexpected_reply(peer)) };
+        held
+    };
+    Ok(cids.iter().zip(held).filter_map(|(cid, held)| held.then_some(*cid)).collect())
+}

@@ -1,0 +1,241 @@
+//! The permission check. The state machine and every API front end use it.
+//!
+//! A restricted user sees only the buckets that they own or were granted. Any other bucket is
+//! reported as missing. All other users can read everything.
+
+use super::access::{Access, Account};
+use super::command::ObjectName;
+use super::name::{BucketName, LockName, UserName};
+use super::query::{self, NamedObject};
+use super::refusal::{Need, Refusal};
+use super::source::{Source, SourceError};
+use super::value::{Bucket, Lock, ObjectVersion, Pin, Role, User};
+use crate::Cid;
+use crate::limits::LIST_ROWS_MAX;
+
+/// A user and the rules that apply to them. Load one for each request.
+///
+/// Every method fails with [`SourceError`] if the state cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Principal {
+    user: User,
+    account: Account,
+}
+
+#[expect(clippy::missing_errors_doc, reason = "the type documents the only error")]
+impl Principal {
+    /// Loads the rules for a user. Cost: one read.
+    pub fn of(source: &dyn Source, user: User) -> Result<Self, SourceError> {
+        Ok(Self { account: query::account(source, &user.name)?, user })
+    }
+
+    /// Loads a user by name. Cost: two reads.
+    pub fn named(source: &dyn Source, name: &UserName) -> Result<Option<Self>, SourceError> {
+        query::user(source, name)?.map(|user| Self::of(source, user)).transpose()
+    }
+
+    /// Returns the user.
+    #[must_use]
+    pub const fn user(&self) -> &User {
+        &self.user
+    }
+
+    /// Returns whether the user sees only owned and granted buckets.
+    #[must_use]
+    pub const fn is_restricted(&self) -> bool {
+        self.account.restricted
+    }
+
+    /// Returns the access that the user has as administrator, owner or grantee. Cost: at most one
+    /// read.
+    fn granted(&self, source: &dyn Source, bucket: &Bucket) -> Result<Option<Access>, SourceError> {
+        if self.user.role == Role::Admin || bucket.owner == self.user.name {
+            return Ok(Some(Access::Manage));
+        }
+        query::grant(source, &bucket.name, &self.user.name)
+    }
+
+    /// Returns the user's access to a bucket, or `None` if it is hidden from them.
+    pub fn access(
+        &self,
+        source: &dyn Source,
+        bucket: &Bucket,
+    ) -> Result<Option<Access>, SourceError> {
+        Ok(self.granted(source, bucket)?.or((!self.is_restricted()).then_some(Access::Read)))
+    }
+
+    /// Returns a bucket, unless it is missing or hidden. Cost: at most two reads.
+    pub fn bucket(
+        &self,
+        source: &dyn Source,
+        name: &BucketName,
+    ) -> Result<Option<(Bucket, Access)>, SourceError> {
+        let Some(bucket) = query::bucket(source, name)? else { return Ok(None) };
+        Ok(self.access(source, &bucket)?.map(|access| (bucket, access)))
+    }
+
+    /// Returns whether the user may read objects under a bucket name. Cost: at most two reads, and
+    /// none for an unrestricted user.
+    pub fn may_read(&self, source: &dyn Source, name: &BucketName) -> Result<bool, SourceError> {
+        Ok(!self.is_restricted() || self.bucket(source, name)?.is_some())
+    }
+
+    /// Checks a command's use of a bucket. [`Access::Read`] is for the source of a copy, which takes
+    /// ownership or a grant even from an unrestricted user.
+    pub fn authorize(
+        &self,
+        source: &dyn Source,
+        name: &BucketName,
+        needed: Access,
+    ) -> Result<Result<Bucket, Refusal>, SourceError> {
+        let missing = || Refusal::NoBucket { bucket: name.clone() };
+        let Some(bucket) = query::bucket(source, name)? else { return Ok(Err(missing())) };
+        let need = match self.granted(source, &bucket)? {
+            Some(access) if access >= needed => return Ok(Ok(bucket)),
+            None if self.is_restricted() => return Ok(Err(missing())),
+            Some(_) if needed == Access::Write => Need::WriteAccess { bucket: bucket.name },
+            Some(_) | None => Need::BucketOwner { bucket: bucket.name },
+        };
+        Ok(Err(self.denied(need)))
+    }
+
+    pub(super) fn denied(&self, need: Need) -> Refusal {
+        Refusal::Denied { actor: self.user.name.to_string(), need }
+    }
+
+    /// Returns whether the user may read the DAG below `root`. A restricted user needs a pin on it,
+    /// or it must be published.
+    pub fn may_read_root(&self, source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
+        Ok(!self.is_restricted()
+            || query::has_pin(source, root, &self.user.name)?
+            || query::is_public(source, root)?)
+    }
+
+    /// Returns whether `root` is the content of an object that the user may read: of the given
+    /// version, or of the current one, because tagging renumbers a version.
+    pub fn may_read_root_of(
+        &self,
+        source: &dyn Source,
+        root: &Cid,
+        ObjectName { bucket, key }: &ObjectName,
+        version: Option<u64>,
+    ) -> Result<bool, SourceError> {
+        if !self.may_read(source, bucket)? {
+            return Ok(false);
+        }
+        let has_root = |found: Option<ObjectVersion>| {
+            found.and_then(|found| found.content).is_some_and(|content| content.root == *root)
+        };
+        if let Some(version) = version
+            && has_root(query::version(source, bucket, key, version)?)
+        {
+            return Ok(true);
+        }
+        Ok(has_root(query::object(source, bucket, key)?))
+    }
+
+    /// Checks the use of a lock. A restricted user needs a name of the form `BUCKET/NAME`, and
+    /// `needed` on that bucket.
+    pub fn authorize_lock(
+        &self,
+        source: &dyn Source,
+        name: &LockName,
+        needed: Access,
+    ) -> Result<Result<(), Refusal>, SourceError> {
+        if !self.is_restricted() {
+            return Ok(Ok(()));
+        }
+        let prefix = name.as_str().split_once('/');
+        if let Some(bucket) = prefix.and_then(|(bucket, _)| BucketName::new(bucket).ok())
+            && self.authorize(source, &bucket, needed)?.is_ok()
+        {
+            return Ok(Ok(()));
+        }
+        Ok(Err(self.denied(Need::BucketLock)))
+    }
+
+    /// Returns up to `limit` visible buckets, sorted by name. For a restricted user this may scan
+    /// all buckets, which have no index by owner.
+    pub fn buckets(
+        &self,
+        source: &dyn Source,
+        after: Option<&BucketName>,
+        limit: usize,
+    ) -> Result<Vec<(Bucket, Access)>, SourceError> {
+        let (mut visible, mut after) = (Vec::new(), after.cloned());
+        let page_rows = if self.is_restricted() { LIST_ROWS_MAX } else { limit };
+        while visible.len() < limit {
+            let page = query::buckets(source, after.as_ref(), page_rows)?;
+            let Some(last) = page.last() else { break };
+            after = Some(last.name.clone());
+            for bucket in page {
+                visible.extend(self.access(source, &bucket)?.map(|access| (bucket, access)));
+            }
+        }
+        visible.truncate(limit);
+        Ok(visible)
+    }
+
+    /// Returns the only buckets that the user may read, or `None` if they may read all.
+    pub fn bucket_filter(
+        &self,
+        source: &dyn Source,
+    ) -> Result<Option<Vec<BucketName>>, SourceError> {
+        if !self.is_restricted() {
+            return Ok(None);
+        }
+        let visible = self.buckets(source, None, usize::MAX)?;
+        Ok(Some(visible.into_iter().map(|(bucket, _)| bucket.name).collect()))
+    }
+
+    /// Returns a page of the visible objects that `owner` wrote.
+    pub fn objects_of(
+        &self,
+        source: &dyn Source,
+        owner: &UserName,
+        after: Option<&ObjectName>,
+        limit: usize,
+    ) -> Result<Vec<NamedObject>, SourceError> {
+        query::owned_in(source, owner, after, limit, &|bucket| self.may_read(source, bucket))
+    }
+
+    /// Returns a page of the visible pins, and whether each is public. A restricted user sees only
+    /// their own.
+    pub fn pins(
+        &self,
+        source: &dyn Source,
+        after: Option<(&Cid, &UserName)>,
+        limit: usize,
+    ) -> Result<Vec<(Pin, bool)>, SourceError> {
+        let pins = if self.is_restricted() {
+            query::pins_by(source, &self.user.name, after.map(|(root, _)| root), limit)?
+        } else {
+            query::pins(source, after, limit)?
+        };
+        let found = pins.iter().map(|pin| query::pin(source, &pin.root, &pin.user));
+        found.filter_map(Result::transpose).collect()
+    }
+
+    /// Returns a page of the visible locks, sorted by name.
+    pub fn locks(
+        &self,
+        source: &dyn Source,
+        after: Option<&LockName>,
+        limit: usize,
+    ) -> Result<Vec<Lock>, SourceError> {
+        let Some(buckets) = self.bucket_filter(source)? else {
+            return query::locks(source, after, limit);
+        };
+        // The slash changes the order: `ab-c/` precedes `ab/`.
+        let mut prefixes: Vec<String> = buckets.iter().map(|name| format!("{name}/")).collect();
+        prefixes.sort();
+        let mut locks = Vec::new();
+        for prefix in prefixes {
+            if locks.len() == limit {
+                break;
+            }
+            locks.extend(query::locks_under(source, &prefix, after, limit - locks.len())?);
+        }
+        Ok(locks)
+    }
+}
