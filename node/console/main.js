@@ -5,7 +5,9 @@ import { html, keyed } from "./lib/lit.js";
 import { currentRoute } from "./lib/routes.js";
 import { restoreTheme } from "./lib/theme.js";
 import { mount } from "./lib/view.js";
+import { auditPage } from "./pages/admin/audit.js";
 import { bucketsPage } from "./pages/admin/buckets.js";
+import { grantsPage } from "./pages/admin/grants.js";
 import { tokensPage } from "./pages/admin/tokens.js";
 import { usersPage } from "./pages/admin/users.js";
 import { clusterPage } from "./pages/cluster/page.js";
@@ -33,6 +35,8 @@ const ROUTES = new Map([
   ["buckets", { section: "Buckets", page: bucketsPage }],
   ["users", { section: "Users", page: usersPage, adminOnly: true }],
   ["tokens", { section: "Tokens", page: tokensPage }],
+  ["grants", { section: "Buckets", page: grantsPage }],
+  ["audit", { section: "Audit", page: auditPage, adminOnly: true }],
 ]);
 
 const root = document.body.appendChild(document.createElement("div"));

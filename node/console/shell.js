@@ -69,11 +69,14 @@ export function shell({ user, cluster }, section, content) {
         ${link("Files", "folder")} ${link("Search", "search")} ${link("Cluster", "cluster")}
         <small>${isAdmin() ? "Administration" : "Settings"}</small>
         ${link("Buckets", "bucket")} ${isAdmin() ? link("Users", "user") : nothing}
-        ${link("Tokens", "key")}
+        ${link("Tokens", "key")} ${isAdmin() ? link("Audit", "file") : nothing}
       </nav>
       <div class="account">
         <div class="grow">
-          <strong>${user.name}</strong><small>${isAdmin() ? "Administrator" : "User"}</small>
+          <strong>${user.name}</strong
+          ><small
+            >${isAdmin() ? "Administrator" : user.restricted ? "Restricted user" : "User"}</small
+          >
         </div>
         ${iconButton(isDark() ? "sun" : "moon", isDark() ? "Use light theme" : "Use dark theme", toggleTheme)}
         ${iconButton("signOut", "Sign out", confirmSignOut)}

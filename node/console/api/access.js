@@ -1,8 +1,8 @@
-// Users and tokens.
+// Users, tokens, grants and the audit log.
 
 import { PAGE_ROWS, apiUrl, request } from "./client.js";
 
-/** @import { PageOf, Token, User } from "./types.js" */
+/** @import { AuditRecord, Grant, PageOf, Token, User } from "./types.js" */
 
 /**
  * @param {string | undefined} after
@@ -13,9 +13,17 @@ export function listUsers(after, signal) {
   return request("GET", apiUrl(["users"], { after, limit: PAGE_ROWS }), { signal });
 }
 
-/** @param {{ name: string, admin: boolean }} body */
+/** @param {{ name: string, admin: boolean, restricted: boolean }} body */
 export function createUser(body) {
   return request("POST", apiUrl(["users"]), { body });
+}
+
+/**
+ * @param {string} name
+ * @param {boolean} restricted
+ */
+export function setRestricted(name, restricted) {
+  return request("PATCH", apiUrl(["users", name]), { body: { restricted } });
 }
 
 /** @param {string} name */
@@ -33,7 +41,7 @@ export function listTokens(after, signal) {
 }
 
 /**
- * @param {{ user: string, label: string }} body
+ * @param {{ user: string, label: string, expires_in_ms?: number }} body
  * @returns {Promise<{ token: string }>}
  */
 export function createToken(body) {
@@ -43,4 +51,39 @@ export function createToken(body) {
 /** @param {string} id */
 export function revokeToken(id) {
   return request("DELETE", apiUrl(["tokens", id]));
+}
+
+/**
+ * @param {{ bucket: string, user: string }} scope Empty names are left out.
+ * @param {AbortSignal} signal
+ * @returns {Promise<{ grants: Grant[] }>}
+ */
+export function listGrants(scope, signal) {
+  return request("GET", apiUrl(["grants"], scope), { signal });
+}
+
+/**
+ * @param {string} bucket
+ * @param {string} user
+ * @param {string} access
+ */
+export function setGrant(bucket, user, access) {
+  return request("PUT", apiUrl(["grants", bucket, user]), { body: { access } });
+}
+
+/**
+ * @param {string} bucket
+ * @param {string} user
+ */
+export function revokeGrant(bucket, user) {
+  return request("DELETE", apiUrl(["grants", bucket, user]));
+}
+
+/**
+ * @param {string | undefined} after
+ * @param {AbortSignal} signal
+ * @returns {Promise<PageOf<"entries", AuditRecord>>}
+ */
+export function listAudit(after, signal) {
+  return request("GET", apiUrl(["audit"], { after, limit: PAGE_ROWS }), { signal });
 }

@@ -2,7 +2,7 @@
 
 import { apiUrl, request } from "./client.js";
 
-/** @import { Invite, Lock, PageOf, Peer } from "./types.js" */
+/** @import { ClusterSettings, Invite, Lock, PageOf, Peer } from "./types.js" */
 
 /** @param {Peer} peer */
 export function drainPeer(peer) {
@@ -12,6 +12,22 @@ export function drainPeer(peer) {
 /** @param {Peer} peer */
 export function removePeer(peer) {
   return request("DELETE", apiUrl(["cluster", "peers", peer.peer_id]));
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @returns {Promise<ClusterSettings>}
+ */
+export function getSettings(signal) {
+  return request("GET", apiUrl(["cluster", "settings"]), { signal });
+}
+
+export function upgradeCluster() {
+  return request("POST", apiUrl(["cluster", "upgrade"]));
+}
+
+export function resumeGc() {
+  return request("PUT", apiUrl(["cluster", "gc"]), { body: { paused: false } });
 }
 
 /** Starts a scrub on the peer that serves the console. */

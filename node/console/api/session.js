@@ -29,7 +29,7 @@ export function isAdmin() {
 
 /** @param {Bucket} bucket */
 export function canWrite(bucket) {
-  return isAdmin() || bucket.owner === session?.user.name;
+  return bucket.access !== "read";
 }
 
 /** @param {Session | undefined} next */

@@ -6,6 +6,7 @@ export type Tags = Record<string, string>;
 export interface User {
   name: string;
   role: "admin" | "user";
+  restricted: boolean;
   created: string;
 }
 
@@ -14,6 +15,22 @@ export interface Token {
   user: string;
   label: string;
   created: string;
+  expires: string | null;
+  expired: boolean;
+}
+
+export interface Grant {
+  bucket: string;
+  user: string;
+  access: "read" | "write";
+}
+
+export interface AuditRecord {
+  id: string;
+  time: string;
+  user: string | null;
+  token: string | null;
+  detail: string;
 }
 
 export interface BucketSettings {
@@ -26,6 +43,7 @@ export interface BucketSettings {
 export interface Bucket {
   name: string;
   owner: string;
+  access: "read" | "write" | "manage";
   objects: number;
   bytes: number;
   keep_versions: number | null;
@@ -167,6 +185,22 @@ export interface Scrub {
   bytes: number;
   blocks_corrupt: number;
   blocks_repaired: number;
+}
+
+export interface ClusterSettings {
+  replicas: number;
+  grace_ms: number;
+  gc_paused: boolean;
+  feature_level: number;
+  latest_feature_level: number;
+  members: MemberVersion[];
+}
+
+export interface MemberVersion {
+  peer_id: string;
+  name: string;
+  version: string | null;
+  feature_level: number | null;
 }
 
 export interface Invite {

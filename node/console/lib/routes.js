@@ -42,3 +42,8 @@ export function folderLink(bucket, prefix = "", owner = "") {
 export function objectLink({ bucket, key }) {
   return withQuery("#/object", { bucket, key });
 }
+
+/** @param {{ bucket: string } | { user: string }} scope */
+export function grantsLink(scope) {
+  return withQuery("#/grants", scope);
+}

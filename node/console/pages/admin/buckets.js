@@ -1,11 +1,11 @@
-// Bucket administration: owners, quotas and version retention.
+// Bucket administration: owners, access, quotas and version retention.
 
 import { deleteBucket, listBuckets, updateBucket } from "../../api/objects.js";
-import { canWrite, isAdmin } from "../../api/session.js";
+import { isAdmin } from "../../api/session.js";
 import { BYTE_UNITS, bytes, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
-import { folderLink } from "../../lib/routes.js";
+import { folderLink, grantsLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { iconButton, loaded, pageHeader, usageBar } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
@@ -21,8 +21,11 @@ export function bucketsPage(_params, signal) {
 
   /** @param {Bucket} bucket */
   function controls(bucket) {
-    if (!canWrite(bucket)) return nothing;
+    if (bucket.access !== "manage") return nothing;
     return [
+      iconButton("user", `Access to ${bucket.name}`, () =>
+        location.assign(grantsLink({ bucket: bucket.name })),
+      ),
       iconButton("edit", `Edit ${bucket.name}`, () => settingsDialog(bucket).then(pages.reload)),
       iconButton("trash", `Delete ${bucket.name}`, () => deleteDialog(bucket).then(pages.reload)),
     ];
@@ -52,7 +55,7 @@ export function bucketsPage(_params, signal) {
   ];
 
   return () => html`
-    ${pageHeader("Buckets", "Owners, quotas and version retention. Sizes include old versions.", newBucketButton(pages.reload))}
+    ${pageHeader("Buckets", "Owners, access, quotas and version retention. Sizes include old versions.", newBucketButton(pages.reload))}
     <div class="card">
       ${loaded(pages, "buckets", ({ buckets }) => (buckets.length ? table(buckets, ({ name }) => name, columns) : noBuckets()))}
       ${pager(pages)}

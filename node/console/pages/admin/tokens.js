@@ -6,12 +6,24 @@ import { date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
 import { formDialog, secretDialog } from "../../ui/dialog.js";
-import { button, loaded, pageHeader, userText } from "../../ui/elements.js";
-import { field } from "../../ui/forms.js";
+import { badge, button, loaded, pageHeader, userText } from "../../ui/elements.js";
+import { field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
 
 /** @import { Token } from "../../api/types.js" */
+
+const DAY_MS = 86_400_000;
+
+/** @type {[days: number, label: string][]} */
+const LIFETIMES = [
+  [0, "Never"],
+  [1, "In 1 day"],
+  [7, "In 7 days"],
+  [30, "In 30 days"],
+  [90, "In 90 days"],
+  [365, "In 1 year"],
+];
 
 /** @type {import("../../lib/routes.js").Page} */
 export function tokensPage(_params, signal) {
@@ -28,6 +40,7 @@ export function tokensPage(_params, signal) {
     { title: "ID", cell: (token) => token.id },
     { title: "User", cell: (token) => token.user },
     { title: "Created", cell: (token) => date(token.created) },
+    { title: "Expires", cell: expiryOf },
     {
       title: "Actions",
       kind: "controls",
@@ -50,6 +63,12 @@ function labelOf({ label, id }) {
   return userText(label || `Token ${id}`);
 }
 
+/** @param {Token} token */
+function expiryOf({ expires, expired }) {
+  if (expired) return badge("Expired", "warn");
+  return expires ? date(expires) : "Never";
+}
+
 /** @param {string} user */
 export async function newTokenDialog(user) {
   let secret = "";
@@ -62,10 +81,12 @@ export async function newTokenDialog(user) {
         hint: "Where it is used, such as a laptop or a backup job.",
       }),
       isAdmin() ? field("User", "user", { value: user }) : nothing,
+      select("Expires", "days", LIFETIMES),
     ],
     async submit(value) {
       const owner = isAdmin() ? value("user").trim() : user;
-      secret = (await createToken({ user: owner, label: value("label") })).token;
+      const expires_in_ms = Number(value("days")) * DAY_MS || undefined;
+      secret = (await createToken({ user: owner, label: value("label"), expires_in_ms })).token;
     },
   });
   if (secret) {

@@ -1,15 +1,24 @@
 // User administration.
 
-import { createUser, deleteUser, listUsers } from "../../api/access.js";
+import { createUser, deleteUser, listUsers, setRestricted } from "../../api/access.js";
 import { date } from "../../lib/format.js";
-import { html } from "../../lib/lit.js";
+import { html, nothing } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
+import { grantsLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { badge, button, iconButton, loaded, pageHeader } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
 import { newTokenDialog } from "./tokens.js";
+
+/** @import { User } from "../../api/types.js" */
+
+const ROLES = {
+  restricted: "Restricted: sees only owned and granted buckets",
+  user: "Unrestricted: reads every bucket",
+  admin: "Administrator",
+};
 
 /** @type {import("../../lib/routes.js").Page} */
 export function usersPage(_params, signal) {
@@ -19,22 +28,31 @@ export function usersPage(_params, signal) {
     style: "primary",
   });
 
-  /** @type {import("../../ui/table.js").Column<import("../../api/types.js").User>[]} */
+  /** @type {import("../../ui/table.js").Column<User>[]} */
   const columns = [
     {
       title: "Name",
       kind: "name",
       cell: ({ name }) => html`<div class="entry">${icon("user")}${name}</div>`,
     },
-    {
-      title: "Role",
-      cell: ({ role }) => (role === "admin" ? badge("Administrator", "info") : badge("User")),
-    },
+    { title: "Role", cell: roleBadge },
     { title: "Created", cell: ({ created }) => date(created) },
     {
       title: "Actions",
       kind: "controls",
-      cell: ({ name }) => [
+      cell: ({ name, role, restricted }) => [
+        role === "admin"
+          ? nothing
+          : [
+              button("Grants", () => location.assign(grantsLink({ user: name })), {
+                style: "small",
+              }),
+              button(
+                restricted ? "Unrestrict" : "Restrict",
+                () => restrictDialog(name, !restricted).then(pages.reload),
+                { style: "small" },
+              ),
+            ],
         button("New token", () => newTokenDialog(name), { style: "small" }),
         iconButton("trash", `Delete ${name}`, () => deleteDialog(name).then(pages.reload)),
       ],
@@ -42,12 +60,36 @@ export function usersPage(_params, signal) {
   ];
 
   return () => html`
-    ${pageHeader("Users", "Users can read every bucket and write to their own. They sign in with a token.", create)}
+    ${pageHeader("Users", "Restricted users see only the buckets that they own or were granted. Users sign in with a token.", create)}
     <div class="card">
       ${loaded(pages, "users", ({ users }) => table(users, ({ name }) => name, columns))}
       ${pager(pages)}
     </div>
   `;
+}
+
+/** @param {User} user */
+function roleBadge({ role, restricted }) {
+  if (role === "admin") return badge("Administrator", "info");
+  return restricted ? badge("Restricted") : badge("Unrestricted", "warn");
+}
+
+/**
+ * @param {string} name
+ * @param {boolean} restricted
+ */
+function restrictDialog(name, restricted) {
+  const action = restricted ? "Restrict" : "Unrestrict";
+  const effect = restricted
+    ? "will see only the buckets that they own or were granted"
+    : "will be able to read every bucket";
+  return formDialog({
+    title: `${action} user`,
+    action,
+    danger: !restricted,
+    body: () => html`<p><b>${name}</b> ${effect}. This applies at once to all their tokens.</p>`,
+    submit: () => setRestricted(name, restricted),
+  });
 }
 
 function newUserDialog() {
@@ -56,9 +98,14 @@ function newUserDialog() {
     action: "Create",
     body: () => [
       field("Name", "name", { hint: "Up to 64 letters, digits, dots, underscores and hyphens." }),
-      select("Role", "role", Object.entries({ user: "User", admin: "Administrator" })),
+      select("Role", "role", Object.entries(ROLES)),
     ],
-    submit: (value) => createUser({ name: value("name").trim(), admin: value("role") === "admin" }),
+    submit: (value) =>
+      createUser({
+        name: value("name").trim(),
+        admin: value("role") === "admin",
+        restricted: value("role") === "restricted",
+      }),
   });
 }
 
@@ -70,8 +117,8 @@ function deleteDialog(name) {
     danger: true,
     body: () =>
       html`<p>
-        Delete <b>${name}</b> and revoke their tokens? Their buckets must be transferred or deleted
-        first.
+        Delete <b>${name}</b> and revoke their tokens and grants? Their buckets must be transferred
+        or deleted first.
       </p>`,
     submit: () => deleteUser(name),
   });

@@ -1,6 +1,6 @@
 // Cluster health and load. Only locks and invitations need quorum to load.
 
-import { listInvites, listLocks } from "../../api/cluster.js";
+import { getSettings, listInvites, listLocks } from "../../api/cluster.js";
 import { isAdmin } from "../../api/session.js";
 import { bytes, count, visible } from "../../lib/format.js";
 import { html, nothing, repeat } from "../../lib/lit.js";
@@ -23,6 +23,7 @@ import { StatusFeed } from "./feed.js";
 import { inviteDialog, inviteTable } from "./invites.js";
 import { repairCard, scrubCard } from "./maintenance.js";
 import { peerCard } from "./peers.js";
+import { settingsCard, versionsCard } from "./settings.js";
 
 /** @import { Health, Lock, Peer, Status } from "../../api/types.js" */
 
@@ -33,11 +34,13 @@ export function clusterPage(_params, signal) {
   const feed = new StatusFeed(signal);
   const locks = new PagedResource(signal, listLocks);
   const invites = isAdmin() ? new Resource(signal, listInvites) : undefined;
+  const settings = new Resource(signal, getSettings);
   const hasQuorum = () => feed.latest?.health.quorum && !feed.disconnected;
   every(3000, signal, () => {
     if (!hasQuorum()) return;
     locks.poll();
     invites?.poll();
+    settings.poll();
   });
 
   /** @param {Status} status */
@@ -60,7 +63,8 @@ export function clusterPage(_params, signal) {
         )}
       </div>
       <div class="halves">
-        ${repairCard(status)} ${scrubCard(status)}
+        ${repairCard(status)} ${scrubCard(status)} ${settingsCard(settings, status.health.quorum)}
+        ${versionsCard(settings)}
         ${quorumCard("Locks", [loaded(locks, "locks", lockTable), pager(locks)])}
         ${
           invites &&

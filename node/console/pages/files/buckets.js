@@ -40,7 +40,7 @@ export function noBuckets() {
   return emptyState(
     "bucket",
     "No buckets",
-    "Files are stored in buckets. Create one to start uploading.",
+    "Files are stored in buckets. Create one, or ask a bucket's owner for access.",
   );
 }
 

@@ -1,0 +1,96 @@
+// The grants on one bucket, or of one user.
+
+import { listGrants, revokeGrant, setGrant } from "../../api/access.js";
+import { html } from "../../lib/lit.js";
+import { Resource } from "../../lib/resource.js";
+import { formDialog } from "../../ui/dialog.js";
+import { badge, button, emptyState, loaded, pageHeader, userText } from "../../ui/elements.js";
+import { field, select } from "../../ui/forms.js";
+import { icon } from "../../ui/icons.js";
+import { table } from "../../ui/table.js";
+
+/** @import { Grant } from "../../api/types.js" */
+
+const ACCESS = { read: "Read", write: "Read and write" };
+
+/** @type {import("../../lib/routes.js").Page} */
+export function grantsPage(params, signal) {
+  const scope = { bucket: params.get("bucket") ?? "", user: params.get("user") ?? "" };
+  const grants = new Resource(signal, (signal) => listGrants(scope, signal));
+  const create = button("New grant", () => grantDialog(scope).then(grants.reload), {
+    icon: "plus",
+    style: "primary",
+  });
+
+  /** @type {import("../../ui/table.js").Column<Grant>[]} */
+  const columns = [
+    {
+      title: scope.bucket ? "User" : "Bucket",
+      kind: "name",
+      cell: ({ bucket, user }) =>
+        html`<div class="entry">
+          ${scope.bucket ? [icon("user"), user] : [icon("bucket"), bucket]}
+        </div>`,
+    },
+    {
+      title: "Access",
+      cell: ({ access }) => badge(ACCESS[access], access === "write" ? "info" : "neutral"),
+    },
+    {
+      title: "Actions",
+      kind: "controls",
+      cell: (grant) => [
+        button("Change", () => grantDialog(grant).then(grants.reload), { style: "small" }),
+        button("Revoke", () => revokeDialog(grant).then(grants.reload), { style: "small" }),
+      ],
+    },
+  ];
+
+  /** @param {{ grants: Grant[] }} list */
+  const content = ({ grants }) =>
+    grants.length
+      ? table(grants, ({ bucket, user }) => `${bucket}/${user}`, columns)
+      : emptyState(
+          "key",
+          "No grants",
+          "A grant lets a user read or write a bucket that they do not own.",
+        );
+
+  const title = scope.bucket
+    ? `Access to ${scope.bucket}`
+    : `Grants of ${scope.user || "this user"}`;
+  return () => html`
+    ${pageHeader(userText(title), "Owners and administrators have full access. Unrestricted users can read every bucket.", create)}
+    <div class="card">${loaded(grants, "grants", content)}</div>
+  `;
+}
+
+/** @param {{ bucket: string, user: string, access?: Grant["access"] }} known Empty names are asked for. */
+function grantDialog({ bucket, user, access }) {
+  return formDialog({
+    title: access ? `Access of ${user} to ${bucket}` : "New grant",
+    action: "Save",
+    body: () => [
+      bucket ? "" : field("Bucket", "bucket"),
+      user ? "" : field("User", "user"),
+      select("Access", "access", Object.entries(ACCESS), access),
+    ],
+    submit: (value) =>
+      setGrant(bucket || value("bucket").trim(), user || value("user").trim(), value("access")),
+  });
+}
+
+/** @param {Grant} grant */
+function revokeDialog({ bucket, user }) {
+  return formDialog({
+    title: "Revoke grant",
+    action: "Revoke",
+    danger: true,
+    body: () =>
+      html`<p>
+        Revoke the grant of <b>${user}</b> on <b>${bucket}</b>? Files that they wrote stay in the
+        bucket.
+      </p>`,
+    submit: () => revokeGrant(bucket, user),
+  });
+}

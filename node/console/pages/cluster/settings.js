@@ -1,0 +1,91 @@
+// Cluster-wide settings, the members' versions, and the actions that follow an upgrade or a recovery.
+
+import { resumeGc, upgradeCluster } from "../../api/cluster.js";
+import { isAdmin } from "../../api/session.js";
+import { duration } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { formDialog } from "../../ui/dialog.js";
+import { badge, button, card, facts, loaded, userText } from "../../ui/elements.js";
+import { table } from "../../ui/table.js";
+
+/** @import { ClusterSettings, MemberVersion } from "../../api/types.js" */
+/** @typedef {import("../../lib/resource.js").Resource<ClusterSettings>} Settings */
+
+/**
+ * @param {Settings} settings
+ * @param {boolean} hasQuorum
+ */
+export function settingsCard(settings, hasQuorum) {
+  /** @type {(label: string, dialog: () => Promise<unknown>) => unknown} */
+  const action = (label, dialog) =>
+    button(label, () => dialog().then(settings.reload), { style: "small", disabled: !hasQuorum });
+  const current = isAdmin() ? settings.value : undefined;
+  return card("Settings", loaded(settings, "settings", details), [
+    current && current.feature_level < current.latest_feature_level
+      ? action("Upgrade", upgradeDialog)
+      : nothing,
+    current?.gc_paused ? action("Resume collection", resumeDialog) : nothing,
+  ]);
+}
+
+/** @param {ClusterSettings} settings */
+function details({ replicas, grace_ms, gc_paused, feature_level, latest_feature_level }) {
+  return facts({
+    Replicas: replicas,
+    "Grace period": duration(grace_ms),
+    "Garbage collection": gc_paused ? badge("Paused", "warn") : "Running",
+    "Feature level":
+      feature_level < latest_feature_level
+        ? badge(`${feature_level} of ${latest_feature_level}`, "warn")
+        : feature_level,
+  });
+}
+
+/** @type {import("../../ui/table.js").Column<MemberVersion>[]} */
+const VERSION_COLUMNS = [
+  { title: "Peer", kind: "name", cell: ({ name, peer_id }) => userText(name || peer_id.slice(-8)) },
+  { title: "Version", cell: ({ version }) => userText(version ?? "Unknown") },
+  {
+    title: "Highest level",
+    kind: "number",
+    cell: ({ feature_level }) => feature_level ?? "Unknown",
+  },
+];
+
+/** @param {Settings} settings */
+export function versionsCard(settings) {
+  return card(
+    "Versions",
+    loaded(settings, "versions", ({ members }) =>
+      table(members, ({ peer_id }) => peer_id, VERSION_COLUMNS),
+    ),
+  );
+}
+
+function upgradeDialog() {
+  return formDialog({
+    title: "Raise the feature level",
+    action: "Upgrade",
+    danger: true,
+    body: () =>
+      html`<p>
+        Every peer must be online and run the new version. This cannot be undone: older versions can
+        no longer run in this cluster.
+      </p>`,
+    submit: upgradeCluster,
+  });
+}
+
+function resumeDialog() {
+  return formDialog({
+    title: "Resume garbage collection",
+    action: "Resume",
+    danger: true,
+    body: () =>
+      html`<p>
+        Blocks that no file references will be deleted permanently. After a recovery, that includes
+        files whose metadata was lost.
+      </p>`,
+    submit: resumeGc,
+  });
+}
