@@ -71,6 +71,17 @@ impl Daemon {
         self.guest(line).bearer_auth(&self.token)
     }
 
+    /// Creates a restricted user and a token for them.
+    pub(crate) async fn restricted(&self, name: &str) -> User<'_> {
+        self.admin("POST /api/v1/users")
+            .json(&json!({ "name": name, "restricted": true }))
+            .expect(201)
+            .await;
+        let created =
+            self.admin("POST /api/v1/tokens").json(&json!({ "user": name })).expect(201).await;
+        User { daemon: self, token: created.text("token") }
+    }
+
     /// Stores a new object and returns its CID.
     pub(crate) async fn put(&self, name: &str, body: &str) -> String {
         let request = self.admin(&format!("PUT /api/v1/objects/{name}")).body(body.to_owned());
@@ -98,6 +109,18 @@ impl Daemon {
     }
 }
 
+pub(crate) struct User<'a> {
+    pub(crate) daemon: &'a Daemon,
+    pub(crate) token: String,
+}
+
+impl User<'_> {
+    /// Builds a request from "METHOD path", with a path below `/api/v1/`.
+    pub(crate) fn request(&self, line: &str) -> RequestBuilder {
+        self.daemon.guest(&line.replacen(' ', " /api/v1/", 1)).bearer_auth(&self.token)
+    }
+}
+
 pub(crate) struct Reply {
     pub(crate) headers: HeaderMap,
     pub(crate) body: String,
@@ -111,6 +134,11 @@ impl Reply {
 
     pub(crate) fn cookie(&self) -> &str {
         self.header("set-cookie").split(';').next().unwrap()
+    }
+
+    /// Returns a string field of the JSON body.
+    pub(crate) fn text(&self, field: &str) -> String {
+        self.json()[field].as_str().unwrap().to_owned()
     }
 
     pub(crate) fn json(&self) -> Value {

@@ -4,6 +4,8 @@
 
 mod daemon;
 mod headers;
+mod isolation;
 mod monitoring;
 mod objects;
+mod permissions;
 mod sessions;

@@ -235,6 +235,7 @@ pub(super) fn heads() -> Vec<Vec<u8>> {
         Request::HasBlocks { cids: vec![cid; 3] },
         Request::Release { owner },
         Request::Owners { cid },
+        Request::Referenced { cids: vec![cid], owners: vec![owner] },
         Request::Meta { body: Bytes::new() },
         Request::Inventory { body: Bytes::new() },
         Request::RepairStatus,

@@ -11,6 +11,7 @@ use super::cache::{self, Rates};
 use super::catalogs::{self, Catalogs};
 use super::meta::{self, Metadata};
 use super::moves::{self, Moves};
+use super::permissions::{self, Permissions};
 use super::repair::{self, Repair};
 use super::report::Table;
 use super::scratch::Scratch;
@@ -46,6 +47,8 @@ enum Bench {
     Backup,
     /// Metadata commit rate, compared with synced appends, and operations on a large bucket.
     Meta,
+    /// Small-read throughput of a restricted user, compared with an unrestricted one.
+    Permissions,
 }
 
 /// Measure real daemons and the real client.
@@ -116,6 +119,8 @@ struct Results {
     search: Option<Searches>,
     #[serde(skip_serializing_if = "Option::is_none")]
     catalogs: Option<Catalogs>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    permissions: Option<Permissions>,
 }
 
 /// Runs the benchmarks that are asked for; returns whether every bound held.
@@ -139,6 +144,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         cache: None,
         search: None,
         catalogs: None,
+        permissions: None,
     };
     if !args.json {
         writeln!(out, "{cores} cores; files and daemons in {}", scratch.path().display())?;
@@ -186,6 +192,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured = backup::run(&scratch, args.objects).await?;
         show(args, out, &measured.tables())?;
         results.backup = Some(measured);
+    }
+    if wants(Bench::Permissions) {
+        let measured = permissions::run(&scratch).await?;
+        show(args, out, &measured.tables())?;
+        results.permissions = Some(measured);
     }
     if wants(Bench::Cache) {
         let measured = cache::run();

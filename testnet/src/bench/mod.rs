@@ -10,6 +10,7 @@ mod client;
 mod command;
 mod meta;
 mod moves;
+mod permissions;
 mod raw;
 mod readers;
 mod repair;

@@ -32,6 +32,7 @@ mod members;
 mod monitoring;
 mod outsider;
 mod paused;
+mod permissions;
 mod privacy;
 mod reindex;
 mod requests;

@@ -12,9 +12,9 @@ use super::stage::Ctx;
 use super::wait::Watch;
 use super::{
     appends, asked, backlog, cached, catalogs, crash, crowd, drops, edit, folders, full, heal,
-    histories, hostile, joins, leader, letters, liars, locks, members, paused, privacy, rot, scrub,
-    search, settings, silent, space, steal, stress, tickets, twenty, unlisted, unread, users,
-    vectors, winners,
+    histories, hostile, joins, leader, letters, liars, locks, members, paused, permissions,
+    privacy, rot, scrub, search, settings, silent, space, steal, stress, tickets, twenty, unlisted,
+    unread, users, vectors, winners,
 };
 
 /// One scenario.
@@ -201,6 +201,11 @@ const SCENARIOS: &[Scenario] = &[
         name: "users",
         shows: "requests need a valid token, and users cannot write to each other's buckets",
         run: |ctx| users::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "permissions",
+        shows: "a restricted user can do everything in granted buckets through the CLI, and nothing elsewhere",
+        run: |ctx| permissions::run(ctx).boxed_local(),
     },
     Scenario {
         name: "tickets",

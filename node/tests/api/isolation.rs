@@ -1,0 +1,304 @@
+//! Walks every route of `/openapi.json` as a restricted user who tries to learn about another
+//! user's bucket.
+//!
+//! Each request is sent twice: about things that exist, and about things that do not. The responses
+//! must be equal, and may contain no secret that the request did not. A new route is walked
+//! automatically. The test fails if it has a parameter or a JSON body that is not described here.
+
+use std::collections::BTreeSet;
+
+use protocol::{Cid, Codec};
+use serde_json::{Value, json};
+
+use crate::daemon::{Daemon, Expect, User, eventually};
+
+const MARKER: &str = "xylophone";
+
+/// Placeholders and their values.
+type Names = Vec<(&'static str, String)>;
+
+#[derive(Clone, Debug)]
+struct Probe {
+    route: String,
+    /// "METHOD /path?query".
+    line: String,
+    header: Option<(String, &'static str)>,
+    body: Option<Value>,
+}
+
+fn values(route: &str, name: &str) -> Vec<&'static str> {
+    match name {
+        "bucket" => vec!["$bucket"],
+        "key" | "prefix" => vec!["$key"],
+        "cid" => vec!["$root", "$leaf", "$pin"],
+        "below" => vec!["$root", "$own_root", "$own_root,$root"],
+        "version" | "X-Shoal-Version" => vec!["$version"],
+        "name" if route.contains("/locks") => vec!["$bucket/$lock", "$lock"],
+        "name" if route.contains("/buckets") => vec!["$bucket"],
+        "name" | "user" | "owner" => vec!["$user"],
+        "id" if route.contains("/peers") => vec!["$peer"],
+        "id" if route.contains("/tokens") => vec!["$token"],
+        // Ending an upload that does not exist succeeds, so only the leak check applies.
+        "id" if route.contains("/uploads") => vec!["$their_upload"],
+        "upload" => vec!["$own_upload", "$upload"],
+        "q" => vec!["$key", "bucket:$bucket", "owner:$user", "tag:$tag", "q*", "-mine", "report"],
+        "X-Shoal-Object" => vec!["$bucket/$key", "mine/report"],
+        "If-Match" | "If-None-Match" | "If-Range" => vec!["\"$root\"", "*"],
+        "Range" => vec!["bytes=0-99", "bytes=99999999-"],
+        "size" => vec!["$size"],
+        "id" | "number" | "limit" | "offset" | "replicas" | "X-Shoal-CSRF" => vec!["1"],
+        "meta" | "append" | "local" | "own" | "force" | "public" => vec!["true"],
+        "delimiter" => vec!["/"],
+        "download" => vec![""],
+        // These cannot select another user's data.
+        "after"
+        | "chunker"
+        | "cluster"
+        | "tag"
+        | "ttl_ms"
+        | "type"
+        | "wait_ms"
+        | "If-Modified-Since"
+        | "If-Unmodified-Since"
+        | "X-Shoal-Request" => vec![],
+        _ => panic!("add values for the parameter {name:?} of {route} to this test"),
+    }
+}
+
+fn bodies(route: &str) -> Vec<Value> {
+    let from = json!({ "bucket": "$bucket", "key": "$key" });
+    let name = |cid, upload| json!({ "op": "name", "cid": cid, "upload": upload, "size": 1 });
+    match route.replace("/api/v1/", "").as_str() {
+        "POST objects/{bucket}/{key}" => vec![
+            json!({ "op": "copy", "from": from }),
+            json!({ "op": "copy", "from": { "bucket": "$bucket", "key": "$key", "version": "$version" } }),
+            json!({ "op": "copy", "from": { "bucket": "mine", "key": "report" } }),
+            json!({ "op": "move", "from": from }),
+            json!({ "op": "restore", "version": "$version" }),
+            json!({ "op": "set", "public": true }),
+            name("$root", "$own_upload"),
+            name("$leaf", "$own_upload"),
+            name("$pin", "$own_upload"),
+            name("$root", "$upload"),
+        ],
+        "PUT buckets/{name}" | "PATCH buckets/{name}" => vec![json!({ "keep_versions": 1 })],
+        "PATCH content/{cid}" => vec![json!({ "public": true })],
+        "POST locks/{name}" => ["acquire", "renew", "release"]
+            .map(|op| json!({ "op": op, "owner": "me", "fence": 1 }))
+            .into(),
+        "PUT grants/{bucket}/{user}" => vec![json!({ "access": "read" })],
+        "POST users" => vec![json!({ "name": "$user" })],
+        "PATCH users/{name}" => vec![json!({ "restricted": false })],
+        "POST tokens" => vec![json!({ "user": "$user" })],
+        "POST session" => vec![json!({ "token": "none" })],
+        "PUT cluster/gc" => vec![json!({ "paused": true })],
+        "PATCH cluster/settings" => vec![json!({ "replicas": 1 })],
+        "POST cluster/invites" | "POST cluster/peers" | "PATCH cluster/peers/{id}" => {
+            vec![json!({})]
+        }
+        _ => panic!("add request bodies for {route} to this test"),
+    }
+}
+
+/// Returns every combination of the required parameters, alone and with each optional one.
+fn probes(method: &str, path: &str, operation: &Value) -> Vec<Probe> {
+    let route = format!("{} {path}", method.to_uppercase());
+    let base = Probe { line: format!("{route}?"), route: route.clone(), header: None, body: None };
+    let mut probes = vec![base.clone()];
+    if path.contains("{bucket}/{key}") {
+        // The caller's own bucket as the target of copies and names.
+        let line = base.line.replace("{bucket}/{key}", "mine/stolen");
+        probes.extend((method == "post").then_some(Probe { line, ..base }));
+    }
+    if operation["requestBody"]["content"]["application/json"].is_object() {
+        let with_body = |probe: Probe| {
+            bodies(&route).into_iter().map(move |body| Probe { body: Some(body), ..probe.clone() })
+        };
+        probes = probes.into_iter().flat_map(with_body).collect();
+    }
+    let mut parameters: Vec<&Value> = operation["parameters"].as_array().unwrap().iter().collect();
+    parameters.sort_by_key(|parameter| parameter["required"] != true);
+    let mut optional = Vec::new();
+    for parameter in parameters {
+        let name = parameter["name"].as_str().unwrap();
+        let mut extended = Vec::new();
+        // A block's path and its object matter only together.
+        let with_path = optional.iter().filter(|_| name == "X-Shoal-Object");
+        for mut probe in probes.iter().chain(with_path).cloned() {
+            let line = probe.line.clone();
+            for value in values(&route, name) {
+                match parameter["in"].as_str().unwrap() {
+                    "path" => probe.line = line.replace(&format!("{{{name}}}"), value),
+                    "query" => probe.line = format!("{line}&{name}={value}"),
+                    _ => probe.header = Some((name.to_owned(), value)),
+                }
+                extended.push(probe.clone());
+            }
+        }
+        if parameter["required"] == true {
+            probes = extended;
+        } else {
+            optional.extend(extended);
+        }
+    }
+    assert!(!probes.is_empty(), "{route} is not exercised");
+    probes.into_iter().chain(optional).collect()
+}
+
+fn fill(text: &str, names: &Names) -> String {
+    names.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
+}
+
+/// Returns the status, the headers and the body. Of an endless response, reads the first event.
+async fn send(user: &User<'_>, probe: &Probe, names: &Names) -> (u16, String, String) {
+    let mut request = user.daemon.guest(&fill(&probe.line, names)).bearer_auth(&user.token);
+    if let Some((name, value)) = &probe.header {
+        request = request.header(name, fill(value, names));
+    }
+    if let Some(body) = &probe.body {
+        request = request.header("content-type", "application/json");
+        request = request.body(fill(&body.to_string(), names));
+    }
+    let mut response = request.send().await.unwrap();
+    let (status, headers) = (response.status().as_u16(), format!("{:?}", response.headers()));
+    let body = if headers.contains("text/event-stream") {
+        response.chunk().await.unwrap().unwrap()
+    } else {
+        response.bytes().await.unwrap()
+    };
+    (status, headers, String::from_utf8_lossy(&body).into_owned())
+}
+
+/// Removes what differs between any two requests: the echoed names and timings.
+fn normalized(body: &str, names: &Names) -> String {
+    let mut text = body.to_owned();
+    if let Ok(Value::Object(mut document)) = serde_json::from_str(body) {
+        document.retain(|field, _| field != "took_ms" && field != "clusters");
+        text = Value::Object(document).to_string();
+    }
+    let echoed = names.iter().filter(|(_, value)| value.len() > 8);
+    let text = echoed.fold(text, |text, (name, value)| text.replace(value, name));
+    text.replace(|c: char| c.is_ascii_digit() && body.contains("\"detail\""), "")
+}
+
+/// Whether the response may differ because a name is taken or an id is in use.
+fn may_differ(probe: &Probe) -> bool {
+    let creating = ["PUT /api/v1/buckets/{name}", "PUT /api/v1/objects/{bucket}/{key}"];
+    creating.contains(&probe.route.as_str()) || probe.line.contains("$their_upload")
+}
+
+fn raw(bytes: &[u8]) -> String {
+    Cid::of(Codec::Raw, bytes).to_string()
+}
+
+/// Gives `owner` a bucket, a pin, an upload and locks. Returns their names.
+async fn hide(owner: &User<'_>, admin: &User<'_>) -> Names {
+    let content = MARKER.repeat(200_000);
+    let put = owner.request("PUT objects/a-hidden-vault/quarterly-report?tag=zeppelinplan=1");
+    let object = put.body(content.clone()).expect(201).await;
+    let pin = owner.request("POST content").body(format!("pinned {MARKER}")).expect(201).await;
+    let upload = owner.request("POST uploads").expect(201).await.text("upload");
+    let part = owner.request(&format!("POST content?upload={upload}"));
+    part.body(content.clone()).expect(201).await;
+    let lock = json!({ "op": "acquire", "owner": MARKER, "ttl_ms": 3_600_000 });
+    owner.request("POST locks/a-hidden-vault/nightly-merge").json(&lock).expect(200).await;
+    admin.request("POST locks/nightly-merge").json(&lock).expect(200).await;
+    let tokens = owner.request("GET tokens").expect(200).await.json();
+    vec![
+        ("$bucket", "a-hidden-vault".into()),
+        ("$key", "quarterly-report".into()),
+        ("$tag", "zeppelinplan".into()),
+        ("$lock", "nightly-merge".into()),
+        ("$root", object.text("cid")),
+        ("$leaf", raw(&content.as_bytes()[..1 << 20])),
+        ("$pin", pin.text("cid")),
+        ("$user", "vault-owner".into()),
+        ("$version", object.text("version")),
+        ("$token", tokens["tokens"][0]["id"].as_str().unwrap().into()),
+        ("$upload", upload.clone()),
+        ("$their_upload", upload),
+        ("$size", content.len().to_string()),
+    ]
+}
+
+#[tokio::test]
+async fn a_restricted_user_learns_nothing_about_another_bucket_on_any_route() {
+    let daemon = Daemon::start(&[]).await;
+    let admin = User { daemon: &daemon, token: daemon.token.clone() };
+    let (owner, user) = (daemon.restricted("vault-owner").await, daemon.restricted("eve").await);
+    let mut real = hide(&owner, &admin).await;
+    let own = user.request("PUT objects/mine/report").body("m".repeat(2 << 20)).expect(201).await;
+    let shared = [
+        ("$own_root", own.text("cid")),
+        ("$own_upload", user.request("POST uploads").expect(201).await.text("upload")),
+        ("$peer", admin.request("GET status").expect(200).await.text("peer_id")),
+    ];
+    let mut absent: Names = vec![
+        ("$bucket", "a-absent-vault".into()),
+        ("$key", "centennial-report".into()),
+        ("$tag", "submarineplan".into()),
+        ("$lock", "weekly-rebase".into()),
+        ("$root", Cid::of(Codec::DagPb, b"absent").to_string()),
+        ("$leaf", raw(b"absent leaf")),
+        ("$pin", raw(b"absent pin")),
+        ("$user", "vault-nobody".into()),
+        ("$version", "999999".into()),
+        ("$token", "999999".into()),
+        ("$upload", "f".repeat(32)),
+        ("$size", "1".into()),
+    ];
+    real.extend(shared.clone());
+    absent.extend(shared);
+    // The first eight names are secret.
+    let secrets: Vec<&str> =
+        real[..8].iter().map(|(_, value)| value.as_str()).chain([MARKER]).collect();
+    eventually("the index", async || {
+        (admin.request("GET search").expect(200).await.json()["total"] == 2).then_some(())
+    })
+    .await;
+
+    let description = daemon.admin("GET /openapi.json").expect(200).await.json();
+    let mut all = Vec::new();
+    for (path, item) in description["paths"].as_object().unwrap() {
+        for (method, operation) in item.as_object().unwrap() {
+            all.extend(probes(method, path, operation));
+        }
+    }
+    // Reads go first, so that the caller's own writes do not change the search results.
+    all.sort_by_key(|probe| !probe.route.starts_with("GET"));
+    let mut seen_by_admin = BTreeSet::new();
+    for probe in &all {
+        let (status, headers, body) = send(&user, probe, &real).await;
+        assert!(status < 500, "{probe:?}: {body}");
+        let sent = fill(&format!("{probe:?}"), &real);
+        for secret in secrets.iter().filter(|secret| !sent.contains(**secret)) {
+            let is_leaked = headers.contains(secret) || body.contains(secret);
+            assert!(!is_leaked, "{probe:?} revealed {secret}: {headers} {body:.500}");
+        }
+        if sent != fill(&format!("{probe:?}"), &absent) && !may_differ(probe) {
+            let (other_status, _, other) = send(&user, probe, &absent).await;
+            let (one, other) = (normalized(&body, &real), normalized(&other, &absent));
+            assert_eq!((status, one), (other_status, other), "{probe:?}");
+        }
+        if probe.route.starts_with("GET") {
+            let (status, headers, body) = send(&admin, probe, &real).await;
+            let response = headers + &body;
+            seen_by_admin.extend(
+                secrets
+                    .iter()
+                    .filter(|secret| status == 200 && response.contains(**secret))
+                    .copied(),
+            );
+        }
+    }
+
+    // The same requests do find the secrets when they are allowed to.
+
+    assert_eq!(seen_by_admin, secrets.iter().copied().collect());
+    let object =
+        owner.request("GET objects/a-hidden-vault/quarterly-report?meta").expect(200).await;
+    assert_eq!(object.text("version"), fill("$version", &real));
+    owner.request(&fill("GET content/$pin", &real)).expect(200).await;
+    owner.request(&fill("POST content?upload=$upload", &real)).body("x").expect(201).await;
+    assert_eq!(user.request("GET whoami").expect(200).await.json()["restricted"], true);
+}

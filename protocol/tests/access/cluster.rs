@@ -1,0 +1,162 @@
+//! A metadata state in memory, and short ways to write commands.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::str::FromStr;
+
+use bytes::Bytes;
+use protocol::metadata::{
+    Access, AccessOp, Actor, Command, Content, ContentType, ControlOp, Draft, FeatureLevel, Grant,
+    Label, Member, MemberState, ObjectName, Op, Outcome, Precondition, Principal, Refusal,
+    RequestId, Role, Tags, apply, upload_in,
+};
+use protocol::topology::{ReplicaCount, Zone};
+use protocol::{Cid, ClusterId, Codec, OwnerId, PeerId, WallTime};
+
+pub(crate) type Applied = Result<Outcome, Refusal>;
+
+pub(crate) fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
+    text.parse().unwrap()
+}
+
+pub(crate) fn object(text: &str) -> ObjectName {
+    let (bucket, key) = text.split_once('/').unwrap();
+    ObjectName { bucket: name(bucket), key: name(key) }
+}
+
+pub(crate) fn root(text: &str) -> Cid {
+    Cid::of(Codec::Raw, text.as_bytes())
+}
+
+pub(crate) fn grant(bucket: &str, user: &str, access: Access) -> Op {
+    Op::Access(AccessOp::Grant(Grant { bucket: name(bucket), user: name(user), access }))
+}
+
+pub(crate) fn revoke(bucket: &str, user: &str) -> Op {
+    Op::Access(AccessOp::Revoke { bucket: name(bucket), user: name(user) })
+}
+
+pub(crate) fn restrict(user: &str, restricted: bool) -> Op {
+    Op::Access(AccessOp::SetRestricted { name: name(user), restricted })
+}
+
+pub(crate) fn create_restricted(user: &str) -> Op {
+    Op::Access(AccessOp::CreateRestrictedUser { name: name(user) })
+}
+
+pub(crate) fn token(user: &str, secret: u8, ttl_ms: Option<u64>) -> Op {
+    let (user, hash, label) = (name(user), [secret; 32], Label::default());
+    match ttl_ms {
+        Some(ttl_ms) => Op::Access(AccessOp::CreateExpiringToken { user, hash, label, ttl_ms }),
+        None => Op::CreateToken { user, hash, label },
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Cluster {
+    pub(crate) state: BTreeMap<Bytes, Bytes>,
+    pub(crate) index: u64,
+    pub(crate) now: WallTime,
+}
+
+impl Cluster {
+    /// Returns a cluster at level 1 with the users `admin` (token 1) and `bob`, who owns `docs`.
+    pub(crate) fn released() -> Self {
+        let mut cluster = Self::default();
+        let first = Member {
+            raft_id: 1,
+            peer: PeerId::from_public_key([1; 32]),
+            name: name("a0"),
+            zone: Zone::new("z").unwrap(),
+            capacity_bytes: 1 << 40,
+            addresses: Vec::new(),
+            state: MemberState::Active,
+            joined: WallTime::default(),
+        };
+        let found = Op::Found {
+            cluster: ClusterId::from_bytes([7; 16]),
+            name: name("reef"),
+            first,
+            admin_token_hash: *Cid::of(Codec::Raw, b"admin").digest(),
+            replicas: ReplicaCount::new(3).unwrap(),
+            grace_ms: 1000,
+        };
+        cluster.apply(Actor::System, found).unwrap();
+        cluster.apply(Actor::System, Op::OpenSession { raft_id: 1, ttl_ms: 1000 }).unwrap();
+        cluster.admin(Op::CreateUser { name: name("bob"), role: Role::User });
+        cluster.run("bob", Op::CreateBucket { name: name("docs") }).unwrap();
+        cluster
+    }
+
+    /// Like [`Self::released`], at level 2 and with the restricted user `ann`.
+    pub(crate) fn new() -> Self {
+        let mut cluster = Self::released();
+        cluster.upgrade();
+        cluster.admin(create_restricted("ann"));
+        cluster
+    }
+
+    pub(crate) fn upgrade(&mut self) {
+        let level = FeatureLevel::ACCESS_CONTROL;
+        self.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    }
+
+    pub(crate) fn apply(&mut self, actor: Actor, op: Op) -> Applied {
+        self.index += 1;
+        let request = RequestId(u128::from(self.index).to_be_bytes());
+        let bytes = Command { request, at: self.now, actor, op }.encode().unwrap();
+        let mut draft = Draft::new(&self.state);
+        let result = apply(&mut draft, self.index, &Command::decode(&bytes).unwrap()).unwrap();
+        for (key, value) in draft.into_changes() {
+            match value {
+                Some(value) => self.state.insert(key, value),
+                None => self.state.remove(&key),
+            };
+        }
+        result
+    }
+
+    pub(crate) fn run(&mut self, user: &str, op: Op) -> Applied {
+        self.apply(Actor::User(name(user)), op)
+    }
+
+    /// Applies a command that must succeed, and returns its log index.
+    pub(crate) fn admin(&mut self, op: Op) -> u64 {
+        self.run("admin", op).unwrap();
+        self.index
+    }
+
+    pub(crate) fn upload(&self) -> OwnerId {
+        upload_in(2, self.index)
+    }
+
+    pub(crate) fn put(&mut self, user: &str, target: &str) -> Applied {
+        let ObjectName { bucket, key } = object(target);
+        let content_type = ContentType::default();
+        let content = Content { root: root(target), size: 1, content_type, upload: self.upload() };
+        let (tags, precondition) = (Tags::default(), Precondition::default());
+        let op = Op::Put {
+            bucket,
+            key,
+            content,
+            tags,
+            public: false,
+            precondition,
+            create_bucket: true,
+        };
+        self.run(user, op)
+    }
+
+    pub(crate) fn pin(&mut self, user: &str, text: &str) {
+        self.run(user, Op::Pin { root: root(text), size: 1, upload: self.upload() }).unwrap();
+    }
+
+    pub(crate) fn principal(&self, user: &str) -> Principal {
+        Principal::named(&self.state, &name(user)).unwrap().unwrap()
+    }
+
+    /// Returns the rows of the tables that level 2 added.
+    pub(crate) fn new_rows(&self) -> Vec<(&Bytes, &Bytes)> {
+        self.state.iter().filter(|(key, _)| b"rPaAXjJ".contains(&key[0])).collect()
+    }
+}

@@ -1,0 +1,49 @@
+//! The bytes of the commands, refusals and rows that level 2 added. They must never change.
+
+use protocol::WallTime;
+use protocol::metadata::{Access, Actor, Bounded, Command, Need, Refusal, RequestId};
+
+use crate::cluster::{Cluster, create_restricted, grant, name, restrict, revoke, token};
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[test]
+fn encodings_are_unchanged() {
+    let mut lines = Vec::new();
+    let mut cluster = Cluster::new();
+    cluster.now = WallTime::from_unix_millis(300);
+    cluster.pin("ann", "x");
+    for op in [
+        create_restricted("eve"),
+        restrict("bob", true),
+        grant("docs", "eve", Access::Read),
+        revoke("docs", "eve"),
+        grant("docs", "ann", Access::Write),
+        token("ann", 1, Some(300)),
+    ] {
+        let actor = Actor::Bearer { user: name("admin"), token: 1 };
+        cluster.apply(actor, op.clone()).unwrap();
+        let command =
+            Command { request: RequestId([3; 16]), at: cluster.now, actor: Actor::System, op };
+        lines.push(format!("command {}", hex(&command.encode().unwrap())));
+    }
+    cluster.run("bob", grant("docs", "eve", Access::Read)).unwrap();
+    for refusal in [
+        Refusal::BucketNameTaken { bucket: name("docs") },
+        Refusal::NoGrant { bucket: name("docs"), user: name("ann") },
+        Refusal::TokenExpired { id: 300 },
+        Refusal::TokenOutlivesCreator { left_ms: 300 },
+        Refusal::TooMany { what: Bounded::Grants, limit: 300 },
+        Refusal::Denied { actor: "ann".into(), need: Need::WriteAccess { bucket: name("docs") } },
+        Refusal::Denied { actor: "ann".into(), need: Need::BucketLock },
+    ] {
+        lines.push(format!("refusal {}", hex(&refusal.encode().unwrap())));
+    }
+    for (key, value) in cluster.new_rows() {
+        lines.push(format!("row {} {} {}", char::from(key[0]), hex(&key[1..]), hex(value)));
+    }
+    let found = lines.join("\n") + "\n";
+    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+}

@@ -1,0 +1,9 @@
+//! Restricted users, grants, token expiry and the audit log in the metadata state machine.
+#![cfg(test)]
+
+mod audit;
+mod cluster;
+mod golden;
+mod grants;
+mod tokens;
+mod users;
