@@ -16,6 +16,7 @@ mod flusher;
 mod handle;
 mod leases;
 mod level;
+mod lifecycle;
 mod log;
 mod machine;
 mod members;

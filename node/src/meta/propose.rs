@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
-use protocol::metadata::{Actor, Command, Op, Outcome, RequestId, decode_answer};
+use protocol::metadata::{Actor, Command, Op, Outcome, Refusal, RequestId, decode_answer};
 use protocol::raft::{Answer, Ask};
 use protocol::{Fault, Instant, Kind, PeerId, WallTime};
 
@@ -55,6 +55,15 @@ impl<E: Env> Meta<E> {
     /// # Errors
     /// As there.
     pub async fn submit(&self, command: Command, patience: Duration) -> Result<Outcome, Fault> {
+        self.decide(command, patience).await?.map_err(Fault::from)
+    }
+
+    /// Like [`Meta::submit`], but returns the state machine's rejection as a value.
+    pub(crate) async fn decide(
+        &self,
+        command: Command,
+        patience: Duration,
+    ) -> Result<Result<Outcome, Refusal>, Fault> {
         // An older member would stop on a command above the cluster's level.
         self.require_level(command.op.required_level()).await?;
         let began = self.env().now();
@@ -74,7 +83,7 @@ impl<E: Env> Meta<E> {
         let took = self.env().now().since(began);
         self.metrics().proposal_seconds.observe(took.as_secs_f64());
         match decode_answer(&answer?) {
-            Ok(answer) => answer.map_err(Fault::from),
+            Ok(answer) => Ok(answer),
             Err(error) => Err(Fault::new(
                 Kind::Internal,
                 format!("cannot decode the command result: {error}"),

@@ -28,7 +28,7 @@ pub(crate) use multipart::begin_upload_with_ttl;
 pub use multipart::{begin_upload, end_upload, put_block, refer, upload_part};
 pub use root::Root;
 pub use upload::{UploadOptions, Uploaded};
-pub use write::{Change, Description, pin_content, put_object};
+pub use write::{Change, Description, pin_content, put_object, put_object_with_metadata};
 
 pub(crate) use context::TransferState;
 pub(crate) use path::block_at_path;

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
+use protocol::metadata::s3::UserMetadata;
 use protocol::metadata::{
     Access, Actor, Asked, BucketName, Content, ContentType, ObjectName, Op, Outcome, Precondition,
     Principal, RequestId, Source, SourceError, Tags, UploadState, Written, check, query,
@@ -52,6 +53,22 @@ pub async fn put_object<E: Env>(
     context: &ObjectContext<E>,
     change: Change,
     description: Description,
+    source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
+    options: UploadOptions,
+) -> Result<Written, Fault> {
+    put_object_with_metadata(context, change, description, UserMetadata::default(), source, options)
+        .await
+}
+
+/// Like [`put_object`], and commits user metadata with the object. Any metadata needs feature level 2.
+///
+/// # Errors
+/// See [`put_object`].
+pub async fn put_object_with_metadata<E: Env>(
+    context: &ObjectContext<E>,
+    change: Change,
+    description: Description,
+    metadata: UserMetadata,
     mut source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
 ) -> Result<Written, Fault> {
@@ -62,7 +79,10 @@ pub async fn put_object<E: Env>(
         public: description.public,
         precondition: &change.precondition,
     };
-    let request = request_of(change.request, &change.actor, &asked)?;
+    let mut request = request_of(change.request, &change.actor, &asked)?;
+    if !metadata.is_empty() {
+        request = request_of(request, &change.actor, &Asked::Metadata(&metadata))?;
+    }
     let change = Change { request, ..change };
     let recorded = precheck(context, &change).await?;
     if let Some(written) = recorded {
@@ -78,7 +98,7 @@ pub async fn put_object<E: Env>(
     let source = source.map(|piece| piece.map(Piece::Bytes));
     let uploaded =
         upload_pieces(context, upload.owner(), source, options, OnFailure::Release).await?;
-    let committed = commit(context, change, description, uploaded, upload.owner()).await;
+    let committed = commit(context, change, description, metadata, uploaded, upload.owner()).await;
     // A duplicate of this request may have committed first.
     let committed = committed.and_then(|written| match written.root == uploaded.root.cid {
         true => Ok(written),
@@ -138,6 +158,7 @@ pub(super) async fn commit<E: Env>(
     context: &ObjectContext<E>,
     change: Change,
     description: Description,
+    metadata: UserMetadata,
     uploaded: Uploaded,
     upload: OwnerId,
 ) -> Result<Written, Fault> {
@@ -146,6 +167,7 @@ pub(super) async fn commit<E: Env>(
     let (root, size) = (uploaded.root.cid, uploaded.root.size);
     let content = Content { root, size, content_type, upload };
     let op = Op::Put { bucket, key, content, tags, public, precondition, create_bucket: true };
+    let op = op.with_metadata(metadata);
     let Outcome::Written(written) = submit(&context.meta, request, op, actor).await? else {
         return Err(unexpected_outcome());
     };

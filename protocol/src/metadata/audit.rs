@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::{AccessOp, Grant};
 use super::command::{Actor, Change, Op};
+use super::s3::{BucketChange, S3Op};
 use super::value::Role;
 use crate::WallTime;
 
@@ -49,6 +50,12 @@ pub(super) const fn is_audited(op: &Op) -> bool {
             | Op::Drain { .. }
             | Op::Undrain { .. }
             | Op::RemoveMember { .. }
+            | Op::S3(S3Op::ConfigureBucket {
+                change: BucketChange::Versioning { .. }
+                    | BucketChange::ObjectLock(_)
+                    | BucketChange::PublicRead(_),
+                ..
+            })
             | Op::Control(_)
             | Op::Access(_)
     )
@@ -110,6 +117,9 @@ impl AuditEntry {
                 ("peer.undrain", format!("stop draining member {raft_id:x}"))
             }
             Op::RemoveMember { raft_id } => ("peer.remove", format!("remove member {raft_id:x}")),
+            Op::S3(S3Op::ConfigureBucket { name, change }) => {
+                ("bucket.set", format!("change bucket {name}: {}", change.describe()))
+            }
             Op::Control(op) => ("cluster.control", op.describe()),
             Op::Access(op) => describe_access(op, id),
             _ => ("other", "unknown action".to_owned()),

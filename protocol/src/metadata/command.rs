@@ -16,6 +16,7 @@ use super::name::{
     BucketName, ContentType, DisplayName, Label, LockName, ObjectKey, Tags, UserName,
 };
 use super::request::RequestId;
+use super::s3::S3Op;
 use super::value::{Content, DueEntry, Member, Role};
 use crate::catalog::ClusterSeed;
 use crate::format::{FormatError, decode, encode};
@@ -525,4 +526,6 @@ pub enum Op {
     Control(ControlOp),
     /// Restricted users, grants and token expiry.
     Access(AccessOp),
+    /// The S3 data model.
+    S3(S3Op),
 }

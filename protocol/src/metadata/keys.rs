@@ -60,6 +60,11 @@ pub(super) mod table {
     pub(crate) const TICKET: u8 = b'i';
     pub(crate) const TICKET_ID: u8 = b'I';
     pub(crate) const TOPOLOGY: u8 = b'e';
+    pub(crate) const S3_BUCKET: u8 = b'B';
+    pub(crate) const ATTRIBUTES: u8 = b'O';
+    pub(crate) const VERSION_ALIAS: u8 = b'V';
+    pub(crate) const MULTIPART: u8 = b'W';
+    pub(crate) const PART: u8 = b'Z';
     pub(crate) const REQUEST: u8 = b'q';
     pub(crate) const REQUEST_SLOT: u8 = b'Q';
     pub(crate) const ACCOUNT: u8 = b'r';
@@ -201,6 +206,7 @@ fn due_part(key: Key, due: &Due) -> Vec<u8> {
         }
         Due::Ticket(hash) => key.bytes(&[2]).bytes(hash),
         Due::Session(session) => key.bytes(&[3]).number(*session),
+        Due::Multipart { id, .. } => key.bytes(&[4]).number(*id),
     }
     .end()
 }

@@ -73,6 +73,7 @@ impl Op {
             }
             Self::Control(ControlOp::PauseGc { .. }) => FeatureLevel::ACCESS_CONTROL,
             Self::Access(_) => FeatureLevel::ACCESS_CONTROL,
+            Self::S3(_) => FeatureLevel::ACCESS_CONTROL,
             _ => FeatureLevel::RELEASED,
         }
     }

@@ -24,6 +24,7 @@ pub mod query;
 mod reference;
 mod refusal;
 mod request;
+pub mod s3;
 mod source;
 mod table;
 mod value;

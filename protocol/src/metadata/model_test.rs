@@ -476,7 +476,7 @@ impl Model {
                     self.purged.iter().filter(|id| id.as_bytes()[..8] == session.to_be_bytes());
                 of.count() as u64
             }
-            Due::Ticket(_) => unreachable!(),
+            Due::Ticket(_) | Due::Multipart { .. } => unreachable!(),
         }
     }
 

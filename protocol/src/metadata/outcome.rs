@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::refusal::Refusal;
+use super::s3::S3Outcome;
 use crate::format::{FormatError, decode, encode};
 use crate::limits::ANSWER_BYTES_MAX;
 use crate::topology::Epoch;
@@ -101,6 +102,8 @@ pub enum Outcome {
         /// Its epoch.
         epoch: Epoch,
     },
+    /// The result of an S3 command.
+    S3(S3Outcome),
 }
 
 /// Returns the bytes of an answer, as it travels between peers.

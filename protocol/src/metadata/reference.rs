@@ -63,6 +63,10 @@ impl Reference {
                 upload: content.upload,
                 is_named: true,
             },
+            Op::S3(super::s3::S3Op::NativePut(put)) => {
+                let super::Content { root, size, upload, .. } = put.content;
+                Self { root, size, upload, is_named: true }
+            }
             Op::Pin { root, size, upload } => {
                 Self { root: *root, size: *size, upload: *upload, is_named: false }
             }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::lease::LeaseId;
 use super::name::{BucketName, LockName, ObjectKey, UserName};
+use super::s3::S3Refusal;
 use crate::error::{Fault, Kind};
 use crate::format::{FormatError, decode, encode};
 use crate::limits::ANSWER_BYTES_MAX;
@@ -360,6 +361,9 @@ pub enum Refusal {
         /// The remaining lifetime of the token in use, in milliseconds.
         left_ms: u64,
     },
+    /// A reason that is specific to the S3 data model.
+    #[error("{0}")]
+    S3(S3Refusal),
 }
 
 fn needed(need: &Need) -> String {
@@ -410,6 +414,7 @@ impl Refusal {
     pub const fn kind(&self) -> Kind {
         match self {
             Self::NotFounded => Kind::Unavailable,
+            Self::S3(refusal) => refusal.kind(),
             Self::Invalid { .. } | Self::HoldsLock { .. } => Kind::Invalid,
             Self::UnknownActor { .. }
             | Self::TokenRevoked { .. }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::{Actor, ObjectName, Op, Precondition};
 use super::name::{ContentType, Tags};
+use super::s3::UserMetadata;
 use crate::cid::{Cid, Codec};
 use crate::format::{FormatError, encode};
 use crate::limits::COMMAND_BYTES_MAX;
@@ -55,6 +56,8 @@ pub enum Asked<'a> {
         /// Its root.
         root: Cid,
     },
+    /// The user metadata of an object. It refines the id that was derived for [`Self::Put`].
+    Metadata(&'a UserMetadata),
 }
 
 impl RequestId {

@@ -288,6 +288,13 @@ pub enum Due {
     Ticket([u8; 32]),
     /// What is remembered of a session that is closed.
     Session(u64),
+    /// An S3 multipart upload that ended or was abandoned, with its parts.
+    Multipart {
+        /// Its object.
+        name: ObjectName,
+        /// Its id.
+        id: u64,
+    },
 }
 
 /// An entry of the due list.

@@ -19,7 +19,7 @@ use protocol::invite::{
 };
 use protocol::metadata::{
     BucketName, Command, DisplayName, ObjectKey, Pin, Tag, Totals, User, decode_answer,
-    encode_answer,
+    encode_answer, s3,
 };
 use protocol::raft::{self, Letter, Record};
 use protocol::record::RecordHeader;
@@ -47,7 +47,7 @@ struct Decoder {
     check: fn(&[u8]) -> bool,
 }
 
-const DECODERS: [Decoder; 33] = [
+const DECODERS: [Decoder; 35] = [
     Decoder { name: "frame_header", valid: samples::headers, check: check_header },
     Decoder { name: "message", valid: samples::heads, check: check_message },
     Decoder { name: "cid_bytes", valid: samples::cids, check: check_cid_bytes },
@@ -76,6 +76,16 @@ const DECODERS: [Decoder; 33] = [
     Decoder { name: "repair_question", valid: samples::questions, check: check_repair_question },
     Decoder { name: "repair_answer", valid: samples::repair_answers, check: check_repair_answer },
     Decoder { name: "repair_status", valid: samples::repair_statuses, check: check_repair_status },
+    Decoder {
+        name: "s3_xml",
+        valid: samples::s3_documents,
+        check: |input| s3::check_xml(input).is_ok(),
+    },
+    Decoder {
+        name: "s3_form",
+        valid: samples::s3_forms,
+        check: |input| s3::Form::parse(input, "b").is_some(),
+    },
     Decoder { name: "ticket", valid: samples::tickets, check: check_ticket },
     Decoder { name: "join_request", valid: samples::join_requests, check: check_join_request },
     Decoder { name: "welcome", valid: samples::welcomes, check: check_welcome },

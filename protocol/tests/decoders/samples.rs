@@ -388,3 +388,14 @@ pub(super) fn catalog_answers() -> Vec<Vec<u8>> {
     ];
     answers.iter().map(|answer| answer.encode().expect("it is short").to_vec()).collect()
 }
+
+pub(super) fn s3_documents() -> Vec<Vec<u8>> {
+    vec![b"<?xml version='1.0'?><a b='>'><!-- c --><d/>e</a>".to_vec()]
+}
+
+pub(super) fn s3_forms() -> Vec<Vec<u8>> {
+    let head = "--b\r\nContent-Disposition: form-data; name=";
+    let form =
+        format!("{head}\"key\"\r\n\r\nk\r\n{head}\"file\"; filename=\"f\"\r\n\r\ndata\r\n--b--");
+    vec![form.into_bytes()]
+}

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, stream};
 use protocol::dag::ByteRange;
+use protocol::metadata::s3::UserMetadata;
 use protocol::metadata::{
     Access, Asked, Content, ObjectName, ObjectVersion, Precondition, RequestId, Source,
     SourceError, Tag, Written, check, query,
@@ -202,7 +203,9 @@ async fn attempt<E: Env>(
         ..change.clone()
     };
     let name = change.name.clone();
-    let committed = commit(context, change, description, uploaded, upload.owner()).await;
+    let committed =
+        commit(context, change, description, UserMetadata::default(), uploaded, upload.owner())
+            .await;
     let end = offset + count.load(Ordering::Relaxed);
     let ours = LostRace { upload, root: uploaded.root.cid, start: offset, end };
     match committed {

@@ -73,6 +73,7 @@ impl Step<'_> {
         for grant in query::grants_on(&self.draft, name)? {
             self.forget_grant(name, &grant.user);
         }
+        self.forget_s3_bucket(name)?;
         self.delete(keys::bucket(name));
         Ok(Outcome::Done)
     }

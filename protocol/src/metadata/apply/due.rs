@@ -82,6 +82,7 @@ impl Step<'_> {
                 Ok((1, true))
             }
             Due::Object { bucket, key } => self.purge_object(bucket, key, budget),
+            Due::Multipart { name, id } => self.purge_multipart(name, *id, budget),
             Due::Ticket(hash) => {
                 if let Some(ticket) = self.get::<Ticket>(&keys::ticket(hash))? {
                     self.delete(keys::ticket(hash));
@@ -112,7 +113,7 @@ impl Step<'_> {
     ) -> Result<(usize, bool), Stop> {
         let versions: Vec<ObjectVersion> = self.newest(bucket, key, budget + 1)?;
         let Some((marker, older)) = versions.split_first() else { return Ok((0, true)) };
-        if !marker.is_delete_marker() {
+        if !marker.is_delete_marker() || !self.purges_deleted(bucket)? {
             return Ok((0, true));
         }
         let mut record = self.bucket(bucket)?;

@@ -16,6 +16,7 @@ mod lock;
 mod member;
 mod object;
 mod pin;
+mod s3;
 mod step;
 mod ticket;
 mod upload;
@@ -27,6 +28,7 @@ use super::keys;
 use super::outcome::{Outcome, decode_answer, encode_answer};
 use super::refusal::Refusal;
 use super::request::RequestId;
+use super::s3::Attributes;
 use super::source::{Draft, Source, SourceError};
 use super::table::corrupt;
 use crate::limits::REQUESTS_REMEMBERED;
@@ -153,7 +155,7 @@ impl Step<'_> {
             Op::CreateBucket { name } => self.create_bucket(name),
             Op::RemoveBucket { name } => self.remove_bucket(name),
             Op::SetBucket { .. } => self.set_bucket(&command.op),
-            Op::Put { .. } => self.put_object(&command.op),
+            Op::Put { .. } => self.put_object(&command.op, Attributes::default()),
             Op::Delete { bucket, key, precondition } => {
                 self.delete_object(bucket, key, precondition)
             }
@@ -201,6 +203,7 @@ impl Step<'_> {
             Op::SetCatalogKey { seed } => self.set_catalog_key(*seed),
             Op::SetPin { root, public } => self.set_pin(root, *public),
             Op::Control(op) => self.control(op),
+            Op::S3(op) => self.s3(op),
             Op::Access(op) => self.change_access(op),
         }
     }

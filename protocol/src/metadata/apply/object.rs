@@ -11,13 +11,14 @@ use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
 use crate::metadata::outcome::{Outcome, Written};
 use crate::metadata::refusal::Refusal;
+use crate::metadata::s3::{self, Attributes, S3Refusal};
 use crate::metadata::value::{Bucket, Content, ObjectVersion};
 
 /// What a version is made of.
-struct NewVersion {
-    content: Content,
-    tags: Tags,
-    public: bool,
+pub(super) struct NewVersion {
+    pub(super) content: Content,
+    pub(super) tags: Tags,
+    pub(super) public: bool,
 }
 
 impl NewVersion {
@@ -29,7 +30,7 @@ impl NewVersion {
 }
 
 impl Step<'_> {
-    pub(super) fn put_object(&mut self, op: &Op) -> Result<Outcome, Stop> {
+    pub(super) fn put_object(&mut self, op: &Op, attributes: Attributes) -> Result<Outcome, Stop> {
         let Op::Put { bucket, key, content, tags, public, precondition, create_bucket } = op else {
             return Err(invalid("not a put"));
         };
@@ -43,20 +44,21 @@ impl Step<'_> {
         check(precondition, self.current(bucket, key)?.as_ref())?;
         self.check_upload(content.upload)?;
         let new = NewVersion { content: content.clone(), tags: tags.clone(), public: *public };
-        self.write(&record, key, new)
+        self.write(&record, key, new, attributes)
     }
 
     /// Makes a new version current. `record`: the bucket as it was before the command, with its quotas.
-    fn write(
+    pub(super) fn write(
         &mut self,
         record: &Bucket,
         key: &ObjectKey,
         new: NewVersion,
+        attributes: Attributes,
     ) -> Result<Outcome, Stop> {
         let replaced = self.current(&record.name, key)?.map(|version| version.version);
         let Content { root, size, .. } = new.content;
         let version = self.version_of(record, Some(new));
-        self.add_version(&record.name, key, &version)?;
+        self.add_version(&record.name, key, &version, attributes)?;
         self.check_quotas(record)?;
         let (version, modified) = (self.index, self.at);
         Ok(Outcome::Written(Written { version, root, size, modified, replaced }))
@@ -78,9 +80,9 @@ impl Step<'_> {
     }
 
     /// Makes a delete marker current. Returns its version.
-    fn mark_deleted(&mut self, record: &Bucket, key: &ObjectKey) -> Result<u64, Stop> {
+    pub(super) fn mark_deleted(&mut self, record: &Bucket, key: &ObjectKey) -> Result<u64, Stop> {
         let marker = self.version_of(record, None);
-        self.add_version(&record.name, key, &marker)?;
+        self.add_version(&record.name, key, &marker, Attributes::default())?;
         Ok(marker.version)
     }
 
@@ -111,6 +113,9 @@ impl Step<'_> {
         let found: Option<ObjectVersion> = self.get(&keys::version(bucket, key, version))?;
         check(precondition, found.as_ref())?;
         let Some(found) = found else { return Ok(Outcome::Deleted { version: None }) };
+        if self.is_locked(bucket, key, version)? {
+            return Err(S3Refusal::Locked.into());
+        }
         self.remove_version(bucket, key, &found, Release::AfterGrace)?;
         Ok(Outcome::Deleted { version: Some(version) })
     }
@@ -129,6 +134,7 @@ impl Step<'_> {
         let record = self.bucket_for(&to.bucket, Access::Write)?;
         check(from_precondition, Some(&source))?;
         check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
+        let attributes = self.inherited(&from.bucket, &from.key, &source)?;
         let mut new = NewVersion::of(source).ok_or_else(|| no_object(&from.bucket, &from.key))?;
         // To publish is a decision of its own.
         new.public = false;
@@ -138,7 +144,7 @@ impl Step<'_> {
         if let Some(content_type) = content_type {
             new.content.content_type = content_type.clone();
         }
-        self.write(&record, &to.key, new)
+        self.write(&record, &to.key, new, attributes)
     }
 
     pub(super) fn move_object(
@@ -156,10 +162,11 @@ impl Step<'_> {
         let target = self.bucket_for(&to.bucket, Access::Write)?;
         check(from_precondition, Some(&current))?;
         check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
+        let attributes = self.inherited(&from.bucket, &from.key, &current)?;
         let new = NewVersion::of(current).ok_or_else(|| no_object(&from.bucket, &from.key))?;
         // First, so that a bucket with room for no more objects takes the same ones under other names.
         self.mark_deleted(&source, &from.key)?;
-        self.write(&target, &to.key, new)
+        self.write(&target, &to.key, new, attributes)
     }
 
     pub(super) fn restore_object(
@@ -173,10 +180,21 @@ impl Step<'_> {
         let old = self.existing_version(bucket, key, version)?;
         let current = self.current(bucket, key)?;
         check(precondition, current.as_ref())?;
+        let attributes = self.inherited(bucket, key, &old)?;
         let mut new = NewVersion::of(old).ok_or_else(|| no_object(bucket, key))?;
         // To publish is a decision of its own: this one may never have been public, or was taken back.
         new.public = false;
-        self.write(&record, key, new)
+        self.write(&record, key, new, attributes)
+    }
+
+    /// Returns the attributes that a copy of `version` gets.
+    fn inherited(
+        &self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+        version: &ObjectVersion,
+    ) -> Result<Attributes, Stop> {
+        Ok(s3::query::attributes(&self.draft, bucket, key, version.version)?.inherited())
     }
 
     pub(super) fn set_object(&mut self, op: &Op) -> Result<Outcome, Stop> {

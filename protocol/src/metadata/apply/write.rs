@@ -11,6 +11,7 @@ use crate::metadata::effect::Effect;
 use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::refusal::{Quota, Refusal};
+use crate::metadata::s3::Attributes;
 use crate::metadata::table;
 use crate::metadata::value::{Bucket, Catalog, Due, ObjectVersion, Published};
 
@@ -40,13 +41,17 @@ impl Step<'_> {
         bucket: &BucketName,
         key: &ObjectKey,
         version: &ObjectVersion,
+        attributes: Attributes,
     ) -> Result<(), Stop> {
         let mut record = self.bucket(bucket)?;
         let before = self.current(bucket, key)?;
         self.insert_version(&mut record, key, version)?;
         let after = Some(version).filter(|version| !version.is_delete_marker());
         self.set_current(&mut record, key, before.as_ref(), after)?;
-        if let Some(keep) = record.keep_versions {
+        self.register_version(&mut record, key, version, attributes)?;
+        if let Some(keep) = record.keep_versions
+            && (after.is_some() || self.purges_deleted(bucket)?)
+        {
             self.trim(&mut record, key, keep as usize)?;
         }
         self.list_object(bucket, key, after.is_none())?;
@@ -65,6 +70,7 @@ impl Step<'_> {
         let mut record = self.bucket(bucket)?;
         // Before the other lets go of the upload that both have.
         self.insert_version(&mut record, key, version)?;
+        self.renumber_version(bucket, key, current, version)?;
         self.drop_version(&mut record, key, current, Release::AfterGrace)?;
         self.set_current(&mut record, key, Some(current), Some(version))?;
         Ok(self.set_bucket_value(&record)?)
@@ -123,6 +129,7 @@ impl Step<'_> {
         release: Release,
     ) -> Result<(), Stop> {
         self.delete(keys::version(&record.name, key, version.version));
+        self.take_attributes(&record.name, key, version.version)?;
         record.versions = record.versions.saturating_sub(1);
         record.bytes = record.bytes.saturating_sub(version.size());
         if let Some(content) = &version.content {
@@ -204,7 +211,7 @@ impl Step<'_> {
         is_deleted: bool,
     ) -> Result<(), Stop> {
         let due = Due::Object { bucket: bucket.clone(), key: key.clone() };
-        match (is_deleted, self.due_at(&due)?) {
+        match (is_deleted && self.purges_deleted(bucket)?, self.due_at(&due)?) {
             (true, None) => self.add_due_after_grace(due),
             (false, Some(_)) => self.remove_due(&due),
             (true, Some(_)) | (false, None) => Ok(()),
@@ -217,7 +224,7 @@ impl Step<'_> {
         let limit = 2 * keep + TRIM_VERSIONS_STEP;
         let mut kept = 0;
         for version in self.newest(&record.name, key, limit)? {
-            if kept >= keep {
+            if kept >= keep && !self.is_locked(&record.name, key, version.version)? {
                 self.drop_version(record, key, &version, Release::AfterGrace)?;
             }
             kept += usize::from(!version.is_delete_marker());

@@ -1,0 +1,127 @@
+//! Keeps the side tables in step with versions and buckets, whichever API changes them.
+//!
+//! No hook writes anything for a bucket or version that has no S3 state.
+
+use crate::limits::S3_UPLOADS_MAX;
+use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::apply::upload::Release;
+use crate::metadata::command::ObjectName;
+use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::s3::keys::{self, Section};
+use crate::metadata::s3::{Attributes, Multipart, S3Refusal, VersionId, Versioning, query};
+use crate::metadata::table;
+use crate::metadata::value::{Bucket, ObjectVersion};
+
+impl Step<'_> {
+    /// Returns whether deleting a key eventually purges its older versions.
+    pub(in crate::metadata::apply) fn purges_deleted(
+        &self,
+        bucket: &BucketName,
+    ) -> Result<bool, Stop> {
+        Ok(query::config(&self.draft, bucket)?.versioning == Versioning::Native)
+    }
+
+    /// Returns whether object lock prevents the removal of a version.
+    pub(in crate::metadata::apply) fn is_locked(
+        &self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+        version: u64,
+    ) -> Result<bool, Stop> {
+        Ok(query::attributes(&self.draft, bucket, key, version)?.is_locked(self.at, false))
+    }
+
+    /// Applies the bucket's mode and default retention to a version that was just inserted.
+    pub(in crate::metadata::apply) fn register_version(
+        &mut self,
+        record: &mut Bucket,
+        key: &ObjectKey,
+        version: &ObjectVersion,
+        mut attributes: Attributes,
+    ) -> Result<(), Stop> {
+        let config = query::config(&self.draft, &record.name)?;
+        attributes.id = None;
+        if matches!(config.versioning, Versioning::Unversioned | Versioning::Suspended) {
+            attributes.id = Some(VersionId::NULL);
+            if let Some(null) = query::find(&self.draft, &record.name, key, attributes.id)? {
+                self.drop_version(record, key, &null.object, Release::AfterGrace)?;
+            }
+        }
+        if !version.is_delete_marker() {
+            let default = config.default_retention.map(|retention| retention.starting(self.at));
+            attributes.retention = attributes.retention.or(default);
+        } else if config.versioning == Versioning::Unversioned {
+            return self.drop_version(record, key, version, Release::AfterGrace);
+        }
+        if attributes == Attributes::default() {
+            return Ok(());
+        }
+        self.store_attributes(&record.name, key, version.version, &attributes)
+    }
+
+    /// Moves the id and attributes of `old` to the version that takes its place.
+    pub(in crate::metadata::apply) fn renumber_version(
+        &mut self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+        old: &ObjectVersion,
+        new: &ObjectVersion,
+    ) -> Result<(), Stop> {
+        let stored = self.take_attributes(bucket, key, old.version)?;
+        if stored.is_none() && self.purges_deleted(bucket)? {
+            return Ok(());
+        }
+        let mut attributes = stored.unwrap_or_default();
+        if old.content != new.content && attributes.is_locked(self.at, false) {
+            return Err(S3Refusal::Locked.into());
+        }
+        attributes.id.get_or_insert(VersionId(old.version));
+        self.store_attributes(bucket, key, new.version, &attributes)
+    }
+
+    /// Removes a version's side records and returns its attributes.
+    pub(in crate::metadata::apply) fn take_attributes(
+        &mut self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+        version: u64,
+    ) -> Result<Option<Attributes>, Stop> {
+        let at = keys::attributes(bucket, key, version);
+        let Some(attributes) = self.get::<Attributes>(&at)? else { return Ok(None) };
+        self.delete(at);
+        if let Some(id) = attributes.id {
+            self.delete(keys::alias(bucket, key, id));
+        }
+        Ok(Some(attributes))
+    }
+
+    pub(super) fn store_attributes(
+        &mut self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+        version: u64,
+        attributes: &Attributes,
+    ) -> Result<(), Stop> {
+        if let Some(id) = attributes.id {
+            self.set(keys::alias(bucket, key, id), &version)?;
+        }
+        Ok(self.set(keys::attributes(bucket, key, version), attributes)?)
+    }
+
+    /// Aborts the multipart uploads of a bucket that is being removed, and drops its settings.
+    pub(in crate::metadata::apply) fn forget_s3_bucket(
+        &mut self,
+        bucket: &BucketName,
+    ) -> Result<(), Stop> {
+        let (prefix, limit) = (keys::uploads_in(bucket).end(), S3_UPLOADS_MAX as usize);
+        for upload in table::values::<Multipart>(&self.draft, &prefix, None, limit)? {
+            self.end_multipart(&ObjectName { bucket: bucket.clone(), key: upload.key }, upload.id)?;
+        }
+        for section in Section::ALL {
+            if self.draft_has(&section.of(bucket))? {
+                self.delete(section.of(bucket));
+            }
+        }
+        Ok(())
+    }
+}

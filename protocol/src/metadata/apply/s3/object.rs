@@ -1,0 +1,236 @@
+//! Writes, changes, deletes and expires versions for the S3 API.
+
+use crate::metadata::access::Access;
+use crate::metadata::apply::object::NewVersion;
+use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::apply::upload::Release;
+use crate::metadata::command::{ObjectName, Op};
+use crate::metadata::keys;
+use crate::metadata::name::BucketName;
+use crate::metadata::outcome::Outcome;
+use crate::metadata::refusal::Refusal;
+use crate::metadata::s3::keys::Section;
+use crate::metadata::s3::{
+    Attributes, Condition, Expiry, NativePut, NewObject, Origin, PutObject, Retention, S3Outcome,
+    S3Refusal, Version, VersionChange, VersionId, VersionInfo, Versioning, query,
+};
+use crate::metadata::value::{Content, ObjectVersion};
+
+impl Step<'_> {
+    pub(super) fn put_s3_object(&mut self, put: &PutObject) -> Result<Outcome, Stop> {
+        let PutObject { name, root, size, upload, object, condition, origin } = put;
+        let record = self.bucket_for(&name.bucket, Access::Write)?;
+        match origin {
+            Origin::Body => self.check_lock_request(&name.bucket, &object.attributes)?,
+            Origin::Copy { name: from, version, is_current } => {
+                self.check_lock_request(&name.bucket, &object.attributes)?;
+                self.bucket_for(&from.bucket, Access::Read)?;
+                let at = match is_current {
+                    true => keys::object(&from.bucket, &from.key),
+                    false => keys::version(&from.bucket, &from.key, *version),
+                };
+                if self.get::<ObjectVersion>(&at)?.is_none_or(|found| found.version != *version) {
+                    return Err(S3Refusal::SourceChanged.into());
+                }
+            }
+            Origin::Multipart(id) => {
+                if !self.end_multipart(name, *id)? {
+                    return Err(S3Refusal::NoUpload.into());
+                }
+            }
+        }
+        if *condition != Condition::default() {
+            condition.check(name, query::current(&self.draft, name)?.as_ref())?;
+        }
+        self.check_upload(*upload)?;
+        let NewObject { content_type, tags, attributes } = object.clone();
+        let content = Content { root: *root, size: *size, content_type, upload: *upload };
+        self.write(&record, &name.key, NewVersion { content, tags, public: false }, attributes)?;
+        self.newest_info(name)
+    }
+
+    pub(super) fn put_with_metadata(&mut self, put: &NativePut) -> Result<Outcome, Stop> {
+        let NativePut { name, content, tags, public, precondition, create_bucket, metadata } =
+            put.clone();
+        let ObjectName { bucket, key } = name;
+        let op = Op::Put { bucket, key, content, tags, public, precondition, create_bucket };
+        self.put_object(&op, Attributes { metadata, ..Attributes::default() })
+    }
+
+    /// Checks the retention period and legal hold that a client asks for.
+    pub(super) fn check_lock_request(
+        &self,
+        bucket: &BucketName,
+        attributes: &Attributes,
+    ) -> Result<(), Stop> {
+        if attributes.legal_hold || attributes.retention.is_some() {
+            self.need_object_lock(bucket)?;
+        }
+        self.check_retention(attributes.retention)
+    }
+
+    fn need_object_lock(&self, bucket: &BucketName) -> Result<(), Stop> {
+        match query::config(&self.draft, bucket)?.object_lock {
+            true => Ok(()),
+            false => Err(S3Refusal::LockNotEnabled.into()),
+        }
+    }
+
+    fn check_retention(&self, retention: Option<Retention>) -> Result<(), Stop> {
+        if retention.is_some_and(|retention| retention.until <= self.at) {
+            return Err(invalid("the retention date must be in the future"));
+        }
+        Ok(())
+    }
+
+    fn may_bypass(&self, bucket: &BucketName, is_requested: bool) -> Result<bool, Stop> {
+        match is_requested.then(|| self.bucket_for(bucket, Access::Manage)) {
+            Some(Ok(_)) => Ok(true),
+            None | Some(Err(Stop::Refused(_))) => Ok(false),
+            Some(Err(failed)) => Err(failed),
+        }
+    }
+
+    pub(super) fn delete_s3_object(
+        &mut self,
+        name: &ObjectName,
+        id: Option<VersionId>,
+        condition: &Condition,
+        bypass: bool,
+    ) -> Result<Outcome, Stop> {
+        let ObjectName { bucket, key } = name;
+        let record = self.bucket_for(bucket, Access::Write)?;
+        let found = query::find(&self.draft, bucket, key, id)?;
+        if found.is_some() {
+            condition.check(name, found.as_ref())?;
+        }
+        if id.is_some() {
+            let Some(found) = found else { return Ok(Outcome::Done) };
+            if found.attributes.is_locked(self.at, self.may_bypass(bucket, bypass)?) {
+                return Err(S3Refusal::Locked.into());
+            }
+            self.remove_version(bucket, key, &found.object, Release::AfterGrace)?;
+            return self.info(bucket, &found);
+        }
+        let is_versioned = query::config(&self.draft, bucket)?.versioning.is_configured();
+        let exists = found.is_some_and(|found| !found.object.is_delete_marker());
+        // Like S3, an unconditional delete in a versioned bucket adds a marker even to nothing.
+        if exists || (is_versioned && *condition == Condition::default()) {
+            self.mark_deleted(&record, key)?;
+            if is_versioned {
+                return self.newest_info(name);
+            }
+        }
+        Ok(Outcome::Done)
+    }
+
+    pub(super) fn set_version(
+        &mut self,
+        name: &ObjectName,
+        id: Option<VersionId>,
+        change: &VersionChange,
+    ) -> Result<Outcome, Stop> {
+        let ObjectName { bucket, key } = name;
+        self.bucket_for(bucket, Access::Write)?;
+        let mut found = match (query::find(&self.draft, bucket, key, id)?, id) {
+            (Some(found), _) if !found.object.is_delete_marker() => found,
+            (Some(_), Some(_)) => return Err(S3Refusal::DeleteMarker.into()),
+            (None, Some(_)) => return Err(S3Refusal::NoVersion.into()),
+            (_, None) => {
+                return Err(Refusal::NoObject { bucket: bucket.clone(), key: key.clone() }.into());
+            }
+        };
+        let attributes = &mut found.attributes;
+        match change {
+            VersionChange::Tags(_) => {}
+            VersionChange::PublicRead(public_read) => attributes.public_read = *public_read,
+            VersionChange::Retention { retention, bypass } => {
+                self.need_object_lock(bucket)?;
+                self.check_retention(*retention)?;
+                if let Some(old) = attributes.retention
+                    && old.binds(self.at, self.may_bypass(bucket, *bypass)?)
+                    && retention.is_none_or(|new| new.mode != old.mode || new.until < old.until)
+                {
+                    return Err(S3Refusal::Locked.into());
+                }
+                attributes.retention = *retention;
+            }
+            VersionChange::LegalHold(hold) => {
+                self.need_object_lock(bucket)?;
+                if attributes.legal_hold && !hold {
+                    self.bucket_for(bucket, Access::Manage)?;
+                }
+                attributes.legal_hold = *hold;
+            }
+        }
+        let number = found.object.version;
+        self.store_attributes(bucket, key, number, &found.attributes)?;
+        if let VersionChange::Tags(tags) = change {
+            let tagged = ObjectVersion { tags: tags.clone(), ..found.object.clone() };
+            if self.current(bucket, key)?.is_some_and(|current| current.version == number) {
+                // Search, the catalog and native preconditions notice a change by its number.
+                let tagged = ObjectVersion { version: self.index, ..tagged };
+                self.amend_version(bucket, key, &found.object, &tagged)?;
+            } else {
+                self.set(keys::version(bucket, key, number), &tagged)?;
+            }
+        }
+        self.info(bucket, &found)
+    }
+
+    pub(super) fn expire_by_rule(
+        &mut self,
+        name: &ObjectName,
+        revision: u64,
+        expiry: Expiry,
+    ) -> Result<Outcome, Stop> {
+        self.need_admin()?;
+        let rules: Option<(BucketName, u64)> =
+            self.get(&Section::LifecycleRevision.of(&name.bucket))?;
+        if rules.is_some_and(|(_, current)| current == revision) {
+            match expiry {
+                Expiry::Version { version, newest } => {
+                    self.expire_version(name, version, newest)?
+                }
+                Expiry::Multipart(id) => _ = self.end_multipart(name, id)?,
+            }
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn expire_version(&mut self, name: &ObjectName, number: u64, newest: u64) -> Result<(), Stop> {
+        let ObjectName { bucket, key } = name;
+        let latest = self.newest(bucket, key, 2)?;
+        let version: Option<ObjectVersion> = self.get(&keys::version(bucket, key, number))?;
+        let is_unchanged = latest.first().is_some_and(|first| first.version == newest);
+        let Some(version) = version.filter(|_| is_unchanged) else { return Ok(()) };
+        if number == newest && !version.is_delete_marker() {
+            let record = self.bucket(bucket)?;
+            self.mark_deleted(&record, key)?;
+        } else if (number != newest || latest.len() == 1) && !self.is_locked(bucket, key, number)? {
+            self.remove_version(bucket, key, &version, Release::AfterGrace)?;
+        }
+        Ok(())
+    }
+
+    /// Reports the version that this command added.
+    fn newest_info(&self, name: &ObjectName) -> Result<Outcome, Stop> {
+        let versioning = query::config(&self.draft, &name.bucket)?.versioning;
+        let is_null = matches!(versioning, Versioning::Unversioned | Versioning::Suspended);
+        Ok(Outcome::S3(S3Outcome::Version(VersionInfo {
+            id: if is_null { VersionId::NULL } else { VersionId(self.index) },
+            modified: self.at,
+            is_marker: !self.draft_has(&keys::object(&name.bucket, &name.key))?,
+            versioning,
+        })))
+    }
+
+    fn info(&self, bucket: &BucketName, version: &Version) -> Result<Outcome, Stop> {
+        Ok(Outcome::S3(S3Outcome::Version(VersionInfo {
+            id: version.id(),
+            modified: version.object.modified,
+            is_marker: version.object.is_delete_marker(),
+            versioning: query::config(&self.draft, bucket)?.versioning,
+        })))
+    }
+}

@@ -1,0 +1,69 @@
+//! Keys of the S3 side tables.
+
+use super::VersionId;
+use crate::metadata::command::ObjectName;
+use crate::metadata::keys::{Key, table};
+use crate::metadata::name::{BucketName, ObjectKey};
+
+/// A bucket's settings are separate rows, so that object requests read only the small one.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::metadata) enum Section {
+    Config = 0,
+    Cors = 1,
+    Tags = 2,
+    Lifecycle = 3,
+    LifecycleRevision = 4,
+    Pending = 5,
+}
+
+impl Section {
+    pub(in crate::metadata) const ALL: [Self; 6] = [
+        Self::Config,
+        Self::Cors,
+        Self::Tags,
+        Self::Lifecycle,
+        Self::LifecycleRevision,
+        Self::Pending,
+    ];
+
+    pub(in crate::metadata) fn prefix(self) -> Key {
+        Key::of(table::S3_BUCKET).bytes(&[self as u8])
+    }
+
+    pub(in crate::metadata) fn of(self, bucket: &BucketName) -> Vec<u8> {
+        self.prefix().text(bucket.as_str()).end()
+    }
+}
+
+pub(in crate::metadata) fn attributes(
+    bucket: &BucketName,
+    key: &ObjectKey,
+    version: u64,
+) -> Vec<u8> {
+    Key::of(table::ATTRIBUTES).ended(bucket.as_str()).ended(key.as_str()).number(version).end()
+}
+
+/// The number of a version whose S3 id differs from it.
+pub(in crate::metadata) fn alias(bucket: &BucketName, key: &ObjectKey, id: VersionId) -> Vec<u8> {
+    Key::of(table::VERSION_ALIAS).ended(bucket.as_str()).ended(key.as_str()).number(id.0).end()
+}
+
+pub(in crate::metadata) fn versions_in(bucket: &BucketName) -> Vec<u8> {
+    Key::of(table::VERSION).ended(bucket.as_str()).end()
+}
+
+pub(in crate::metadata) fn uploads_in(bucket: &BucketName) -> Key {
+    Key::of(table::MULTIPART).ended(bucket.as_str())
+}
+
+pub(in crate::metadata) fn upload(name: &ObjectName, id: u64) -> Vec<u8> {
+    uploads_in(&name.bucket).ended(name.key.as_str()).number(id).end()
+}
+
+pub(in crate::metadata) fn parts_of(id: u64) -> Key {
+    Key::of(table::PART).number(id)
+}
+
+pub(in crate::metadata) fn part(id: u64, number: u32) -> Vec<u8> {
+    parts_of(id).number(number.into()).end()
+}

@@ -1,0 +1,48 @@
+//! The replicated data model of the S3 API. It needs feature level 2.
+//!
+//! S3 objects are ordinary object versions. What S3 adds to a bucket or a version is stored in side
+//! tables, so a bucket or version without such a row behaves as it does at level 1.
+
+mod attributes;
+mod checksum;
+mod command;
+mod condition;
+mod config;
+mod cors;
+mod form;
+pub(super) mod keys;
+mod lifecycle;
+mod listing;
+mod multipart;
+pub mod query;
+mod refusal;
+mod xml;
+
+pub use attributes::{
+    Assembly, Attributes, Retention, RetentionMode, UserMetadata, Version, VersionId,
+};
+pub use checksum::{Algorithm, Checksum, ChecksumType};
+pub use command::{
+    BucketChange, Expiry, NativePut, NewObject, Origin, PutObject, S3Op, S3Outcome, VersionChange,
+    VersionInfo,
+};
+pub use condition::{Condition, EtagMatch, ReadCondition, ReadVerdict};
+pub use config::{BucketConfig, DefaultRetention, Period, Versioning};
+pub use cors::CorsRule;
+pub use form::Form;
+pub use lifecycle::{Expiration, LifecycleRule, LifecycleScan, RuleFilter};
+pub use listing::{Page, PageQuery};
+pub use multipart::{ListedPart, Manifest, Multipart, Part, PartSummary, select_parts};
+pub use refusal::S3Refusal;
+pub use xml::{XmlError, check_xml};
+
+pub(super) use multipart::Pending;
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Returns `bytes` as lower-case hexadecimal digits.
+#[must_use]
+pub fn hex(bytes: &[u8]) -> String {
+    let nibbles = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16)).collect()
+}

@@ -1,0 +1,89 @@
+//! Object lock, through S3 and native commands.
+
+use protocol::metadata::s3::{
+    BucketChange, DefaultRetention, Period, Retention, RetentionMode, S3Refusal, VersionChange,
+};
+use protocol::metadata::{Access, Op, Precondition, Refusal};
+
+use crate::cluster::{Applied, Cluster, grant, name};
+use crate::store::{DAY_MS, change, configure, delete};
+
+const LOCKED: Applied = Err(Refusal::S3(S3Refusal::Locked));
+
+fn retaining(mode: RetentionMode) -> Cluster {
+    let mut cluster = Cluster::with_bucket(true);
+    let retention = DefaultRetention { mode, period: Period::Days(2) };
+    cluster.s3(configure(BucketChange::ObjectLock(Some(retention)))).unwrap();
+    cluster.admin(grant("box", "ann", Access::Write));
+    cluster
+}
+
+#[test]
+fn no_native_command_removes_a_locked_version() {
+    let mut cluster = retaining(RetentionMode::Compliance);
+    cluster.put("bob", "box/a").unwrap();
+    let id = cluster.ids("a")[0];
+    let set = |content_type, public| Op::SetObject {
+        bucket: name("box"),
+        key: name("a"),
+        tags: None,
+        content_type,
+        public,
+        precondition: Precondition::default(),
+    };
+    assert_eq!(cluster.run("admin", set(Some(name("text/plain")), None)), LOCKED);
+    let version = cluster.admin(set(None, Some(true)));
+    let remove = Op::DeleteVersion { bucket: name("box"), key: name("a"), version };
+    assert_eq!(cluster.run("admin", remove.clone()), LOCKED);
+    cluster.admin(Op::SetBucket {
+        name: name("box"),
+        owner: None,
+        keep_versions: Some(Some(1)),
+        quota_bytes: None,
+        quota_objects: None,
+    });
+    cluster.put("bob", "box/a").unwrap();
+    let precondition = Precondition::default();
+    cluster.admin(Op::Delete { bucket: name("box"), key: name("a"), precondition });
+    cluster.pass(DAY_MS);
+    assert!(cluster.find("a", Some(id)).is_some());
+    assert!(cluster.run("admin", Op::RemoveBucket { name: name("box") }).is_err());
+    cluster.pass(DAY_MS);
+    cluster.admin(remove);
+    assert_eq!(cluster.find("a", Some(id)), None);
+}
+
+#[test]
+fn compliance_mode_can_only_be_extended() {
+    let mut cluster = retaining(RetentionMode::Compliance);
+    let id = cluster.write("a");
+    let now = cluster.now;
+    let mut set = |period: Option<(RetentionMode, u64)>| {
+        let retention =
+            period.map(|(mode, days)| Retention { mode, until: now.after_millis(days * DAY_MS) });
+        let op = change("a", id, VersionChange::Retention { retention, bypass: true });
+        cluster.run("admin", Op::S3(op))
+    };
+    assert_eq!(set(None), LOCKED);
+    assert_eq!(set(Some((RetentionMode::Compliance, 1))), LOCKED);
+    assert_eq!(set(Some((RetentionMode::Governance, 3))), LOCKED);
+    set(Some((RetentionMode::Compliance, 3))).unwrap();
+    assert_eq!(cluster.s3(delete("a", Some(id), true)), LOCKED);
+    let suspend = cluster.s3(configure(BucketChange::Versioning { enabled: false }));
+    assert_eq!(suspend, Err(Refusal::S3(S3Refusal::LockNeedsVersioning)));
+}
+
+#[test]
+fn only_the_owner_bypasses_governance_mode_or_lifts_a_hold() {
+    let mut cluster = retaining(RetentionMode::Governance);
+    let id = cluster.write("a");
+    assert_eq!(cluster.s3(delete("a", Some(id), false)), LOCKED);
+    assert_eq!(cluster.run("ann", Op::S3(delete("a", Some(id), true))), LOCKED);
+    let hold = |is_on| change("a", id, VersionChange::LegalHold(is_on));
+    cluster.run("ann", Op::S3(hold(true))).unwrap();
+    assert_eq!(cluster.s3(delete("a", Some(id), true)), LOCKED);
+    assert!(matches!(cluster.run("ann", Op::S3(hold(false))), Err(Refusal::Denied { .. })));
+    cluster.s3(hold(false)).unwrap();
+    cluster.s3(delete("a", Some(id), true)).unwrap();
+    assert!(cluster.ids("a").is_empty());
+}

@@ -1,0 +1,24 @@
+//! Parsers of S3 requests and part lists: none panics, and accepted values survive a round trip.
+#![no_main]
+
+use protocol::metadata::s3::{EtagMatch, Form, Manifest, VersionId, check_xml};
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    if check_xml(input).is_ok() {
+        assert!(!input.starts_with(b"<![CDATA["));
+    }
+    if let Some(form) = Form::parse(input, "b") {
+        assert!(form.fields.iter().all(|(name, value)| name != "file" && !value.contains("--b")));
+        assert!(!form.filename.contains(['/', '\\']));
+    }
+    if let Ok(manifest) = Manifest::decode(input) {
+        assert_eq!(Manifest::decode(&manifest.encode().unwrap()), Ok(manifest));
+    }
+    let Ok(text) = core::str::from_utf8(input) else { return };
+    if let EtagMatch::OneOf(tags) = EtagMatch::parse(text, true) {
+        assert!(tags.iter().all(|tag| !tag.contains(',')));
+    }
+    if let Ok(id) = text.parse::<VersionId>() {
+        assert_eq!(id.to_string().parse(), Ok(id));
+    }
+});
