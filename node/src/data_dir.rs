@@ -73,25 +73,12 @@ impl DataDir {
     /// # Errors
     /// The file cannot be read or written, or holds something else.
     pub(super) fn key(&self) -> anyhow::Result<SecretKey> {
-        let path = self.path.join("key");
-        match fs::read(&path) {
-            Ok(bytes) => {
-                let bytes: [u8; 32] = bytes.as_slice().try_into().map_err(|_| {
-                    anyhow::anyhow!(
-                        "{} is not a valid peer key: it has {} bytes instead of 32",
-                        path.display(),
-                        bytes.len()
-                    )
-                })?;
-                Ok(SecretKey::from_bytes(bytes))
-            }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                let key = identity::generate();
-                self.write_new("key", key.as_bytes())?;
-                Ok(key)
-            }
-            Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+        if let Some(key) = node::peer_key::read(&self.path)? {
+            return Ok(key);
         }
+        let key = identity::generate();
+        self.write_new("key", key.as_bytes())?;
+        Ok(key)
     }
 
     /// Returns the administrator's token of the cluster that this directory founds, made at the first call.

@@ -22,6 +22,7 @@ pub mod meta;
 pub mod net;
 pub mod node;
 pub mod objects;
+pub mod peer_key;
 pub mod peers;
 pub mod repair;
 pub mod rpc;

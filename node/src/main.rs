@@ -63,6 +63,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    let index = daemon::restart::IndexWatch::new(&config.settings.data_dir);
     let outcome = match args.recovery() {
         Some(request) => runtime.block_on(daemon::recover::run(&config.settings, &request)),
         None => runtime.block_on(run::run(config)),
@@ -72,6 +73,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(fault) => {
             complain(&format!("{fault:#}"));
+            index.restart_if_corrupt();
             ExitCode::FAILURE
         }
     }

@@ -30,7 +30,7 @@ use crate::federation::{self, Catalogs};
 use crate::index::{Document, Page};
 use crate::meta::{Freshness, Meta};
 use crate::objects::{
-    self, Change, Description, Download, EditAt, ObjectContext, Root, UploadOptions, Uploaded,
+    self, Change, Description, Download, EditAt, ObjectContext, Root, UploadOptions, Uploaded, loss,
 };
 use crate::peers::Peers;
 use crate::repair::{self, Heal, Scrub};
@@ -82,6 +82,12 @@ impl<E: Env> Node<E> {
     #[must_use]
     pub fn peers(&self) -> &Peers {
         &self.objects().peers
+    }
+
+    /// Returns how many distinct objects and pins this peer knows to have lost blocks.
+    #[must_use]
+    pub fn lost_objects(&self) -> u64 {
+        self.objects().state.lost.count()
     }
 
     /// Returns how much this peer holds.
@@ -312,7 +318,7 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// As there.
     pub async fn download(&self, root: Root, range: ByteRange) -> Result<Download, Fault> {
-        match objects::download(self.objects(), root, range).await {
+        let opened = match objects::download(self.objects(), root, range).await {
             // A bare root that nobody here holds may be another cluster's.
             Err(fault)
                 if fault.kind == Kind::NotFound
@@ -323,6 +329,12 @@ impl<E: Env> Node<E> {
                     .await
             }
             opened => opened,
+        };
+        match (opened, root) {
+            (Err(fault), Root::Bare(cid)) => {
+                Err(Box::pin(loss::explain(self.objects(), root, cid, fault)).await)
+            }
+            (opened, _) => opened,
         }
     }
 
@@ -356,10 +368,16 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// As [`Self::block`].
     pub async fn block_below(&self, above: Vec<Cid>, cid: Cid) -> Result<Bytes, Fault> {
-        match objects::block(self.objects(), Root::Bare(cid)).await {
+        let found = match objects::block(self.objects(), Root::Bare(cid)).await {
             Err(fault) if fault.kind == Kind::NotFound && self.catalogs.is_on() => {
-                let way: Vec<Cid> = above.into_iter().chain([cid]).collect();
+                let way: Vec<Cid> = above.iter().copied().chain([cid]).collect();
                 federation::fetch_block(&self.subsystems.federation, &self.catalogs, &way).await
+            }
+            found => found,
+        };
+        match found {
+            Err(fault) => {
+                Err(Box::pin(loss::explain_below(self.objects(), &above, cid, fault)).await)
             }
             found => found,
         }

@@ -290,6 +290,16 @@ pub(crate) enum Command {
     /// Verify stored blocks and repair corrupt ones
     #[command(subcommand, after_help = "Example: shoal scrub status")]
     Scrub(ScrubCommand),
+    /// List objects that have lost or under-replicated blocks
+    #[command(after_help = "Example: shoal fsck photos\n\n\
+                      Looks for the blocks of every object version and pin on every member. Needs an administrator's \
+                      token. The exit status is 7 if data is lost, 6 if data may be on offline peers only, and 0 if \
+                      everything is readable. Use `shoal scrub` to verify the stored bytes.")]
+    Fsck {
+        /// Check only this bucket [default: all buckets and pins]
+        #[arg(value_name = "BUCKET", value_parser = value::identifier)]
+        bucket: Option<String>,
+    },
     /// Start garbage collection on every peer
     #[command(after_help = "Example: shoal gc\n\n\
                       Peers also collect garbage automatically. Deleted objects remain restorable until the \

@@ -9,6 +9,7 @@ pub(crate) mod cluster;
 pub(crate) mod copy;
 pub(crate) mod doctor;
 pub(crate) mod download;
+pub(crate) mod fsck;
 pub(crate) mod grant;
 pub(crate) mod import;
 pub(crate) mod list;
@@ -83,6 +84,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Cluster(what) => cluster::run(endpoints, what, json).await,
         Command::Top(args) => top::run(endpoints, args, json).await,
         Command::Doctor { strict } => doctor::run(endpoints, *strict, json).await,
+        Command::Fsck { bucket } => fsck::run(endpoints, bucket.as_deref(), json).await,
         Command::Repair(what) => repair::run(endpoints, what, json).await,
         Command::Scrub(what) => repair::scrub(endpoints, what, json).await,
         Command::Gc { pause: false, resume: false } => repair::collect(endpoints, json).await,

@@ -1,6 +1,6 @@
 //! `shoal repair`, `shoal scrub` and `shoal gc`.
 
-use protocol::api::{RepairStatus, ScrubProgress};
+use protocol::api::{RepairReport, RepairStatus, ScrubProgress};
 use reqwest::Method;
 
 use crate::args::{RepairCommand, ScrubCommand};
@@ -21,16 +21,29 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     match what {
         RepairCommand::Status => {
-            let status = status(endpoints, Of::All).await?;
+            let report = report(endpoints, Of::All).await?;
             if json {
-                return output::json(&status);
+                return output::json(&report);
             }
+            let RepairReport { status, lost_objects } = report;
+            let loss =
+                (lost_objects > 0).then(|| format!("at least {lost_objects} (run `shoal fsck`)"));
             if output::is_terminal() {
+                let loss =
+                    loss.map(|loss| ("Objects with lost blocks", loss)).into_iter().collect();
                 return output::fields(
-                    &[repair_fields(&status), scrub_fields(&status.scrub)].concat(),
+                    &[loss, repair_fields(&status), scrub_fields(&status.scrub)].concat(),
                 );
             }
-            output::line(&summary(&status))?;
+            output::line(&match loss {
+                Some(loss) if status.blocks_missing_copies == 0 && status.copies_given_up == 0 => {
+                    format!("data loss: objects with lost blocks {loss}")
+                }
+                Some(loss) => {
+                    format!("{}  data loss: objects with lost blocks {loss}", summary(&status))
+                }
+                None => summary(&status),
+            })?;
             output::line(&scrub_summary(&status.scrub))
         }
     }
@@ -49,10 +62,14 @@ pub(crate) async fn scrub(
         ScrubCommand::Start => {
             let question = Question::change(Method::POST, "repair/scrub", "start a scrub");
             question.tell(endpoints).await?;
-            if json { output::json(&status(endpoints, Of::One).await?.scrub) } else { Ok(()) }
+            if json {
+                output::json(&report(endpoints, Of::One).await?.status.scrub)
+            } else {
+                Ok(())
+            }
         }
         ScrubCommand::Status => {
-            let progress = status(endpoints, Of::One).await?.scrub;
+            let progress = report(endpoints, Of::One).await?.status.scrub;
             if json {
                 output::json(&progress)
             } else if output::is_terminal() {
@@ -83,7 +100,7 @@ enum Of {
     All,
 }
 
-async fn status(endpoints: &Endpoints, of: Of) -> Result<RepairStatus, Failure> {
+async fn report(endpoints: &Endpoints, of: Of) -> Result<RepairReport, Failure> {
     let own = (of == Of::One).then_some(true);
     let question = Question::get("repair", "read the repair status").parameter_if("own", own);
     Ok(question.ask(endpoints).await?)

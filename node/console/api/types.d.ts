@@ -131,6 +131,7 @@ export interface Status {
 }
 
 export interface Health {
+  lost_objects: number;
   state: "healthy" | "degraded" | "unavailable";
   summary: string;
   quorum: boolean;

@@ -63,3 +63,11 @@ groups:
         annotations:
           summary: Peer {{ $labels.instance }} found corrupt blocks in the last hour
           description: Shoal repairs them from intact replicas. Check the peer's disk.
+
+      - alert: ShoalDataLoss
+        expr: max by (cluster) (shoal_lost_objects{job="shoal"}) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has objects with lost blocks
+          description: Run `shoal fsck` to list them, then upload them again or delete them.

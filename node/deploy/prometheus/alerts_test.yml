@@ -145,3 +145,21 @@ tests:
               summary: Peer a0 found corrupt blocks in the last hour
               description: Shoal repairs them from intact replicas. Check the peer's disk.
       - { eval_time: 70m, alertname: ShoalCorruptBlocks, exp_alerts: [] }
+
+  - name: two peers know of a loss until the object is uploaded again
+    interval: 1m
+    input_series:
+      - series: shoal_lost_objects{job="shoal", cluster="a", instance="a0"}
+        values: 0x2 1x3 0x3
+      - series: shoal_lost_objects{job="shoal", cluster="a", instance="a1"}
+        values: 0x3 1x2 0x3
+    alert_rule_test:
+      - { eval_time: 2m, alertname: ShoalDataLoss, exp_alerts: [] }
+      - eval_time: 4m
+        alertname: ShoalDataLoss
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: a }
+            exp_annotations:
+              summary: Cluster a has objects with lost blocks
+              description: Run `shoal fsck` to list them, then upload them again or delete them.
+      - { eval_time: 7m, alertname: ShoalDataLoss, exp_alerts: [] }

@@ -6,3 +6,4 @@ mod metrics;
 pub(crate) mod planted;
 #[cfg(test)]
 mod planted_test;
+mod view;

@@ -4,6 +4,7 @@ pub(crate) mod admin_token;
 pub(crate) mod format;
 pub(crate) mod recover;
 pub(crate) mod rejoin;
+pub(crate) mod restart;
 pub(crate) mod snapshots;
 
 use protocol::WallTime;

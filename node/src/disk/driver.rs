@@ -176,6 +176,11 @@ impl RealDisk {
         registry.register_collector(Box::new(memory));
     }
 
+    /// Returns why the block index needs a rebuild, once a read or write has found it corrupt.
+    pub(crate) fn index_corruption(&self) -> Option<String> {
+        self.opened.senders().ok()?.blocks.index.corruption().cloned()
+    }
+
     /// Finishes what was asked before and closes the index. Later calls fail with [`DiskError::Closed`].
     pub async fn close(&self) {
         let Some(lanes) = self.opened.inner.take_lanes() else { return };

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use rocksdb::perf::get_memory_usage_stats;
@@ -13,6 +13,7 @@ use rocksdb::{
 };
 
 use super::lane::Health;
+use super::rebuild;
 use super::recovery::{self, InvalidTail, OpenError, Recovered, TRUNCATED_MARKER};
 use super::sync_mark::SyncMark;
 use crate::env::{Batch, Change, DiskError, Home, Map, MapReader};
@@ -46,6 +47,8 @@ pub(super) struct Index {
     sync_mark: Mutex<SyncMark>,
     cut_records: u64,
     health: Health,
+    /// Why the block index must be rebuilt, once that is recorded on disk.
+    corruption: OnceLock<String>,
 }
 
 /// One unchanging state of an index.
@@ -83,10 +86,19 @@ impl Index {
         table_files: usize,
         health: Health,
     ) -> Result<Self, DiskError> {
-        match recovery::open(home, dir, cache, table_files) {
-            Ok(Recovered { db, sync_mark, cut_records }) => {
-                Ok(Self { home, db, sync_mark: Mutex::new(sync_mark), cut_records, health })
-            }
+        let opened = match home {
+            Home::Blocks => rebuild::open(dir, cache, table_files),
+            Home::Metadata => recovery::open(home, dir, cache, table_files),
+        };
+        match opened {
+            Ok(Recovered { db, sync_mark, cut_records }) => Ok(Self {
+                home,
+                db,
+                sync_mark: Mutex::new(sync_mark),
+                cut_records,
+                health,
+                corruption: OnceLock::new(),
+            }),
             Err(OpenError::RocksDb(error)) if is_full(&error) => Err(DiskError::Full),
             Err(OpenError::RocksDb(error)) => {
                 Err(health.fail(told(home, "cannot be opened", error)))
@@ -101,6 +113,30 @@ impl Index {
     /// Returns how many records, at least, were cut off with the damaged part of the log when it was opened.
     pub(super) fn cut_records(&self) -> u64 {
         self.cut_records
+    }
+
+    /// Returns why this index needs a rebuild, if a read or write found it corrupt.
+    pub(super) fn corruption(&self) -> Option<&String> {
+        self.corruption.get()
+    }
+
+    /// Requests a rebuild at the next start if an error proves that the block index is corrupt.
+    fn note_corruption(&self, error: &rocksdb::Error) {
+        if self.home != Home::Blocks
+            || self.corruption().is_some()
+            || !rebuild::is_corruption(error)
+        {
+            return;
+        }
+        match rebuild::mark_corrupt(self.db.path(), error) {
+            Ok(()) => {
+                let reason = self
+                    .corruption
+                    .get_or_init(|| told(self.home, "cannot be used", error.clone()));
+                tracing::warn!(reason, "the block index needs a rebuild");
+            }
+            Err(err) => tracing::debug!(%err, "cannot mark the block index as corrupt"),
+        }
     }
 
     pub(super) fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
@@ -200,7 +236,9 @@ impl Index {
     pub(super) fn sync(&self) -> Result<(), DiskError> {
         // Also on a full device: what a sync that failed left out is not told by the next one that succeeds.
         let mut mark = self.sync_mark.lock().unwrap_or_else(PoisonError::into_inner);
-        let synced = mark.advance(|| self.db.flush_wal(true));
+        let synced = mark
+            .advance(|| self.db.flush_wal(true))
+            .inspect_err(|error| self.note_corruption(error));
         synced.map_err(|error| self.health.fail(told(self.home, "cannot be synced", error)))
     }
 
@@ -227,6 +265,7 @@ impl Index {
 
     /// Returns the error of a change: a full device is no failure.
     fn of_write(&self, what: &str, error: rocksdb::Error) -> DiskError {
+        self.note_corruption(&error);
         if is_full(&error) {
             DiskError::Full
         } else {
@@ -239,6 +278,7 @@ impl Index {
         if error.as_ref().contains("Too many open files") {
             return DiskError::Closed;
         }
+        self.note_corruption(&error);
         let is_damaged = error.kind() == ErrorKind::Corruption
             || error.to_string().contains("Input/output error");
         let detail = told(self.home, "cannot be read", error);
@@ -249,10 +289,7 @@ impl Index {
 /// Returns what to say of a failed database, and what to do where it is damaged.
 fn told(home: Home, what: &str, error: rocksdb::Error) -> String {
     let (folder, remedy) = match home {
-        Home::Blocks => (
-            "index",
-            "move the directory aside and restart to rebuild it from the segments; small blocks can be restored only from other peers",
-        ),
+        Home::Blocks => ("index", "the next start rebuilds it"),
         Home::Metadata => ("metadata", REPLACE_PEER),
     };
     let is_damaged = error.kind() == ErrorKind::Corruption;

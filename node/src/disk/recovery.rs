@@ -14,6 +14,7 @@ use protocol::log_end::{LogEnd, log_end, log_end_after_sync, valid_length};
 use rocksdb::{Cache, ColumnFamilyDescriptor, DB, DBRecoveryMode, Error};
 
 use super::index::{index_options, map_options};
+use super::salvage;
 use super::sync_mark::{SyncMark, wal_numbers, wal_path};
 use crate::env::{Home, Map};
 
@@ -40,6 +41,12 @@ pub(super) enum OpenError {
 impl From<io::Error> for OpenError {
     fn from(error: io::Error) -> Self {
         Self::Io(error)
+    }
+}
+
+impl From<Error> for OpenError {
+    fn from(error: Error) -> Self {
+        Self::RocksDb(error)
     }
 }
 
@@ -95,7 +102,12 @@ pub(super) fn open(
     };
     if marker.try_exists()? {
         // Opening without verification clears the WAL sizes from the manifest.
-        drop(open(false)?);
+        let db = open(false)?;
+        if home == Home::Blocks {
+            // The discarded records may have added references to older blocks.
+            salvage::protect_all_blocks(&db)?;
+        }
+        drop(db);
         fs::remove_file(&marker)?;
     }
     let db = open(true)?;

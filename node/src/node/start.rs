@@ -59,6 +59,7 @@ impl<E: Env> Node<E> {
         meta_settings.observer = settings.meta.observer.clone();
         let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
         meta.limit_level(options.level);
+        crate::peer_key::verify(&env, &meta).await?;
         let (heal, heal_inbox) = Heal::new();
         let (work, work_inbox, tasks) = Work::new();
         let (scrub, scrub_inbox) = Scrub::new();
@@ -140,6 +141,8 @@ impl<E: Env> Node<E> {
         env.spawn("locks", objects.locks.clone().follow(meta.clone()));
         env.spawn("collect", repair::run_gc(repair.clone()));
         env.spawn("drain", repair::drain(repair.clone()));
+        env.spawn("references", repair::restore_references(repair.clone(), self.heal.clone()));
+        env.spawn("lost", repair::track_lost_content(repair.clone()));
         env.spawn("watchdog", cluster::watchdog(cluster.clone(), objects.store.clone()));
         env.spawn("search", search::run_indexer(search.clone(), self.search.clone()));
         Ok(())

@@ -12,6 +12,7 @@ use protocol::{Fault, Kind, OwnerId};
 use tokio::sync::Semaphore;
 
 use super::edit::EditQueues;
+use super::loss::LostContent;
 use super::multipart::RenewalCache;
 use super::propose::COMMIT_TIMEOUT;
 use super::{LockWaits, ObjectMetrics};
@@ -61,6 +62,7 @@ pub struct ObjectContext<E: Env> {
 pub(crate) struct TransferState {
     pub(super) renewed: RenewalCache,
     pub(super) edit_queues: EditQueues,
+    pub(crate) lost: LostContent,
     /// Latency estimates for other peers, shared by all downloads.
     pace: Mutex<Pace>,
     /// The newest upload session that this peer has caught up with, or 0.
@@ -76,6 +78,7 @@ impl Default for TransferState {
         Self {
             renewed: RenewalCache::default(),
             edit_queues: EditQueues::default(),
+            lost: LostContent::default(),
             pace: Mutex::default(),
             settled: AtomicU64::default(),
             memory: Arc::new(Semaphore::new(TRANSFER_BYTES_MAX as usize)),

@@ -22,7 +22,7 @@ use protocol::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{Instrument, debug};
 
-use super::{ObjectContext, Root, replica};
+use super::{ObjectContext, Root, loss, replica};
 use crate::env::Env;
 use crate::meta::Freshness;
 
@@ -69,7 +69,7 @@ impl Download {
     }
 }
 
-/// Opens a range of an object and returns once its size is known.
+/// Opens a range of an object and returns once its first bytes are available.
 ///
 /// # Errors
 /// [`Kind::NotFound`] if no peer has a bare root, [`Kind::Invalid`] if it is not a file or the
@@ -80,7 +80,7 @@ pub async fn download<E: Env>(
     range: ByteRange,
 ) -> Result<Download, Fault> {
     context.metrics.downloads.inc();
-    open(context, root.cid(), root, range).await
+    open(context, Target { root: root.cid(), stored: root, dag: root.cid() }, range).await
 }
 
 /// Reads and verifies one block from a local or remote replica.
@@ -88,26 +88,54 @@ pub async fn download<E: Env>(
 /// # Errors
 /// [`Kind::NotFound`] if no peer has a bare CID, or the error from reading it.
 pub async fn block<E: Env>(context: &ObjectContext<E>, block: Root) -> Result<Bytes, Fault> {
+    read_block(context, block, block.cid()).await
+}
+
+/// Reads and verifies a block below a root that committed metadata references.
+pub(super) async fn block_of<E: Env>(
+    context: &ObjectContext<E>,
+    root: Cid,
+    block: Cid,
+) -> Result<Bytes, Fault> {
+    read_block(context, Root::Named(block), root).await
+}
+
+async fn read_block<E: Env>(
+    context: &ObjectContext<E>,
+    stored: Root,
+    dag: Cid,
+) -> Result<Bytes, Fault> {
     // Present the block to the state machine as a single-chunk file with the same digest.
-    let chunk = Cid::from_digest(Codec::Raw, *block.cid().digest());
-    let mut download = open(context, chunk, block, ByteRange { start: 0, end: None }).await?;
+    let root = Cid::from_digest(Codec::Raw, *stored.cid().digest());
+    let mut download =
+        open(context, Target { root, stored, dag }, ByteRange { start: 0, end: None }).await?;
     download.next().await.unwrap_or_else(|| Ok(Bytes::new()))
 }
 
-/// Opens a download. The state machine knows the root as `root`, and the replicas as `stored`.
+/// What a download reads.
+#[derive(Clone, Copy)]
+struct Target {
+    /// The first block, as the state machine knows it.
+    root: Cid,
+    /// The same block, as the replicas know it.
+    stored: Root,
+    /// The root of the object or pin that it belongs to.
+    dag: Cid,
+}
+
+/// Opens a download.
 ///
 /// A lagging peer looks for blocks at their old locations, so it refreshes the topology and retries
 /// before reporting a failure.
 async fn open<E: Env>(
     context: &ObjectContext<E>,
-    root: Cid,
-    stored: Root,
+    target: Target,
     range: ByteRange,
 ) -> Result<Download, Fault> {
-    match start(context, root, stored, range).await {
+    match start(context, target, range).await {
         Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Unavailable) => {
             match context.follow_topology(Freshness::Latest).await {
-                Ok(true) => start(context, root, stored, range).await,
+                Ok(true) => start(context, target, range).await,
                 Ok(false) => Err(fault),
                 // Without the current topology, "not found" could be wrong.
                 Err(behind) if fault.kind == Kind::NotFound => Err(behind),
@@ -118,11 +146,11 @@ async fn open<E: Env>(
     }
 }
 
-/// Starts the download task and returns once the object's size is known.
+/// Starts the download task and returns once the first bytes are available. Until then, a front end
+/// can still respond with an error.
 async fn start<E: Env>(
     context: &ObjectContext<E>,
-    root: Cid,
-    stored: Root,
+    Target { root, stored, dag }: Target,
     range: ByteRange,
 ) -> Result<Download, Fault> {
     let permit = context.admit()?;
@@ -135,6 +163,7 @@ async fn start<E: Env>(
         context: context.clone(),
         machine,
         stored: (root, stored.cid()),
+        dag,
         is_named: matches!(stored, Root::Named(_)),
         is_root_known: stored.is_known(context).await,
         gets: FuturesUnordered::new(),
@@ -142,6 +171,7 @@ async fn start<E: Env>(
         aborts: BTreeMap::new(),
         ready: VecDeque::new(),
         opened: Some(opened),
+        size: 0,
         end: None,
         taken: 0,
         unread_since: context.env.now(),
@@ -161,6 +191,8 @@ struct DownloadTask<E: Env> {
     machine: Machine,
     // The root's CID in the state machine and on the replicas.
     stored: (Cid, Cid),
+    /// See [`Target::dag`].
+    dag: Cid,
     /// Whether committed metadata references the root.
     is_named: bool,
     /// Whether the root may be served from the cache. Other blocks always may, since the root
@@ -171,6 +203,7 @@ struct DownloadTask<E: Env> {
     aborts: BTreeMap<(Cid, PeerId), AbortHandle>,
     ready: VecDeque<Bytes>,
     opened: Option<oneshot::Sender<Result<u64, Fault>>>,
+    size: u64,
     end: Option<Result<(), Fault>>,
     /// Bytes delivered.
     taken: u64,
@@ -190,10 +223,22 @@ impl<E: Env> DownloadTask<E> {
     async fn run(mut self, out: mpsc::Sender<Bytes>, failed: oneshot::Sender<Fault>) {
         self.step(DownloadInput::Start);
         loop {
+            if (!self.ready.is_empty() || matches!(self.end, Some(Ok(()))))
+                && let Some(opened) = self.opened.take()
+            {
+                // If the caller is gone, `out` is closed too and the loop ends.
+                drop(opened.send(Ok(self.size)));
+            }
             if self.ready.is_empty()
                 && let Some(end) = self.end.take()
             {
                 if let Err(fault) = end {
+                    let fault = match self.needed_block() {
+                        Some((root, block)) => {
+                            Box::pin(loss::explain(&self.context, root, block, fault)).await
+                        }
+                        None => fault,
+                    };
                     self.context.metrics.downloads_failed.inc();
                     debug!(err = %fault, "download failed");
                     // The consumer may have disconnected.
@@ -263,12 +308,7 @@ impl<E: Env> DownloadTask<E> {
                             abort.abort();
                         }
                     }
-                    DownloadOutput::Opened { size } => {
-                        if let Some(opened) = self.opened.take() {
-                            // If the caller is gone, `out` is closed too and the loop ends.
-                            drop(opened.send(Ok(size)));
-                        }
-                    }
+                    DownloadOutput::Opened { size } => self.size = size,
                     DownloadOutput::Deliver { bytes } => {
                         if self.ready.is_empty() {
                             self.unread_since = self.context.env.now();
@@ -291,6 +331,16 @@ impl<E: Env> DownloadTask<E> {
                 }
             }
         }
+    }
+
+    /// Returns the root and the block that could not be read. A bare root is excluded, because it
+    /// may not exist at all or belong to another cluster.
+    fn needed_block(&self) -> Option<(Root, Cid)> {
+        let (root, block) = (self.dag, self.stored_as(self.machine.failed_block()?));
+        if self.is_named {
+            return Some((Root::Named(root), block));
+        }
+        (block != root).then_some((Root::Bare(root), block))
     }
 
     /// Returns the block if it is cached, and otherwise its candidate replicas.

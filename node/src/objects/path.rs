@@ -5,7 +5,8 @@ use protocol::dag::pb::Node;
 use protocol::limits::READ_LINKS_MAX;
 use protocol::{Cid, Codec, Fault};
 
-use super::{ObjectContext, Root, block};
+use super::ObjectContext;
+use super::download::block_of;
 use crate::env::Env;
 
 /// Returns the last block of `path`, or the root if `path` is empty. Returns `None` unless each
@@ -20,7 +21,7 @@ pub(crate) async fn block_at_path<E: Env>(
         if at.codec() != Codec::DagPb {
             return Ok(None);
         }
-        let parent = block(context, Root::Named(at)).await?;
+        let parent = block_of(context, root, at).await?;
         let links = move || {
             let node = Node::decode(&parent, READ_LINKS_MAX);
             node.is_ok_and(|node| node.links.iter().any(|link| link.cid == next))
@@ -30,5 +31,5 @@ pub(crate) async fn block_at_path<E: Env>(
         }
         at = next;
     }
-    block(context, Root::Named(at)).await.map(Some)
+    block_of(context, root, at).await.map(Some)
 }

@@ -60,6 +60,20 @@ pub(super) async fn read_verified<E: Env>(
     }
 }
 
+/// Returns a replica's verified bytes without caching them, or `None` if it cannot supply them.
+pub(crate) async fn read_uncached<E: Env>(
+    context: &ObjectContext<E>,
+    cid: Cid,
+    peer: PeerId,
+) -> Option<Bytes> {
+    let bytes = get(context, cid, peer).await.ok()??;
+    let block = context.env.compute(move || VerifiedBlock::check(cid, bytes)).await;
+    if block.is_none() && peer == context.peers.view().own() {
+        context.store.mark_corrupt(cid).await;
+    }
+    block.map(VerifiedBlock::into_bytes)
+}
+
 /// Returns whether a peer has a replica that is not known to be corrupt.
 ///
 /// # Errors

@@ -112,17 +112,6 @@ impl View {
         set.filter(|peer| *peer != self.own && self.is_there(*peer)).count()
     }
 
-    /// Says whether this peer shared a block with others, by some topology that is kept, of whom nobody is there to stay.
-    #[must_use]
-    pub fn is_left_alone_with(&self, cid: &Cid) -> bool {
-        let stays = |peer: &PeerId| self.peers.get(peer).is_some_and(|info| !info.draining);
-        let counts = |peer: &PeerId| *peer == self.own || (self.is_there(*peer) && stays(peer));
-        std::iter::once(&self.placement).chain(&self.earlier).any(|placement| {
-            let set = || placement.replica_set(Partition::of(cid));
-            set().count() > 1 && set().filter(counts).eq([self.own])
-        })
-    }
-
     /// Returns everybody who is there but `asked`, those first that hold most: a copy that has not moved yet is likeliest there.
     /// Cost: O(peers · log peers).
     #[must_use]

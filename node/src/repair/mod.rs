@@ -1,4 +1,4 @@
-//! Background maintenance of stored blocks: anti-entropy, scrub, drain and garbage collection.
+//! Background maintenance of stored blocks: anti-entropy, scrub, drain, fsck and garbage collection.
 //!
 //! Anti-entropy, scrub and drain find missing replicas and queue a job for each. `jobs` runs them
 //! within one I/O budget per peer. The policies are in `protocol::repair`.
@@ -6,9 +6,13 @@
 mod anti_entropy;
 mod context;
 mod drain;
+mod fsck;
 mod gc;
 mod jobs;
+mod lost;
+mod references;
 mod scrub;
+mod survey;
 
 pub use anti_entropy::{Heal, HealMetrics, HealSettings, repair_status};
 pub use jobs::WorkSettings;
@@ -17,6 +21,9 @@ pub use scrub::{Scrub, ScrubMetrics};
 pub(crate) use anti_entropy::{cluster_repair_status, run_anti_entropy};
 pub(crate) use context::RepairContext;
 pub(crate) use drain::drain;
+pub(crate) use fsck::fsck;
 pub(crate) use gc::{GcMetrics, run_gc};
 pub(crate) use jobs::{follow_peers, run_executor, run_queue};
+pub(crate) use lost::track_lost_content;
+pub(crate) use references::restore_references;
 pub(crate) use scrub::{ScrubInbox, rewrite, scrub};

@@ -41,6 +41,8 @@ pub(super) struct Claim {
     pub(super) cids: Vec<Cid>,
     pub(super) owner: OwnerId,
     pub(super) root: bool,
+    /// Whether the references existed before the index was lost.
+    pub(super) is_restore: bool,
     pub(super) reply: ReplyTo<Vec<Option<u32>>>,
 }
 

@@ -60,9 +60,12 @@ impl Member {
         }
     }
 
-    /// Says whether it writes a corrupt copy anew, to which somebody refers already.
+    /// Returns whether it restores a corrupt replica or lost references, and so adds nothing new.
     fn is_repair(&self) -> bool {
-        matches!(self, Self::Put(put) if put.owner == OwnerId::REPAIR)
+        match self {
+            Self::Put(put) => put.owner == OwnerId::REPAIR,
+            Self::Claim(claim) => claim.is_restore,
+        }
     }
 
     /// Answers, and gives back the room taken in the queue.

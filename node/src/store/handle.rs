@@ -32,6 +32,8 @@ pub(super) struct Shared<E: Env> {
     pub(super) blocks: AtomicU64,
     /// Segments whose files were not there at the start.
     pub(super) lost_files: AtomicU64,
+    /// Whether blocks may lack references because the index was rebuilt.
+    pub(super) has_unknown_references: AtomicBool,
     /// Segments open for reading, by number.
     pub(super) files: Mutex<LruCache<u32, <E::Disk as Disk>::File>>,
     pub(super) metrics: StoreMetrics,
@@ -130,6 +132,7 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
         used_bytes: AtomicU64::new(0),
         blocks: AtomicU64::new(0),
         lost_files: AtomicU64::new(0),
+        has_unknown_references: AtomicBool::new(false),
         files: Mutex::new(LruCache::new(FILES_OPEN_MAX)),
         metrics,
         pulse: Pulse::default(),
@@ -140,6 +143,7 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
         stopped: AtomicBool::new(false),
     });
     let writer = Writer::recover(Arc::clone(&shared), settings).await?;
+    shared.has_unknown_references.store(shared.has_placeholder().await?, Ordering::Release);
     let (commands, queue) = mpsc::channel(STORE_QUEUE_COMMANDS_MAX);
     env.spawn("store", writer.run(queue));
     let room = Arc::new(Semaphore::new(STORE_QUEUE_BYTES_MAX as usize));
@@ -198,7 +202,10 @@ impl<E: Env> Store<E> {
             // A block that comes between is found by the put that follows.
             let seen = self.has(cids.clone()).await?;
             held.extend(if seen.contains(&true) {
-                self.ask(|reply| Command::Claim(Claim { cids, owner, root, reply })).await?
+                self.ask(|reply| {
+                    Command::Claim(Claim { cids, owner, root, is_restore: false, reply })
+                })
+                .await?
             } else {
                 vec![None; seen.len()]
             });

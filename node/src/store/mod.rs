@@ -17,9 +17,11 @@ mod handle;
 mod inventory;
 #[cfg(test)]
 mod inventory_test;
+mod lost;
 mod metrics;
 #[cfg(test)]
 mod model_test;
+mod placeholder;
 mod pulse;
 mod read;
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! acknowledged. So the end of each segment, from where the index stops, is read record by record, every
 //! record checked against its CID, and told to the index again; what is torn behind the last whole record is
 //! cut off. A segment that the index does not know at all means that the index was lost: then everything in
-//! it is kept for an owner that never lets go, because nobody can tell any more who does.
+//! it gets a placeholder owner until repair has restored the real references.
 
 use protocol::index::{
     self, Place, Segment, TOTALS_KEY, Totals, block_in, block_key, footprint, segment_in,
@@ -44,7 +44,7 @@ struct Tail<F> {
     file: F,
     from: u64,
     until: u64,
-    /// Whether the index knows nothing of the segment.
+    /// Whether references to its blocks may have been lost with the index.
     index_lost: bool,
 }
 
@@ -76,9 +76,11 @@ impl<E: Env> Writer<E> {
         for number in &doomed {
             writer.forget_file(*number).await?;
         }
+        // An interrupted rebuild leaves a segment that the index knows only in part.
+        let is_rebuilding = writer.shared.has_placeholder().await?;
         let mut whole = BTreeSet::new();
         for (number, length) in files.iter().filter(|(number, _)| !doomed.contains(number)) {
-            if writer.recover_segment(*number, *length).await? {
+            if writer.recover_segment(*number, *length, is_rebuilding).await? {
                 whole.insert(*number);
             }
         }
@@ -132,7 +134,12 @@ impl<E: Env> Writer<E> {
     }
 
     /// Brings index and file of one segment together. Returns whether nothing of the file was missing.
-    async fn recover_segment(&mut self, number: u32, length: u64) -> Result<bool, StoreError> {
+    async fn recover_segment(
+        &mut self,
+        number: u32,
+        length: u64,
+        is_rebuilding: bool,
+    ) -> Result<bool, StoreError> {
         let known = self.table.segments.get(&number).copied();
         let from = known.map_or(0, |segment| segment.indexed);
         if length < from {
@@ -150,7 +157,7 @@ impl<E: Env> Writer<E> {
             // After a process kill the tail may exist only in the page cache. Once it is indexed, a
             // retried put is acknowledged without another write, so it must be durable first.
             file.sync().await.map_err(|error| self.fatal(error))?;
-            let index_lost = known.is_none();
+            let index_lost = known.is_none() || is_rebuilding;
             let tail = Tail { number, file, from, until: length, index_lost };
             self.recover_tail(&tail).await?;
         }

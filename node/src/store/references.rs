@@ -1,4 +1,4 @@
-//! Looks up whether given owners reference a block.
+//! Looks up the owners that reference a block.
 
 use protocol::{Cid, OwnerId, index};
 
@@ -19,6 +19,19 @@ impl<E: Env> Store<E> {
         };
         let found = self.shared.env.disk().query(Home::Blocks, lookup).await;
         found.map_err(|error| self.shared.noted(error))
+    }
+
+    /// Returns up to `limit` owners that reference a block.
+    pub(crate) async fn referrers(
+        &self,
+        cid: Cid,
+        limit: usize,
+    ) -> Result<Vec<OwnerId>, StoreError> {
+        self.shared.check()?;
+        let (from, until) = index::range_of(&index::references_of(&cid));
+        let found = self.shared.env.disk().scan(Map::References, from, until, limit).await;
+        let found = found.map_err(|error| self.shared.noted(error))?;
+        Ok(found.iter().filter_map(|(key, _)| index::owner_in(key)).collect())
     }
 }
 

@@ -429,6 +429,37 @@ async fn a_lost_index_is_made_again_from_the_segments() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_interrupted_rebuild_still_protects_every_block() {
+    use protocol::index::{Segment, reference_keys, segment_key};
+
+    use crate::env::{Batch, Disk, Durability, Map};
+
+    let bench = Bench::new();
+    let store = bench.start().await;
+    let blocks: Vec<_> = (0..3).map(|seed| block(seed, 4000)).collect();
+    for block in &blocks {
+        put(&store, block, A).await.unwrap();
+    }
+    store.stop().await;
+    bench.disk.lose_index();
+    // A rebuild has begun the segment and protected its first block.
+    let mut begun = Batch::default();
+    begun.put(Map::Segments, segment_key(1), Segment::default().encode());
+    for key in reference_keys(&blocks[0].0, &OwnerId::REPAIR) {
+        begun.put(Map::References, key, Bytes::new());
+    }
+    bench.disk.write(begun, Durability::Synced).await.unwrap();
+    let store = bench.restart().await;
+    assert!(store.has_unknown_references());
+    assert_eq!(store.release(A).await.unwrap(), (0, 0));
+
+    store.take_new(false).await.unwrap();
+    store.restore_references(vec![blocks[2].0], B).await.unwrap();
+    assert_eq!(store.release(OwnerId::REPAIR).await.unwrap().0, 2);
+    all_are_whole(&store, &blocks[2..]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn puts_that_wait_share_a_sync_and_equal_blocks_are_stored_once() {
     let mut bench = Bench::new();
     bench.settings.segment_bytes = 1 << 20;

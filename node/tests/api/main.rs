@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 mod daemon;
+mod fsck;
 mod headers;
 mod isolation;
 mod monitoring;

@@ -2,6 +2,7 @@
 #![cfg(test)]
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
+mod damage;
 mod file_limit;
 mod process;
 mod secrets;

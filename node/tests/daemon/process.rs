@@ -71,7 +71,7 @@ impl Daemon {
 
     pub(crate) fn connect(&self) -> TcpStream {
         let output = self.output();
-        let address = output.split_whitespace().find_map(|word| word.strip_prefix("http="));
+        let address = output.split_whitespace().rev().find_map(|word| word.strip_prefix("http="));
         let stream = TcpStream::connect(address.unwrap()).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream

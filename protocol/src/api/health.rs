@@ -16,7 +16,7 @@ pub enum HealthState {
     /// All peers are online and no block is known to be under-replicated.
     #[default]
     Healthy,
-    /// Requests are served, but peers are offline or blocks are under-replicated.
+    /// Requests are served, but peers are offline, or blocks are under-replicated or lost.
     Degraded,
     /// There is no quorum, or too few peers are online to accept writes.
     Unavailable,
@@ -41,6 +41,9 @@ pub struct Health {
     pub peers_online: u64,
     /// How many more peers can fail at once, in the worst case, with reads and writes still served.
     pub failures_tolerated: u64,
+    /// A lower bound on the objects and pins that have lost blocks.
+    #[serde(default)]
+    pub lost_objects: u64,
 }
 
 impl Health {
@@ -87,7 +90,25 @@ impl Health {
             peers: peers.len() as u64,
             peers_online: count(peers, Peer::is_online),
             failures_tolerated,
+            lost_objects: 0,
         }
+    }
+
+    /// Adds known data loss to the assessment.
+    #[must_use]
+    pub fn with_lost_objects(self, lost_objects: u64) -> Self {
+        let objects = match lost_objects {
+            0 => return self,
+            1 => "1 object has".to_owned(),
+            count => format!("{count} objects have"),
+        };
+        let loss = format!("Data loss: at least {objects} lost blocks; run `shoal fsck`.");
+        let (state, summary) = match self.state {
+            HealthState::Healthy => (HealthState::Degraded, loss),
+            HealthState::Degraded => (self.state, format!("{loss} {}", self.summary)),
+            HealthState::Unavailable => (self.state, format!("{} {loss}", self.summary)),
+        };
+        Self { state, summary, lost_objects, ..self }
     }
 }
 
@@ -233,6 +254,19 @@ mod tests {
             Health::assess(&cluster("VVVVV"), true, copies, &repair).summary,
             "Degraded: 7 blocks are under-replicated, and 1 peer can fail without interrupting service."
         );
+    }
+
+    #[test]
+    fn data_loss_is_never_healthy() {
+        let healthy = assess(&cluster("VVV"), 3);
+        assert_eq!(healthy.clone().with_lost_objects(0), healthy);
+        let health = healthy.with_lost_objects(2);
+        assert_eq!((health.state, health.lost_objects), (HealthState::Degraded, 2));
+        assert_eq!(
+            health.summary,
+            "Data loss: at least 2 objects have lost blocks; run `shoal fsck`."
+        );
+        assert_eq!(assess(&cluster("Vvv"), 3).with_lost_objects(1).state, HealthState::Unavailable);
     }
 
     #[test]

@@ -6,6 +6,7 @@ mod access;
 mod catalog;
 mod cluster;
 mod digest;
+mod fsck;
 mod health;
 mod lock;
 mod object;
@@ -30,6 +31,7 @@ pub use access::{
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
+pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use health::{Health, HealthState, quorum_error};
 pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
 pub use object::{

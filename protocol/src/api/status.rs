@@ -76,6 +76,8 @@ pub struct PeerStats {
     pub queue_depth: u64,
     /// Jobs that failed permanently.
     pub jobs_failed: u64,
+    /// Distinct objects and pins that the peer knows to have lost blocks.
+    pub lost_objects: u64,
     /// Jobs stolen from other peers since startup.
     pub jobs_stolen: u64,
     /// Jobs stolen by other peers since startup.

@@ -16,6 +16,9 @@ const BLOCK_KEY_BYTES: usize = 33;
 pub const TOTALS_KEY: &[u8] = b"t";
 /// The key of the scrub's place in `Segments`.
 pub const SCRUB_KEY: &[u8] = b"v";
+
+/// The prefix in `Segments` of the roots that are known to have a lost block.
+pub const LOST_KEYS: &[u8] = b"l";
 /// What all keys of segments begin with.
 pub const SEGMENT_KEYS: &[u8] = b"s";
 

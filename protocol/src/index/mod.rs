@@ -5,7 +5,7 @@
 //! | `Blocks` | block | [`Place`] |
 //! | `Small` | block | the block's bytes |
 //! | `References` | `c` block owner · `o` owner block · `r` block owner (root) · `s` owner block (root) | empty |
-//! | `Segments` | `s` number · `p` number offset · `t` · `v` | [`Segment`] · block · [`Totals`] · place of the scrub |
+//! | `Segments` | `s` number · `p` number offset · `t` · `v` · `l` root | [`Segment`] · block · [`Totals`] · place of the scrub · lost block |
 //!
 //! References are written blindly: setting one twice is setting it once. The `p` keys tell what lies in a segment
 //! without reading it. Owns nothing. Never: reads or writes a map; says when a row changes (`node`'s store does).
@@ -14,8 +14,8 @@ mod key;
 mod value;
 
 pub use key::{
-    OWNERS, REFERENCES, SCRUB_KEY, SEGMENT_KEYS, TOTALS_KEY, behind, block_in, block_key,
-    offset_in, owned_by, owner_before_block, owner_in, range_of, record_key, records_of,
+    LOST_KEYS, OWNERS, REFERENCES, SCRUB_KEY, SEGMENT_KEYS, TOTALS_KEY, behind, block_in,
+    block_key, offset_in, owned_by, owner_before_block, owner_in, range_of, record_key, records_of,
     reference_in, reference_keys, references_from, references_of, references_within, root_keys,
     rooted_by, roots_of, segment_in, segment_key,
 };

@@ -24,6 +24,7 @@ mod rows;
 mod scrub;
 mod status;
 mod summary;
+mod walk;
 
 pub use crate::compat::RepairPlanted as Planted;
 pub use absence::Absences;
@@ -44,6 +45,7 @@ pub use rows::{Missing, RowComparison, RowStep, Side};
 pub use scrub::{Scrub, ScrubSettings, ScrubStatus};
 pub use status::{Meter, RepairStatus, ScrubProgress, status};
 pub use summary::{Bucket, Stamp, Summary};
+pub use walk::{DagBlock, DagWalk};
 
 #[cfg(test)]
 mod comparison_test;

@@ -173,6 +173,7 @@ pub struct Download {
     wanted_count: u64,
     is_opened: bool,
     is_over: bool,
+    failed_block: Option<Cid>,
 }
 
 impl Download {
@@ -189,6 +190,7 @@ impl Download {
             wanted_count: 0,
             is_opened: false,
             is_over: false,
+            failed_block: None,
             config,
         }
     }
@@ -204,6 +206,12 @@ impl Download {
     /// waits for is always fetched.
     pub const fn set_window(&mut self, bytes: u32) {
         self.config.window_bytes = bytes;
+    }
+
+    /// Returns the block that no replica supplied, if that is why the download failed.
+    #[must_use]
+    pub const fn failed_block(&self) -> Option<Cid> {
+        self.failed_block
     }
 
     /// Says whether the download has given its last output.
@@ -374,7 +382,10 @@ impl Download {
                 call.out.push(DownloadOutput::Locate { cid });
             }
             Step::LocateStray(asked) => call.out.push(DownloadOutput::LocateStray { cid, asked }),
-            Step::GiveUp(fault) => self.fail(fault, call),
+            Step::GiveUp(fault) => {
+                self.failed_block = Some(cid);
+                self.fail(fault, call);
+            }
         }
     }
 

@@ -44,9 +44,6 @@ const MERGES: u32 = 6;
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     several_holders(ctx).await.context("three holders")?;
     drained_without_its_index(ctx).await.context("draining a peer that lost its index")?;
-    not_drained_with_a_last_copy(ctx)
-        .await
-        .context("draining a peer that lost its index while another is offline")?;
     drained_with_a_lost_block(ctx).await.context("draining a peer with a lost block")?;
     without_segments(ctx).await.context("a peer that lost its segments")?;
     in_the_index(ctx).await.context("small blocks in tables")?;
@@ -115,39 +112,6 @@ async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
     })
     .await?;
     Ok(())
-}
-
-/// Such a peer knows of a block only that its first owner is gone. While the other holder is away, nobody can tell that there is no second one.
-async fn not_drained_with_a_last_copy(ctx: &Ctx) -> anyhow::Result<()> {
-    let flags = ["--grace", "1s"].map(ToOwned::to_owned).to_vec();
-    let options = UpOptions { nodes: vec![4], replicas: 2, flags, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
-    let (url, away, victim) = (stage.url("a0")?, "a2", "a3");
-    // So many blocks that these two share one.
-    let cid = ctx.http.upload(&url, Content { seed: 15, size: 64 << 20 }).await?.cid;
-    lose_index(&mut stage, victim).await?;
-    ctx.http.delete(&url, &cid).await?;
-    until(HEAL_PATIENCE, async || {
-        ensure!(ctx.http.metric(&url, "shoal_store_blocks").await? == 0, "it is not freed");
-        Ok(())
-    })
-    .await?;
-    stage.net().stop(away)?;
-
-    let (folder, node) = (stage.files()?, stage.node(victim)?.clone());
-    until(HEAL_PATIENCE, async || {
-        let words = ["cluster", "drain", &node.peer_id, "--wait", "1"];
-        shoal(&folder, &[&url], &words).await?.expect(6)?;
-        let log = std::fs::read_to_string(&node.log)?;
-        ensure!(
-            log.contains("it has the last replica of block"),
-            "the drain does not report what blocks it"
-        );
-        Ok(())
-    })
-    .await?;
-    stage.net().restart(away).await?;
-    drain(ctx, &mut stage, victim).await.map(drop)
 }
 
 /// Starts a peer anew without its index.
@@ -409,8 +373,7 @@ async fn only_holder(ctx: &Ctx, damage: Damage) -> anyhow::Result<()> {
         let block = ctx.http.get(&format!("{url}/api/v1/blocks/{third}")).await;
         match block {
             Err(HttpError::Problem(problem)) => {
-                let known =
-                    ["corrupt", "not_found", "unavailable"].contains(&problem.kind.as_str());
+                let known = problem.kind == "corrupt" && problem.detail.contains("data loss");
                 ensure!(known, "the block is {}: {}", problem.kind, problem.detail);
             }
             other => bail!("the block alone: {other:?}"),

@@ -83,6 +83,16 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| super::reindex::run(ctx).boxed_local(),
     },
     Scenario {
+        name: "fsck",
+        shows: "fsck names exactly the unreadable objects, and reads and health report the loss",
+        run: |ctx| super::fsck::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "rebuild",
+        shows: "a peer rebuilds its corrupt block index, frees deleted data and can be drained",
+        run: |ctx| super::rebuild::run(ctx).boxed_local(),
+    },
+    Scenario {
         name: "catalogs",
         shows: "other clusters can find and fetch only currently published objects",
         run: |ctx| catalogs::run(ctx).boxed_local(),

@@ -91,6 +91,11 @@ fn replication(status: &Status) -> Vec<Finding> {
             format!("fewer storage peers ({storing}) than replicas ({})", status.replicas);
         check.report(Warning, message, "Add peers; `shoal cluster invite` creates a join ticket.");
     }
+    if status.health.lost_objects > 0 {
+        let message = format!("objects with lost blocks: at least {}", status.health.lost_objects);
+        let remedy = "List them with `shoal fsck`, then upload them again or delete them.";
+        check.report(Failure, message, remedy);
+    }
     if repair.copies_given_up > 0 {
         let message = format!("replicas that could not be repaired: {}", repair.copies_given_up);
         check.report(

@@ -55,6 +55,11 @@ fn stats(status: &mut Status) -> &mut PeerStats {
 }
 
 #[test]
+fn data_loss_fails() {
+    finds(|s| s.health.lost_objects = 2, Failure, "lost blocks: at least 2");
+}
+
+#[test]
 fn a_healthy_cluster_passes() {
     assert!(problems(|_| {}).is_empty());
     assert!(problems(|s| stats(s).max_open_files = None).is_empty());

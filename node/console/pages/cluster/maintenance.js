@@ -13,6 +13,7 @@ import { peerName } from "./peers.js";
 
 /** @param {Status} status */
 function repairState({ repair, health }) {
+  if (health.lost_objects) return badge("Data loss", "bad");
   if (repair.copies_given_up) return badge("Needs attention", "bad");
   if (repair.blocks_missing_copies) return badge("Repairing", "warn");
   // Replicas on an offline peer count as missing only once they are reassigned.

@@ -58,7 +58,13 @@ pub(super) async fn read(
     let bytes = if caller.principal.is_restricted() {
         read_restricted(&api, caller, object, &above, cid).await?
     } else {
-        api.node.block_below(above, cid).await?
+        match api.node.block_below(above.clone(), cid).await {
+            // Through its object, a missing block is recognised as data loss.
+            Err(fault) if fault.kind == Kind::NotFound && object.is_some() => {
+                read_restricted(&api, caller, object, &above, cid).await
+            }
+            found => found,
+        }?
     };
     let entity = Entity::immutable(cid, Payload::Block(bytes), "application/vnd.ipld.raw");
     entity.serve(&api, &method, &headers).await

@@ -159,6 +159,9 @@ impl Entity {
             return Ok(self.with_headers(StatusCode::NOT_MODIFIED.into_response()));
         }
         let range = self.validators.range(headers);
+        if let (Payload::File(root), Asked::All) = (&self.payload, range) {
+            crate::objects::loss::ensure_not_lost(api.node.objects(), *root).await?;
+        }
         if method != Method::HEAD && range == Asked::All {
             let (size, body) = self.payload.open(api, 0, None).await?;
             return Ok(self.with_headers(([(header::CONTENT_LENGTH, size)], body).into_response()));

@@ -13,6 +13,7 @@ mod content;
 mod digest;
 mod documents;
 mod entity;
+mod fsck;
 mod grants;
 mod guests;
 mod headers;
@@ -159,6 +160,7 @@ pub fn router_with(api: Arc<Api>, options: RouterOptions) -> Router {
         .routes(routes!(blocks::read, blocks::store))
         .routes(routes!(blocks::begin))
         .routes(routes!(blocks::end))
+        .routes(routes!(fsck::check))
         .routes(routes!(search::find))
         .routes(routes!(catalog::clusters))
         .routes(routes!(locks::list))

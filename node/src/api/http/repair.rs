@@ -2,30 +2,36 @@
 
 use std::sync::Arc;
 
-use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
+use axum::{Extension, Json};
 use protocol::api;
 
-use super::Api;
 use super::auth::Caller;
 use super::params::Params;
 use super::problem::Failure;
+use super::{Api, Services};
 
-/// Returns repair and scrub progress.
+/// Returns repair and scrub progress, and known data loss.
 ///
 /// Covers the whole cluster, or only this peer if `own` is set. If a peer does not respond within
 /// two seconds, it is left out and `is_more` is true.
 #[utoipa::path(get, path = "/api/v1/repair", params(("own" = Option<bool>, Query)),
-    responses((status = 200, body = api::RepairStatus)))]
+    responses((status = 200, body = api::RepairReport)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::RepairStatus>, Failure> {
+) -> Result<Json<api::RepairReport>, Failure> {
     let own = Params::new(query).flag("own")?.unwrap_or(false);
-    let status =
-        if own { api.node.repair_status().await } else { api.node.repair_status_of_all().await };
-    Ok(Json(status?))
+    let (status, lost_objects) = if own {
+        (api.node.repair_status().await?, api.node.lost_objects())
+    } else {
+        let (status, cluster) =
+            tokio::join!(api.node.repair_status_of_all(), services.monitor.status());
+        (status?, cluster?.health.lost_objects)
+    };
+    Ok(Json(api::RepairReport { status, lost_objects }))
 }
 
 /// Starts verifying all blocks on this peer at the maximum scrub rate.

@@ -29,6 +29,8 @@ impl Monitor {
         shoal.register("build", "Daemon version", version);
         let has_quorum = node.meta().in_touch().is_ok().into();
         gauge(shoal, "cluster_has_quorum", "1 if this peer can reach a quorum, else 0", has_quorum);
+        let help = "Objects and pins that this peer knows to have lost blocks";
+        gauge(shoal, "lost_objects", help, node.lost_objects());
         if let Ok(cluster) = cluster {
             register_members(shoal, &cluster.peers);
         }

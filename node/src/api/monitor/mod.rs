@@ -3,6 +3,7 @@
 //! This runs only in the real daemon, so it cannot affect a simulation.
 
 mod gauges;
+mod index;
 mod members;
 mod process;
 mod quorum;
@@ -48,6 +49,8 @@ impl Monitor {
         let requests = RequestMetrics::new();
         let sampler = sampler::run(node.clone(), requests.clone(), is_stopping.clone());
         node.env().spawn("monitor.sampler", sampler);
+        node.env()
+            .spawn("monitor.index", index::stop_when_corrupt(node.clone(), is_stopping.clone()));
         node.env().spawn("monitor.quorum", quorum::log_changes(node.clone(), is_stopping));
         let uptime_ms = node.env().now().as_nanos() / 1_000_000;
         let start_time_s = node.env().wall().as_unix_millis().saturating_sub(uptime_ms) / 1000;
@@ -59,6 +62,8 @@ impl Monitor {
         let mut latest = self.latest.lock().await;
         if let Some((taken, status)) = &*latest
             && self.node.env().now().since(*taken) < INTERVAL
+ // A client whose check has just found a loss must not be told that all is well.
+ && status.health.lost_objects >= self.node.lost_objects()
         {
             return Ok(Arc::clone(status));
         }

@@ -94,6 +94,7 @@ async fn measure(node: &Node<RealEnv>, old: Sample, new: Sample) -> PeerStats {
         bytes_out_per_s: byte_rate(new.bytes_out - old.bytes_out),
         queue_depth: queue.ready + queue.pausing + queue.running + queue.granted,
         jobs_failed: queue.dead,
+        lost_objects: node.lost_objects(),
         jobs_stolen: jobs(&queue.got),
         jobs_given: jobs(&queue.given),
         cache_hit_rate: (hits + misses > 0).then(|| hits as f64 / (hits + misses) as f64),

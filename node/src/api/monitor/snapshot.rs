@@ -28,7 +28,10 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
     let view = node.peers().view();
     let topology = view.placement().topology();
     let has_leader = node.meta().in_touch().is_ok();
-    let health = Health::assess(&cluster.peers, has_leader, topology.copies(), &repair);
+    // Several peers can know of the same loss, so their counts cannot be added.
+    let lost = peers.iter().filter_map(|status| Some(status.stats.as_ref()?.lost_objects));
+    let health = Health::assess(&cluster.peers, has_leader, topology.copies(), &repair)
+        .with_lost_objects(lost.fold(node.lost_objects(), u64::max));
     let read = |state: &dyn Source| Ok((query::level(state)?.0, query::gc_paused(state)?));
     let (feature_level, gc_paused) = node.meta().read(Freshness::Local, read).await?;
     Ok(Status {

@@ -18,7 +18,7 @@ use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
 use tracing::warn;
 
 use crate::env::Env;
-use crate::objects::replica::{self, unexpected_reply};
+use crate::objects::replica::unexpected_reply;
 use crate::repair::jobs::restore;
 use crate::repair::{RepairContext, gc};
 
@@ -38,14 +38,9 @@ pub(super) async fn pass<E: Env>(
     context: &RepairContext<E>,
     full: &mut BTreeSet<PeerId>,
 ) -> Result<u64, Fault> {
-    // After an index rebuild, only other replicas know a block's owners. With no other replica, an
-    // ownerless block may still be needed.
-    let is_only_copy = context.peers.view().placement().topology().copies().get() == 1;
-    if is_only_copy && !context.store.owned_after(OwnerId::REPAIR, None, 1).await?.is_empty() {
-        let detail = "this peer's index was rebuilt and the replication factor is 1, so it is unknown \
-             which blocks are still needed; download and re-upload the data to keep, then \
-             remove the peer with --force";
-        return Err(Fault::new(Kind::Conflict, detail));
+    if context.store.has_unknown_references() {
+        let detail = "block references are still being restored after an index rebuild";
+        return Err(Fault::new(Kind::Unavailable, detail));
     }
     let mut drain = DrainPass {
         context,
@@ -83,39 +78,7 @@ pub(super) async fn pass<E: Env>(
         full.clear();
     }
     full.extend(refused);
-    if outcome == Ok(0) {
-        ensure_no_last_copy(context).await?;
-    }
     outcome
-}
-
-/// Fails if this peer has the last replica of a block whose owners were lost with the index, and
-/// the peers that knew the owners are offline.
-async fn ensure_no_last_copy<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
-    let mut after = None;
-    loop {
-        let cids = context.store.owned_after(OwnerId::REPAIR, after, HAS_CIDS_MAX).await?;
-        let Some(last) = cids.last().copied() else { return Ok(()) };
-        let view = context.peers.view();
-        // Two draining peers must not rely on each other.
-        let draining = view.peers().values().filter(|info| info.draining).map(|info| info.id);
-        let leaving: Vec<PeerId> = draining.chain([view.own()]).collect();
-        for cid in cids {
-            if !view.is_left_alone_with(&cid) {
-                continue;
-            }
-            let others = view.besides(&leaving);
-            if replica::find(&context.objects, cid, others, BLOCK_REQUEST_TIMEOUT).await.is_none() {
-                let detail = format!(
-                    "this peer's index was rebuilt and it has the last replica of block {cid}, but \
-             the peers that know whether it is needed are offline; restart them, or download \
-             and re-upload the data to keep and remove the peer with --force"
-                );
-                return Err(Fault::new(Kind::Conflict, detail));
-            }
-        }
-        after = Some(last);
-    }
 }
 
 /// The result of an operation on a target peer.

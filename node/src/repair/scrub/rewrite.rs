@@ -17,7 +17,7 @@ use tracing::debug;
 
 use super::ScrubMetrics;
 use crate::env::Env;
-use crate::repair::{Heal, RepairContext};
+use crate::repair::{Heal, RepairContext, lost};
 
 /// Queued rewrites: a quarter of the queue, so that a failing disk leaves room for other work.
 const JOBS_MAX: usize = WORK_JOBS_MAX / 4;
@@ -79,6 +79,9 @@ async fn rewrite_one<E: Env>(context: &RepairContext<E>, cid: Cid) -> Result<boo
     let copies = u8::try_from(copies).unwrap_or(u8::MAX);
     let restore = Restore { owner: OwnerId::REPAIR, target: own, sources };
     // The block's size is unknown, so the budget is charged afterwards.
-    context.work.do_now(restore.job(JobKind::Scrub, cid, 0, copies)).await?;
+    if let Err(fault) = context.work.do_now(restore.job(JobKind::Scrub, cid, 0, copies)).await {
+        lost::record_if_lost(context, cid).await?;
+        return Err(fault);
+    }
     Ok(context.store.has(vec![cid]).await? == [true])
 }

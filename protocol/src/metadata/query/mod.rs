@@ -6,6 +6,7 @@
 
 mod access;
 mod cluster;
+mod content;
 mod control;
 mod list;
 mod lock;
@@ -21,6 +22,10 @@ pub use access::{audit_log, grants_of, grants_on, token_expiry};
 pub use cluster::{
     catalog, catalog_key, due, is_removed, member, member_of, members, settings, ticket, tickets,
     topologies, topology, totals,
+};
+pub use content::{
+    ContentCursor, ContentName, ContentPage, InvalidCursor, NamedContent, OpenUploads,
+    committed_upload, committed_uploads, contents, open_uploads,
 };
 pub use control::{gc_paused, level, recovery};
 pub use list::{ListQuery, Listing, list};

@@ -1,0 +1,125 @@
+//! `shoal fsck`: lists the objects that have missing or under-replicated blocks.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use protocol::api::{FsckPage, FsckProblem, FsckState};
+use protocol::{Fault, Kind};
+use serde_json::json;
+
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::failure::Failure;
+use crate::output::{self, JsonRows};
+
+/// Timeout for one page, which covers at least one object of any size.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(3600);
+
+#[derive(Default)]
+struct Totals {
+    checked: u64,
+    lost: u64,
+    unavailable: u64,
+    under_replicated: u64,
+    unreachable_peers: BTreeSet<String>,
+}
+
+impl Totals {
+    fn add(&mut self, page: &FsckPage) {
+        self.checked += page.checked;
+        self.unreachable_peers.extend(page.unreachable_peers.iter().cloned());
+        for problem in &page.problems {
+            match problem.state {
+                FsckState::Lost => self.lost += 1,
+                FsckState::Unavailable => self.unavailable += 1,
+                FsckState::UnderReplicated => self.under_replicated += 1,
+            }
+        }
+    }
+
+    fn verdict(&self) -> Result<(), Fault> {
+        if self.lost > 0 {
+            let detail = "data loss: upload the lost objects again, or delete them";
+            return Err(Fault::new(Kind::Corrupt, detail));
+        }
+        if self.unavailable > 0 {
+            let detail = "some objects are unreadable; start the offline peers, or remove them if \
+                          they are permanently lost";
+            return Err(Fault::new(Kind::Unavailable, detail));
+        }
+        Ok(())
+    }
+}
+
+/// Prints each page as it arrives. Fails if an object is unreadable.
+pub(crate) async fn run(
+    endpoints: &Endpoints,
+    bucket: Option<&str>,
+    json: bool,
+) -> Result<(), Failure> {
+    match check(endpoints, bucket, json).await {
+        // A check that was cut short must not exit as if it had passed.
+        Err(Failure::OutputClosed) => Err(Failure::Status(Kind::Internal.exit_status())),
+        totals => Ok(totals?.verdict()?),
+    }
+}
+
+async fn check(endpoints: &Endpoints, bucket: Option<&str>, json: bool) -> Result<Totals, Failure> {
+    let (mut totals, mut rows, mut after) = (Totals::default(), JsonRows::open("problems"), None);
+    loop {
+        let question = Question::get("fsck", "check the stored objects")
+            .parameter_if("bucket", bucket)
+            .parameter_if("after", after)
+            .within(PAGE_TIMEOUT);
+        let page: FsckPage = question.ask(endpoints).await?;
+        totals.add(&page);
+        if json {
+            rows.rows(&page.problems)?;
+        } else {
+            page.problems.iter().try_for_each(|problem| output::line(&describe(problem)))?;
+        }
+        after = page.next;
+        if after.is_none() {
+            break;
+        }
+    }
+    let Totals { checked, lost, unavailable, under_replicated, unreachable_peers } = &totals;
+    if json {
+        rows.close(&[
+            ("checked", json!(checked)),
+            ("lost", json!(lost)),
+            ("unavailable", json!(unavailable)),
+            ("under_replicated", json!(under_replicated)),
+            ("unreachable_peers", json!(unreachable_peers)),
+        ])?;
+    } else {
+        output::line(&format!(
+            "Checked {checked} versions and pins: {lost} lost, {unavailable} unavailable, \
+             {under_replicated} under-replicated."
+        ))?;
+        if !unreachable_peers.is_empty() {
+            let names = Vec::from_iter(unreachable_peers.iter().cloned()).join(", ");
+            output::warning(&format!("no response from {names}; their replicas are not counted"));
+        }
+    }
+    Ok(totals)
+}
+
+fn describe(problem: &FsckProblem) -> String {
+    let (state, blocks) = match problem.state {
+        FsckState::Lost => ("lost", problem.lost_blocks),
+        FsckState::Unavailable => ("unavailable", problem.unavailable_blocks),
+        FsckState::UnderReplicated => ("under-replicated", problem.under_replicated_blocks),
+    };
+    let text = |field: &Option<String>| field.clone().unwrap_or_default();
+    let (name, detail) = match &problem.pinned_by {
+        Some(user) => (problem.cid.clone(), format!("pinned by {user}")),
+        None => {
+            let label = if problem.current { "version" } else { "older version" };
+            let name = format!("{}/{}", text(&problem.bucket), text(&problem.key));
+            (name, format!("{label} {}", text(&problem.version)))
+        }
+    };
+    let plural = if blocks == 1 { "" } else { "s" };
+    output::plain(&format!("{state:16}  {name}  ({detail}, {blocks} block{plural})"))
+}

@@ -1,0 +1,191 @@
+//! Recognises data loss, and records the content that it affects.
+//!
+//! A block is lost if every member reports that it has no replica while a pin or an object version
+//! needs it. Each peer records the losses that it discovers, and `repair::lost` clears them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use protocol::dag::pb::Node;
+use protocol::limits::{LIST_ROWS_MAX, READ_LINKS_MAX};
+use protocol::metadata::{Source, query};
+use protocol::{Cid, Fault, Kind};
+use tokio::sync::Notify;
+use tracing::error;
+
+use super::presence::probe;
+use super::{ObjectContext, Root, download};
+use crate::env::Env;
+use crate::meta::Freshness;
+
+/// Roots that a peer records, at 72 bytes each.
+pub(crate) const LOST_ROOTS_MAX: usize = 4096;
+
+/// Pages of object versions searched for a bare CID. Any client can request a CID that does not
+/// exist, and the metadata has no index by root.
+const BARE_PAGES_MAX: usize = 50;
+
+/// Unreachable members named in an error.
+const NAMES_MAX: usize = 5;
+
+/// The roots known to have lost blocks, each with one of those blocks.
+#[derive(Debug, Default)]
+pub(crate) struct LostContent {
+    roots: Mutex<BTreeMap<Cid, Cid>>,
+    /// Signalled when a root is added or removed.
+    pub(crate) changed: Notify,
+}
+
+impl LostContent {
+    fn roots(&self) -> MutexGuard<'_, BTreeMap<Cid, Cid>> {
+        self.roots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.roots().len() as u64
+    }
+
+    pub(crate) fn entries(&self) -> BTreeMap<Cid, Cid> {
+        self.roots().clone()
+    }
+
+    pub(crate) fn record(&self, root: Cid, block: Cid) {
+        let mut roots = self.roots();
+        if roots.is_empty() {
+            error!(%root, %block, "data loss: no member has a block; run `shoal fsck`");
+        }
+        if roots.len() < LOST_ROOTS_MAX || roots.contains_key(&root) {
+            roots.insert(root, block);
+            self.changed.notify_one();
+        }
+    }
+
+    pub(crate) fn clear(&self, root: &Cid) {
+        if self.roots().remove(root).is_some() {
+            self.changed.notify_one();
+        }
+    }
+}
+
+/// Searches up to `pages_max` pages of the local metadata for the pins and versions with these
+/// roots. Maps each root found to whether it is live, as opposed to belonging to deleted objects.
+pub(crate) async fn find_roots<E: Env>(
+    context: &ObjectContext<E>,
+    roots: &BTreeSet<Cid>,
+    pages_max: usize,
+) -> Result<BTreeMap<Cid, bool>, Fault> {
+    let (mut found, mut after) = (BTreeMap::new(), None);
+    for _ in 0..pages_max {
+        if found.values().filter(|is_live| **is_live).count() == roots.len() {
+            break;
+        }
+        let read = move |state: &dyn Source| {
+            query::contents(state, None, after.as_ref(), (LIST_ROWS_MAX, u64::MAX))
+        };
+        let page = context.meta.read(Freshness::Local, read).await?;
+        for entry in page.entries.iter().filter(|entry| roots.contains(&entry.root)) {
+            *found.entry(entry.root).or_default() |= !entry.is_deleted;
+        }
+        let Some(next) = page.next else { break };
+        after = Some(next);
+    }
+    Ok(found)
+}
+
+/// Records those of these roots that are live. Each maps to a block that no member has.
+pub(crate) async fn record_live<E: Env>(
+    context: &ObjectContext<E>,
+    lost: &BTreeMap<Cid, Cid>,
+) -> Result<(), Fault> {
+    let found = find_roots(context, &lost.keys().copied().collect(), usize::MAX).await?;
+    for (root, block) in lost.iter().filter(|(root, _)| found.get(root) == Some(&true)) {
+        context.state.lost.record(*root, *block);
+    }
+    Ok(())
+}
+
+/// Fails if `root` is known to have a block that is still missing. A response can then be an error
+/// instead of a body that breaks off.
+///
+/// # Errors
+/// [`Kind::Corrupt`] if the block is lost, or [`Kind::Unavailable`] if a member did not respond.
+pub(crate) async fn ensure_not_lost<E: Env>(
+    context: &ObjectContext<E>,
+    root: Root,
+) -> Result<(), Fault> {
+    let known = context.state.lost.roots().get(&root.cid()).copied();
+    // A missing root fails the read by itself, unless the cache or another cluster has it.
+    match known.filter(|block| *block != root.cid()) {
+        Some(block) => diagnose(context, root, block).await.map_or(Ok(()), Err),
+        None => Ok(()),
+    }
+}
+
+/// Returns the error to report for a failed read of `block`, which is `root` or a descendant.
+pub(crate) async fn explain<E: Env>(
+    context: &ObjectContext<E>,
+    root: Root,
+    block: Cid,
+    fault: Fault,
+) -> Fault {
+    if !matches!(fault.kind, Kind::NotFound | Kind::Unavailable | Kind::Corrupt) {
+        return fault;
+    }
+    diagnose(context, root, block).await.unwrap_or(fault)
+}
+
+/// Like [`explain`], for a block that a client requested by CID. `above` is the path to it that the
+/// client gave.
+pub(crate) async fn explain_below<E: Env>(
+    context: &ObjectContext<E>,
+    above: &[Cid],
+    block: Cid,
+    fault: Fault,
+) -> Fault {
+    // Without this check, a client could declare any object lost.
+    let children = above.iter().skip(1).chain([&block]);
+    for (parent, child) in above.iter().zip(children) {
+        let bytes = download::block(context, Root::Bare(*parent)).await;
+        let node = bytes.ok().and_then(|bytes| Node::decode(&bytes, READ_LINKS_MAX).ok());
+        if !node.is_some_and(|node| node.links.iter().any(|link| link.cid == *child)) {
+            return fault;
+        }
+    }
+    explain(context, Root::Bare(above.first().copied().unwrap_or(block)), block, fault).await
+}
+
+/// Returns an error if no reachable member has `block` although the metadata needs `root`.
+async fn diagnose<E: Env>(context: &ObjectContext<E>, root: Root, block: Cid) -> Option<Fault> {
+    let (lost, cid) = (&context.state.lost, root.cid());
+    let presence = probe(context, &[block]).await.ok()?;
+    if presence.holders.iter().any(|holders| !holders.is_empty()) {
+        return None;
+    }
+    let (is_named, is_certain) = (matches!(root, Root::Named(_)), presence.unreachable.is_empty());
+    let is_live = if lost.roots().contains_key(&cid) || (is_named && !is_certain) {
+        true
+    } else {
+        let pins = context.meta.read(Freshness::Local, move |state| query::pins_of(state, &cid, 1));
+        // Even a named root may have been purged since the read began.
+        let pages_max = if is_named { usize::MAX } else { BARE_PAGES_MAX };
+        !pins.await.ok()?.is_empty()
+            || *find_roots(context, &BTreeSet::from([cid]), pages_max).await.ok()?.get(&cid)?
+    };
+    if !is_certain {
+        let names: Vec<String> = presence.unreachable.into_iter().take(NAMES_MAX).collect();
+        let detail = format!(
+            "cannot read block {block}: no reachable member has it; it may be on a member that \
+             did not respond ({})",
+            names.join(", ")
+        );
+        return Some(Fault::new(Kind::Unavailable, detail));
+    }
+    if is_live {
+        lost.record(cid, block);
+    }
+    let detail = format!(
+        "data loss: no member has an intact replica of block {block}; upload the file again, and \
+         run `shoal fsck` to list the affected objects"
+    );
+    Some(Fault::new(Kind::Corrupt, detail))
+}

@@ -1,0 +1,97 @@
+//! Checks one page of object versions and pins for missing and under-replicated blocks.
+
+use protocol::api::{FsckPage, FsckProblem, FsckState};
+use protocol::limits::LIST_ROWS_MAX;
+use protocol::metadata::query::{self, ContentCursor, ContentName, NamedContent};
+use protocol::metadata::{BucketName, Source};
+use protocol::{Cid, Fault, Kind};
+
+use super::survey::{DagFindings, Survey};
+use crate::env::Env;
+use crate::meta::Freshness;
+use crate::objects::ObjectContext;
+
+/// Content size at which a page ends: about 16,000 blocks, so that a client sees progress.
+const PAGE_BYTES_MAX: u64 = 16 << 30;
+
+/// Checks up to `limit` entries after the cursor, and updates this peer's record of lost content.
+/// Deleted objects are skipped.
+///
+/// # Errors
+/// [`Kind::NotFound`] if the bucket does not exist, or [`Kind::Unavailable`] without a quorum.
+pub(crate) async fn fsck<E: Env>(
+    context: &ObjectContext<E>,
+    bucket: Option<BucketName>,
+    after: Option<ContentCursor>,
+    limit: usize,
+) -> Result<FsckPage, Fault> {
+    let _permit = context.admit()?;
+    let read = move |state: &dyn Source| {
+        if let Some(name) = &bucket
+            && query::bucket(state, name)?.is_none()
+        {
+            return Ok(Err(Fault::new(Kind::NotFound, format!("bucket {name} does not exist"))));
+        }
+        let limits = (limit.min(LIST_ROWS_MAX), PAGE_BYTES_MAX);
+        let page = query::contents(state, bucket.as_ref(), after.as_ref(), limits)?;
+        let copies = query::topologies(state)?.first().map_or(1, |latest| latest.copies().get());
+        Ok(Ok((page, copies)))
+    };
+    let (mut page, copies) = context.meta.read(Freshness::Latest, read).await??;
+    page.entries.retain(|entry| !entry.is_deleted);
+
+    let roots: Vec<Cid> = page.entries.iter().map(|entry| entry.root).collect();
+    let mut survey = Survey::new(context, &roots, copies);
+    while !survey.step().await?.is_empty() {}
+
+    // The blocks of an upload that was purged during the survey were freed, not lost.
+    let uploads: Vec<_> = page.entries.iter().map(|entry| entry.upload).collect();
+    let read = move |state: &dyn Source| {
+        let exists = |id: &_| Ok(query::committed_upload(state, *id)?.is_some());
+        uploads.iter().map(exists).collect::<Result<Vec<bool>, _>>()
+    };
+    let exists = context.meta.read(Freshness::Latest, read).await?;
+
+    let mut problems = Vec::new();
+    for ((entry, findings), exists) in page.entries.into_iter().zip(survey.findings).zip(exists) {
+        match findings.lost_block {
+            Some(block) if exists => context.state.lost.record(entry.root, block),
+            None if findings.unavailable == 0 => context.state.lost.clear(&entry.root),
+            Some(_) | None => {}
+        }
+        let state = findings.state().filter(|_| exists);
+        problems.extend(state.map(|state| problem(state, entry, &findings)));
+    }
+    Ok(FsckPage {
+        problems,
+        checked: roots.len() as u64,
+        unreachable_peers: survey.unreachable.into_iter().collect(),
+        next: page.next.map(|next| next.to_string()),
+    })
+}
+
+fn problem(state: FsckState, entry: NamedContent, findings: &DagFindings) -> FsckProblem {
+    let problem = FsckProblem {
+        state,
+        bucket: None,
+        key: None,
+        version: None,
+        current: true,
+        pinned_by: None,
+        cid: entry.root.to_string(),
+        size: entry.size,
+        lost_blocks: findings.lost,
+        unavailable_blocks: findings.unavailable,
+        under_replicated_blocks: findings.under_replicated,
+    };
+    match entry.name {
+        ContentName::Pin(user) => FsckProblem { pinned_by: Some(user.to_string()), ..problem },
+        ContentName::Version { name, version, current } => FsckProblem {
+            bucket: Some(name.bucket.to_string()),
+            key: Some(name.key.to_string()),
+            version: Some(version.to_string()),
+            current: current == Some(version),
+            ..problem
+        },
+    }
+}

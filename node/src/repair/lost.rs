@@ -1,0 +1,96 @@
+//! Maintains this peer's record of lost content.
+//!
+//! The record is saved in the block index. A root is cleared once its lost block is stored again or
+//! no live pin or object version has it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use protocol::limits::HAS_CIDS_MAX;
+use protocol::metadata::{Source, query};
+use protocol::{Cid, Fault};
+use tracing::{debug, warn};
+
+use super::RepairContext;
+use crate::env::Env;
+use crate::meta::Freshness;
+use crate::objects::loss::{LOST_ROOTS_MAX, find_roots, record_live};
+use crate::objects::presence::probe;
+
+/// Shortest interval between checks.
+const INTERVAL_MIN: Duration = Duration::from_secs(2);
+
+/// A check can scan all object versions, so the pause after it is this many times as long.
+const PAUSE_FACTOR: u32 = 20;
+
+/// Runs until the peer stops. It is idle while nothing is lost.
+pub(crate) async fn track_lost_content<E: Env>(context: RepairContext<E>) {
+    let (env, lost) = (&context.env, &context.objects.state.lost);
+    let mut saved = context.store.lost_content(LOST_ROOTS_MAX).await.unwrap_or_else(|err| {
+        warn!(%err, "cannot load the record of lost content; run `shoal fsck`");
+        BTreeMap::new()
+    });
+    saved.iter().for_each(|(root, block)| lost.record(*root, *block));
+    loop {
+        let entries = lost.entries();
+        if entries != saved {
+            match context.store.save_lost_content(&entries).await {
+                Ok(()) => saved = entries.clone(),
+                Err(err) => debug!(%err, "cannot save the record of lost content"),
+            }
+        }
+        if entries.is_empty() {
+            lost.changed.notified().await;
+            continue;
+        }
+        let started = env.now();
+        if let Err(err) = recheck(&context, &entries).await {
+            debug!(%err, "cannot recheck lost content");
+        }
+        let pause = INTERVAL_MIN.max(env.now().since(started) * PAUSE_FACTOR);
+        env.sleep_until(env.now().after(pause)).await;
+    }
+}
+
+async fn recheck<E: Env>(
+    context: &RepairContext<E>,
+    entries: &BTreeMap<Cid, Cid>,
+) -> Result<(), Fault> {
+    let found =
+        find_roots(&context.objects, &entries.keys().copied().collect(), usize::MAX).await?;
+    let (roots, blocks): (Vec<Cid>, Vec<Cid>) = entries.iter().unzip();
+    for (roots, blocks) in roots.chunks(HAS_CIDS_MAX).zip(blocks.chunks(HAS_CIDS_MAX)) {
+        for (root, holders) in roots.iter().zip(probe(&context.objects, blocks).await?.holders) {
+            if !holders.is_empty() || found.get(root) != Some(&true) {
+                context.objects.state.lost.clear(root);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Records the content that needs a corrupt local block, if no member has another replica.
+///
+/// # Errors
+/// Fails if the store or the metadata cannot be read.
+pub(super) async fn record_if_lost<E: Env>(
+    context: &RepairContext<E>,
+    block: Cid,
+) -> Result<(), Fault> {
+    let presence = probe(&context.objects, &[block]).await?;
+    if !presence.unreachable.is_empty() || !presence.holders.iter().all(Vec::is_empty) {
+        return Ok(());
+    }
+    let owners = context.store.referrers(block, LOST_ROOTS_MAX).await?;
+    let read = move |state: &dyn Source| {
+        let mut roots = BTreeSet::new();
+        for owner in &owners {
+            roots.extend(query::committed_upload(state, *owner)?.map(|upload| upload.root));
+        }
+        Ok(roots)
+    };
+    let roots = context.meta.read(Freshness::Local, read).await?;
+    let known = context.objects.state.lost.entries();
+    let new = roots.into_iter().filter(|root| !known.contains_key(root));
+    record_live(&context.objects, &new.map(|root| (root, block)).collect()).await
+}

@@ -1,0 +1,128 @@
+//! Walks DAGs and counts the replicas of their blocks on all members.
+//!
+//! Interior nodes are read and verified. For leaves, the members' indexes are trusted.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use protocol::api::FsckState;
+use protocol::repair::{DagBlock, DagWalk};
+use protocol::{Cid, Fault, Kind, PeerId};
+
+use crate::env::Env;
+use crate::objects::presence::probe;
+use crate::objects::{ObjectContext, replica};
+
+/// The findings for one DAG.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct DagFindings {
+    pub(super) lost: u64,
+    pub(super) unavailable: u64,
+    pub(super) under_replicated: u64,
+    /// One of the lost blocks.
+    pub(super) lost_block: Option<Cid>,
+    /// The worst state of an interior node that could not be read, and so hides its descendants.
+    pub(super) unread_node: Option<FsckState>,
+}
+
+impl DagFindings {
+    /// Returns the state of the worst block, or `None` if all are fully replicated.
+    pub(super) fn state(&self) -> Option<FsckState> {
+        let counts = [
+            (FsckState::Lost, self.lost),
+            (FsckState::Unavailable, self.unavailable),
+            (FsckState::UnderReplicated, self.under_replicated),
+        ];
+        counts.into_iter().find(|(_, count)| *count > 0).map(|(state, _)| state)
+    }
+
+    fn note_missing(&mut self, block: DagBlock, is_lost: bool) {
+        let state = if is_lost {
+            self.lost += 1;
+            self.lost_block = Some(block.cid);
+            FsckState::Lost
+        } else {
+            self.unavailable += 1;
+            FsckState::Unavailable
+        };
+        if block.is_node() && self.unread_node != Some(FsckState::Unavailable) {
+            self.unread_node = Some(state);
+        }
+    }
+}
+
+/// A survey in progress.
+pub(super) struct Survey<'a, E: Env> {
+    context: &'a ObjectContext<E>,
+    walk: DagWalk,
+    copies: usize,
+    /// One entry per root.
+    pub(super) findings: Vec<DagFindings>,
+    /// Names of the members that failed to respond at least once.
+    pub(super) unreachable: BTreeSet<String>,
+}
+
+impl<'a, E: Env> Survey<'a, E> {
+    /// Prepares to survey DAGs whose blocks should have `copies` replicas.
+    pub(super) fn new(context: &'a ObjectContext<E>, roots: &[Cid], copies: usize) -> Self {
+        let findings = vec![DagFindings::default(); roots.len()];
+        Self { context, walk: DagWalk::new(roots), copies, findings, unreachable: BTreeSet::new() }
+    }
+
+    /// Checks the next batch of blocks and returns it. An empty batch ends the survey.
+    ///
+    /// # Errors
+    /// Fails if the local metadata cannot be read or a node is malformed.
+    pub(super) async fn step(&mut self) -> Result<Vec<DagBlock>, Fault> {
+        let batch = self.walk.next_batch();
+        if batch.is_empty() {
+            return Ok(batch);
+        }
+        let cids: Vec<Cid> = batch.iter().map(|block| block.cid).collect();
+        let presence = probe(self.context, &cids).await?;
+        let mut reads = Vec::new();
+        for (block, holders) in batch.iter().copied().zip(presence.holders) {
+            let findings = &mut self.findings[block.dag];
+            if holders.is_empty() {
+                findings.note_missing(block, presence.unreachable.is_empty());
+                continue;
+            }
+            findings.under_replicated += u64::from(holders.len() < self.copies);
+            if block.is_node() {
+                reads.push(read_node(self.context, block, holders));
+            }
+        }
+        self.unreachable.extend(presence.unreachable);
+        for (node, bytes) in join_all(reads).await {
+            if let Some(bytes) = bytes {
+                self.walk.expand(node, &bytes).map_err(|error| {
+                    Fault::new(Kind::Internal, format!("cannot parse block {}: {error}", node.cid))
+                })?;
+                continue;
+            }
+            // Replicas that the reads found corrupt are no longer reported as present.
+            let presence = probe(self.context, &[node.cid]).await?;
+            let is_lost =
+                presence.unreachable.is_empty() && presence.holders.iter().all(Vec::is_empty);
+            self.findings[node.dag].note_missing(node, is_lost);
+            self.unreachable.extend(presence.unreachable);
+        }
+        Ok(batch)
+    }
+}
+
+async fn read_node<E: Env>(
+    context: &ObjectContext<E>,
+    node: DagBlock,
+    mut holders: Vec<PeerId>,
+) -> (DagBlock, Option<Bytes>) {
+    let own = context.peers.view().own();
+    holders.sort_by_key(|holder| *holder != own);
+    for holder in holders {
+        if let Some(bytes) = replica::read_uncached(context, node.cid, holder).await {
+            return (node, Some(bytes));
+        }
+    }
+    (node, None)
+}

@@ -1,0 +1,85 @@
+//! Paging, input checks and permissions of `GET /api/v1/fsck`.
+
+use protocol::api::{FsckPage, FsckState};
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::daemon::{Daemon, Expect, eventually};
+
+async fn page(daemon: &Daemon, query: &str) -> FsckPage {
+    let reply = daemon.admin(&format!("GET /api/v1/fsck?{query}")).expect(200).await;
+    serde_json::from_str(&reply.body).unwrap()
+}
+
+#[tokio::test]
+async fn pages_cover_every_live_version_and_pin_once() {
+    let a0 = Daemon::start(&["--name", "a0"]).await;
+    let (_a1, a2) = (a0.add_peer("a1").await, a0.add_peer("a2").await);
+    eventually("three voters", async || {
+        let status = a0.admin("GET /api/v1/status").expect(200).await.json();
+        (status["health"]["failures_tolerated"] == 1).then_some(())
+    })
+    .await;
+    for name in ["box/a", "box/deleted", "boxes/a"] {
+        a0.put(name, name).await;
+    }
+    let overwritten = a0.admin("PUT /api/v1/objects/box/a").body("new").send().await;
+    overwritten.unwrap().error_for_status().unwrap();
+    let deleted = a0.admin("DELETE /api/v1/objects/box/deleted").send().await;
+    deleted.unwrap().error_for_status().unwrap();
+    a0.admin("POST /api/v1/content").body("pinned").expect(201).await;
+    eventually("full replication", async || {
+        (page(&a0, "").await == FsckPage { checked: 4, ..FsckPage::default() }).then_some(())
+    })
+    .await;
+    assert_eq!(page(&a0, "bucket=box").await.checked, 2);
+
+    a2.signal(Signal::KILL);
+    let (mut found, mut query) = (Vec::new(), "limit=1".to_owned());
+    loop {
+        let page = page(&a0, &query).await;
+        for problem in page.problems {
+            assert_eq!(problem.state, FsckState::UnderReplicated);
+            assert_eq!(page.unreachable_peers, ["a2"]);
+            found.push((problem.bucket.or(problem.pinned_by).unwrap(), problem.current));
+        }
+        let Some(next) = page.next else { break };
+        query = format!("limit=1&after={next}");
+    }
+    let expected = [("admin", true), ("box", true), ("box", false), ("boxes", true)];
+    assert_eq!(found, expected.map(|(name, current)| (name.to_owned(), current)));
+}
+
+#[tokio::test]
+async fn bad_input_and_other_users_are_refused() {
+    let daemon = Daemon::start(&[]).await;
+    for (query, status) in [
+        ("bucket=none", 404),
+        ("bucket=A", 400),
+        ("after=0", 400),
+        ("after=zz", 400),
+        ("limit=0", 400),
+    ] {
+        daemon.admin(&format!("GET /api/v1/fsck?{query}")).expect(status).await;
+    }
+    daemon.admin("POST /api/v1/users").json(&json!({ "name": "ann" })).expect(201).await;
+    let token = daemon.admin("POST /api/v1/tokens").json(&json!({ "user": "ann" }));
+    let token = token.expect(201).await.json();
+    daemon
+        .guest("GET /api/v1/fsck")
+        .bearer_auth(token["token"].as_str().unwrap())
+        .expect(403)
+        .await;
+    daemon.guest("GET /api/v1/fsck").expect(401).await;
+}
+
+#[tokio::test]
+async fn a_block_that_never_existed_is_not_data_loss() {
+    let daemon = Daemon::start(&["--federate", "false"]).await;
+    let root = daemon.put("box/large", &"x".repeat(3 << 20)).await;
+    let absent = protocol::Cid::of(protocol::Codec::Raw, b"absent");
+    for path in [format!("content/{absent}"), format!("blocks/{absent}?below={root}")] {
+        daemon.admin(&format!("GET /api/v1/{path}")).expect(404).await;
+    }
+    assert_eq!(daemon.admin("GET /api/v1/repair").expect(200).await.json()["lost_objects"], 0);
+}

@@ -1,0 +1,71 @@
+//! Reports of lost and under-replicated data.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::RepairStatus;
+
+/// The condition of an object's worst block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FsckState {
+    /// The object is readable, but a block has too few replicas on online members.
+    UnderReplicated,
+    /// No online member has a block. It may be on a member that did not respond.
+    Unavailable,
+    /// Every member responded, and none has a block.
+    Lost,
+}
+
+/// An object version or a pin that has missing or under-replicated blocks.
+///
+/// The counts omit the blocks below a missing interior node, which are unknown.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FsckProblem {
+    /// The condition of its worst block.
+    pub state: FsckState,
+    /// Bucket name; null for a pin.
+    pub bucket: Option<String>,
+    /// Object key; null for a pin.
+    pub key: Option<String>,
+    /// Object version; null for a pin.
+    pub version: Option<String>,
+    /// False for an older version of an object.
+    pub current: bool,
+    /// The user who pinned the content; null for an object.
+    pub pinned_by: Option<String>,
+    /// Root CID.
+    pub cid: String,
+    /// Size in bytes.
+    pub size: u64,
+    /// Blocks that no member has.
+    pub lost_blocks: u64,
+    /// Blocks that no responding member has.
+    pub unavailable_blocks: u64,
+    /// Blocks with fewer replicas on online members than the replication factor.
+    pub under_replicated_blocks: u64,
+}
+
+/// One page of a check. Response to `GET fsck`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FsckPage {
+    /// The problems among the checked entries.
+    pub problems: Vec<FsckProblem>,
+    /// Object versions and pins checked for this page.
+    pub checked: u64,
+    /// Names of the members that did not respond.
+    pub unreachable_peers: Vec<String>,
+    /// Pass as `after` to continue; null at the end.
+    pub next: Option<String>,
+}
+
+/// Repair progress and known data loss. Response to `GET repair`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RepairReport {
+    /// Repair and scrub progress.
+    #[serde(flatten)]
+    pub status: RepairStatus,
+    /// A lower bound on the objects and pins that have lost blocks.
+    #[serde(default)]
+    pub lost_objects: u64,
+}

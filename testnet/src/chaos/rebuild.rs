@@ -1,0 +1,100 @@
+//! A peer rebuilds its corrupt block index, frees deleted data and can be drained.
+
+use std::fs;
+
+use anyhow::{Context, ensure};
+use reqwest::Method;
+
+use super::ask::ask;
+use super::catalogs::put;
+use super::fsck::all_replicated;
+use super::heal::HEAL_PATIENCE;
+use super::members::drain;
+use super::stage::{Ctx, Stage};
+use super::wait::until;
+use crate::content::Content;
+use crate::harness::UpOptions;
+
+/// The founder knows no other peer from a ticket, so it must find them in the metadata.
+const VICTIM: &str = "a0";
+
+const LEAVES: u64 = 32;
+
+/// Objects of one small block each.
+const SMALL: u32 = 30;
+
+pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
+    for replicas in [1, 2] {
+        rebuild(ctx, replicas).await.with_context(|| format!("{replicas} replicas"))?;
+    }
+    Ok(())
+}
+
+async fn rebuild(ctx: &Ctx, replicas: u8) -> anyhow::Result<()> {
+    let flags = ["--grace", "1s"].map(ToOwned::to_owned).to_vec();
+    let options = UpOptions { nodes: vec![3], replicas, flags, ..UpOptions::default() };
+    let mut stage = ctx.stage(&options).await?;
+    let url = stage.url("a1")?;
+    let [shared, garbage] = [1, 2].map(|seed| Content { seed, size: LEAVES << 20 });
+    // The segments name only the first owner of a block, which is deleted below.
+    put(ctx, &url, "box/first", shared, "").await?;
+    put(ctx, &url, "box/garbage", garbage, "").await?;
+    let mut kept = Vec::new();
+    for content in (0..SMALL).map(|seed| Content { seed, size: 2000 }).chain([shared]) {
+        let name = format!("box/{}", kept.len());
+        kept.push((put(ctx, &url, &name, content, "").await?.to_string(), content));
+    }
+    until(HEAL_PATIENCE, async || all_replicated(&stage, &url).await).await?;
+
+    stage.net().stop(VICTIM)?;
+    let index = stage.node(VICTIM)?.data_dir.join("index");
+    fs::write(index.join(fs::read_to_string(index.join("CURRENT"))?.trim()), [0x55; 4096])?;
+    for key in ["first", "garbage"] {
+        delete(ctx, &url, key).await?;
+    }
+    stage.net().forget_bootstrap(VICTIM)?;
+    stage.net().move_peer_port(VICTIM)?;
+    stage.net().restart(VICTIM).await?;
+    let log = fs::read_to_string(&stage.node(VICTIM)?.log)?;
+    ensure!(log.contains("the block index is corrupt; rebuilding it"), "no rebuild was logged");
+
+    let live = (LEAVES + 1 + u64::from(SMALL)) * u64::from(replicas);
+    wait_for_blocks(ctx, &stage, &["a0", "a1", "a2"], live).await?;
+    all_replicated(&stage, &url).await?;
+
+    drain(ctx, &mut stage, VICTIM).await?;
+    stage.net().stop(VICTIM)?;
+    for (number, (cid, content)) in kept.iter().enumerate() {
+        until(HEAL_PATIENCE, async || Ok(ctx.http.check(&url, cid, *content).await?)).await?;
+        delete(ctx, &url, &number.to_string()).await?;
+    }
+    wait_for_blocks(ctx, &stage, &["a1", "a2"], 0).await
+}
+
+async fn delete(ctx: &Ctx, url: &str, key: &str) -> anyhow::Result<()> {
+    let object = format!("{url}/api/v1/objects/box/{key}");
+    until(HEAL_PATIENCE, async || {
+        let status = ask(ctx.http.request(Method::DELETE, &object)).await;
+        status.done().map(drop)
+    })
+    .await
+    .map(drop)
+}
+
+async fn wait_for_blocks(
+    ctx: &Ctx,
+    stage: &Stage,
+    names: &[&str],
+    expected: u64,
+) -> anyhow::Result<()> {
+    until(HEAL_PATIENCE, async || {
+        let mut total = 0;
+        for name in names {
+            total += ctx.http.metric(&stage.url(name)?, "shoal_store_blocks").await?;
+        }
+        ensure!(total == expected, "{names:?} store {total} blocks instead of {expected}");
+        Ok(())
+    })
+    .await
+    .map(drop)
+}
