@@ -14,7 +14,7 @@ use crate::daemon::recover;
 const ABOUT: &str = "Run a Shoal storage peer.
 
 With no arguments, shoald creates a single-peer cluster in the user's data directory. It serves the \
-HTTP API on 127.0.0.1:4780 and listens for peers on port 4779.";
+HTTP API on 127.0.0.1:4780 and S3 on 127.0.0.1:4781, and listens for peers on port 4779.";
 
 const AFTER_HELP: &str =
     "Each setting can also be given in the configuration file (data-dir = \"...\") \

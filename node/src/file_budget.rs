@@ -1,6 +1,6 @@
 //! Divides the process's file descriptors so that connections cannot starve storage.
 
-use node::api::http::ServerOptions;
+use node::api::http::{ErrorFormat, ServerOptions};
 use node::disk::TABLE_FILES_MAX;
 use protocol::limits::STORE_FILES_OPEN_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -8,6 +8,11 @@ use tracing::{debug, warn};
 
 /// Connections to peers of any cluster.
 const PEER_CONNECTIONS_MAX: usize = 512;
+
+/// S3 connections that are served, and those held open for a 503 response. They are separate from
+/// the native API's, so that S3 clients cannot lock an operator out.
+const S3_CONNECTIONS_MAX: usize = 1024;
+const S3_REJECTIONS_MAX: usize = 64;
 
 /// Descriptors that do not scale with the limit: segment files, 128 pending peer connections, and
 /// 64 for listeners, write-ahead logs, compactions and search indexes.
@@ -17,6 +22,7 @@ const FIXED: usize = STORE_FILES_OPEN_MAX + 128 + 64;
 #[derive(Debug)]
 pub(super) struct FileBudget {
     pub(super) http: ServerOptions,
+    pub(super) s3: ServerOptions,
     pub(super) peer_connections: usize,
     /// For each of the two databases.
     pub(super) table_files: usize,
@@ -24,16 +30,24 @@ pub(super) struct FileBudget {
 
 impl FileBudget {
     /// Raises the soft limit to the hard limit and returns budgets that fit within it.
-    pub(super) fn acquire() -> Self {
+    pub(super) fn acquire(serves_s3: bool) -> Self {
         let limit = raise_limit();
         let mut http = ServerOptions::default();
-        let wanted =
-            http.connections_max + http.rejections_max + PEER_CONNECTIONS_MAX + 2 * TABLE_FILES_MAX;
+        let s3_wanted = if serves_s3 { S3_CONNECTIONS_MAX + S3_REJECTIONS_MAX } else { 0 };
+        let wanted = http.connections_max
+            + http.rejections_max
+            + s3_wanted
+            + PEER_CONNECTIONS_MAX
+            + 2 * TABLE_FILES_MAX;
         // A very low limit cannot cover the worst case of `FIXED`, but a small peer still works.
         let available = limit.saturating_sub(FIXED).max(limit / 4).min(wanted);
         let share = |full: usize| (full * available / wanted).max(1);
         http.connections_max = share(http.connections_max);
         http.rejections_max = share(http.rejections_max);
+        let mut s3 = ServerOptions::default();
+        s3.connections_max = share(S3_CONNECTIONS_MAX);
+        s3.rejections_max = share(S3_REJECTIONS_MAX);
+        s3.error_format = ErrorFormat::S3;
         let peer_connections = share(PEER_CONNECTIONS_MAX);
         if available < wanted {
             warn!(
@@ -45,7 +59,7 @@ impl FileBudget {
                  raise it with ulimit -n or LimitNOFILE"
             );
         }
-        Self { http, peer_connections, table_files: share(TABLE_FILES_MAX) }
+        Self { http, s3, peer_connections, table_files: share(TABLE_FILES_MAX) }
     }
 }
 

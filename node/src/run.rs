@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use futures::future::{OptionFuture, join};
 use node::api::http::{self, Api, RouterOptions, ServerCertificate};
-use node::config::{Config, Settings};
+use node::config::{Config, S3Address, Settings};
 use node::disk::RealDisk;
 use node::env::Disk;
 use node::env::real::RealEnv;
@@ -30,7 +31,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::daemon::{admin_token, format, rejoin, snapshots};
+use crate::daemon::{admin_token, format, rejoin, s3_port, snapshots};
 use crate::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
 use crate::file_budget::FileBudget;
 
@@ -53,11 +54,12 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     if let Some(ticket) = &settings.join {
         format::check_cluster(&settings.data_dir, "ticket", ticket.cluster)?;
     }
-    let FileBudget { http: mut server_options, peer_connections, table_files } =
-        FileBudget::acquire();
+    let FileBudget { http: mut server_options, s3: mut s3_options, peer_connections, table_files } =
+        FileBudget::acquire(config.s3.address != S3Address::Off);
     if let Some(files) = &tls {
         let certificate = ServerCertificate::watch(files.clone()).await;
         server_options.certificate = Some(certificate.map_err(anyhow::Error::msg)?);
+        s3_options.certificate.clone_from(&server_options.certificate);
         // Sharing a TLS key with a group is common practice.
         warn_if_accessible(&files.key, Mode::RWXO);
     }
@@ -88,6 +90,8 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         agent_version: concat!("shoal/", env!("CARGO_PKG_VERSION")).to_owned(),
     })
     .context("cannot listen for peers (set by --listen)")?;
+    // Last, so that the default S3 port cannot take one that was configured for something else.
+    let s3_listener = s3_port::bind(config.s3.address).await?;
 
     let failed = CancellationToken::new();
     let runtime = tokio::runtime::Handle::current();
@@ -174,8 +178,12 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     let mut router_options = RouterOptions::default();
     router_options.guest_rate = settings.guest_rate;
     router_options.stale_reads = config.stale_reads;
-    let router = http::router_with(Arc::clone(&api), router_options);
-    let server = tokio::spawn(http::serve_with(listener, router, server_options, stop.clone()));
+    let (router, s3_router) =
+        http::routers_with_s3(Arc::clone(&api), router_options, &config.s3.domains);
+    let native = http::serve_with(listener, router, server_options, stop.clone());
+    let s3 =
+        s3_listener.map(|listener| http::serve_with(listener, s3_router, s3_options, stop.clone()));
+    let server = tokio::spawn(join(native, OptionFuture::from(s3)));
     info!(
         cluster = %node.cluster(),
         peer = %node.peers().view().own(),

@@ -19,7 +19,7 @@ pub(super) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start daemons in the background and wait until they are ready.
+    /// Start daemons in the background, wait until they are ready, and create S3 keys.
     Up(Up),
     /// Kill a node (SIGKILL).
     Kill(OneNode),
@@ -121,14 +121,16 @@ impl Args {
                     cables: false,
                     lined: None,
                 };
-                let net = if up.tls {
+                let mut net = if up.tls {
                     runtime.block_on(Testnet::up_with_tls(&up.folder.dir, &options))?
                 } else {
                     runtime.block_on(Testnet::up(&up.folder.dir, &options))?
                 };
-                if up.observe
-                    && let Err(error) = runtime.block_on(observe(&net))
-                {
+                let prepared = runtime.block_on(async {
+                    net.create_s3_keys().await?;
+                    if up.observe { observe(&net).await } else { Ok(()) }
+                });
+                if let Err(error) = prepared {
                     net.down().with_context(|| format!("cannot clean up after: {error:#}"))?;
                     return Err(error);
                 }

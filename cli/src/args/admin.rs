@@ -170,8 +170,10 @@ pub(crate) enum UserCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Create a token and print it; it cannot be shown again
-    #[command(after_help = "Example: shoal key create --user ann --label laptop --expires 30d")]
+    /// Create a token or an S3 key and print it; it cannot be shown again
+    #[command(
+        after_help = "Examples:\n  shoal key create --user ann --label laptop --expires 30d\n  export $(shoal key create --s3 --user ann)"
+    )]
     Create {
         /// User that the token authenticates [default: the current user]
         #[arg(long, value_name = "NAME")]
@@ -182,11 +184,14 @@ pub(crate) enum KeyCommand {
         /// Token lifetime, in seconds or with a unit, up to 3650d [default: no expiry]
         #[arg(long, value_name = "TIME", value_parser = token_lifetime)]
         expires: Option<Duration>,
+        /// Create an S3 access key, printed as the variables that S3 clients read
+        #[arg(long)]
+        s3: bool,
     },
-    /// List tokens, without their secrets
+    /// List tokens and S3 keys, without their secrets
     #[command(after_help = "Example: shoal key ls")]
     Ls,
-    /// Revoke a token
+    /// Revoke a token or an S3 key
     #[command(after_help = "Example: shoal key revoke 9f86d081")]
     Revoke {
         /// Token ID from `shoal key ls`

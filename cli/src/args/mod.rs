@@ -245,7 +245,7 @@ pub(crate) enum Command {
     /// Manage users
     #[command(subcommand, after_help = "Example: shoal user create ann --restricted")]
     User(UserCommand),
-    /// Manage API tokens
+    /// Manage API tokens and S3 keys
     #[command(subcommand, after_help = "Example: shoal key create --user ann --label laptop")]
     Key(KeyCommand),
     /// Give a user access to a bucket, revoke it, or list grants

@@ -88,10 +88,13 @@ pub(crate) async fn keys(
     json: bool,
 ) -> Result<(), Failure> {
     match what {
-        KeyCommand::Create { user, label, expires } => {
+        KeyCommand::Create { user, label, expires, s3 } => {
             let expires_in_ms =
                 expires.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
             let body = NewToken { user: user.clone(), label: label.clone(), expires_in_ms };
+            if *s3 {
+                return super::s3_key::create(endpoints, &body, json).await;
+            }
             let question = Question::change(Method::POST, "tokens", "create a token");
             let secret: SecretDetails = question.json(&body).ask(endpoints).await?;
             if json {
@@ -123,18 +126,26 @@ pub(crate) async fn keys(
     }
 }
 
-/// The expiry column appears only if a token has one, so that existing scripts keep their columns.
+/// The expiry and access key columns appear only if they are needed, so that existing scripts keep
+/// their columns.
 fn token_table(tokens: Vec<TokenDetails>) -> Result<(), Failure> {
-    if tokens.iter().all(|token| token.expires.is_none()) {
-        let row = |TokenDetails { token, .. }| [token.id, token.user, token.created, token.label];
-        let rows: Vec<_> = tokens.into_iter().map(row).collect();
-        return output::table(["ID", "USER", "CREATED", "LABEL"], &rows);
-    }
-    let row = |details: TokenDetails| {
+    let has_expiry = tokens.iter().any(|token| token.expires.is_some());
+    let has_s3_key = tokens.iter().any(|token| token.access_key.is_some());
+    let rows = tokens.into_iter().map(|details| {
         let Token { id, user, created, label } = details.token;
         let expires = if details.expired { Some("expired".to_owned()) } else { details.expires };
-        [id, user, created, expires.unwrap_or_else(|| "never".to_owned()), label]
-    };
-    let rows: Vec<_> = tokens.into_iter().map(row).collect();
-    output::table(["ID", "USER", "CREATED", "EXPIRES", "LABEL"], &rows)
+        let access_key = details.access_key.unwrap_or_else(|| "-".to_owned());
+        [id, user, created, expires.unwrap_or_else(|| "never".to_owned()), access_key, label]
+    });
+    if has_s3_key {
+        let header = ["ID", "USER", "CREATED", "EXPIRES", "ACCESS-KEY", "LABEL"];
+        output::table(header, &rows.collect::<Vec<_>>())
+    } else if has_expiry {
+        let rows =
+            rows.map(|[id, user, created, expires, _, label]| [id, user, created, expires, label]);
+        output::table(["ID", "USER", "CREATED", "EXPIRES", "LABEL"], &rows.collect::<Vec<_>>())
+    } else {
+        let rows = rows.map(|[id, user, created, _, _, label]| [id, user, created, label]);
+        output::table(["ID", "USER", "CREATED", "LABEL"], &rows.collect::<Vec<_>>())
+    }
 }

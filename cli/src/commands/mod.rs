@@ -21,6 +21,7 @@ pub(crate) mod publish;
 pub(crate) mod queue;
 pub(crate) mod remove;
 pub(crate) mod repair;
+mod s3_key;
 pub(crate) mod search;
 pub(crate) mod settings;
 pub(crate) mod stat;

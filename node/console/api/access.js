@@ -48,6 +48,14 @@ export function createToken(body) {
   return request("POST", apiUrl(["tokens"]), { body });
 }
 
+/**
+ * @param {{ user: string, label: string, expires_in_ms?: number }} body
+ * @returns {Promise<{ access_key: string, secret_key: string }>}
+ */
+export function createS3Key(body) {
+  return request("POST", apiUrl(["s3-keys"]), { body });
+}
+
 /** @param {string} id */
 export function revokeToken(id) {
   return request("DELETE", apiUrl(["tokens", id]));

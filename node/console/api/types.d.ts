@@ -17,6 +17,7 @@ export interface Token {
   created: string;
   expires: string | null;
   expired: boolean;
+  access_key?: string;
 }
 
 export interface Grant {

@@ -97,15 +97,15 @@ export async function formDialog({ title, body, action, danger, submit }) {
 
 /**
  * Shows a secret that cannot be retrieved again.
- * @param {{ title: string, hint: string, label: string, secret: string }} options
+ * @param {{ title: string, hint: string, label: string, secret: string, extra?: unknown }} options
  */
-export function secretDialog({ title, hint, label, secret }) {
+export function secretDialog({ title, hint, label, secret, extra }) {
   return open(
     title,
     (close) =>
       html`<div class="stack">
         <p>${hint} Copy it now: it is shown only once.</p>
-        ${copyField(label, secret)}
+        ${extra} ${copyField(label, secret)}
         <footer class="actions">${button("Done", close, { style: "primary" })}</footer>
       </div>`,
   );

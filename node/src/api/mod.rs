@@ -3,3 +3,4 @@
 mod console;
 pub mod http;
 mod monitor;
+mod s3;

@@ -23,6 +23,8 @@ impl Config {
             let value = match setting.name {
                 "tls-cert" => self.tls.as_ref().map(|tls| quoted(&tls.cert.to_string_lossy())),
                 "tls-key" => self.tls.as_ref().map(|tls| quoted(&tls.key.to_string_lossy())),
+                "s3" => self.s3.address.setting().as_deref().map(quoted),
+                "s3-domain" => Some(list(&self.s3.domains)),
                 "print-admin-token" => Some(self.print_admin_token.to_string()),
                 "stale-reads" => Some(self.stale_reads.to_string()),
                 "snapshot-interval" => {

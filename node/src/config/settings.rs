@@ -17,6 +17,7 @@ use toml::Value;
 
 use super::layers::{Layer, Source};
 use super::reader::Reader;
+use super::s3::S3Settings;
 use super::table::SETTINGS;
 use super::{log_filter, value};
 
@@ -28,6 +29,8 @@ pub struct Config {
     pub settings: Settings,
     /// `tls-cert` and `tls-key`; `None` serves plain HTTP.
     pub tls: Option<TlsFiles>,
+    /// `s3` and `s3-domain`
+    pub s3: S3Settings,
     /// `print-admin-token`
     pub print_admin_token: bool,
     /// `stale-reads`
@@ -137,6 +140,7 @@ impl Config {
         let settings = Settings::parse(&mut reader, host, data_home.unwrap_or_default());
         let tls = reader.take("tls-cert", value::path).zip(reader.take("tls-key", value::path));
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
+        let s3 = S3Settings::parse(&mut reader);
         let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(true);
         let stale_reads = reader.take("stale-reads", value::boolean).unwrap_or(false);
         let snapshot_interval =
@@ -147,6 +151,7 @@ impl Config {
         Ok(Self {
             settings,
             tls,
+            s3,
             print_admin_token,
             stale_reads,
             snapshot_interval,
@@ -310,7 +315,7 @@ fn addresses(value: &Value) -> Result<Vec<String>, String> {
     Ok(addresses)
 }
 
-fn socket_address(value: &Value) -> Result<SocketAddr, String> {
+pub(super) fn socket_address(value: &Value) -> Result<SocketAddr, String> {
     let text = value.as_str().unwrap_or_default().trim();
     let local = text.strip_prefix("localhost:").map(|port| format!("127.0.0.1:{port}"));
     local.as_deref().unwrap_or(text).parse().map_err(|_| {

@@ -28,7 +28,7 @@ impl SettingInfo {
     /// Whether it takes several values.
     #[must_use]
     pub fn is_list(&self) -> bool {
-        matches!(self.value_name, "ID" | "MULTIADDR")
+        matches!(self.value_name, "DOMAIN" | "ID" | "MULTIADDR")
     }
 }
 
@@ -188,6 +188,16 @@ pub const SETTINGS: &[SettingInfo] = &[
         name: "snapshot-interval",
         value_name: "TIME",
         help: "Time between automatic metadata snapshots. The last three are kept in `snapshots/` in the data directory. At least 1s. Default: 1h.",
+    },
+    SettingInfo {
+        name: "s3",
+        value_name: "ADDR",
+        help: "IP address and port of the S3 API, or `off`. It uses `tls-cert` if that is set. Default: 127.0.0.1:4781, if that port is free.",
+    },
+    SettingInfo {
+        name: "s3-domain",
+        value_name: "DOMAIN",
+        help: "Domains for virtual-host S3 addressing, as in BUCKET.DOMAIN. Path-style addressing and BUCKET.localhost always work. Default: none.",
     },
 ];
 

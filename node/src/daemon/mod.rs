@@ -5,6 +5,7 @@ pub(crate) mod format;
 pub(crate) mod recover;
 pub(crate) mod rejoin;
 pub(crate) mod restart;
+pub(crate) mod s3_port;
 pub(crate) mod snapshots;
 
 use protocol::WallTime;

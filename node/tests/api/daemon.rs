@@ -43,6 +43,7 @@ impl Daemon {
             .args(["--data-dir", "data", "--mdns", "false", "--log", "info,node::api=debug"])
             .args(["--http", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"])
             .args(flags)
+            .env("SHOAL_S3", "127.0.0.1:0")
             .stdout(Stdio::null())
             .stderr(File::create(directory.path().join("log")).unwrap())
             .kill_on_drop(true)

@@ -9,4 +9,5 @@ mod isolation;
 mod monitoring;
 mod objects;
 mod permissions;
+mod s3_keys;
 mod sessions;

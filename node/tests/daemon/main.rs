@@ -5,6 +5,7 @@
 mod damage;
 mod file_limit;
 mod process;
+mod s3;
 mod secrets;
 mod settings;
 mod tls;

@@ -35,6 +35,7 @@ impl Daemon {
             .args(["--data-dir", "data", "--replicas", "1", "--mdns", "false"])
             .args(["--http", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"])
             .args(flags)
+            .env("SHOAL_S3", "off")
             .stdout(output.try_clone().unwrap())
             .stderr(output)
             .spawn()

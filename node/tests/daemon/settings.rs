@@ -38,6 +38,9 @@ fn common_spellings_are_understood() {
         ("steal", "No", "false"),
         ("private-metrics", "1", "true"),
         ("http", "localhost:80", "\"127.0.0.1:80\""),
+        ("s3", "localhost:9000", "\"127.0.0.1:9000\""),
+        ("s3", "false", "\"off\""),
+        ("s3-domain", "S3.example.net,s3.test", r#"["s3.example.net", "s3.test"]"#),
         ("listen", "/ip6/::1/tcp/1, /ip6/::1/tcp/2", r#"["/ip6/::1/tcp/1", "/ip6/::1/tcp/2"]"#),
     ] {
         let (out, warnings) = config("true", "", &[&format!("--{name}"), typed]).unwrap();
@@ -48,7 +51,7 @@ fn common_spellings_are_understood() {
 
 #[test]
 fn invalid_and_ambiguous_values_are_refused_by_name() {
-    let cases: [(&str, &[&str]); 9] = [
+    let cases: [(&str, &[&str]); 11] = [
         ("--log", &["verbose", "", "info,debgu", "node=", "node:debug", "level=info", "'info'"]),
         ("--replicas", &["-1", "0", "2.5"]),
         ("--capacity", &["-5GB", "500G", "500Gb", "1,5GB", "90%"]),
@@ -58,6 +61,8 @@ fn invalid_and_ambiguous_values_are_refused_by_name() {
         ("--bootstrap", &["127.0.0.1:4779", "/ip4/127.0.0.1/udp/4779"]),
         ("--allow-clusters", &[""]),
         ("--http", &["4780", ":4780"]),
+        ("--s3", &["4781", "on", ""]),
+        ("--s3-domain", &["example.net:4781", "https://example.net", "*.example.net", "127.0.0.1"]),
     ];
     for (flag, values) in cases {
         for value in values {

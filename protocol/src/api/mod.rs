@@ -13,6 +13,7 @@ mod object;
 mod permissions;
 mod queue;
 mod range;
+mod s3_key;
 mod search;
 mod settings;
 mod status;
@@ -45,6 +46,7 @@ pub use permissions::{
 };
 pub use queue::{DeadLetter, Moved, Queue};
 pub use range::{Asked, Part};
+pub use s3_key::{S3_REGION, S3KeySecret};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use status::{PeerStats, PeerStatus, Status};

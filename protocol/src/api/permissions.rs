@@ -102,6 +102,9 @@ pub struct TokenDetails {
     /// Whether that time has passed.
     #[serde(default)]
     pub expired: bool,
+    /// Access key id, if this is an S3 key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access_key: Option<String>,
 }
 
 /// A page of tokens. Response to `GET tokens`.

@@ -34,6 +34,7 @@ pub(super) enum AuditClass {
 /// Returns whether a command is recorded. Changing this needs a new feature level.
 pub(super) const fn is_audited(op: &Op) -> bool {
     // Bucket creation is recorded where it happens, because a write can create a bucket too.
+    // So is an S3 key, without its secret.
     matches!(
         op,
         Op::SetCluster { .. }
@@ -85,6 +86,15 @@ impl AuditEntry {
             Op::RemoveUser { name } => ("user.remove", format!("remove user {name}")),
             Op::CreateToken { user, .. } => {
                 ("token.create", format!("create token {id} for {user}"))
+            }
+            Op::CreateS3Key(key) => {
+                let (access_key, user) = (key.credentials.access_key, &key.user);
+                let lifetime = key.ttl_ms.map(|ms| format!(", valid for {}", duration(ms)));
+                let lifetime = lifetime.unwrap_or_default();
+                (
+                    "token.create",
+                    format!("create S3 key {access_key} (token {id}) for {user}{lifetime}"),
+                )
             }
             Op::RevokeToken { id } => ("token.revoke", format!("revoke token {id}")),
             Op::CreateBucket { name } => ("bucket.create", format!("create bucket {name}")),

@@ -528,4 +528,6 @@ pub enum Op {
     Access(AccessOp),
     /// The S3 data model.
     S3(S3Op),
+    /// Creates an S3 access key. For the user and administrators. Gives [`super::Outcome::TokenCreated`].
+    CreateS3Key(super::s3_key::CreateS3Key),
 }

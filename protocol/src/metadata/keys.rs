@@ -74,6 +74,7 @@ pub(super) mod table {
     pub(crate) const TOKEN_EXPIRY: u8 = b'X';
     pub(crate) const AUDIT: u8 = b'j';
     pub(crate) const AUDIT_RING: u8 = b'J';
+    pub(crate) const S3_KEY: u8 = b'3';
 }
 
 /// Builds one key, part by part.
@@ -353,6 +354,11 @@ pub(super) fn user_grant(user: &UserName, bucket: &BucketName) -> Vec<u8> {
 
 pub(super) fn token_expiry(id: u64) -> Vec<u8> {
     Key::of(table::TOKEN_EXPIRY).number(id).end()
+}
+
+/// The credentials of the S3 key whose token has this id.
+pub(super) fn s3_key(token: u64) -> Vec<u8> {
+    Key::of(table::S3_KEY).number(token).end()
 }
 
 /// Audit entries of one class, newest first.

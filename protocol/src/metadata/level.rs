@@ -72,8 +72,7 @@ impl Op {
                 FeatureLevel::RELEASED
             }
             Self::Control(ControlOp::PauseGc { .. }) => FeatureLevel::ACCESS_CONTROL,
-            Self::Access(_) => FeatureLevel::ACCESS_CONTROL,
-            Self::S3(_) => FeatureLevel::ACCESS_CONTROL,
+            Self::Access(_) | Self::S3(_) | Self::CreateS3Key(_) => FeatureLevel::ACCESS_CONTROL,
             _ => FeatureLevel::RELEASED,
         }
     }

@@ -25,6 +25,7 @@ mod reference;
 mod refusal;
 mod request;
 pub mod s3;
+mod s3_key;
 mod source;
 mod table;
 mod value;
@@ -75,6 +76,7 @@ pub use query::{ListQuery, Listing, NamedObject, UploadState};
 pub use reference::{Misfit, Reference};
 pub use refusal::{Bounded, Need, Quota, Refusal};
 pub use request::{Asked, RequestId};
+pub use s3_key::{CreateS3Key, S3AccessKey, S3Credentials, S3SecretKey};
 pub use source::{Draft, Source, SourceError};
 pub use table::{session_of, upload_in};
 pub use value::{

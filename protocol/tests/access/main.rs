@@ -5,5 +5,6 @@ mod audit;
 mod cluster;
 mod golden;
 mod grants;
+mod s3_keys;
 mod tokens;
 mod users;

@@ -1,7 +1,7 @@
 //! Names that people choose, as they come in URLs and settings: what is accepted is its own text, and has no NUL.
 #![no_main]
 
-use protocol::metadata::{BucketName, DisplayName, Label, LockName, ObjectKey, UserName};
+use protocol::metadata::{BucketName, DisplayName, Label, LockName, ObjectKey, S3AccessKey, UserName};
 use protocol::topology::Zone;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
@@ -13,6 +13,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         LockName::new(text).ok().map(String::from),
         DisplayName::new(text).ok().map(String::from),
         Label::new(text).ok().map(String::from),
+        S3AccessKey::parse(text).map(|key| key.to_string()),
         Zone::new(text).map(|zone| zone.name().to_owned()),
     ];
     for name in accepted.into_iter().flatten() {

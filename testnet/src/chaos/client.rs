@@ -67,6 +67,9 @@ pub(super) fn start(name: &str, dir: &Path, arguments: &[&str]) -> anyhow::Resul
     if let Some(token) = arguments.iter().find_map(|argument| tokens::of(argument)) {
         command.env("SHOAL_TOKEN", token);
     }
+    if name == "shoald" {
+        command.env("SHOAL_S3", "off");
+    }
     command
         .args(arguments)
         .current_dir(dir)

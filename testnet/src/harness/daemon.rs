@@ -66,6 +66,8 @@ pub(super) fn start(node: &NodeState, flags: &[String]) -> anyhow::Result<u32> {
     }
     // Standard output goes to the log, and failing tests print the log.
     command.env("SHOAL_PRINT_ADMIN_TOKEN", "false");
+    let s3 = node.s3.as_deref().and_then(|url| url.split_once("://"));
+    command.env("SHOAL_S3", s3.map_or("off", |(_, address)| address));
     let child = command.spawn().context("cannot start shoald")?;
     Ok(child.id())
 }

@@ -1,5 +1,6 @@
 //! A whole local network, and what can be done to it.
 
+mod s3;
 mod start;
 
 use std::fs::File;
@@ -469,7 +470,8 @@ impl Testnet {
             bail!("no node of the cluster is running");
         }
         let mut ports = Ports::new(None);
-        let node = self.plan(&found, found.nodes.len(), None, &mut ports, flags)?;
+        let mut node = self.plan(&found, found.nodes.len(), None, &mut ports, flags)?;
+        s3::assign_port(&mut node, &mut ports)?;
         drop(ports);
         let name = node.name.clone();
         if let Some(cluster) = self.state.clusters.get_mut(position) {

@@ -1,12 +1,15 @@
 //! `testnet.json`: what a local network consists of. Its shape is a contract with other programs.
 
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use protocol::api::S3_REGION;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::cables::Cable;
 use super::tls;
@@ -33,9 +36,9 @@ pub struct ClusterState {
     pub id: String,
     /// The administrator's token; null until the cluster is founded.
     pub admin_token: Option<String>,
-    /// Null: there is no S3 yet.
+    /// The administrator's S3 access key; null unless the keys were created.
     pub access_key: Option<String>,
-    /// Null: there is no S3 yet.
+    /// Its secret.
     pub secret_key: Option<String>,
     /// Copies of every block.
     pub replicas: u8,
@@ -56,7 +59,7 @@ pub struct NodeState {
     pub peer_id: String,
     /// URL of its HTTP API.
     pub http: String,
-    /// Null: there is no S3 yet.
+    /// URL of its S3 API; null if its own flags configure S3.
     pub s3: Option<String>,
     /// Multiaddresses, its id included.
     pub addrs: Vec<String>,
@@ -79,11 +82,35 @@ pub struct NodeState {
 /// The contents of `testnet.json`.
 #[derive(Serialize)]
 struct Document<'a> {
-    #[serde(flatten)]
-    state: &'a State,
+    clusters: Vec<ClusterDocument<'a>>,
     /// The CA certificate that clients must trust, if the nodes serve HTTPS.
     #[serde(skip_serializing_if = "Option::is_none")]
     ca_cert: Option<PathBuf>,
+}
+
+#[derive(Serialize)]
+struct ClusterDocument<'a> {
+    #[serde(flatten)]
+    cluster: &'a ClusterState,
+    region: &'static str,
+    #[serde(flatten)]
+    alt_key: AltKey,
+}
+
+/// The S3 key of a cluster's restricted user.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct AltKey {
+    pub(super) alt_access_key: Option<String>,
+    pub(super) alt_secret_key: Option<String>,
+}
+
+/// Returns the keys in an existing `testnet.json`, by cluster name. [`State`] has no place for them.
+fn saved_alt_keys(dir: &Path) -> Option<BTreeMap<String, AltKey>> {
+    let document: Value = serde_json::from_slice(&std::fs::read(dir.join(FILE)).ok()?).ok()?;
+    let key = |cluster: &Value| {
+        Some((cluster["name"].as_str()?.to_owned(), AltKey::deserialize(cluster).ok()?))
+    };
+    document["clusters"].as_array()?.iter().map(key).collect()
 }
 
 impl State {
@@ -104,8 +131,21 @@ impl State {
     /// # Errors
     /// The folder cannot be written.
     pub fn save(&self, dir: &Path) -> anyhow::Result<()> {
+        self.save_with(dir, saved_alt_keys(dir).unwrap_or_default())
+    }
+
+    pub(super) fn save_with(
+        &self,
+        dir: &Path,
+        mut alt_keys: BTreeMap<String, AltKey>,
+    ) -> anyhow::Result<()> {
         let beside = dir.join("testnet.json.new");
-        let document = Document { state: self, ca_cert: tls::ca_cert(dir) };
+        let clusters = self.clusters.iter().map(|cluster| ClusterDocument {
+            cluster,
+            region: S3_REGION,
+            alt_key: alt_keys.remove(&cluster.name).unwrap_or_default(),
+        });
+        let document = Document { clusters: clusters.collect(), ca_cert: tls::ca_cert(dir) };
         // The file contains admin tokens.
         let mut file =
             File::options().write(true).create(true).truncate(true).mode(0o600).open(&beside)?;

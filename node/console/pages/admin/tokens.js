@@ -1,13 +1,13 @@
-// API tokens. Administrators manage all tokens, and other users their own.
+// API tokens and S3 keys. Administrators manage all of them, and other users their own.
 
-import { createToken, listTokens, revokeToken } from "../../api/access.js";
+import { createS3Key, createToken, listTokens, revokeToken } from "../../api/access.js";
 import { currentSession, isAdmin } from "../../api/session.js";
 import { date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
 import { formDialog, secretDialog } from "../../ui/dialog.js";
 import { badge, button, loaded, pageHeader, userText } from "../../ui/elements.js";
-import { field, select } from "../../ui/forms.js";
+import { copyField, field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
 
@@ -28,7 +28,11 @@ const LIFETIMES = [
 /** @type {import("../../lib/routes.js").Page} */
 export function tokensPage(_params, signal) {
   const pages = new PagedResource(signal, listTokens);
-  const create = () => newTokenDialog(currentSession()?.user.name ?? "").then(pages.reload);
+  const user = currentSession()?.user.name ?? "";
+  const actions = () => [
+    button("New S3 key", () => newS3KeyDialog(user).then(pages.reload), { icon: "plus" }),
+    button("New token", () => newTokenDialog(user).then(pages.reload), { icon: "plus", style: "primary" }),
+  ];
 
   /** @type {import("../../ui/table.js").Column<Token>[]} */
   const columns = [
@@ -39,6 +43,7 @@ export function tokensPage(_params, signal) {
     },
     { title: "ID", cell: (token) => token.id },
     { title: "User", cell: (token) => token.user },
+    { title: "Type", cell: typeOf },
     { title: "Created", cell: (token) => date(token.created) },
     { title: "Expires", cell: expiryOf },
     {
@@ -50,7 +55,7 @@ export function tokensPage(_params, signal) {
   ];
 
   return () => html`
-    ${pageHeader("Tokens", "A token gives access to the console, the CLI and the HTTP API.", button("New token", create, { icon: "plus", style: "primary" }))}
+    ${pageHeader("Tokens", "A token gives access to the console, the CLI and the HTTP API. An S3 key is for S3 clients.", actions())}
     <div class="card">
       ${loaded(pages, "tokens", ({ tokens }) => table(tokens, ({ id }) => id, columns))}
       ${pager(pages)}
@@ -59,8 +64,13 @@ export function tokensPage(_params, signal) {
 }
 
 /** @param {Token} token */
-function labelOf({ label, id }) {
-  return userText(label || `Token ${id}`);
+function labelOf({ label, id, access_key }) {
+  return userText(label || `${access_key ? "S3 key" : "Token"} ${id}`);
+}
+
+/** @param {Token} token */
+function typeOf({ access_key }) {
+  return access_key ? html`S3 key <code>${access_key}</code>` : "Token";
 }
 
 /** @param {Token} token */
@@ -69,11 +79,18 @@ function expiryOf({ expires, expired }) {
   return expires ? date(expires) : "Never";
 }
 
-/** @param {string} user */
-export async function newTokenDialog(user) {
-  let secret = "";
+/**
+ * Asks for the settings of a token or S3 key, and creates it.
+ * @template T
+ * @param {string} title
+ * @param {string} user
+ * @param {(body: { user: string, label: string, expires_in_ms?: number }) => Promise<T>} create
+ * @returns {Promise<T | undefined>} Undefined if the user cancels.
+ */
+async function createDialog(title, user, create) {
+  let created;
   await formDialog({
-    title: "New token",
+    title,
     action: "Create",
     body: () => [
       field("Label", "label", {
@@ -86,9 +103,29 @@ export async function newTokenDialog(user) {
     async submit(value) {
       const owner = isAdmin() ? value("user").trim() : user;
       const expires_in_ms = Number(value("days")) * DAY_MS || undefined;
-      secret = (await createToken({ user: owner, label: value("label"), expires_in_ms })).token;
+      created = await create({ user: owner, label: value("label"), expires_in_ms });
     },
   });
+  return created;
+}
+
+/** @param {string} user */
+async function newS3KeyDialog(user) {
+  const key = await createDialog("New S3 key", user, createS3Key);
+  if (key) {
+    await secretDialog({
+      title: "S3 key created",
+      hint: "Treat the secret key like a password.",
+      extra: html`<b>Access key</b>${copyField("Access key", key.access_key)}<b>Secret key</b>`,
+      label: "Secret key",
+      secret: key.secret_key,
+    });
+  }
+}
+
+/** @param {string} user */
+export async function newTokenDialog(user) {
+  const secret = (await createDialog("New token", user, createToken))?.token;
   if (secret) {
     await secretDialog({
       title: "Token created",
@@ -102,7 +139,7 @@ export async function newTokenDialog(user) {
 /** @param {Token} token */
 function revokeDialog(token) {
   return formDialog({
-    title: "Revoke token",
+    title: token.access_key ? "Revoke S3 key" : "Revoke token",
     action: "Revoke",
     danger: true,
     body: () =>

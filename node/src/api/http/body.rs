@@ -49,7 +49,7 @@ impl<E: Env> Drop for Unread<E> {
 
 /// Returns the pieces of a body; one that breaks off or stalls ends in an error. Dropped before its end,
 /// the rest is read and thrown away, while the answer goes out.
-pub(super) fn pieces<E: Env>(
+pub(in crate::api) fn pieces<E: Env>(
     env: E,
     body: Body,
 ) -> impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static {

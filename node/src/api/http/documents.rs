@@ -5,7 +5,8 @@
 use protocol::api;
 use protocol::metadata::query::NamedObject;
 use protocol::metadata::{
-    Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, Ticket, Token, User, Written,
+    Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Ticket, Token,
+    User, Written,
 };
 use protocol::{Fault, Kind, WallTime};
 use time::OffsetDateTime;
@@ -127,7 +128,12 @@ pub(super) fn user(principal: &Principal) -> api::UserDetails {
 }
 
 /// Returns a token without its secret.
-pub(super) fn token(token: &Token, expires: Option<WallTime>, now: WallTime) -> api::TokenDetails {
+pub(super) fn token(
+    token: &Token,
+    expires: Option<WallTime>,
+    access_key: Option<S3AccessKey>,
+    now: WallTime,
+) -> api::TokenDetails {
     let token = api::Token {
         id: token.id.to_string(),
         user: token.user.to_string(),
@@ -138,6 +144,7 @@ pub(super) fn token(token: &Token, expires: Option<WallTime>, now: WallTime) -> 
         token,
         expires: expires.map(time_text),
         expired: expires.is_some_and(|expires| now >= expires),
+        access_key: access_key.map(|key| key.to_string()),
     }
 }
 

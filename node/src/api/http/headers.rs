@@ -110,8 +110,14 @@ pub(super) fn add_defaults(response: &mut Response) {
     if response.status() == StatusCode::NOT_MODIFIED {
         return;
     }
+    let uncacheable = HeaderValue::from_static("private, no-store");
+    response.headers_mut().entry(header::CACHE_CONTROL).or_insert(uncacheable);
+    make_inert(response);
+}
+
+/// Stops a browser from running scripts in a response, unless the handler set its own policy.
+pub(super) fn make_inert(response: &mut Response) {
     for (name, value) in [
-        (header::CACHE_CONTROL, "private, no-store"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::CONTENT_SECURITY_POLICY, "sandbox; default-src 'none'"),
     ] {

@@ -4,7 +4,7 @@ mod audit;
 mod auth;
 mod backup;
 mod blocks;
-mod body;
+pub(super) mod body;
 mod buckets;
 mod catalog;
 mod cluster;
@@ -28,6 +28,7 @@ mod problem;
 mod public;
 mod queue;
 mod repair;
+mod s3_keys;
 mod search;
 mod server;
 mod session;
@@ -63,7 +64,7 @@ use params::Params;
 use problem::Failure;
 use session_store::SessionStore;
 
-pub use server::{ServerCertificate, ServerOptions, serve, serve_with};
+pub use server::{ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
 
 /// Rows of one page of any listing, and as many unless asked for fewer.
 const PAGE_MAX: usize = 1000;
@@ -147,6 +148,24 @@ pub fn router(api: Arc<Api>) -> Router {
 /// Returns the routes of the API and starts its monitoring tasks.
 pub fn router_with(api: Arc<Api>, options: RouterOptions) -> Router {
     let services = Arc::new(Services::start(&api, options.guest_rate));
+    native_routes(api, services, options)
+}
+
+/// Like [`router_with`], and also returns the router of the S3 API. Both share their request
+/// metrics. Subdomains of `s3_domains` name buckets.
+pub fn routers_with_s3(
+    api: Arc<Api>,
+    options: RouterOptions,
+    s3_domains: &[String],
+) -> (Router, Router) {
+    let services = Arc::new(Services::start(&api, options.guest_rate));
+    let state = (Arc::clone(&api), Arc::clone(&services));
+    let s3 = super::s3::router(&api.node, s3_domains)
+        .layer(middleware::from_fn_with_state(state, observe::observe_s3));
+    (native_routes(api, services, options), s3)
+}
+
+fn native_routes(api: Arc<Api>, services: Arc<Services>, options: RouterOptions) -> Router {
     let guarded: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
         .routes(routes!(objects::owned))
         .routes(routes!(objects::list))
@@ -179,6 +198,7 @@ pub fn router_with(api: Arc<Api>, options: RouterOptions) -> Router {
         .routes(routes!(grants::set, grants::revoke))
         .routes(routes!(audit::list))
         .routes(routes!(users::tokens, users::create_token))
+        .routes(routes!(s3_keys::create))
         .routes(routes!(users::revoke_token));
     let without_quorum: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
         .routes(routes!(status::show))

@@ -18,23 +18,58 @@ use protocol::Fault;
 use tracing::{Instrument, debug, error_span, warn};
 
 use super::{Api, Services, headers};
-use crate::api::monitor::RouteLabels;
+use crate::api::monitor::{RouteLabels, is_failure};
+use crate::api::s3::OperationName;
 use crate::env::Env;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+
+const S3_REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 
 const REQUEST_ID_BYTES_MAX: usize = 64;
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "PUT", "POST", "PATCH", "DELETE", "OPTIONS"];
 
+type Shared = State<(Arc<Api>, Arc<Services>)>;
+
+/// Observes a request to the native API.
 pub(super) async fn observe(
-    State((api, services)): State<(Arc<Api>, Arc<Services>)>,
+    State((api, services)): Shared,
+    request: Request,
+    next: Next,
+) -> Response {
+    let mut response = measure(&api, &services, None, request, next).await;
+    headers::add_defaults(&mut response);
+    response
+}
+
+/// Observes a request to the S3 API. Its route label is `s3:OPERATION`.
+pub(super) async fn observe_s3(
+    State((api, services)): Shared,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let operation = OperationName::default();
+    request.extensions_mut().insert(operation.clone());
+    let mut response = measure(&api, &services, Some(operation), request, next).await;
+    if let Some(id) = response.headers().get(REQUEST_ID).cloned() {
+        response.headers_mut().insert(S3_REQUEST_ID, id);
+    }
+    // S3 clients would take a default `Cache-Control` for the object's own.
+    headers::make_inert(&mut response);
+    response
+}
+
+async fn measure(
+    api: &Api,
+    services: &Services,
+    s3_operation: Option<OperationName>,
     request: Request,
     next: Next,
 ) -> Response {
     let metrics = &services.monitor.requests;
     let _in_flight = InFlight::new(&metrics.in_flight);
-    let (started, labels, uri) = (api.now(), labels(&request), request.uri().clone());
+    let (started, mut labels, uri) = (api.now(), labels(&request), request.uri().clone());
     let id =
         client_id(&request).unwrap_or_else(|| format!("{:016x}", api.node.env().prng().next_u64()));
     // At the error level, the span is enabled whenever any line is.
@@ -43,17 +78,19 @@ pub(super) async fn observe(
     let mut response = next.run(request).instrument(span.clone()).await;
 
     let _entered = span.enter();
+    if let Some(operation) = s3_operation {
+        labels.route = format!("s3:{}", operation.get().unwrap_or("unmatched"));
+    }
     let (status, elapsed) = (response.status().as_u16(), api.now().since(started));
     let (method, path) = (labels.method, uri.path());
     let err = response.extensions().get::<Fault>().map(|fault| fault.detail.as_str());
-    if status >= 500 && !labels.is_monitoring() && may_warn(&api, &services) {
+    if is_failure(status) && !labels.is_monitoring() && may_warn(api, services) {
         warn!(method, route = labels.route, status, ?elapsed, err, "request failed");
     } else {
         debug!(method, path, status, ?elapsed, err, "request served");
     }
     metrics.record(labels, status, elapsed);
     headers::insert(&mut response, REQUEST_ID, &id);
-    headers::add_defaults(&mut response);
     response.map(|body| CountedBody::wrap(body, &metrics.sent_bytes))
 }
 

@@ -52,6 +52,15 @@ const TLS_HANDSHAKE_RECORD: u8 = 0x16;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tls;
 
+/// The format of an error response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErrorFormat {
+    /// An RFC 9457 problem document.
+    Problem,
+    /// An S3 XML error.
+    S3,
+}
+
 /// Options for [`serve_with`].
 #[derive(Debug)]
 #[non_exhaustive]
@@ -62,11 +71,18 @@ pub struct ServerOptions {
     pub rejections_max: usize,
     /// Serves HTTPS when set.
     pub certificate: Option<ServerCertificate>,
+    /// The format of errors that are sent before a request reaches the router.
+    pub error_format: ErrorFormat,
 }
 
 impl Default for ServerOptions {
     fn default() -> Self {
-        Self { connections_max: 1024, rejections_max: 64, certificate: None }
+        Self {
+            connections_max: 1024,
+            rejections_max: 64,
+            certificate: None,
+            error_format: ErrorFormat::Problem,
+        }
     }
 }
 
@@ -82,10 +98,10 @@ pub async fn serve_with(
     options: ServerOptions,
     stop: CancellationToken,
 ) {
-    let ServerOptions { connections_max, rejections_max, certificate } = options;
+    let ServerOptions { connections_max, rejections_max, certificate, error_format } = options;
     let router = if certificate.is_some() { router.layer(Extension(Tls)) } else { router };
     let slots = Arc::new(Semaphore::new(connections_max));
-    let mut overflow = Overflow::new(rejections_max);
+    let mut overflow = Overflow::new(rejections_max, error_format);
     let graceful = GracefulShutdown::new();
     let mut last_warning = None;
     while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
@@ -110,7 +126,7 @@ pub async fn serve_with(
         };
         let (router, watcher, stop) = (router.clone(), graceful.watcher(), stop.clone());
         tokio::spawn(async move {
-            match stop.run_until_cancelled(negotiate(stream, tls)).await {
+            match stop.run_until_cancelled(negotiate(stream, tls, error_format)).await {
                 // Served apart, because `Either` does not forward vectored write support.
                 Some(Ok(Either::Left(plain))) => serve_connection(plain, router, watcher).await,
                 Some(Ok(Either::Right(tls))) => serve_connection(tls, router, watcher).await,
@@ -138,6 +154,7 @@ fn may_warn(last: &mut Option<Instant>) -> bool {
 async fn negotiate(
     stream: TcpStream,
     tls: Option<TlsAcceptor>,
+    error_format: ErrorFormat,
 ) -> io::Result<Either<TcpStream, Box<TlsStream<TcpStream>>>> {
     if let Err(error) = stream.set_nodelay(true) {
         debug!(err = %error, "cannot set TCP_NODELAY");
@@ -147,7 +164,7 @@ async fn negotiate(
         let mut first = [0];
         if stream.peek(&mut first).await? == 1 && first != [TLS_HANDSHAKE_RECORD] {
             let detail = "this port serves HTTPS; use an https:// URL";
-            reject::respond(stream, &Fault::new(Kind::Invalid, detail)).await?;
+            reject::respond(stream, &Fault::new(Kind::Invalid, detail), error_format).await?;
             return Err(io::Error::other("the client did not use TLS"));
         }
         Ok(Either::Right(Box::new(tls.accept(stream).await?)))

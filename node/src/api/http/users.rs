@@ -113,7 +113,7 @@ pub(super) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Lists the caller's tokens, or all tokens for an administrator.
+/// Lists the caller's tokens and S3 keys, or all of them for an administrator.
 #[utoipa::path(get, path = "/api/v1/tokens",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
     responses((status = 200, body = api::TokenList)))]
@@ -129,8 +129,14 @@ pub(super) async fn tokens(
     let of = (!caller.is_admin()).then(|| caller.user().name.clone());
     let read = move |state: &dyn Source| {
         let tokens = query::tokens(state, of.as_ref(), after, limit)?;
-        let document =
-            |token: &Token| Ok(documents::token(token, query::token_expiry(state, token.id)?, now));
+        let document = |token: &Token| {
+            Ok(documents::token(
+                token,
+                query::token_expiry(state, token.id)?,
+                query::s3_access_key(state, token.id)?,
+                now,
+            ))
+        };
         tokens.iter().map(document).collect::<Result<Vec<_>, _>>()
     };
     let found = api.node.meta().read(GUARDED, read).await?;
@@ -174,7 +180,7 @@ pub(super) async fn create_token(
     Ok((StatusCode::CREATED, Json(api::SecretDetails { secret, expires })))
 }
 
-/// Revokes a token.
+/// Revokes a token or an S3 key.
 #[utoipa::path(delete, path = "/api/v1/tokens/{id}", responses((status = 204)))]
 pub(super) async fn revoke_token(
     State(api): State<Arc<Api>>,

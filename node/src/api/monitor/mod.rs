@@ -24,7 +24,7 @@ use crate::node::Node;
 
 pub(super) use members::cluster;
 pub(super) use quorum::quorum_error;
-pub(super) use requests::{RequestMetrics, RouteLabels};
+pub(super) use requests::{RequestMetrics, RouteLabels, is_failure};
 
 /// Interval between samples, quorum checks and status events.
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);

@@ -16,6 +16,12 @@ const BUCKETS_SECONDS: [f64; 15] =
 const MONITORING_ROUTES: [&str; 5] =
     ["/healthz", "/readyz", "/metrics", "/api/v1/status", "/api/v1/events"];
 
+/// Returns whether a status reports a failure of the server. S3 clients probe for features, so
+/// `501 Not Implemented` does not.
+pub(in crate::api) const fn is_failure(code: u16) -> bool {
+    code >= 500 && code != 501
+}
+
 /// A method and a route template. Neither may contain text chosen by the client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(in crate::api) struct RouteLabels {
@@ -65,7 +71,7 @@ impl RequestMetrics {
     pub(in crate::api) fn record(&self, labels: RouteLabels, code: u16, elapsed: Duration) {
         if !labels.is_monitoring() {
             self.client_requests.inc();
-            self.errors.inc_by(u64::from(code >= 500));
+            self.errors.inc_by(u64::from(is_failure(code)));
         }
         self.durations.get_or_create(&labels).observe(elapsed.as_secs_f64());
         let RouteLabels { method, route } = labels;
@@ -80,7 +86,7 @@ impl RequestMetrics {
         let help = "HTTP requests waiting for their response headers";
         http.register("requests_in_flight", help, self.in_flight.clone());
         for (name, help, counter) in [
-            ("errors", "HTTP 5xx responses, excluding monitoring routes", &self.errors),
+            ("errors", "HTTP 5xx responses, excluding 501 and monitoring routes", &self.errors),
             ("received_bytes", "Bytes received in request bodies", &self.received_bytes),
             ("sent_bytes", "Bytes sent in response bodies", &self.sent_bytes),
         ] {

@@ -195,9 +195,15 @@ impl Step<'_> {
         Ok(tokens)
     }
 
+    /// Leaves out S3 keys, which cannot administer the cluster.
     fn permanent_tokens(&self, user: &UserName) -> Result<Vec<u64>, Stop> {
-        let tokens = self.expiries(user)?.into_iter();
-        Ok(tokens.filter(|(_, expires)| expires.is_none()).map(|(id, _)| id).collect())
+        let mut tokens = Vec::new();
+        for (id, expires) in self.expiries(user)? {
+            if expires.is_none() && query::s3_access_key(&self.draft, id)?.is_none() {
+                tokens.push(id);
+            }
+        }
+        Ok(tokens)
     }
 
     fn forget_token(&mut self, id: u64) -> Result<(), Stop> {
@@ -208,6 +214,7 @@ impl Step<'_> {
             self.delete(keys::token(&hash));
             self.delete(keys::token_id(id));
             self.delete(keys::token_expiry(id));
+            self.delete(keys::s3_key(id));
         }
         Ok(())
     }

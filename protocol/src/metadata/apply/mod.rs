@@ -17,6 +17,7 @@ mod member;
 mod object;
 mod pin;
 mod s3;
+mod s3_key;
 mod step;
 mod ticket;
 mod upload;
@@ -205,6 +206,7 @@ impl Step<'_> {
             Op::Control(op) => self.control(op),
             Op::S3(op) => self.s3(op),
             Op::Access(op) => self.change_access(op),
+            Op::CreateS3Key(create) => self.create_s3_key(create),
         }
     }
 }

@@ -11,6 +11,7 @@ mod control;
 mod list;
 mod lock;
 mod object;
+mod s3_key;
 mod upload;
 mod user;
 
@@ -34,6 +35,7 @@ pub use object::{
     bucket, buckets, is_public, object, owned, pin, pins, pins_of, public_roots, published,
     version, versions,
 };
+pub use s3_key::{S3Key, s3_access_key, s3_key};
 pub use upload::{UploadState, is_upload_of, upload_state};
 pub use user::{is_valid, tokens, user, user_of_token, users};
 

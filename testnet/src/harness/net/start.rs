@@ -12,7 +12,7 @@ use super::super::daemon;
 use super::super::ports::Ports;
 use super::super::state::{ClusterState, NodeState};
 use super::super::{tls, tokens};
-use super::{NODES_MAX, Testnet, UpOptions};
+use super::{NODES_MAX, Testnet, UpOptions, s3};
 
 impl Testnet {
     pub(super) async fn start_all(&mut self, options: &UpOptions) -> anyhow::Result<()> {
@@ -43,6 +43,10 @@ impl Testnet {
             }
             overlay = overlay.or_else(|| cluster.nodes.first()?.addrs.first().cloned());
             self.state.clusters.push(cluster);
+        }
+        // Last, so that the other ports keep their offsets from the base port.
+        for node in self.state.clusters.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
+            s3::assign_port(node, &mut ports)?;
         }
         drop(ports);
         for number in 0..self.state.clusters.len() {

@@ -13,7 +13,8 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use super::negotiate;
+use super::{ErrorFormat, negotiate};
+use crate::api::s3::error_document;
 
 /// How long a rejected connection stays open.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,11 +26,12 @@ const EVICTION_GRACE: Duration = Duration::from_millis(2);
 pub(super) struct Overflow {
     tasks: VecDeque<JoinHandle<()>>,
     capacity: usize,
+    format: ErrorFormat,
 }
 
 impl Overflow {
-    pub(super) const fn new(capacity: usize) -> Self {
-        Self { tasks: VecDeque::new(), capacity }
+    pub(super) const fn new(capacity: usize, format: ErrorFormat) -> Self {
+        Self { tasks: VecDeque::new(), capacity, format }
     }
 
     /// Responds with 503 in the background. When full, closes the oldest connection first, so that
@@ -44,33 +46,42 @@ impl Overflow {
             // Its file descriptor is free only once the task has ended.
             oldest.await.ok();
         }
-        self.tasks.push_back(tokio::spawn(async {
+        let format = self.format;
+        self.tasks.push_back(tokio::spawn(async move {
             let fault = Fault {
                 kind: Kind::Unavailable,
                 detail: "this peer has too many open connections; retry or use another peer".into(),
                 retry_after: Some(Duration::from_secs(1)),
             };
-            let response = async { respond(negotiate(stream, tls).await?, &fault).await };
+            let response =
+                async { respond(negotiate(stream, tls, format).await?, &fault, format).await };
             // The client may be gone, which needs no handling.
             timeout(REJECTION_TIMEOUT, response).await.ok();
         }));
     }
 }
 
-/// Answers the first request with a problem document and waits for the client to disconnect.
+/// Answers the first request with an error and waits for the client to disconnect.
 pub(super) async fn respond(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     fault: &Fault,
+    format: ErrorFormat,
 ) -> io::Result<()> {
     let problem = Problem::from(fault);
     let status = StatusCode::from_u16(problem.status).map_err(io::Error::other)?;
-    let body = serde_json::to_string(&problem)?;
+    let (content_type, body) = match format {
+        ErrorFormat::Problem => ("application/problem+json", serde_json::to_string(&problem)?),
+        ErrorFormat::S3 => {
+            let code = if status.is_server_error() { "SlowDown" } else { "InvalidRequest" };
+            ("application/xml", error_document(code, &fault.detail))
+        }
+    };
     let retry = fault.retry_after.map(|after| format!("retry-after: {}\r\n", after.as_secs()));
     let mut id = [0; 8];
     crate::env::real::fill(&mut id);
     let id = u64::from_le_bytes(id);
     let response = format!(
-        "HTTP/1.1 {status}\r\ncontent-type: application/problem+json\r\ncontent-length: {}\r\n\
+        "HTTP/1.1 {status}\r\ncontent-type: {content_type}\r\ncontent-length: {}\r\n\
          {}x-request-id: {id:016x}\r\nconnection: close\r\n\r\n{body}",
         body.len(),
         retry.unwrap_or_default(),

@@ -1,0 +1,24 @@
+//! `shoal key create --s3`.
+
+use protocol::api::{NewToken, S3KeySecret};
+use reqwest::Method;
+
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::failure::Failure;
+use crate::output;
+
+/// Creates an S3 key and prints it as the environment variables that S3 clients read.
+pub(super) async fn create(
+    endpoints: &Endpoints,
+    body: &NewToken,
+    json: bool,
+) -> Result<(), Failure> {
+    let request = Question::change(Method::POST, "s3-keys", "create an S3 key");
+    let key: S3KeySecret = request.json(body).ask(endpoints).await?;
+    if json {
+        return output::json(&key);
+    }
+    output::line(&output::plain(&format!("AWS_ACCESS_KEY_ID={}", key.access_key)))?;
+    output::line(&output::plain(&format!("AWS_SECRET_ACCESS_KEY={}", key.secret_key)))
+}

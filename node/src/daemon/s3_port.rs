@@ -1,0 +1,30 @@
+//! Opens the daemon's S3 port.
+
+use anyhow::Context;
+use node::config::S3Address;
+use tokio::net::TcpListener;
+use tracing::{info, warn};
+
+/// Returns the listener, or `None` if the S3 API is off or its default port is unavailable.
+pub(crate) async fn bind(address: S3Address) -> anyhow::Result<Option<TcpListener>> {
+    let listener = match address {
+        S3Address::Off => return Ok(None),
+        S3Address::Explicit(address) => TcpListener::bind(address)
+            .await
+            .with_context(|| format!("cannot listen for S3 on {address} (set by --s3)"))?,
+        S3Address::Default => match TcpListener::bind(S3Address::DEFAULT).await {
+            Ok(listener) => listener,
+            Err(error) => {
+                warn!(
+                    address = %S3Address::DEFAULT,
+                    err = %error,
+                    "cannot listen for S3, so this peer does not serve it; set --s3 to another address or to off"
+                );
+                return Ok(None);
+            }
+        },
+    };
+    let s3 = listener.local_addr().context("the S3 listener has no address")?;
+    info!(%s3, "listening for S3 requests");
+    Ok(Some(listener))
+}

@@ -1,0 +1,22 @@
+//! S3 access keys.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The region that peers report. They accept signatures for any region.
+pub const S3_REGION: &str = "us-east-1";
+
+/// A new S3 key. Response to `POST s3-keys`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct S3KeySecret {
+    /// Token id under which the key is listed and revoked.
+    pub id: String,
+    /// User that the key authenticates.
+    pub user: String,
+    /// Access key id.
+    pub access_key: String,
+    /// Secret access key. It cannot be retrieved again.
+    pub secret_key: String,
+    /// Expiry time (RFC 3339); null if the key does not expire.
+    pub expires: Option<String>,
+}

@@ -1,0 +1,30 @@
+// S3 keys.
+
+import { createHmac } from "node:crypto";
+import { expect, test } from "../support/fixtures.js";
+
+/** Lists buckets with a version 2 signature, and returns the response body. */
+async function listBuckets(endpoint, accessKey, secretKey) {
+  const date = new Date().toUTCString();
+  const signature = createHmac("sha1", secretKey).update(`GET\n\n\n${date}\n/`).digest("base64");
+  const headers = { Date: date, Authorization: `AWS ${accessKey}:${signature}` };
+  return (await fetch(endpoint, { headers })).text();
+}
+
+test("an S3 key is shown once and works until it is revoked", async ({ ui, page, cluster }) => {
+  await ui.signIn("tokens");
+  await ui.click("New S3 key");
+  await ui.submit("Create", { Label: "nightly backup" });
+  const accessKey = await page.getByLabel("Access key", { exact: true }).inputValue();
+  const secretKey = await page.getByLabel("Secret key", { exact: true }).inputValue();
+  await ui.complete("Done");
+  await expect(ui.row("nightly backup")).toContainText(accessKey);
+  expect(await page.content()).not.toContain(secretKey);
+  const list = () => listBuckets(cluster.nodes[1].s3, accessKey, secretKey);
+  expect(await list()).toContain("ListAllMyBucketsResult");
+
+  await ui.click("Revoke", ui.row("nightly backup"));
+  await ui.complete("Revoke");
+  await expect(ui.row("nightly backup")).toBeHidden();
+  expect(await list()).toContain("InvalidAccessKeyId");
+});
