@@ -136,7 +136,7 @@ pub(crate) enum Command {
         after_help = "Examples:\n  shoal sync ~/photos shoal://backup/photos --exclude '*.tmp'\n  \
                       shoal sync shoal://backup/photos restored --delete --dry-run\n\n\
                       The contents of SRC become the contents of DST; trailing slashes make no difference. Files are \
-                      compared by content. Permissions, timestamps and empty directories are not stored. A failed \
+                      compared by content. Owners and empty directories are not stored, and modes and times only with --preserve. A failed \
                       file does not stop the others, and running the command again resumes. --delete deletes \
                       nothing unless SRC was listed completely."
     )]

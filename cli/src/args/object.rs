@@ -49,6 +49,9 @@ pub(crate) struct Labels {
     /// Media type [default: guessed from the file's name]
     #[arg(long, value_name = "TYPE", requires = "to")]
     pub(crate) content_type: Option<String>,
+    /// Store each file's mode and modification time as user metadata
+    #[arg(long, requires = "to")]
+    pub(crate) preserve: bool,
 }
 
 /// What must be true of the object that is written to.
@@ -108,6 +111,9 @@ pub(crate) struct Download {
     /// Replace existing files, keeping their permissions
     #[arg(long)]
     pub(crate) force: bool,
+    /// Restore the mode and modification time from the object's user metadata
+    #[arg(long, conflicts_with_all = ["range", "import"])]
+    pub(crate) preserve: bool,
     /// Store another cluster's public content as this object instead of writing a file; TARGET must be a CID
     #[arg(long, value_name = "BUCKET/KEY", value_parser = Name::read_for_body, conflicts_with_all = ["output", "range", "version", "force"])]
     pub(crate) import: Option<Name>,

@@ -33,6 +33,9 @@ pub(crate) struct SyncArgs {
     /// Upload the targets of symlinks instead of skipping them
     #[arg(long)]
     pub(crate) follow_symlinks: bool,
+    /// Also copy each file's mode and modification time, even if its content is unchanged
+    #[arg(long)]
+    pub(crate) preserve: bool,
     /// Number of files to transfer concurrently, 1 to 64
     #[arg(short, long, value_name = "N", default_value_t = JOBS_DEFAULT, value_parser = clap::value_parser!(u8).range(1..=64))]
     pub(crate) jobs: u8,

@@ -120,7 +120,7 @@ impl Operation<'_> {
                 Err(fault) => return Err(fault),
             }
         }
-        let listed = source.list(self.endpoints, &Filter::default()).await?;
+        let listed = source.list(self.endpoints, &Filter::default(), false).await?;
         for relative in listed.unwrap_or_default().into_keys() {
             plan.push((source.name(&relative)?, destination.name(&relative)?));
         }

@@ -12,7 +12,7 @@ use protocol::dag::{ByteRange, Content};
 use protocol::limits::DOWNLOAD_WINDOW_BYTES;
 use protocol::{Cid, Fault, Kind};
 
-use protocol::api::Object;
+use protocol::api::{FileAttributes, Object};
 
 use crate::args::target::{Place, Target};
 use crate::args::{Cat, Download, Range};
@@ -28,7 +28,10 @@ use crate::transfer::filter::Filter;
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
 use crate::transfer::target::FileTarget;
-use crate::transfer::{JOBS_DEFAULT, SyncContext, pull, tree_download};
+use crate::transfer::{JOBS_DEFAULT, SyncContext, preserve, pull, tree_download};
+
+const PRESERVE_NEEDS: &str =
+    "--preserve needs a named file as the source and a regular file as the output";
 
 /// Downloads to a file, a directory or standard output.
 ///
@@ -38,6 +41,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
     let invalid = |why: String| {
         Fault::new(Kind::Invalid, format!("cannot download {:?}: {why}; see --help", args.target))
     };
+    if args.preserve {
+        preserve::check_supported(endpoints).await?;
+    }
     let source = &match args.target.parse() {
         Ok(Target::Name(_)) | Err(_) if args.recursive => {
             return folder(endpoints, args.target.parse().map_err(invalid)?, args, json).await;
@@ -49,6 +55,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
     }
     let output = args.output.as_deref();
     if output.is_some_and(is_stdout) {
+        if args.preserve {
+            return Err(invalid(PRESERVE_NEEDS.to_owned()).into());
+        }
         return to_stdout(endpoints, (source, args.version.as_deref()), args.range, json).await;
     }
     let file_path = output.filter(|path| !path.is_dir() && !is_written_as_directory(path));
@@ -62,15 +71,32 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
     let origin = origin(source, version.as_deref());
     let root = endpoints.block(origin, cid).await?;
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;
+    let attributes = match (source, &content, &file_target) {
+        _ if !args.preserve => FileAttributes::default(),
+        (Target::Name(name), Content::File { .. }, FileTarget::Regular(_)) => {
+            let attributes = preserve::of_object(endpoints, name, version.as_deref()).await?;
+            if attributes == FileAttributes::default() {
+                output::warning(&format!("{name} has no recorded mode or time"));
+            }
+            attributes
+        }
+        _ => return Err(invalid(PRESERVE_NEEDS.to_owned()).into()),
+    };
     let row = |kind, size| match object {
         Some(object) => ObjectRow { kind: Some(kind), ..ObjectRow::of(object) },
         None => ObjectRow::new(cid, kind, size),
     };
     let mut row = match content {
         Content::File { size } => {
-            let written =
-                to_file(endpoints, (origin, cid), (root, size), (&target, file_target), args)
-                    .await?;
+            let written = to_file(
+                endpoints,
+                (origin, cid),
+                (root, size),
+                (&target, file_target),
+                attributes,
+                args,
+            )
+            .await?;
             let mut row = row("file", size);
             row.bytes_written = Some(written.bytes);
             row.bytes_resumed = Some(written.bytes_resumed);
@@ -183,6 +209,7 @@ async fn to_file(
     (origin, cid): (Origin<'_>, Cid),
     (root, size): (Bytes, u64),
     (path, target): (&Path, FileTarget),
+    attributes: FileAttributes,
     args: &Download,
 ) -> Result<Written, Fault> {
     let failed = |error| io_fault("cannot write", path, &error);
@@ -190,7 +217,7 @@ async fn to_file(
     let progress = Progress::start(&shown(path), Some(bytes_of(range, size)));
     let fetch = fetch(endpoints, (origin, cid), root, range, &progress);
     let written = match target {
-        FileTarget::Regular(resolved) => fetch.save(&resolved, args.force).await,
+        FileTarget::Regular(resolved) => fetch.save(&resolved, args.force, attributes).await,
         FileTarget::Special => {
             let file = tokio::fs::File::options().write(true).open(path).await.map_err(failed)?;
             fetch.run(file.into_std().await, 0).await.map_err(|error| match error {
@@ -225,6 +252,7 @@ async fn folder(
         jobs: JOBS_DEFAULT.into(),
         delete: false,
         dry_run: false,
+        preserve: args.preserve,
     };
     pull::run(sync, args.force).await?;
     sync.report.summarize(json)

@@ -4,7 +4,8 @@
 //! Never: sorts; peers answer in order.
 
 use protocol::api::{
-    AuditLog, Bucket, Buckets, Listing, Object, TokenList, UserList, Versions as VersionsPage,
+    AuditLog, Bucket, Buckets, Listing, Object, ObjectList, TokenList, UserList,
+    Versions as VersionsPage,
 };
 use protocol::{Fault, Kind};
 use serde::de::DeserializeOwned;
@@ -161,6 +162,16 @@ pub(crate) trait Page: DeserializeOwned {
 }
 
 impl Page for Listing {
+    fn row_count(&self) -> usize {
+        self.objects.len() + self.prefixes.len()
+    }
+
+    fn next(&self) -> Option<&String> {
+        self.next.as_ref()
+    }
+}
+
+impl Page for ObjectList {
     fn row_count(&self) -> usize {
         self.objects.len() + self.prefixes.len()
     }

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::transfer::filter::Filter;
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
-use crate::transfer::{SyncContext, pull, push};
+use crate::transfer::{SyncContext, preserve, pull, push};
 
 pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> Result<(), Failure> {
     let invalid = |why| Err(Fault::new(Kind::Invalid, format!("cannot sync: {why}")).into());
@@ -28,6 +28,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> R
         let path = directory.display();
         return invalid(format!("{path} is not a directory; use upload or download for one file"));
     }
+    if args.preserve {
+        preserve::check_supported(endpoints).await?;
+    }
     let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
     let sync = SyncContext {
         endpoints,
@@ -38,6 +41,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> R
         jobs: args.jobs.into(),
         delete: args.delete,
         dry_run: args.dry_run,
+        preserve: args.preserve,
     };
     match args.source {
         Location::Local(_) => push::run(sync, args.follow_symlinks).await?,

@@ -17,10 +17,13 @@ use crate::transfer::report::Report;
 use crate::transfer::scan::{Scan, VANISHED};
 use crate::transfer::source::Source;
 use crate::transfer::store::{Uploader, with_live_file};
-use crate::transfer::{JOBS_DEFAULT, tree};
+use crate::transfer::{JOBS_DEFAULT, preserve, tree};
 
 /// Uploads every path. Prints everything that was stored, even if something else failed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Result<(), Failure> {
+    if args.labels.preserve {
+        preserve::check_supported(endpoints).await?;
+    }
     let report = &Report::new(args.keep_going);
     let mut command = UploadCommand { endpoints, args, report, rows: json.then(Vec::new) };
     match &args.to {

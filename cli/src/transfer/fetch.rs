@@ -16,6 +16,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
+use protocol::api::FileAttributes;
 use protocol::dag::{ByteRange, DagError, Reader, Wanted, Ways};
 use protocol::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES};
 use protocol::{Cid, Codec, Fault, Kind};
@@ -68,10 +69,15 @@ pub(crate) struct Written {
 
 impl Fetch<'_> {
     /// Downloads to a partial file, resuming an earlier one, and renames it to `target`.
-    pub(crate) async fn save(self, target: &Path, replace: bool) -> Result<Written, Fault> {
+    pub(crate) async fn save(
+        self,
+        target: &Path,
+        replace: bool,
+        attributes: FileAttributes,
+    ) -> Result<Written, Fault> {
         let is_whole = self.range == ByteRange::default();
         let prefix = if is_whole { "" } else { "range." };
-        let part = Part::open(target, &format!("{prefix}{}", self.cid))?;
+        let part = Part::open(target, &format!("{prefix}{}", self.cid), attributes)?;
         if !is_whole {
             // Part of a leaf cannot be verified later, so a range does not resume.
             part.clear()?;

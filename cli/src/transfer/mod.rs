@@ -6,6 +6,7 @@ pub(crate) mod filter;
 mod journal;
 mod lease;
 pub(crate) mod part;
+pub(crate) mod preserve;
 pub(crate) mod pull;
 pub(crate) mod push;
 pub(crate) mod remote;
@@ -39,6 +40,7 @@ pub(crate) struct SyncContext<'a> {
     pub(crate) jobs: usize,
     pub(crate) delete: bool,
     pub(crate) dry_run: bool,
+    pub(crate) preserve: bool,
 }
 
 /// Runs file system work or hashing on a blocking thread.

@@ -7,6 +7,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
+use protocol::api::FileAttributes;
 use protocol::{Cid, Codec, Fault, Kind};
 use rustix::fs::{CWD, Mode, OFlags, RenameFlags, XattrFlags};
 use rustix::io::Errno;
@@ -60,11 +61,17 @@ pub(super) struct Part {
     file: File,
     path: PathBuf,
     target: PathBuf,
+    attributes: FileAttributes,
 }
 
 impl Part {
     /// Opens or creates the partial file of `target`. `content` identifies what it will hold.
-    pub(super) fn open(target: &Path, content: &str) -> Result<Self, Fault> {
+    /// The commit applies `attributes`.
+    pub(super) fn open(
+        target: &Path,
+        content: &str,
+        attributes: FileAttributes,
+    ) -> Result<Self, Fault> {
         let name = target.file_name().unwrap_or_default().to_string_lossy();
         let mut name = format!(".{name}.{content}.part");
         if name.len() > NAME_BYTES_MAX {
@@ -76,9 +83,13 @@ impl Part {
             let (target, path) = (target.display(), path.display());
             Fault::new(Kind::Conflict, format!("cannot write {target}: {path} {why}"))
         };
-        // The replacement of a private file must be private from its first byte.
+        // A file that may end up private must be private from its first byte.
         let is_replacement = existing(target)?.is_some_and(|found| found.is_file());
-        let mode = Mode::from_raw_mode(if is_replacement { 0o600 } else { 0o666 });
+        let mode = Mode::from_raw_mode(if is_replacement || attributes.mode().is_some() {
+            0o600
+        } else {
+            0o666
+        });
         let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let (file, is_new) =
             match rustix::fs::open(&path, flags | OFlags::CREATE | OFlags::EXCL, mode) {
@@ -97,7 +108,7 @@ impl Part {
         if !(is_new || (is_own && opened.is_file() && opened.nlink() == 1)) {
             return Err(conflict("is not a partial file of this user; remove it"));
         }
-        Ok(Self { file, path, target: target.to_owned() })
+        Ok(Self { file, path, target: target.to_owned(), attributes })
     }
 
     pub(super) fn bytes(&self) -> Result<u64, Fault> {
@@ -118,7 +129,8 @@ impl Part {
         if replace && let Some(old) = existing(&self.target)?.filter(Metadata::is_file) {
             self.inherit(&old);
         }
-        let renamed = self.file.sync_all().and_then(|()| {
+        let applied = super::preserve::apply(self.attributes, &self.file);
+        let renamed = applied.and_then(|()| self.file.sync_all()).and_then(|()| {
             if replace {
                 fs::rename(&self.path, &self.target)
             } else {
@@ -203,11 +215,15 @@ mod tests {
 
     use super::{Part, rename_new, rename_new_portably};
 
+    fn open(target: &std::path::Path) -> Result<Part, protocol::Fault> {
+        Part::open(target, "cid", protocol::api::FileAttributes::default())
+    }
+
     #[test]
     fn what_came_to_be_at_the_target_meanwhile_is_kept() {
         let home = tempfile::tempdir().unwrap();
         let target = home.path().join("target");
-        let part = Part::open(&target, "cid").unwrap();
+        let part = open(&target).unwrap();
         part.handle().unwrap().write_all(b"new").unwrap();
         fs::write(&target, b"somebody else's").unwrap();
         assert_eq!(part.commit(false).unwrap_err().kind, Kind::Conflict);
@@ -246,8 +262,8 @@ mod tests {
     fn two_downloads_of_the_same_do_not_write_one_file() {
         let home = tempfile::tempdir().unwrap();
         let target = home.path().join("target");
-        let first = Part::open(&target, "cid").unwrap();
-        assert_eq!(Part::open(&target, "cid").unwrap_err().kind, Kind::Conflict);
+        let first = open(&target).unwrap();
+        assert_eq!(open(&target).unwrap_err().kind, Kind::Conflict);
         first.commit(false).unwrap();
         assert!(target.exists());
     }
@@ -258,7 +274,7 @@ mod tests {
         let victim = home.path().join("victim");
         fs::write(&victim, b"precious").unwrap();
         std::os::unix::fs::symlink(&victim, home.path().join(".target.cid.part")).unwrap();
-        assert!(Part::open(&home.path().join("target"), "cid").is_err());
+        assert!(open(&home.path().join("target")).is_err());
         assert_eq!(fs::read(&victim).unwrap(), b"precious");
     }
 }

@@ -8,6 +8,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use protocol::api::FileAttributes;
 use protocol::dag::ByteRange;
 use protocol::{Fault, Kind};
 
@@ -15,7 +16,8 @@ use super::compare::is_identical;
 use super::fetch::Fetch;
 use super::remote::{RemoteFile, RemoteFiles, has_children};
 use super::scan::{EntryKind, Scan};
-use super::{SyncContext, parents, part};
+use super::source::open_regular;
+use super::{SyncContext, parents, part, preserve};
 use crate::args::target::Name;
 use crate::failure::io_fault;
 use crate::output::Progress;
@@ -27,7 +29,7 @@ const WINDOW_BYTES: u64 = 4 << 20;
 /// Without `replace`, a local file with different content is a failure.
 pub(crate) async fn run(sync: SyncContext<'_>, replace: bool) -> Result<(), Fault> {
     let SyncContext { endpoints, directory, folder, report, .. } = sync;
-    let mut remote = match folder.list(endpoints, sync.filter).await? {
+    let mut remote = match folder.list(endpoints, sync.filter, sync.preserve).await? {
         Some(remote) => remote,
         None if folder.is_bucket() => RemoteFiles::new(),
         // A mistyped prefix must not empty the destination.
@@ -37,6 +39,14 @@ pub(crate) async fn run(sync: SyncContext<'_>, replace: bool) -> Result<(), Faul
         }
     };
     let skipped = remove_unwritable(sync, &mut remote);
+    if sync.preserve {
+        let files = remote.iter().filter(|(key, _)| !key.ends_with('/'));
+        let count =
+            files.filter(|(_, file)| file.attributes == Ok(FileAttributes::default())).count();
+        if count > 0 {
+            report.warn(&format!("objects in {folder} without a recorded mode or time: {count}"));
+        }
+    }
     if !sync.dry_run {
         fs::create_dir_all(directory)
             .map_err(|error| io_fault("cannot create", directory, &error))?;
@@ -164,13 +174,26 @@ impl Puller<'_> {
             return Ok(());
         }
         let name = self.sync.folder.listed_name(relative);
+        let attributes =
+            *remote.attributes.as_ref().map_err(|error| preserve::invalid(&name, error))?;
         if has_parent && let Some(existing) = self.existing(relative)? {
             if !existing.is_file() {
                 return Err(obstructed(&path, &path, &existing));
             }
             if is_identical(endpoints, &path, &name, remote).await? {
                 self.progress.add(remote.size);
-                report.unchanged();
+                if attributes.matches(preserve::of_file(&existing)) {
+                    report.unchanged();
+                    return Ok(());
+                }
+                if !self.sync.dry_run {
+                    open_regular(&path)
+                        .and_then(|(file, _)| preserve::apply(attributes, &file))
+                        .map_err(|error| {
+                            io_fault("cannot set the mode and time of", &path, &error)
+                        })?;
+                }
+                report.transferred("update", relative, 0);
                 return Ok(());
             }
             if !self.replace {
@@ -178,7 +201,7 @@ impl Puller<'_> {
             }
         }
         if !self.sync.dry_run {
-            self.download(&name, remote, &path).await.map_err(|fault| {
+            self.download(&name, remote, &path, attributes).await.map_err(|fault| {
                 let detail = format!("{}{relative}: {}", self.sync.folder, fault.detail);
                 Fault::new(fault.kind, detail)
             })?;
@@ -187,7 +210,13 @@ impl Puller<'_> {
         Ok(())
     }
 
-    async fn download(&self, name: &Name, remote: &RemoteFile, path: &Path) -> Result<(), Fault> {
+    async fn download(
+        &self,
+        name: &Name,
+        remote: &RemoteFile,
+        path: &Path,
+        attributes: FileAttributes,
+    ) -> Result<(), Fault> {
         let endpoints = self.sync.endpoints;
         let origin = remote.origin(name);
         let fetch = Fetch {
@@ -200,7 +229,7 @@ impl Puller<'_> {
             window_bytes: WINDOW_BYTES,
             progress: self.progress,
         };
-        fetch.save(path, self.replace).await.map(drop)
+        fetch.save(path, self.replace, attributes).await.map(drop)
     }
 
     /// Creates the directories above a file. Returns false if a dry run left one missing.

@@ -10,7 +10,7 @@ use super::compare::is_identical;
 use super::remote::RemoteFile;
 use super::scan::{EntryKind, Scan, VANISHED};
 use super::store::{Uploader, with_live_file};
-use super::{SyncContext, parents};
+use super::{SyncContext, parents, preserve};
 use crate::args::{Labels, Match, Preconditions, Storage};
 use crate::client::request::Question;
 use crate::commands::object;
@@ -19,7 +19,7 @@ use crate::commands::object;
 pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<(), Fault> {
     let SyncContext { endpoints, directory, folder, filter, report, jobs, .. } = sync;
     // Remote first: an object created after the local scan must not look extraneous.
-    let remote = match folder.list(endpoints, filter).await {
+    let remote = match folder.list(endpoints, filter, sync.preserve).await {
         // The first upload creates the bucket.
         Err(fault) if fault.kind == Kind::NotFound => None,
         listed => listed?,
@@ -70,11 +70,22 @@ async fn push_file(
 ) -> Result<(), Fault> {
     let SyncContext { endpoints, report, .. } = sync;
     let (path, name) = (sync.directory.join(relative), sync.folder.name(relative)?);
+    // Read before the content, so that a newer time is never recorded for older content.
+    let attributes = sync.preserve.then(|| path.metadata().ok()).flatten();
+    let attributes = attributes.as_ref().map(preserve::of_file);
     if let Some(listed) = listed
         && is_identical(endpoints, &path, &name, listed).await?
     {
+        match attributes.filter(|local| listed.attributes.as_ref() != Ok(local)) {
+            Some(local) => {
+                if !sync.dry_run {
+                    preserve::update_object(endpoints, &name, listed.cid, local).await?;
+                }
+                report.transferred("update", relative, 0);
+            }
+            None => report.unchanged(),
+        }
         uploader.progress.add(listed.size);
-        report.unchanged();
         return Ok(());
     }
     let mut labels = Labels::default();
@@ -95,6 +106,7 @@ async fn push_file(
             Err(fault) => return Err(fault),
         }
     }
+    labels.preserve = sync.preserve;
     let uploaded = with_live_file(&path, async |source| {
         if !sync.dry_run {
             uploader.put(source, &name, &labels, &conditions).await?;

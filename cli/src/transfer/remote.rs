@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 
-use protocol::api::{Listing, Object};
+use protocol::api::{FileAttributes, InvalidAttribute, Object, ObjectDetails, ObjectList};
 use protocol::{Cid, Fault, Kind};
 
 use super::filter::Filter;
@@ -27,6 +27,8 @@ pub(crate) struct RemoteFile {
     pub(super) cid: Cid,
     pub(super) size: u64,
     pub(super) version: String,
+    /// Empty unless the listing included user metadata.
+    pub(super) attributes: Result<FileAttributes, Box<InvalidAttribute>>,
 }
 
 /// Objects by key relative to their folder.
@@ -35,7 +37,12 @@ pub(crate) type RemoteFiles = BTreeMap<String, RemoteFile>;
 impl RemoteFile {
     pub(super) fn of(name: &Name, object: &Object) -> Result<Self, Fault> {
         let version = object.version.clone().unwrap_or_default();
-        Ok(Self { cid: cid_of(name, object)?, size: object.size, version })
+        Ok(Self {
+            cid: cid_of(name, object)?,
+            size: object.size,
+            version,
+            attributes: Ok(FileAttributes::default()),
+        })
     }
 
     pub(super) fn origin<'a>(&'a self, name: &'a Name) -> Origin<'a> {
@@ -75,11 +82,14 @@ impl Folder {
         &self,
         endpoints: &Endpoints,
         filter: &Filter,
+        with_attributes: bool,
     ) -> Result<Option<RemoteFiles>, Fault> {
         let mut files: Option<RemoteFiles> = None;
-        let mut pages = Pages::new(endpoints, in_bucket(&self.0, false), None, None);
-        while let Some(page) = pages.next::<Listing>().await? {
-            for mut object in page.objects {
+        let request =
+            in_bucket(&self.0, false).parameter_if("metadata", with_attributes.then_some(true));
+        let mut pages = Pages::new(endpoints, request, None, None);
+        while let Some(page) = pages.next::<ObjectList>().await? {
+            for ObjectDetails { mut object, metadata } in page.objects {
                 let key = object.key.take().unwrap_or_default();
                 let name = Name { bucket: self.0.bucket.clone(), key };
                 let Some(relative) = name.key.strip_prefix(&self.0.prefix) else {
@@ -88,7 +98,11 @@ impl Folder {
                 };
                 let files = files.get_or_insert_default();
                 if !filter.excludes_key(relative) {
-                    files.insert(relative.to_owned(), RemoteFile::of(&name, &object)?);
+                    let attributes = FileAttributes::parse(&metadata).map_err(Box::new);
+                    files.insert(
+                        relative.to_owned(),
+                        RemoteFile { attributes, ..RemoteFile::of(&name, &object)? },
+                    );
                 }
                 if files.len() > LISTING_ENTRIES_MAX {
                     return Err(too_large(self));

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use protocol::api::FileAttributes;
 use protocol::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol::{Cid, Codec, Fault, Kind};
 use rustix::fs::{Mode, OFlags};
@@ -111,6 +112,15 @@ impl Source {
             Input::File { bytes, .. } => Some(bytes),
             Input::Stream { .. } => None,
         }
+    }
+
+    /// Returns the mode and modification time of a regular file.
+    pub(super) fn attributes(&self) -> Result<FileAttributes, Fault> {
+        self.opened.as_deref().map(super::preserve::of_file).ok_or_else(|| {
+            let detail =
+                format!("cannot upload {} with --preserve: it is not a regular file", self.name());
+            Fault::new(Kind::Invalid, detail)
+        })
     }
 
     pub(crate) fn is_rereadable(&self) -> bool {

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::FutureExt;
-use protocol::api::{Object, ObjectOp};
+use protocol::api::{Object, ObjectOp, ObjectRequest};
 use protocol::dag::Root;
 use protocol::metadata::{ContentType, Tags};
 use protocol::{Fault, Kind};
@@ -40,6 +40,7 @@ impl Labels {
             tags: object.tags.into_iter().map(|(name, value)| Tag { name, value }).collect(),
             public: object.public,
             content_type: Some(object.content_type),
+            preserve: false,
         }
     }
 
@@ -89,6 +90,11 @@ impl Uploader<'_> {
         for Tag { name, value } in &labels.tags {
             request = request.parameter("tag", format!("{name}={value}"));
         }
+        let attributes = labels.preserve.then(|| source.attributes()).transpose()?;
+        let metadata = attributes.map(|attributes| attributes.to_metadata());
+        for (name, value) in metadata.iter().flatten() {
+            request = request.parameter("metadata", format!("{name}={value}"));
+        }
         let request = request.parameter_if("public", labels.public.then_some(true));
         let commit = |lease: &Lease, root: Root| {
             let op = ObjectOp::Name {
@@ -99,7 +105,8 @@ impl Uploader<'_> {
                 content_type: Some(content_type),
                 public: labels.public,
             };
-            Question::on_object(name, &op, doing).conditions(conditions)
+            let request = Question::change(Method::POST, name.path("objects"), doing);
+            request.json(&ObjectRequest { op, metadata }).conditions(conditions)
         };
         let (root, response) = match self.send_whole(source, request).await? {
             Some(stored) => stored,

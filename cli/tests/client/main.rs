@@ -12,6 +12,7 @@ mod lock;
 mod login;
 mod monitor;
 mod names;
+mod preserve;
 mod usage;
 
 use std::fs;

@@ -11,3 +11,4 @@ mod objects;
 mod permissions;
 mod s3_keys;
 mod sessions;
+mod user_metadata;

@@ -6,6 +6,7 @@ mod access;
 mod catalog;
 mod cluster;
 mod digest;
+mod file_attributes;
 mod fsck;
 mod health;
 mod lock;
@@ -17,6 +18,7 @@ mod s3_key;
 mod search;
 mod settings;
 mod status;
+mod user_metadata;
 
 use core::time::Duration;
 
@@ -32,6 +34,7 @@ pub use access::{
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
+pub use file_attributes::{FileAttributes, InvalidAttribute};
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use health::{Health, HealthState, quorum_error};
 pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
@@ -50,6 +53,7 @@ pub use s3_key::{S3_REGION, S3KeySecret};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use status::{PeerStats, PeerStatus, Status};
+pub use user_metadata::{ObjectDetails, ObjectList, ObjectRequest};
 
 /// An error, as a problem document (RFC 9457).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

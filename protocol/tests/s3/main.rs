@@ -7,6 +7,7 @@ mod cluster;
 mod golden;
 mod lifecycle;
 mod lock;
+mod metadata;
 mod multipart;
 mod store;
 mod versions;

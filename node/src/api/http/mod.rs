@@ -36,6 +36,7 @@ mod session_store;
 mod settings;
 mod stale;
 mod status;
+mod user_metadata;
 mod users;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -8,8 +8,6 @@ use axum::body::Body;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-// The description takes a type that is called `Object` for any value in braces.
-use protocol::api::Object as ObjectDocument;
 use protocol::api::{self, ObjectOp};
 use protocol::metadata::query::ListQuery;
 use protocol::metadata::{
@@ -25,9 +23,10 @@ use super::params::{self, Params};
 use super::problem::Failure;
 use super::{
     Api, body, content, documents, headers, limit_of, missing, named, proposed, request_id,
+    user_metadata,
 };
 use crate::meta::Freshness;
-use crate::objects::{Change, Description, EditAt, new_request};
+use crate::objects::{Change, Description, EditAt, new_request, put_object_with_metadata};
 
 /// Header with the version of an object.
 const VERSION: HeaderName = HeaderName::from_static(api::VERSION_HEADER);
@@ -65,8 +64,9 @@ fn change_of(
 /// Uploads the request body as an object.
 #[utoipa::path(put, path = "/api/v1/objects/{bucket}/{*key}", request_body = Vec<u8>,
     params(("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query),
-        ("public" = Option<bool>, Query), ("tag" = Option<Vec<String>>, Query)),
-    responses((status = 200, body = ObjectDocument), (status = 201, body = api::Object),
+        ("public" = Option<bool>, Query), ("tag" = Option<Vec<String>>, Query),
+        ("metadata" = Option<Vec<String>>, Query, description = "User metadata as `NAME=VALUE`; can be repeated")),
+    responses((status = 200, body = api::ObjectDetails), (status = 201, body = api::ObjectDetails),
         (status = 412, body = api::Problem)))]
 pub(super) async fn put(
     State(api): State<Arc<Api>>,
@@ -82,14 +82,24 @@ pub(super) async fn put(
     let options = content::options(&mut params)?;
     let description = Description {
         content_type: content_type_of(params::content_type(&headers)?)?,
-        tags: named(Tags::new(params::tags(params.take_all("tag"))?))?,
+        tags: named(Tags::new(params::pairs("tag", params.take_all("tag"))?))?,
         public: params.flag("public")?.unwrap_or(false),
     };
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
-    let written = api.node.put_object(change, description.clone(), pieces, options).await?;
+    let metadata = user_metadata::from_params(&mut params)?;
+    let written = put_object_with_metadata(
+        api.node.objects(),
+        change,
+        description.clone(),
+        metadata.clone(),
+        pieces,
+        options,
+    )
+    .await?;
     let status = if written.replaced.is_some() { StatusCode::OK } else { StatusCode::CREATED };
-    Ok(answered(status, documents::written(&name, &written, &description, caller.user())))
+    let object = documents::written(&name, &written, &description, caller.user());
+    Ok(answered(status, api::ObjectDetails { object, metadata: metadata.into() }))
 }
 
 /// Overwrites part of an object or appends to it.
@@ -98,7 +108,7 @@ pub(super) async fn put(
 #[utoipa::path(patch, path = "/api/v1/objects/{bucket}/{*key}", request_body = Vec<u8>,
     params(("offset" = Option<u64>, Query), ("append" = Option<bool>, Query),
         ("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query)),
-    responses((status = 200, body = ObjectDocument), (status = 412, body = api::Problem)))]
+    responses((status = 200, body = api::ObjectDetails), (status = 412, body = api::Problem)))]
 pub(super) async fn patch(
     State(api): State<Arc<Api>>,
     caller: Caller,
@@ -143,10 +153,9 @@ pub(super) async fn read(
     let mut params = Params::new(query);
     let version = params.take("version")?.map(|text| version_of(&text)).transpose()?;
     let meta = params.flag("meta")?.unwrap_or(false);
-    let Some((found, current)) = look(&api, &caller, &name, version, GUARDED).await? else {
+    let Some((found, details)) = look(&api, &caller, &name, version, GUARDED).await? else {
         return Err(missing::object(&api, &caller, &name, version).await);
     };
-    let object = documents::object(&name, &found, current);
     let subject = format!("{bucket}/{key}");
     let cid = found.content.as_ref().map(|content| content.root);
     let validators =
@@ -155,7 +164,7 @@ pub(super) async fn read(
         let is_not_modified = validators.is_not_modified(&headers, &subject)?;
         return Ok(answered(
             if is_not_modified { StatusCode::NOT_MODIFIED } else { StatusCode::OK },
-            object,
+            details,
         ));
     }
     let Some(content) = &found.content else {
@@ -163,7 +172,7 @@ pub(super) async fn read(
         return Err(Fault::new(Kind::NotFound, detail).into());
     };
     let mut entity = Entity::object(&name, content, found.modified);
-    (entity.validators, entity.headers) = (validators, headers_of(&object));
+    (entity.validators, entity.headers) = (validators, headers_of(&details.object));
     let entity = entity.with_download_name(&mut params)?.with_preview_type(&mut params)?;
     entity.serve(&api, &method, &headers).await
 }
@@ -212,20 +221,21 @@ pub(super) async fn delete(
 }
 
 /// Copies, moves, restores or names an object, or updates its metadata.
-#[utoipa::path(post, path = "/api/v1/objects/{bucket}/{*key}", request_body = ObjectOp,
-    responses((status = 200, body = ObjectDocument), (status = 412, body = api::Problem)))]
+#[utoipa::path(post, path = "/api/v1/objects/{bucket}/{*key}", request_body = api::ObjectRequest,
+    responses((status = 200, body = api::ObjectDetails), (status = 412, body = api::Problem)))]
 pub(super) async fn act(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path((bucket, key)): Path<(String, String)>,
     headers: HeaderMap,
-    Json(op): Json<ObjectOp>,
+    Json(api::ObjectRequest { op, metadata }): Json<api::ObjectRequest>,
 ) -> Result<Response, Failure> {
     let name = name_of(&bucket, &key)?;
     let precondition = params::precondition(&headers)?;
     let refers = matches!(op, ObjectOp::Name { .. });
     let op = op_of(name.clone(), op, precondition)?;
     let told = told_of(&op);
+    let op = user_metadata::attach(op, metadata)?;
     let source = if let Op::Copy { from, .. } | Op::Move { from, .. } = &op { from } else { &name };
     let source_bucket = source.bucket.clone();
     let outcome = match refers {
@@ -297,14 +307,15 @@ fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<O
 #[utoipa::path(get, path = "/api/v1/objects/{bucket}",
     params(("prefix" = Option<String>, Query), ("delimiter" = Option<String>, Query),
         ("after" = Option<String>, Query), ("limit" = Option<usize>, Query),
-        ("owner" = Option<String>, Query)),
-    responses((status = 200, body = api::Listing)))]
+        ("owner" = Option<String>, Query),
+        ("metadata" = Option<bool>, Query, description = "Include each object's user metadata")),
+    responses((status = 200, body = api::ObjectList)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(bucket): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::Listing>, Failure> {
+) -> Result<Json<api::ObjectList>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let mut params = Params::new(query);
     let list = ListQuery {
@@ -314,18 +325,20 @@ pub(super) async fn list(
         owner: params.take("owner")?.map(|text| named(UserName::new(&text))).transpose()?,
         limit: limit_of(&mut params)?,
     };
+    let with_metadata = params.flag("metadata")?.unwrap_or(false);
     let wanted = bucket.clone();
     let read = move |state: &dyn Source| {
-        let visible = caller.principal.bucket(state, &wanted)?;
-        visible.map(|_| query::list(state, &wanted, &list)).transpose()
+        if caller.principal.bucket(state, &wanted)?.is_none() {
+            return Ok(None);
+        }
+        let found = query::list(state, &wanted, &list)?;
+        let objects =
+            found.objects.iter().map(|found| user_metadata::listed(state, found, with_metadata));
+        let objects = objects.collect::<Result<_, _>>()?;
+        Ok(Some(api::ObjectList { objects, prefixes: found.prefixes, next: found.next }))
     };
-    let found =
-        api.node.meta().read(GUARDED, read).await?.ok_or_else(|| missing::bucket(&bucket))?;
-    Ok(Json(api::Listing {
-        objects: found.objects.iter().map(documents::named_object).collect(),
-        prefixes: found.prefixes,
-        next: found.next,
-    }))
+    let found = api.node.meta().read(GUARDED, read).await?;
+    Ok(Json(found.ok_or_else(|| missing::bucket(&bucket))?))
 }
 
 /// Lists one user's objects across all buckets that the caller can see.
@@ -396,14 +409,14 @@ pub(super) async fn versions(
     Ok(Json(api::Versions { versions, next }))
 }
 
-/// Returns the given or the current version of an object, and whether it is the current one.
+/// Returns the given or the current version of an object, and its document.
 async fn look(
     api: &Api,
     caller: &Caller,
     name: &ObjectName,
     version: Option<u64>,
     freshness: Freshness,
-) -> Result<Option<(ObjectVersion, bool)>, Failure> {
+) -> Result<Option<(ObjectVersion, api::ObjectDetails)>, Failure> {
     let (wanted, principal) = (name.clone(), caller.principal.clone());
     let read = move |state: &dyn Source| {
         if !principal.may_read(state, &wanted.bucket)? {
@@ -417,10 +430,12 @@ async fn look(
             None => current.clone(),
             Some(version) => query::version(state, &wanted.bucket, &wanted.key, version)?,
         };
-        Ok(found.map(|found| (is_current(&found), found)))
+        let Some(found) = found else { return Ok(None) };
+        let object = documents::object(&wanted, &found, is_current(&found));
+        let metadata = user_metadata::read(state, &wanted, &found)?;
+        Ok(Some((found, api::ObjectDetails { object, metadata })))
     };
-    let found = api.node.meta().read(freshness, read).await?;
-    Ok(found.map(|(current, found)| (found, current)))
+    Ok(api.node.meta().read(freshness, read).await?)
 }
 
 /// Answers with a version that was written just now. Versions are numbered by the entries that wrote them.
@@ -434,11 +449,12 @@ async fn object_at(
 ) -> Result<Response, Failure> {
     let version = written.version;
     let object = match look(api, caller, &name, Some(version), Freshness::Since(version)).await? {
-        Some((found, current)) => documents::object(&name, &found, current),
-        None => api::Object {
-            current: false,
-            ..documents::written(&name, &written, told, caller.user())
-        },
+        Some((_, details)) => details,
+        None => {
+            let object = documents::written(&name, &written, told, caller.user());
+            let object = api::Object { current: false, ..object };
+            api::ObjectDetails { object, metadata: BTreeMap::new() }
+        }
     };
     Ok(answered(StatusCode::OK, object))
 }
@@ -461,10 +477,11 @@ fn told_of(op: &Op) -> Description {
     }
 }
 
-fn answered(status: StatusCode, object: api::Object) -> Response {
+fn answered(status: StatusCode, details: api::ObjectDetails) -> Response {
+    let object = &details.object;
     let etag = object.cid.as_ref().map(|cid| format!("\"{cid}\""));
     let version = object.version.clone();
-    let mut response = (status, Json(object)).into_response();
+    let mut response = (status, Json(details)).into_response();
     for (name, value) in [(header::ETAG, etag), (VERSION, version)] {
         if let Some(value) = value {
             headers::insert(&mut response, name, &value);

@@ -142,18 +142,18 @@ impl Params {
     }
 }
 
-/// Returns tags of texts such as `colour=blue`.
-pub(super) fn tags(texts: Vec<String>) -> Result<BTreeMap<String, String>, Failure> {
-    let mut tags = BTreeMap::new();
+/// Parses the `NAME=VALUE` values of the parameter `what`.
+pub(super) fn pairs(what: &str, texts: Vec<String>) -> Result<BTreeMap<String, String>, Failure> {
+    let mut pairs = BTreeMap::new();
     for text in texts {
         let Some((name, value)) = text.split_once('=') else {
-            return Err(Failure::invalid(format!("tag={text:?} is not of the form NAME=VALUE")));
+            return Err(Failure::invalid(format!("{what}={text:?} is not of the form NAME=VALUE")));
         };
-        if tags.insert(name.to_owned(), value.to_owned()).is_some() {
-            return Err(Failure::invalid(format!("tag {name:?} is given more than once")));
+        if pairs.insert(name.to_owned(), value.to_owned()).is_some() {
+            return Err(Failure::invalid(format!("{what} {name:?} is given more than once")));
         }
     }
-    Ok(tags)
+    Ok(pairs)
 }
 
 /// Returns the preconditions of a request. Source: RFC 9110, section 13.1.
@@ -211,7 +211,7 @@ fn text_of<'a>(name: &HeaderName, value: &'a HeaderValue) -> Result<&'a str, Fai
 
 #[cfg(test)]
 mod tests {
-    use super::{Params, precondition, tags};
+    use super::{Params, pairs, precondition};
     use axum::http::HeaderMap;
     use protocol::metadata::{Match, Tag};
     use protocol::{Cid, Codec};
@@ -244,10 +244,10 @@ mod tests {
         let mut params =
             Params::new(vec![pair("limit", "5"), pair("tag", "a=1"), pair("tag", "b=2")]);
         assert_eq!(params.parse::<u32>("limit", "a number").unwrap(), Some(5));
-        assert_eq!(tags(params.take_all("tag")).unwrap().len(), 2);
+        assert_eq!(pairs("tag", params.take_all("tag")).unwrap().len(), 2);
         let mut twice = Params::new(vec![pair("limit", "5"), pair("limit", "5")]);
         assert!(twice.take("limit").is_err());
-        assert!(tags(vec!["a".to_owned()]).is_err());
-        assert!(tags(vec!["a=1".to_owned(), "a=2".to_owned()]).is_err());
+        assert!(pairs("tag", vec!["a".to_owned()]).is_err());
+        assert!(pairs("tag", vec!["a=1".to_owned(), "a=2".to_owned()]).is_err());
     }
 }

@@ -90,6 +90,15 @@ pub enum S3Op {
         /// What expired.
         expiry: Expiry,
     },
+    /// Replaces the current version's user metadata. Like [`Op::SetObject`], it renumbers the version.
+    SetMetadata {
+        /// The object.
+        name: ObjectName,
+        /// Its new user metadata.
+        metadata: UserMetadata,
+        /// Applies to the current version.
+        precondition: Precondition,
+    },
 }
 
 /// A change to a bucket's settings. An empty list removes the setting.

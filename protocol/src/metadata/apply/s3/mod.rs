@@ -2,6 +2,7 @@
 
 mod bucket;
 mod hooks;
+mod metadata;
 mod multipart;
 mod object;
 
@@ -27,6 +28,9 @@ impl Step<'_> {
             S3Op::ConfigureBucket { name, change } => self.configure_bucket(name, change),
             S3Op::Put(put) => self.put_s3_object(put),
             S3Op::NativePut(put) => self.put_with_metadata(put),
+            S3Op::SetMetadata { name, metadata, precondition } => {
+                self.set_metadata(name, metadata, precondition)
+            }
             S3Op::Delete { name, version, condition, bypass } => {
                 self.delete_s3_object(name, *version, condition, *bypass)
             }

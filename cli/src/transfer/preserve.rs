@@ -1,0 +1,84 @@
+//! `--preserve`: keeps the modes and modification times of files in user metadata.
+
+use std::fs::{File, Metadata, Permissions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+
+use protocol::api::{
+    ClusterSettings, FileAttributes, InvalidAttribute, ObjectDetails, ObjectOp, ObjectRequest,
+};
+use protocol::metadata::FeatureLevel;
+use protocol::{Cid, Fault, Kind};
+use reqwest::Method;
+use rustix::fs::{Timespec, Timestamps, UTIME_OMIT};
+
+use crate::args::Match;
+use crate::args::target::Name;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::commands::object::cid_of;
+
+/// Fails unless the cluster can store user metadata.
+pub(crate) async fn check_supported(endpoints: &Endpoints) -> Result<(), Fault> {
+    let request = Question::get("cluster/settings", "read the feature level");
+    let level = match request.ask::<ClusterSettings>(endpoints).await {
+        Ok(settings) => FeatureLevel(settings.feature_level),
+        // The released build has no such route.
+        Err(fault) if fault.kind == Kind::NotFound => FeatureLevel::RELEASED,
+        Err(fault) => return Err(fault),
+    };
+    let explain =
+        |fault: Fault| Fault::new(fault.kind, format!("cannot use --preserve: {}", fault.detail));
+    level.require(FeatureLevel::ACCESS_CONTROL).map_err(explain)
+}
+
+pub(super) fn of_file(metadata: &Metadata) -> FileAttributes {
+    FileAttributes::of_stat(metadata.mode(), metadata.mtime(), metadata.mtime_nsec())
+}
+
+/// Returns the attributes that a version of an object records.
+pub(crate) async fn of_object(
+    endpoints: &Endpoints,
+    name: &Name,
+    version: Option<&str>,
+) -> Result<FileAttributes, Fault> {
+    let details: ObjectDetails = Question::about(name, version).ask(endpoints).await?;
+    FileAttributes::parse(&details.metadata).map_err(|error| invalid(name, &error))
+}
+
+pub(super) fn invalid(name: &Name, error: &InvalidAttribute) -> Fault {
+    Fault::new(Kind::Invalid, format!("cannot download {name} with --preserve: {error}"))
+}
+
+/// Gives a file the attributes that are recorded, and leaves the others.
+pub(super) fn apply(attributes: FileAttributes, file: &File) -> io::Result<()> {
+    if let Some((tv_sec, tv_nsec)) = attributes.mtime() {
+        let times = Timestamps {
+            last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
+            last_modification: Timespec { tv_sec, tv_nsec },
+        };
+        rustix::fs::futimens(file, &times)?;
+    }
+    attributes.mode().map_or(Ok(()), |mode| file.set_permissions(Permissions::from_mode(mode)))
+}
+
+/// Records attributes in an object that still has the content `cid`. Keeps its other metadata.
+pub(super) async fn update_object(
+    endpoints: &Endpoints,
+    name: &Name,
+    cid: Cid,
+    attributes: FileAttributes,
+) -> Result<(), Fault> {
+    let ObjectDetails { object, mut metadata } = Question::about(name, None).ask(endpoints).await?;
+    if cid_of(name, &object)? != cid {
+        let detail =
+            format!("cannot update {name}: it was modified during the sync; run the command again");
+        return Err(Fault::new(Kind::Precondition, detail));
+    }
+    metadata.extend(attributes.to_metadata());
+    let op = ObjectOp::Set { tags: None, content_type: None, public: None };
+    let request = Question::change(Method::POST, name.path("objects"), format!("update {name}"))
+        .json(&ObjectRequest { op, metadata: Some(metadata) })
+        .if_match(Some(&Match::version(&object.version.unwrap_or_default())));
+    request.tell(endpoints).await
+}

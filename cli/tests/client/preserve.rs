@@ -1,0 +1,78 @@
+//! `--preserve`: modes and modification times.
+
+use std::os::unix::fs::MetadataExt;
+
+use serde_json::{Value, json};
+
+use crate::assert_exit;
+use crate::fake::object;
+use crate::folders::Fixture;
+
+/// Returns a peer at a feature level that lists `b/p/f` with this user metadata.
+fn fixture(level: u32, metadata: &Value) -> Fixture {
+    let f = Fixture::new();
+    let settings = json!({
+        "replicas": 1, "grace_ms": 0, "gc_paused": false, "recoveries": 0, "members": [],
+        "feature_level": level, "latest_feature_level": 2,
+    });
+    f.peer.script("GET /api/v1/cluster/settings", &[(200, &settings.to_string())]);
+    list(&f, metadata);
+    f
+}
+
+fn list(f: &Fixture, metadata: &Value) {
+    let stored = json!({ "cid": f.peer.add_file(b"content").cid.to_string(), "size": 7 });
+    let mut row: Value = serde_json::from_str(&object("b", "p/f", &stored, "text/plain")).unwrap();
+    row["metadata"] = metadata.clone();
+    let page = json!({ "objects": [row], "prefixes": [], "next": null });
+    f.peer.script("GET /api/v1/objects/b?", &[(200, &page.to_string())]);
+    f.peer.script("GET /api/v1/objects/b/p/f?meta", &[(200, &row.to_string())]);
+    f.peer.script("POST /api/v1/objects/b/p/f", &[(200, &row.to_string())]);
+}
+
+fn attributes(f: &Fixture, path: &str) -> (u32, i64, i64) {
+    let found = f.path(path).metadata().unwrap();
+    (found.mode() & 0o7777, found.mtime(), found.mtime_nsec())
+}
+
+#[test]
+fn attributes_are_restored_without_set_id_bits_even_if_the_content_is_unchanged() {
+    let f = fixture(2, &json!({ "mode": "106750", "mtime": "1000.05" }));
+    assert_exit(&f.run("sync --preserve shoal://b/p out"), 0, "");
+    assert_eq!(attributes(&f, "out/f"), (0o750, 1000, 50_000_000));
+    list(&f, &json!({ "mode": "4600", "mtime": "-1.25" }));
+    assert_exit(&f.run("sync --preserve --dry-run shoal://b/p out"), 0, "");
+    assert_eq!(attributes(&f, "out/f"), (0o750, 1000, 50_000_000));
+    assert_exit(&f.run("sync --preserve shoal://b/p out"), 0, "");
+    assert_eq!(attributes(&f, "out/f"), (0o600, -2, 750_000_000));
+    assert_exit(&f.run("download --preserve b/p/f -o single"), 0, "");
+    assert_eq!(attributes(&f, "single"), (0o600, -2, 750_000_000));
+}
+
+#[test]
+fn a_changed_time_updates_the_object_and_keeps_its_other_metadata() {
+    let f = fixture(2, &json!({ "mode": "100640", "mtime": "1000.5" }));
+    assert_exit(&f.run("sync --preserve shoal://b/p in"), 0, "");
+    assert_exit(&f.run("sync --preserve in shoal://b/p"), 0, "");
+    assert!(f.peer.seen("POST /api/v1/objects/").is_empty());
+    list(&f, &json!({ "mode": "100640", "mtime": "7", "uid": "5" }));
+    assert_exit(&f.run("sync --preserve in shoal://b/p"), 0, "");
+    let body = r#"{"op":"set","metadata":{"mode":"100640","mtime":"1000.5","uid":"5"}}"#;
+    assert_eq!(f.peer.seen("POST /api/v1/objects/")[0].body, body);
+    assert!(f.peer.seen("PUT /api/v1/objects/").is_empty());
+}
+
+#[test]
+fn malformed_attributes_and_level_1_fail_without_writing() {
+    for metadata in [json!({ "mode": "33261" }), json!({ "mtime": "1e9" }), json!({ "mtime": "" })]
+    {
+        let f = fixture(2, &metadata);
+        assert_exit(&f.run("download --preserve b/p/f"), 2, "metadata");
+        assert!(!f.path("f").exists());
+    }
+    let f = fixture(1, &json!({}));
+    f.write("in/f", "x");
+    for line in ["upload in --to b/p", "download b/p/f", "sync in shoal://b/p"] {
+        assert_exit(&f.run(&format!("{line} --preserve")), 4, "shoal cluster upgrade");
+    }
+}

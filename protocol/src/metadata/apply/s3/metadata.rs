@@ -1,0 +1,55 @@
+//! Replaces the user metadata of an object for the native API.
+
+use crate::metadata::access::Access;
+use crate::metadata::apply::check;
+use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::command::{ObjectName, Precondition};
+use crate::metadata::outcome::{Outcome, Written};
+use crate::metadata::refusal::Refusal;
+use crate::metadata::s3::{S3Refusal, UserMetadata, query};
+use crate::metadata::value::ObjectVersion;
+
+impl Step<'_> {
+    pub(super) fn set_metadata(
+        &mut self,
+        name: &ObjectName,
+        metadata: &UserMetadata,
+        precondition: &Precondition,
+    ) -> Result<Outcome, Stop> {
+        let ObjectName { bucket, key } = name;
+        self.bucket_for(bucket, Access::Write)?;
+        let missing = || Refusal::NoObject { bucket: bucket.clone(), key: key.clone() };
+        let current = self.current(bucket, key)?.ok_or_else(missing)?;
+        check(precondition, Some(&current))?;
+        let content = current.content.as_ref().ok_or_else(missing)?;
+        let unchanged = Written {
+            version: current.version,
+            root: content.root,
+            size: content.size,
+            modified: current.modified,
+            replaced: None,
+        };
+        let mut attributes = query::attributes(&self.draft, bucket, key, current.version)?;
+        if attributes.metadata == *metadata {
+            return Ok(Outcome::Written(unchanged));
+        }
+        if attributes.is_locked(self.at, false) {
+            return Err(S3Refusal::Locked.into());
+        }
+        attributes.metadata = metadata.clone();
+        self.store_attributes(bucket, key, current.version, &attributes)?;
+        let (version, modified) = (self.index, self.at);
+        self.amend_version(
+            bucket,
+            key,
+            &current,
+            &ObjectVersion { version, modified, ..current.clone() },
+        )?;
+        Ok(Outcome::Written(Written {
+            version,
+            modified,
+            replaced: Some(current.version),
+            ..unchanged
+        }))
+    }
+}
