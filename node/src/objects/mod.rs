@@ -18,6 +18,7 @@ mod provenance;
 mod release;
 pub(crate) mod replica;
 mod root;
+pub(crate) mod s3;
 mod upload;
 mod write;
 

@@ -9,6 +9,8 @@ mod isolation;
 mod monitoring;
 mod objects;
 mod permissions;
+mod s3;
+mod s3_client;
 mod s3_keys;
 mod sessions;
 mod user_metadata;

@@ -19,7 +19,7 @@ use tracing::{Instrument, debug, error_span, warn};
 
 use super::{Api, Services, headers};
 use crate::api::monitor::{RouteLabels, is_failure};
-use crate::api::s3::OperationName;
+use crate::api::s3::{OperationName, RequestId};
 use crate::env::Env;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -74,7 +74,10 @@ async fn measure(
         client_id(&request).unwrap_or_else(|| format!("{:016x}", api.node.env().prng().next_u64()));
     // At the error level, the span is enabled whenever any line is.
     let span = error_span!("http", request_id = %id);
-    let request = request.map(|body| CountedBody::wrap(body, &metrics.received_bytes));
+    let mut request = request.map(|body| CountedBody::wrap(body, &metrics.received_bytes));
+    if s3_operation.is_some() {
+        request.extensions_mut().insert(RequestId(id.clone()));
+    }
     let mut response = next.run(request).instrument(span.clone()).await;
 
     let _entered = span.enter();

@@ -7,12 +7,13 @@ use async_trait::async_trait;
 use axum::http::{HeaderMap, header};
 use protocol::Fault;
 use protocol::metadata::query::{self, S3Key};
-use protocol::metadata::{Actor, Principal, S3AccessKey, Source};
+use protocol::metadata::{Actor, FeatureLevel, Principal, S3AccessKey, Source};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Error, S3Result, s3_error};
 
-use super::OperationName;
+use super::fields::Params;
+use super::{OperationName, call, screen};
 use crate::env::Env;
 use crate::env::real::RealEnv;
 use crate::meta::Freshness;
@@ -23,6 +24,10 @@ const CLOCK_SKEW_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// Lookups that need no quorum, unless the key is too new for this peer to know it.
 const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
+
+/// The operations that an ACL can open to anonymous requests. Their handlers check it.
+const ANONYMOUS: [&str; 5] =
+    ["GetObject", "HeadObject", "HeadBucket", "ListObjects", "ListObjectsV2"];
 
 /// The user who signed a request.
 ///
@@ -36,7 +41,6 @@ pub(super) struct Caller {
 
 impl Caller {
     /// Returns the actor for a command. The command applies only if the key is still valid then.
-    #[expect(dead_code, reason = "no operation is implemented yet")]
     pub(super) fn actor(&self) -> Actor {
         Actor::Bearer { user: self.principal.user().name.clone(), token: self.token }
     }
@@ -71,6 +75,19 @@ impl Authenticator {
         Err(unknown())
     }
 
+    /// Explains why nothing works in a cluster that has not been upgraded.
+    async fn check_level(&self, freshness: Freshness) -> S3Result<()> {
+        let level = self
+            .node
+            .meta()
+            .read(freshness, |state| query::level(state))
+            .await
+            .map_err(unavailable)?;
+        level
+            .require(FeatureLevel::ACCESS_CONTROL)
+            .map_err(|fault| s3_error!(NotImplemented, "{fault}"))
+    }
+
     /// `s3s` limits the clock skew of version 4 signatures only.
     fn check_v2_date(&self, headers: &HeaderMap) -> S3Result<()> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
@@ -94,14 +111,17 @@ impl Authenticator {
 }
 
 fn unavailable(fault: Fault) -> S3Error {
-    s3_error!(ServiceUnavailable, "cannot verify the access key: {}", fault.detail)
+    s3_error!(ServiceUnavailable, "cannot authenticate the request: {}", fault.detail)
 }
 
 #[async_trait]
 impl S3Auth for Authenticator {
     async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        let (key, _) = self.find(access_key, LOCAL_FIRST).await?;
-        Ok(key.secret_key.expose().into())
+        let found = self.find(access_key, LOCAL_FIRST).await;
+        if found.is_err() {
+            self.check_level(Freshness::Local).await?;
+        }
+        Ok(found?.0.secret_key.expose().into())
     }
 }
 
@@ -112,8 +132,11 @@ impl S3Access for Authenticator {
         if let Some(operation) = context.extensions_mut().get::<OperationName>().cloned() {
             operation.set(context.s3_op().name());
         }
+        let (operation, params) = (context.s3_op().name(), Params::of(context.uri()));
+        screen::check_request(operation, context.headers(), &params).map_err(|error| error.0)?;
         let Some(credentials) = context.credentials() else {
-            return Err(s3_error!(AccessDenied, "the request is not signed"));
+            self.check_level(Freshness::Latest).await?;
+            return if ANONYMOUS.contains(&operation) { Ok(()) } else { Err(call::unsigned().0) };
         };
         self.check_v2_date(context.headers())?;
         let attempts = if context.method().is_safe() { &[Freshness::Latest] } else { LOCAL_FIRST };

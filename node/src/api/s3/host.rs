@@ -15,7 +15,7 @@ impl Domains {
         Self(domains)
     }
 
-    fn bucket(&self, host: &str) -> Option<String> {
+    pub(super) fn bucket(&self, host: &str) -> Option<String> {
         let name = host.split(':').next()?.trim_end_matches('.').to_ascii_lowercase();
         let mut prefixes = self.0.iter().filter_map(|domain| name.strip_suffix(domain.as_str()));
         let prefix = prefixes.find(|rest| rest.is_empty() || rest.ends_with('.'))?;

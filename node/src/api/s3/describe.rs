@@ -1,0 +1,148 @@
+//! Reads the metadata of a new object from request headers.
+
+use std::collections::BTreeMap;
+
+use axum::http::HeaderMap;
+use percent_encoding::percent_decode_str;
+use protocol::limits::{S3_HEADERS_BYTES_MAX, USER_METADATA_BYTES_MAX};
+use protocol::metadata::s3::{Attributes, NewObject, Retention, RetentionMode, UserMetadata};
+use protocol::metadata::{ContentType, Tags};
+use s3s::dto::{Metadata, Timestamp, TimestampFormat};
+
+use super::error::{Result, error};
+use super::fields::{self, header};
+
+/// The headers, other than `Content-Type`, that are stored with an object and returned with it.
+pub(super) const CONTENT_HEADERS: [&str; 5] =
+    ["cache-control", "content-disposition", "content-encoding", "content-language", "expires"];
+
+/// Tags per object, as in S3.
+pub(super) const OBJECT_TAGS_MAX: usize = 10;
+
+/// Returns the description of a new object. `metadata` has the headers' values as `s3s` decoded
+/// them, and lacks those from a presigned query.
+pub(super) fn new_object(headers: &HeaderMap, metadata: Option<Metadata>) -> Result<NewObject> {
+    let content_type = header(headers, "content-type")?.map(ContentType::new).transpose();
+    let content_type = content_type.map_err(|reason| error!(InvalidArgument, "{reason}"))?;
+    let legal_hold = match header(headers, "x-amz-object-lock-legal-hold")? {
+        Some("ON") => true,
+        Some("OFF") | None => false,
+        Some(_) => return Err(error!(InvalidArgument, "a legal hold must be ON or OFF")),
+    };
+    let attributes = Attributes {
+        headers: content_headers(headers)?,
+        metadata: user_metadata(headers, metadata)?,
+        public_read: canned_acl(headers)?.unwrap_or(false),
+        retention: retention(headers)?,
+        legal_hold,
+        ..Attributes::default()
+    };
+    let tags = header(headers, "x-amz-tagging")?.map(query_tags).transpose()?;
+    let (content_type, tags) = (content_type.unwrap_or_default(), tags.unwrap_or_default());
+    Ok(NewObject { content_type, tags, attributes })
+}
+
+fn content_headers(headers: &HeaderMap) -> Result<BTreeMap<String, String>> {
+    let mut stored = BTreeMap::new();
+    for name in CONTENT_HEADERS {
+        let mut value = header(headers, name)?.unwrap_or_default().to_owned();
+        if name == "content-encoding" && value.contains("aws-chunked") {
+            // That coding applies to the request, not to the object.
+            let codings = value.split(',').map(str::trim).filter(|each| *each != "aws-chunked");
+            value = codings.collect::<Vec<_>>().join(", ");
+        }
+        if !value.is_empty() {
+            stored.insert(name.to_owned(), value);
+        }
+    }
+    if stored.values().map(String::len).sum::<usize>() > S3_HEADERS_BYTES_MAX {
+        return Err(error!(
+            MetadataTooLarge,
+            "content headers exceed {S3_HEADERS_BYTES_MAX} bytes"
+        ));
+    }
+    Ok(stored)
+}
+
+fn user_metadata(headers: &HeaderMap, decoded: Option<Metadata>) -> Result<UserMetadata> {
+    let mut entries = BTreeMap::new();
+    for name in headers.keys() {
+        if let Some(key) = name.as_str().strip_prefix("x-amz-meta-") {
+            let raw = header(headers, name.as_str())?.unwrap_or_default();
+            let value = decoded.as_ref().and_then(|decoded| decoded.get(key));
+            entries.insert(key.to_owned(), value.map_or(raw, String::as_str).to_owned());
+        }
+    }
+    let size: usize = entries.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if size > USER_METADATA_BYTES_MAX {
+        return Err(error!(
+            MetadataTooLarge,
+            "user metadata exceeds {USER_METADATA_BYTES_MAX} bytes"
+        ));
+    }
+    Ok(UserMetadata::new(entries)?)
+}
+
+/// Returns whether `x-amz-acl` allows anonymous reads, or `None` if it is absent.
+pub(super) fn canned_acl(headers: &HeaderMap) -> Result<Option<bool>> {
+    match header(headers, "x-amz-acl")? {
+        None => Ok(None),
+        // A bucket's owner always has full control of its objects.
+        Some("private" | "bucket-owner-full-control") => Ok(Some(false)),
+        Some("public-read") => Ok(Some(true)),
+        Some(acl) => Err(error!(NotImplemented, "ACL {acl:?} is not supported; use `shoal grant`")),
+    }
+}
+
+pub(super) fn retention_mode(text: &str) -> Option<RetentionMode> {
+    [RetentionMode::Governance, RetentionMode::Compliance]
+        .into_iter()
+        .find(|mode| mode_name(*mode) == text)
+}
+
+pub(super) const fn mode_name(mode: RetentionMode) -> &'static str {
+    match mode {
+        RetentionMode::Governance => "GOVERNANCE",
+        RetentionMode::Compliance => "COMPLIANCE",
+    }
+}
+
+fn retention(headers: &HeaderMap) -> Result<Option<Retention>> {
+    let mode = header(headers, "x-amz-object-lock-mode")?;
+    let until = header(headers, "x-amz-object-lock-retain-until-date")?;
+    if mode.is_none() && until.is_none() {
+        return Ok(None);
+    }
+    let until = until.and_then(|text| Timestamp::parse(TimestampFormat::DateTime, text).ok());
+    let (Some(mode), Some(until)) = (mode.and_then(retention_mode), until) else {
+        return Err(error!(InvalidArgument, "retention needs both a valid mode and a valid date"));
+    };
+    Ok(Some(Retention { mode, until: fields::wall_time(until) }))
+}
+
+/// Parses tags in the form of a query string.
+fn query_tags(text: &str) -> Result<Tags> {
+    let decode = |text: &str| {
+        let spaced = text.replace('+', " ");
+        let decoded = percent_decode_str(&spaced).decode_utf8().map(String::from);
+        decoded.map_err(|_| error!(InvalidTag, "x-amz-tagging is not percent-encoded UTF-8"))
+    };
+    let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        Ok((decode(name)?, decode(value)?))
+    });
+    tags(pairs.collect::<Result<_>>()?, OBJECT_TAGS_MAX)
+}
+
+/// Validates up to `limit` tags.
+pub(super) fn tags(pairs: Vec<(String, String)>, limit: usize) -> Result<Tags> {
+    let count = pairs.len();
+    let tags: BTreeMap<String, String> = pairs.into_iter().collect();
+    if count > limit || tags.len() < count {
+        return Err(error!(InvalidTag, "at most {limit} tags are allowed, each with its own key"));
+    }
+    if tags.iter().any(|(name, value)| name.chars().count() > 128 || value.chars().count() > 256) {
+        return Err(error!(InvalidTag, "a tag's key can have 128 characters, and its value 256"));
+    }
+    Tags::new(tags).map_err(|reason| error!(InvalidTag, "{reason}"))
+}

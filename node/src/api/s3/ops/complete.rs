@@ -1,0 +1,180 @@
+//! Completes a multipart upload. Repeating a completion returns the same result.
+
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use protocol::Cid;
+use protocol::limits::S3_PARTS_MAX;
+use protocol::metadata::s3::{
+    Algorithm, Assembly, Attributes, Checksum, ChecksumType, ListedPart, Multipart, Origin, Part,
+    PutObject, S3Op, S3Refusal, query, select_parts,
+};
+use protocol::metadata::{Access, ObjectName, Source};
+use s3s::dto::{
+    CompleteMultipartUploadInput as Input, CompleteMultipartUploadOutput as Output, CompletedPart,
+    ETag,
+};
+
+use super::{multipart, write};
+use crate::api::s3::call::{Call, Opened};
+use crate::api::s3::digest::{self, Hasher, get_checksum, set_checksum};
+use crate::api::s3::error::{Result, error};
+use crate::api::s3::fields;
+use crate::env::Env;
+use crate::objects::s3::assemble;
+
+/// After this long, the response starts and is padded with whitespace, so that the client does not
+/// time out. It then lacks the version id, which is a header.
+const KEEP_ALIVE_AFTER: Duration = Duration::from_secs(20);
+
+pub(in crate::api::s3) async fn complete(call: &Call, input: Input) -> Result<Output> {
+    let env = call.node.env();
+    let mut work = run(call.clone(), input).boxed();
+    tokio::select! {
+        biased; // a result beats the deadline
+        result = &mut work => return result,
+        () = env.sleep_until(env.now().after(KEEP_ALIVE_AFTER)) => {}
+    }
+    let future = work.map(|result| result.map_err(|error| error.0)).boxed();
+    Ok(Output { future: Some(future), ..Default::default() })
+}
+
+async fn run(call: Call, mut input: Input) -> Result<Output> {
+    let listed = input.multipart_upload.take().and_then(|upload| upload.parts).unwrap_or_default();
+    let listed: Vec<ListedPart> = listed.iter().map(listed_part).collect::<Result<_>>()?;
+    if listed.is_empty() {
+        return Err(error!(MalformedXML, "the request must list at least one part"));
+    }
+    let (name, id) = (call.name(&input.key)?, fields::upload_id(&input.upload_id)?);
+    let md5 = md5_of_parts(&listed);
+    let failure = match commit(&call, input, (&name, id), &listed).await {
+        Ok(output) => return Ok(output),
+        Err(failure) => failure,
+    };
+    // An earlier or a concurrent attempt may have succeeded.
+    let read = move |state: &dyn Source, opened: Opened| {
+        let version = query::completed(state, &name, id)?;
+        let Some(version) = version.filter(|version| version.attributes.md5 == md5) else {
+            return Ok(None);
+        };
+        let id = opened.config.versioning.is_configured().then(|| version.id().to_string());
+        let root = version.object.content.map(|content| content.root);
+        Ok(root.map(|root| output(&name, &version.attributes, &root, id)))
+    };
+    call.read(Access::Write, read).await.ok().flatten().ok_or(failure)
+}
+
+async fn commit(
+    call: &Call,
+    input: Input,
+    (name, id): (&ObjectName, u64),
+    listed: &[ListedPart],
+) -> Result<Output> {
+    let wanted = name.clone();
+    let read = move |state: &dyn Source, _| {
+        let upload = query::upload(state, &wanted, id)?.ok_or(S3Refusal::NoUpload)?;
+        Ok((upload, query::parts(state, id, 0, S3_PARTS_MAX as usize)?))
+    };
+    let (upload, stored) = call.read(Access::Write, read).await?;
+    let parts = select_parts(&stored, listed)?;
+    let total: u64 = parts.iter().map(|part| part.size).sum();
+    if input.mpu_object_size.is_some_and(|size| size != fields::long(total)) {
+        return Err(error!(
+            InvalidRequest,
+            "the parts have {total} bytes, not x-amz-mp-object-size"
+        ));
+    }
+    let (checksum, checksum_type) = verified_checksum(&input, &upload, &parts)?.unzip();
+    let (mut object, condition) = (upload.object, fields::condition(&call.headers)?);
+    write::precheck(call, name, &object, &condition).await?;
+
+    let (staged, manifest) = Box::pin(assemble(call.node.objects(), &parts)).await?;
+    let count = u32::try_from(parts.len()).unwrap_or(S3_PARTS_MAX);
+    object.attributes = Attributes {
+        md5: md5_of_parts(listed),
+        checksum,
+        checksum_type: checksum_type.unwrap_or_default(),
+        assembly: Some(Assembly { upload_id: id, parts: count, manifest }),
+        ..object.attributes
+    };
+    let attributes = object.attributes.clone();
+    let (root, size, upload) = (staged.root, staged.size, staged.owner());
+    let origin = Origin::Multipart(id);
+    let put = PutObject { name: name.clone(), root, size, upload, object, condition, origin };
+    let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;
+    Ok(output(name, &attributes, &root, fields::reported_id(info)))
+}
+
+fn listed_part(part: &CompletedPart) -> Result<ListedPart> {
+    let number = part.part_number.and_then(|number| u32::try_from(number).ok());
+    let (Some(number), Some(etag)) = (number, &part.e_tag) else {
+        return Err(error!(MalformedXML, "each part needs a PartNumber and an ETag"));
+    };
+    let checksum = get_checksum!(part).map(digest::parse);
+    Ok(ListedPart { number, etag: etag.value().to_owned(), checksum })
+}
+
+/// Returns the MD5 of the listed MD5s, or `None` if an ETag is not one.
+fn md5_of_parts(listed: &[ListedPart]) -> Option<[u8; 16]> {
+    let mut hasher = Hasher::new(None);
+    for part in listed {
+        hasher.update(&u128::from_str_radix(&part.etag, 16).ok()?.to_be_bytes());
+    }
+    Some(hasher.finish().md5)
+}
+
+/// Derives the object's checksum from those of its parts, and compares it with the client's.
+fn verified_checksum(
+    input: &Input,
+    upload: &Multipart,
+    parts: &[Part],
+) -> Result<Option<(Checksum, ChecksumType)>> {
+    let declared = get_checksum!(input);
+    let requested = input.checksum_type.as_ref();
+    let (algorithm, kind) = match (upload.checksum, &declared) {
+        (Some(checksum), _) => checksum,
+        (None, Some((algorithm, _))) => {
+            (*algorithm, multipart::checksum_type(*algorithm, requested)?)
+        }
+        (None, None) => return Ok(None),
+    };
+    if requested.is_some_and(|requested| *requested != digest::type_name(kind)) {
+        return Err(error!(BadDigest, "the upload was started with another checksum type"));
+    }
+    let actual = combine(algorithm, kind, parts)
+        .ok_or_else(|| error!(InvalidRequest, "a part has no {} checksum", algorithm.name()))?;
+    if let Some((algorithm, text)) = declared {
+        let digest = text.strip_suffix(&format!("-{}", parts.len())).unwrap_or(&text);
+        if digest::parse((algorithm, digest.to_owned())) != actual {
+            return Err(error!(BadDigest, "the object does not match its {}", algorithm.name()));
+        }
+    }
+    Ok(Some((actual, kind)))
+}
+
+fn combine(algorithm: Algorithm, kind: ChecksumType, parts: &[Part]) -> Option<Checksum> {
+    let mut composite = Hasher::new(Some(algorithm));
+    let mut whole = Hasher::digest(Some(algorithm), &[]).checksum?;
+    for part in parts {
+        let checksum = part.checksum.as_ref().filter(|each| each.algorithm == algorithm)?;
+        match kind {
+            ChecksumType::Composite => composite.update(&checksum.digest),
+            ChecksumType::FullObject => whole = whole.concat(checksum, part.size)?,
+        }
+    }
+    if kind == ChecksumType::Composite { composite.finish().checksum } else { Some(whole) }
+}
+
+fn output(name: &ObjectName, attributes: &Attributes, root: &Cid, id: Option<String>) -> Output {
+    let mut output = Output {
+        location: Some(format!("/{}/{}", name.bucket, name.key)),
+        bucket: Some(name.bucket.to_string()),
+        key: Some(name.key.to_string()),
+        e_tag: Some(ETag::Strong(attributes.etag(root))),
+        version_id: id,
+        checksum_type: digest::object_checksum_type(attributes),
+        ..Default::default()
+    };
+    set_checksum!(output, digest::object_checksum(attributes));
+    output
+}

@@ -1,0 +1,132 @@
+//! Object lock: a bucket's configuration, retention periods and legal holds.
+
+use axum::http::StatusCode;
+use protocol::metadata::Access;
+use protocol::metadata::s3::{
+    self, Attributes, BucketChange, Period, Retention, RetentionMode, S3Refusal, VersionChange,
+};
+use s3s::dto::*;
+
+use crate::api::s3::call::Call;
+use crate::api::s3::error::{Error, Result, error};
+use crate::api::s3::{describe, fields};
+
+fn parse_mode(mode: Option<ObjectLockRetentionMode>) -> Result<RetentionMode> {
+    let mode = mode.and_then(|mode| describe::retention_mode(mode.as_str()));
+    mode.ok_or_else(|| error!(MalformedXML, "Mode must be GOVERNANCE or COMPLIANCE"))
+}
+
+fn mode_of(mode: RetentionMode) -> ObjectLockRetentionMode {
+    ObjectLockRetentionMode::from_static(describe::mode_name(mode))
+}
+
+pub(in crate::api::s3) async fn configuration(
+    call: &Call,
+    _: GetObjectLockConfigurationInput,
+) -> Result<GetObjectLockConfigurationOutput> {
+    let config = call.open(Access::Read).await?.config;
+    if !config.object_lock {
+        return Err(error!(ObjectLockConfigurationNotFoundError, "{}", S3Refusal::LockNotEnabled));
+    }
+    let rule = config.default_retention.map(|retention| {
+        let (days, years) = match retention.period {
+            Period::Days(days) => (Some(days.into()), None),
+            Period::Years(years) => (None, Some(years.into())),
+        };
+        let mode = Some(mode_of(retention.mode));
+        ObjectLockRule { default_retention: Some(DefaultRetention { days, years, mode }) }
+    });
+    let object_lock_enabled = Some(ObjectLockEnabled::from_static(ObjectLockEnabled::ENABLED));
+    let configuration = ObjectLockConfiguration { object_lock_enabled, rule };
+    Ok(GetObjectLockConfigurationOutput { object_lock_configuration: Some(configuration) })
+}
+
+pub(in crate::api::s3) async fn configure(
+    call: &Call,
+    input: PutObjectLockConfigurationInput,
+) -> Result<PutObjectLockConfigurationOutput> {
+    let ObjectLockConfiguration { object_lock_enabled, rule } =
+        input.object_lock_configuration.unwrap_or_default();
+    if object_lock_enabled.is_none_or(|status| status.as_str() != ObjectLockEnabled::ENABLED) {
+        return Err(error!(MalformedXML, "ObjectLockEnabled must be Enabled"));
+    }
+    let retention = rule.and_then(|rule| rule.default_retention).map(default_retention);
+    call.configure(BucketChange::ObjectLock(retention.transpose()?)).await?;
+    Ok(PutObjectLockConfigurationOutput::default())
+}
+
+fn default_retention(retention: DefaultRetention) -> Result<s3::DefaultRetention> {
+    let within = |number: i32, max: u16| {
+        u16::try_from(number).ok().filter(|number| (1..=max).contains(number)).ok_or_else(|| {
+            let message = "the retention period must be from one day to 100 years".to_owned();
+            Error::custom("InvalidRetentionPeriod", StatusCode::BAD_REQUEST, message)
+        })
+    };
+    let period = match (retention.days, retention.years) {
+        (Some(days), None) => Period::Days(within(days, 36_500)?),
+        (None, Some(years)) => Period::Years(within(years, 100)?),
+        _ => return Err(error!(MalformedXML, "specify either Days or Years")),
+    };
+    Ok(s3::DefaultRetention { mode: parse_mode(retention.mode)?, period })
+}
+
+/// Returns the attributes of a version in a bucket with object lock.
+async fn lockable(call: &mut Call, key: &str, id: Option<&str>) -> Result<Attributes> {
+    let (version, opened) = call.version(key, id, false).await?;
+    match opened.config.object_lock {
+        true => Ok(version.attributes),
+        false => Err(S3Refusal::LockNotEnabled.into()),
+    }
+}
+
+pub(in crate::api::s3) async fn retention(
+    call: &mut Call,
+    input: GetObjectRetentionInput,
+) -> Result<GetObjectRetentionOutput> {
+    let retention = lockable(call, &input.key, input.version_id.as_deref()).await?.retention;
+    let Retention { mode, until } = retention
+        .ok_or_else(|| error!(NoSuchObjectLockConfiguration, "the version has no retention"))?;
+    let (mode, retain_until_date) = (Some(mode_of(mode)), Some(fields::timestamp(until)));
+    Ok(GetObjectRetentionOutput {
+        retention: Some(ObjectLockRetention { mode, retain_until_date }),
+    })
+}
+
+pub(in crate::api::s3) async fn set_retention(
+    call: &Call,
+    input: PutObjectRetentionInput,
+) -> Result<PutObjectRetentionOutput> {
+    let ObjectLockRetention { mode, retain_until_date } = input.retention.unwrap_or_default();
+    let retention = match (mode, retain_until_date.map(fields::wall_time)) {
+        (None, None) => None,
+        (mode, Some(until)) => Some(Retention { mode: parse_mode(mode)?, until }),
+        (Some(_), None) => return Err(error!(MalformedXML, "RetainUntilDate is missing")),
+    };
+    let bypass = input.bypass_governance_retention.unwrap_or(false);
+    let change = VersionChange::Retention { retention, bypass };
+    call.change_version(&input.key, input.version_id.as_deref(), change).await?;
+    Ok(PutObjectRetentionOutput::default())
+}
+
+pub(in crate::api::s3) async fn legal_hold(
+    call: &mut Call,
+    input: GetObjectLegalHoldInput,
+) -> Result<GetObjectLegalHoldOutput> {
+    let is_held = lockable(call, &input.key, input.version_id.as_deref()).await?.legal_hold;
+    let status = Some(ObjectLockLegalHoldStatus::from_static(if is_held { "ON" } else { "OFF" }));
+    Ok(GetObjectLegalHoldOutput { legal_hold: Some(ObjectLockLegalHold { status }) })
+}
+
+pub(in crate::api::s3) async fn set_legal_hold(
+    call: &Call,
+    input: PutObjectLegalHoldInput,
+) -> Result<PutObjectLegalHoldOutput> {
+    let status = input.legal_hold.and_then(|hold| hold.status);
+    let change = match status.as_ref().map(ObjectLockLegalHoldStatus::as_str) {
+        Some("ON") => VersionChange::LegalHold(true),
+        Some("OFF") => VersionChange::LegalHold(false),
+        _ => return Err(error!(MalformedXML, "Status must be ON or OFF")),
+    };
+    call.change_version(&input.key, input.version_id.as_deref(), change).await?;
+    Ok(PutObjectLegalHoldOutput::default())
+}

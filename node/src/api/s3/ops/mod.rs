@@ -1,0 +1,15 @@
+//! The handlers. Each translates one operation into queries and commands.
+
+pub(super) mod acl;
+pub(super) mod bucket;
+pub(super) mod complete;
+pub(super) mod copy;
+pub(super) mod cors;
+pub(super) mod delete;
+pub(super) mod lifecycle;
+pub(super) mod list;
+pub(super) mod lock;
+pub(super) mod multipart;
+pub(super) mod read;
+pub(super) mod tagging;
+pub(super) mod write;

@@ -1,0 +1,105 @@
+//! Writes an object from a request body or a browser form.
+
+use axum::http::HeaderMap;
+use protocol::metadata::s3::{
+    Attributes, Condition, NewObject, Origin, PutObject, S3Op, S3Refusal, VersionInfo, check_xml,
+    query,
+};
+use protocol::metadata::{ObjectName, Source};
+use s3s::dto::*;
+use s3s::xml;
+
+use super::tagging;
+use crate::api::s3::call::{Call, Opened};
+use crate::api::s3::digest::{self, set_checksum};
+use crate::api::s3::error::{Result, error};
+use crate::api::s3::payload::Payload;
+use crate::api::s3::{describe, fields, screen};
+
+pub(in crate::api::s3) async fn put(call: &Call, input: PutObjectInput) -> Result<PutObjectOutput> {
+    let object = describe::new_object(&call.headers, input.metadata)?;
+    let payload = Payload::of_request(call, input.body, input.content_length)?;
+    let (attributes, etag, info) = store(call, call.name(&input.key)?, object, payload).await?;
+    let mut output = PutObjectOutput {
+        e_tag: Some(ETag::Strong(etag)),
+        version_id: fields::reported_id(info),
+        checksum_type: digest::object_checksum_type(&attributes),
+        ..Default::default()
+    };
+    set_checksum!(output, digest::object_checksum(&attributes));
+    Ok(output)
+}
+
+pub(in crate::api::s3) async fn post(
+    call: &mut Call,
+    input: PostObjectInput,
+) -> Result<PostObjectOutput> {
+    let form = call.form.take().ok_or_else(|| error!(MalformedPOSTRequest, "invalid form"))?;
+    // The policy covers the form's fields. The request's own headers and query are not signed.
+    call.headers = HeaderMap::new();
+    for (name, value) in &form.fields {
+        let name = if name == "acl" { "x-amz-acl" } else { name };
+        screen::check_field("PutObject", name, value.as_bytes())?;
+        if ["x-amz-", "content-", "if-"].iter().any(|prefix| name.starts_with(prefix))
+            || describe::CONTENT_HEADERS.contains(&name)
+        {
+            fields::insert_header(&mut call.headers, name, value)?;
+        }
+    }
+    let mut object = describe::new_object(&call.headers, None)?;
+    if let Some(document) = form.fields.get("tagging") {
+        check_xml(document.as_bytes()).map_err(|reason| error!(MalformedXML, "{reason}"))?;
+        let parsed =
+            xml::Deserialize::deserialize(&mut xml::Deserializer::new(document.as_bytes()));
+        let parsed: Tagging = parsed.map_err(|reason| error!(MalformedXML, "tagging: {reason}"))?;
+        object.tags = tagging::parse(parsed, describe::OBJECT_TAGS_MAX)?;
+    }
+    let name = call.name(&input.key.replace("${filename}", &form.filename))?;
+    let payload = Payload::of_request(call, input.body, input.content_length)?;
+    let (_, etag, info) = store(call, name, object, payload).await?;
+    call.set_header("etag", &format!("\"{etag}\""))?;
+    if let Some(id) = fields::reported_id(info) {
+        call.set_header("x-amz-version-id", &id)?;
+    }
+    Ok(PostObjectOutput { e_tag: Some(ETag::Strong(etag)), ..Default::default() })
+}
+
+/// Stores and commits an object. Returns its attributes, ETag and version.
+async fn store(
+    call: &Call,
+    name: ObjectName,
+    mut object: NewObject,
+    payload: Payload,
+) -> Result<(Attributes, String, Option<VersionInfo>)> {
+    let condition = fields::condition(&call.headers)?;
+    precheck(call, &name, &object, &condition).await?;
+    let (staged, digests) = payload.stage(call).await?;
+    (object.attributes.md5, object.attributes.checksum) = (Some(digests.md5), digests.checksum);
+    let attributes = object.attributes.clone();
+    let (root, size, upload) = (staged.root, staged.size, staged.owner());
+    let put = PutObject { name, root, size, upload, object, condition, origin: Origin::Body };
+    let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;
+    let etag = attributes.etag(&root);
+    Ok((attributes, etag, info))
+}
+
+/// Rejects a write that would fail to commit, before any data is stored.
+pub(super) async fn precheck(
+    call: &Call,
+    name: &ObjectName,
+    object: &NewObject,
+    condition: &Condition,
+) -> Result<()> {
+    let (name, condition) = (name.clone(), condition.clone());
+    let needs_lock = object.attributes.legal_hold || object.attributes.retention.is_some();
+    call.precheck(move |state: &dyn Source, opened: Opened| {
+        if needs_lock && !opened.config.object_lock {
+            return Err(S3Refusal::LockNotEnabled.into());
+        }
+        if condition != Condition::default() {
+            condition.check(&name, query::current(state, &name)?.as_ref())?;
+        }
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,121 @@
+//! Rejects requests that ask for something which would otherwise be ignored.
+
+use std::collections::BTreeSet;
+
+use axum::http::HeaderMap;
+
+use super::error::{Result, error};
+use super::fields::{Params, header};
+
+/// Prefixes of the headers of features that do not exist.
+const UNSUPPORTED: [&str; 10] = [
+    "x-amz-server-side-encryption",
+    "x-amz-copy-source-server-side-encryption",
+    "x-amz-grant-",
+    "x-amz-expected-bucket-owner",
+    "x-amz-source-expected-bucket-owner",
+    "x-amz-object-ownership",
+    "x-amz-mfa",
+    "x-amz-website-redirect-location",
+    "x-amz-write-offset-bytes",
+    "x-amz-if-match-initiated-time",
+];
+
+/// The operations that describe a new object in their headers.
+const WRITES: [&str; 3] = ["PutObject", "CopyObject", "CreateMultipartUpload"];
+
+/// `s3s` routes a request with an unknown subresource to one of these operations.
+const FALLBACKS: [&str; 6] =
+    ["CreateBucket", "DeleteBucket", "PutObject", "CopyObject", "DeleteObject", "ListObjects"];
+
+/// The parameters of those operations and of version 2 signatures, besides `x-*`.
+const PARAMETERS: [&str; 11] = [
+    "versionId",
+    "prefix",
+    "delimiter",
+    "marker",
+    "max-keys",
+    "encoding-type",
+    "AWSAccessKeyId",
+    "Expires",
+    "Signature",
+    "content-type",
+    "content-md5",
+];
+
+/// Checks the headers and parameters of a request for `operation`.
+pub(super) fn check_request(operation: &str, headers: &HeaderMap, params: &Params) -> Result<()> {
+    let authorization = header(headers, "authorization")?.unwrap_or_default();
+    if params.get("Signature").is_some() || authorization.starts_with("AWS ") {
+        check_v2_query(params)?;
+    } else {
+        check_v4_headers(headers, authorization, params)?;
+    }
+    for (name, value) in headers {
+        check_field(operation, name.as_str(), value.as_bytes())?;
+    }
+    for (name, value) in &params.0 {
+        let lower = name.to_ascii_lowercase();
+        check_field(operation, &lower, value.as_bytes())?;
+        let is_known = lower.starts_with("x-") || PARAMETERS.contains(&name.as_str());
+        // A subresource has no value. Any other unknown parameter is harmless in a listing.
+        let is_harmless = operation == "ListObjects" && !value.is_empty();
+        let is_misrouted =
+            (!is_known && !is_harmless) || (name == "versionId" && operation != "DeleteObject");
+        if (is_misrouted && FALLBACKS.contains(&operation)) || lower.starts_with("x-amz-copy-") {
+            return Err(error!(NotImplemented, "the {name:?} parameter is not supported here"));
+        }
+    }
+    Ok(())
+}
+
+/// Checks one header, parameter or form field. `name` is in lower case.
+pub(super) fn check_field(operation: &str, name: &str, value: &[u8]) -> Result<()> {
+    let takes_acl = ["CreateBucket", "PutBucketAcl", "PutObjectAcl"].contains(&operation);
+    let is_supported = match name {
+        "x-amz-storage-class" => matches!(value, b"STANDARD" | b""),
+        "x-amz-acl" => value == b"private" || takes_acl || WRITES.contains(&operation),
+        _ if name.starts_with("x-amz-object-lock-") => WRITES.contains(&operation),
+        _ => !UNSUPPORTED.iter().any(|prefix| name.starts_with(prefix)),
+    };
+    if is_supported {
+        return Ok(());
+    }
+    Err(error!(NotImplemented, "{name} is not supported, or not with this value or operation"))
+}
+
+/// Rejects parameters that have an effect but that a version 2 signature does not cover.
+fn check_v2_query(params: &Params) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    for (name, _) in &params.0 {
+        if !seen.insert(name)
+            || ["retention", "legal-hold"].contains(&name.as_str())
+            || name.to_ascii_lowercase().starts_with("x-amz-")
+        {
+            return Err(error!(AccessDenied, "the {name:?} parameter needs Signature Version 4"));
+        }
+    }
+    Ok(())
+}
+
+/// Requires that a version 4 signature covers every `x-amz-` header. Otherwise the holder of a
+/// presigned upload URL could add `x-amz-copy-source` or `x-amz-acl`.
+fn check_v4_headers(headers: &HeaderMap, authorization: &str, params: &Params) -> Result<()> {
+    let signed = match params.get("X-Amz-Signature") {
+        Some(_) => params.get("X-Amz-SignedHeaders"),
+        None => {
+            authorization.split_once("SignedHeaders=").and_then(|(_, rest)| rest.split(',').next())
+        }
+    };
+    let Some(signed) = signed else { return Ok(()) };
+    // These two are part of every signature.
+    let is_signed = |name: &str| {
+        ["x-amz-content-sha256", "x-amz-date"].contains(&name)
+            || signed.split(';').any(|each| each.trim().eq_ignore_ascii_case(name))
+    };
+    let mut names = headers.keys().map(|name| name.as_str());
+    match names.find(|name| name.starts_with("x-amz-") && !is_signed(name)) {
+        Some(name) => Err(error!(AccessDenied, "the signature does not cover header {name}")),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,123 @@
+//! The data path of S3 writes, which store content first and decide on its metadata afterwards.
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use protocol::dag::{DagError, LeafStep, Leaves};
+use protocol::metadata::s3::{Manifest, Part, PartSummary};
+use protocol::metadata::{Actor, Command, Op, Outcome, Refusal};
+use protocol::{Cid, Codec, Fault, Kind, OwnerId, WallTime};
+
+use super::propose::{COMMIT_TIMEOUT, new_request};
+use super::upload::{OnFailure, Piece, UploadOptions, upload_block, upload_pieces};
+use super::write::roll_back;
+use super::{ObjectContext, Root, block};
+use crate::env::Env;
+use crate::sessions;
+
+/// Parts whose DAG nodes are read concurrently during assembly.
+const PART_READS_MAX: usize = 4;
+
+/// Content that is durable but not yet committed. Its session protects it while this value lives.
+#[derive(Debug)]
+pub(crate) struct Staged {
+    upload: sessions::Upload,
+    pub(crate) root: Cid,
+    pub(crate) size: u64,
+}
+
+impl Staged {
+    pub(crate) fn owner(&self) -> OwnerId {
+        self.upload.owner()
+    }
+}
+
+/// Stores a byte stream. If the stream fails, its blocks are released.
+pub(crate) async fn stage<E: Env>(
+    context: &ObjectContext<E>,
+    source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
+) -> Result<Staged, Fault> {
+    stage_pieces(context, source.map_ok(Piece::Bytes)).await
+}
+
+async fn stage_pieces<E: Env>(
+    context: &ObjectContext<E>,
+    pieces: impl Stream<Item = Result<Piece, Fault>> + Send + Unpin + 'static,
+) -> Result<Staged, Fault> {
+    let upload = context.sessions.begin().await?;
+    let options = UploadOptions::default();
+    let stored =
+        upload_pieces(context, upload.owner(), pieces, options, OnFailure::Release).await?;
+    Ok(Staged { upload, root: stored.root.cid, size: stored.root.size })
+}
+
+/// Builds one file from the leaves of `parts`, without reading or copying them. Also stores the
+/// parts' [`Manifest`] and returns its CID.
+pub(crate) async fn assemble<E: Env>(
+    context: &ObjectContext<E>,
+    parts: &[Part],
+) -> Result<(Staged, Cid), Fault> {
+    let summary = |part: &Part| PartSummary { size: part.size, checksum: part.checksum.clone() };
+    let manifest = Manifest(parts.iter().map(summary).collect()).encode();
+    let manifest = manifest.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
+    let (reader, files): (_, Vec<_>) =
+        (context.clone(), parts.iter().map(|part| (part.root, part.size)).collect());
+    let pieces = stream::iter(files)
+        .map(move |(root, size)| leaves(reader.clone(), root, size))
+        .buffered(PART_READS_MAX)
+        .map_ok(stream::iter)
+        .try_flatten()
+        .boxed();
+    let staged = stage_pieces(context, pieces).await?;
+    let cid = Cid::of(Codec::Raw, &manifest);
+    upload_block(context, cid, manifest, staged.owner(), UploadOptions::default()).await?;
+    Ok((staged, cid))
+}
+
+async fn leaves<E: Env>(
+    context: ObjectContext<E>,
+    root: Cid,
+    size: u64,
+) -> Result<Vec<Result<Piece, Fault>>, Fault> {
+    let to_fault = |error: DagError| Fault::new(error.kind(), error.to_string());
+    let (mut walk, mut pieces) = (Leaves::new(root, size), Vec::new());
+    loop {
+        match walk.step().map_err(to_fault)? {
+            LeafStep::Leaf(leaf) => {
+                let cid = leaf.cid.ok_or_else(|| {
+                    Fault::new(Kind::Internal, format!("part {root} has data in an interior node"))
+                })?;
+                pieces.push(Ok(Piece::Leaf { cid, bytes_len: leaf.bytes_len }));
+            }
+            LeafStep::Fetch(cid) => {
+                walk.supply(&block(&context, Root::Named(cid)).await?).map_err(to_fault)?;
+            }
+            LeafStep::End => return Ok(pieces),
+        }
+    }
+}
+
+/// Reads the part list of an assembled object.
+pub(crate) async fn manifest<E: Env>(
+    context: &ObjectContext<E>,
+    cid: Cid,
+) -> Result<Manifest, Fault> {
+    let bytes = block(context, Root::Named(cid)).await?;
+    Manifest::decode(&bytes).map_err(|error| Fault::new(Kind::Corrupt, error.to_string()))
+}
+
+/// Proposes a command. If it is rejected, the blocks of `staged` are released. After an outer
+/// error the outcome is unknown, so they are left to garbage collection.
+pub(crate) async fn commit<E: Env>(
+    context: &ObjectContext<E>,
+    actor: Actor,
+    op: Op,
+    staged: Option<Staged>,
+) -> Result<Result<Outcome, Refusal>, Fault> {
+    let command =
+        Command { request: new_request(&context.env), at: WallTime::default(), actor, op };
+    let result = context.meta.decide(command, COMMIT_TIMEOUT).await?;
+    if let (Err(_), Some(staged)) = (&result, &staged) {
+        roll_back(context, staged.owner()).await;
+    }
+    Ok(result)
+}
