@@ -220,7 +220,12 @@ impl<E: Env> Task<E> {
         };
         for (peer, info) in view.peers() {
             let was = before.peers().get(peer).map(|info| info.liveness);
-            if was != Some(info.liveness) {
+            if was == Some(info.liveness) {
+                continue;
+            }
+            if was.is_some() && info.liveness == Liveness::Dead {
+                warn!(%peer, name = %info.name, state = ?info.liveness, "peer is offline");
+            } else {
                 info!(%peer, name = %info.name, state = ?info.liveness, "peer state changed");
             }
         }

@@ -81,6 +81,7 @@ async fn download_names_and_preview_types_stay_text() {
 async fn errors_name_what_is_missing() {
     let daemon = Daemon::start(&[]).await;
     daemon.put("box/gone", "x").await;
+    daemon.put("box/dir/file", "x").await;
     daemon.admin("DELETE /api/v1/objects/box/gone").expect(200).await;
     let copy = json!({ "op": "copy", "from": { "bucket": "nope", "key": "x" } });
     let no_bucket = "bucket nope does not exist";
@@ -92,6 +93,10 @@ async fn errors_name_what_is_missing() {
         (daemon.admin("POST /api/v1/objects/box/x").json(&copy), no_bucket),
         (daemon.admin("GET /api/v1/objects/box/x?version=1"), "object box/x does not exist"),
         (daemon.admin("GET /api/v1/objects/box/gone"), "object box/gone was deleted"),
+        (
+            daemon.admin("GET /api/v1/objects/box/dir"),
+            "object box/dir does not exist; it is a folder, which needs a recursive command (-r)",
+        ),
         (
             daemon.admin("GET /api/v1/objects/box/gone?version=1"),
             "object box/gone has no version 1",

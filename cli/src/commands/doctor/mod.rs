@@ -103,8 +103,8 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
 fn check_endpoints(snapshots: &[Snapshot], errors: &[Fault]) -> Vec<Finding> {
     let mut check = Check::new("endpoints");
     for fault in errors {
-        let fallback =
-            "Check the URL, that shoald is running with that --http address, and the firewall.";
+        let fallback = "Check the URL, that shoald is running with that --http address, and the firewall. \
+             If the peer was removed, run `shoal login` with the current endpoints.";
         // Token and TLS errors end with their own remedy.
         let own = fault.detail.rsplit_once("; ").filter(|_| fault.kind == Kind::Denied);
         let (message, remedy) = own.unwrap_or((&fault.detail, fallback));

@@ -44,6 +44,7 @@ function scrubProgress({ rate_bytes_per_s, done_millionths, left_ms }) {
 /** @param {Status} status */
 export function scrubCard({ repair: { scrub }, peers, peer_id }) {
   const details = facts({
+    Scope: "All online peers",
     Progress: scrubProgress(scrub),
     Verified: bytes(scrub.bytes),
     "Completed passes": number(scrub.passes),

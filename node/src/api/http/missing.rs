@@ -2,7 +2,9 @@
 //!
 //! A bucket that is hidden from the caller is reported as missing.
 
-use protocol::metadata::{BucketName, ObjectName, Principal, Source, query};
+use protocol::metadata::{
+    BucketName, ListQuery, ObjectName, Principal, Source, SourceError, query,
+};
 use protocol::{Fault, Kind};
 
 use super::Api;
@@ -30,11 +32,20 @@ pub(super) async fn object(
         let reason = match (newest, version) {
             (Some(_), Some(version)) => format!("has no version {version}"),
             (Some(newest), None) if newest.is_delete_marker() => "was deleted".to_owned(),
+            (None, None) if is_folder(state, &name)? => {
+                "does not exist; it is a folder, which needs a recursive command (-r)".to_owned()
+            }
             (Some(_), None) | (None, _) => "does not exist".to_owned(),
         };
         Ok(not_found(format!("object {}/{} {reason}", name.bucket, name.key)))
     };
     api.node.meta().read(GUARDED, explain).await.unwrap_or_else(Failure)
+}
+
+fn is_folder(state: &dyn Source, name: &ObjectName) -> Result<bool, SourceError> {
+    let prefix = format!("{}/", name.key.as_str().trim_end_matches('/'));
+    let first = ListQuery { prefix, limit: 1, ..ListQuery::default() };
+    Ok(!query::list(state, &name.bucket, &first)?.objects.is_empty())
 }
 
 /// Replaces the not-found error of a write if the whole bucket is missing.
