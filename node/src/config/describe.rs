@@ -28,7 +28,7 @@ impl Config {
                 "print-admin-token" => Some(self.print_admin_token.to_string()),
                 "stale-reads" => Some(self.stale_reads.to_string()),
                 "snapshot-interval" => {
-                    Some(quoted(&super::value::format_duration(self.snapshot_interval)))
+                    Some(quoted(&value::format_duration(self.snapshot_interval)))
                 }
                 name => value_of(&self.settings, name),
             };

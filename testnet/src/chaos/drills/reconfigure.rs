@@ -1,5 +1,4 @@
 //! Changes to a cluster under load: a rolling upgrade, and a new replication factor.
-#![expect(clippy::disallowed_methods, reason = "the released build is named by the environment")]
 
 use std::cell::Cell;
 use std::time::Duration;
