@@ -13,9 +13,9 @@ use crate::daemon::{Daemon, Expect, Reply};
 
 #[derive(Clone)]
 pub(crate) struct S3 {
-    client: Client,
+    pub(crate) client: Client,
     pub(crate) address: String,
-    access_key: String,
+    pub(crate) access_key: String,
     pub(crate) secret_key: String,
     /// How far this client's clock is ahead.
     pub(crate) skew: Duration,
