@@ -47,7 +47,7 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "Range" => vec!["bytes=0-99", "bytes=99999999-"],
         "size" => vec!["$size"],
         "id" | "number" | "limit" | "offset" | "replicas" | "X-Shoal-CSRF" => vec!["1"],
-        "meta" | "append" | "local" | "own" | "force" | "public" => vec!["true"],
+        "meta" | "metadata" | "append" | "local" | "own" | "force" | "public" => vec!["true"],
         "delimiter" => vec!["/"],
         "download" => vec![""],
         // These cannot select another user's data.
@@ -89,7 +89,7 @@ fn bodies(route: &str) -> Vec<Value> {
         "PUT grants/{bucket}/{user}" => vec![json!({ "access": "read" })],
         "POST users" => vec![json!({ "name": "$user" })],
         "PATCH users/{name}" => vec![json!({ "restricted": false })],
-        "POST tokens" => vec![json!({ "user": "$user" })],
+        "POST tokens" | "POST s3-keys" => vec![json!({ "user": "$user" })],
         "POST session" => vec![json!({ "token": "none" })],
         "PUT cluster/gc" => vec![json!({ "paused": true })],
         "PATCH cluster/settings" => vec![json!({ "replicas": 1 })],
