@@ -169,11 +169,12 @@ async fn send(user: &User<'_>, probe: &Probe, names: &Names) -> (u16, String, St
     (status, headers, String::from_utf8_lossy(&body).into_owned())
 }
 
-/// Removes what differs between any two requests: the echoed names and timings.
+/// Removes what differs between any two requests: echoed names, times and log positions.
 fn normalized(body: &str, names: &Names) -> String {
     let mut text = body.to_owned();
     if let Ok(Value::Object(mut document)) = serde_json::from_str(body) {
-        document.retain(|field, _| field != "took_ms" && field != "clusters");
+        let varying = ["took_ms", "clusters", "modified", "version"];
+        document.retain(|field, _| !varying.contains(&field.as_str()));
         text = Value::Object(document).to_string();
     }
     let echoed = names.iter().filter(|(_, value)| value.len() > 8);
