@@ -69,6 +69,14 @@ need_prometheus() {
     as_root service prometheus stop >/dev/null
 }
 
+# Sets boto3_python to an interpreter that has boto3. Debian installs it only for its own.
+need_boto3() {
+    for boto3_python in python3 /usr/bin/python3; do
+        if "$boto3_python" -c 'import boto3' 2>/dev/null; then return; fi
+    done
+    install_packages python3-boto3
+}
+
 need_cargo() {
     have cargo || fail "Rust 1.95 or later is required; install it from https://rustup.rs"
 }
