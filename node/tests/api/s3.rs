@@ -108,6 +108,7 @@ async fn a_rejected_write_leaves_the_previous_object() {
         ("x-amz-acl", "public-read-write"),
         ("x-amz-grant-read", "id=ann"),
         ("x-amz-storage-class", "GLACIER"),
+        ("if-unmodified-since", "Wed, 01 Jan 2020 00:00:00 GMT"),
     ] {
         fails(put(&[header]), 501, "NotImplemented").await;
     }

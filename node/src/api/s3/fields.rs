@@ -68,9 +68,10 @@ pub(super) fn version_id(text: Option<&str>) -> Result<Option<VersionId>> {
     text.map(parse).transpose()
 }
 
-/// Returns the id of a version, unless its bucket does not report ids.
+/// Returns the id to report for a write. S3 reports the null id only for a delete marker.
 pub(super) fn reported_id(info: Option<VersionInfo>) -> Option<String> {
-    info.filter(|info| info.versioning.is_configured()).map(|info| info.id.to_string())
+    let info = info.filter(|info| info.versioning.is_configured())?;
+    (info.id != VersionId::NULL || info.is_marker).then(|| info.id.to_string())
 }
 
 pub(super) fn upload_id(text: &str) -> Result<u64> {

@@ -15,6 +15,8 @@ use protocol::metadata::BucketName;
 use protocol::{Fault, Kind};
 use s3s::region::Region;
 use s3s::service::S3Service;
+use time::format_description::well_known::{Rfc2822, Rfc3339};
+use time::{OffsetDateTime, UtcOffset};
 use tower_http::catch_panic::CatchPanicLayer;
 
 use super::cross_origin;
@@ -116,6 +118,9 @@ impl Listener {
                 "X-Amz-Expires must be from 1 to {PRESIGNED_SECONDS_MAX}"
             ));
         }
+        if let Some(date) = missing_amz_date(&request.headers) {
+            request.headers.insert("x-amz-date", date);
+        }
         let response = self.service.call(s3s::HttpRequest::from_parts(request, body?)).await;
         response.map_err(|cause| error!(InternalError, "{cause:?}"))
     }
@@ -132,6 +137,18 @@ impl Listener {
         };
         (BucketName::new(bucket).ok(), !key.is_empty())
     }
+}
+
+/// A version 4 signature can take its time from `Date`, but `s3s` reads only `x-amz-date`.
+fn missing_amz_date(headers: &HeaderMap) -> Option<HeaderValue> {
+    let is_v4 = headers.get(header::AUTHORIZATION)?.as_bytes().starts_with(b"AWS4-");
+    if !is_v4 || headers.contains_key("x-amz-date") {
+        return None;
+    }
+    let date = OffsetDateTime::parse(headers.get(header::DATE)?.to_str().ok()?, &Rfc2822).ok()?;
+    let text =
+        date.checked_to_offset(UtcOffset::UTC)?.format(&Rfc3339).ok()?.replace(['-', ':'], "");
+    HeaderValue::try_from(text).ok()
 }
 
 /// Sets what the output types of `s3s` cannot express.

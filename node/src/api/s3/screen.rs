@@ -24,6 +24,10 @@ const UNSUPPORTED: [&str; 10] = [
 /// The operations that describe a new object in their headers.
 const WRITES: [&str; 3] = ["PutObject", "CopyObject", "CreateMultipartUpload"];
 
+/// The writes that enforce `If-Match` and `If-None-Match`.
+const CONDITIONAL: [&str; 4] =
+    ["PutObject", "CopyObject", "CompleteMultipartUpload", "DeleteObject"];
+
 /// `s3s` routes a request with an unknown subresource to one of these operations.
 const FALLBACKS: [&str; 6] =
     ["CreateBucket", "DeleteBucket", "PutObject", "CopyObject", "DeleteObject", "ListObjects"];
@@ -72,9 +76,12 @@ pub(super) fn check_request(operation: &str, headers: &HeaderMap, params: &Param
 /// Checks one header, parameter or form field. `name` is in lower case.
 pub(super) fn check_field(operation: &str, name: &str, value: &[u8]) -> Result<()> {
     let takes_acl = ["CreateBucket", "PutBucketAcl", "PutObjectAcl"].contains(&operation);
+    let is_read = ["Get", "Head", "List"].iter().any(|verb| operation.starts_with(verb));
     let is_supported = match name {
         "x-amz-storage-class" => matches!(value, b"STANDARD" | b""),
         "x-amz-acl" => value == b"private" || takes_acl || WRITES.contains(&operation),
+        "if-match" | "if-none-match" => is_read || CONDITIONAL.contains(&operation),
+        "if-modified-since" | "if-unmodified-since" => is_read,
         _ if name.starts_with("x-amz-object-lock-") => WRITES.contains(&operation),
         _ => !UNSUPPORTED.iter().any(|prefix| name.starts_with(prefix)),
     };

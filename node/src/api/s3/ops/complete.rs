@@ -7,7 +7,7 @@ use protocol::Cid;
 use protocol::limits::S3_PARTS_MAX;
 use protocol::metadata::s3::{
     Algorithm, Assembly, Attributes, Checksum, ChecksumType, ListedPart, Multipart, Origin, Part,
-    PutObject, S3Op, S3Refusal, query, select_parts,
+    PutObject, S3Op, S3Refusal, VersionId, query, select_parts,
 };
 use protocol::metadata::{Access, ObjectName, Source};
 use s3s::dto::{
@@ -17,7 +17,7 @@ use s3s::dto::{
 
 use super::{multipart, write};
 use crate::api::s3::call::{Call, Opened};
-use crate::api::s3::digest::{self, Hasher, get_checksum, set_checksum};
+use crate::api::s3::digest::{self, Declared, Hasher, get_checksum, set_checksum};
 use crate::api::s3::error::{Result, error};
 use crate::api::s3::fields;
 use crate::env::Env;
@@ -28,6 +28,8 @@ use crate::objects::s3::assemble;
 const KEEP_ALIVE_AFTER: Duration = Duration::from_secs(20);
 
 pub(in crate::api::s3) async fn complete(call: &Call, input: Input) -> Result<Output> {
+    // Rejects a checksum header of an unknown algorithm, which `input` would omit.
+    Declared::of(&call.headers)?;
     let env = call.node.env();
     let mut work = run(call.clone(), input).boxed();
     tokio::select! {
@@ -57,7 +59,9 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
         let Some(version) = version.filter(|version| version.attributes.md5 == md5) else {
             return Ok(None);
         };
-        let id = opened.config.versioning.is_configured().then(|| version.id().to_string());
+        let is_reported =
+            opened.config.versioning.is_configured() && version.id() != VersionId::NULL;
+        let id = is_reported.then(|| version.id().to_string());
         let root = version.object.content.map(|content| content.root);
         Ok(root.map(|root| output(&name, &version.attributes, &root, id)))
     };
