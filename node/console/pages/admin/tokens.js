@@ -31,7 +31,10 @@ export function tokensPage(_params, signal) {
   const user = currentSession()?.user.name ?? "";
   const actions = () => [
     button("New S3 key", () => newS3KeyDialog(user).then(pages.reload), { icon: "plus" }),
-    button("New token", () => newTokenDialog(user).then(pages.reload), { icon: "plus", style: "primary" }),
+    button("New token", () => newTokenDialog(user).then(pages.reload), {
+      icon: "plus",
+      style: "primary",
+    }),
   ];
 
   /** @type {import("../../ui/table.js").Column<Token>[]} */
