@@ -158,7 +158,12 @@ mod tests {
         loop {
             match walk.step().unwrap() {
                 LeafStep::Leaf(leaf) => found.push(leaf),
-                LeafStep::Fetch(cid) => walk.supply(&blocks[&cid].bytes).unwrap(),
+                LeafStep::Fetch(cid) => {
+                    // The files of these tests have at most two levels of nodes.
+                    let above = if cid == root.cid { Vec::new() } else { vec![root.cid] };
+                    assert_eq!(walk.ancestors(), above);
+                    walk.supply(&blocks[&cid].bytes).unwrap();
+                }
                 LeafStep::End => return found,
             }
         }
