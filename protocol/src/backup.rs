@@ -244,7 +244,14 @@ mod tests {
     fn the_format_is_fixed() {
         let file = frames(FeatureLevel::RELEASED).concat();
         let hex: String = file.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(hex, "GOLDEN");
+        let expected = [
+            "53484f414c42414b",
+            "0000001c010001070707070707070707070707070707070472656566ac0205069bd459b5dde4d7f7",
+            "0000000b01010101610576616c75650523e018250d23c5",
+            "0000000b01010101620576616c75659fd65c0f09f6ff2a",
+            "0000000201022da0abc8afd921a1",
+        ];
+        assert_eq!(hex, expected.concat());
     }
 
     #[test]
