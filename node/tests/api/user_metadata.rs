@@ -49,9 +49,10 @@ async fn invalid_metadata_changes_nothing() {
         json!({ "op": "set", "metadata": { "a b": "1" } }),
         json!({ "op": "set", "metadata": {}, "public": true }),
         json!({ "op": "restore", "version": "1", "metadata": {} }),
-        json!({ "op": "set", "metdata": {} }),
     ] {
         daemon.admin("POST /api/v1/objects/box/f").json(&body).expect(400).await;
     }
+    let misspelt = json!({ "op": "set", "metdata": {} });
+    daemon.admin("POST /api/v1/objects/box/f").json(&misspelt).expect(422).await;
     assert_eq!(metadata(&daemon, "box/f").await, json!({ "a": "1" }));
 }
