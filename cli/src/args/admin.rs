@@ -58,6 +58,14 @@ fn token_lifetime(text: &str) -> Result<Duration, String> {
     Ok(lifetime)
 }
 
+/// Requires a unit, because reading days as seconds would purge deleted data at once.
+fn grace_period(text: &str) -> Result<Duration, String> {
+    match text.trim().parse::<u64>() {
+        Ok(1..) => Err("expected a duration with a unit, such as 90s, 12h or 7d".to_owned()),
+        Ok(0) | Err(_) => duration(text),
+    }
+}
+
 fn ticket_lifetime(text: &str) -> Result<Duration, String> {
     let lifetime = duration(text)?;
     if lifetime.is_zero() || lifetime > TICKET_LIFETIME_MAX {
@@ -302,7 +310,7 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=8))]
         replicas: Option<u8>,
         /// How long data deleted from now on can be restored; at most 30d
-        #[arg(long, value_name = "TIME", value_parser = duration)]
+        #[arg(long, value_name = "TIME", value_parser = grace_period)]
         grace: Option<Duration>,
     },
     /// Enable new features once every peer runs the current version

@@ -51,7 +51,8 @@ async fn status_covers_every_peer_and_survives_the_loss_of_quorum() {
         a0.admin("PUT /api/v1/buckets/box").expect(503),
         a0.guest("GET /api/v1/buckets").bearer_auth("wrong").expect(503),
     );
-    let remedy = "if a majority of voters is lost for good, see `shoald recover --help`";
+    let remedy = "if another peer was recovered, restart this one with --rejoin TICKET; \
+                  if a majority is lost for good, see `shoald recover --help`";
     assert_eq!(read.json()["detail"], format!("{reason}; {remedy}"));
     assert!(write.body.contains(reason), "{}", write.body);
     assert!(!unknown.body.contains("a1"), "{}", unknown.body);

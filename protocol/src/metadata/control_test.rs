@@ -74,7 +74,9 @@ fn recovery_leaves_one_member_and_keeps_unknown_uploads_until_gc_resumes() {
 
     let members = query::members(&world.map, None, 10).unwrap();
     assert_eq!(Vec::from_iter(members.iter().map(|member| member.raft_id)), [9]);
-    assert_eq!(join(&mut world, 2), Err(Refusal::MemberRemoved { raft_id: 2 }));
+    invite(&mut world, 8);
+    let old_member = world.system(Op::Join { secret_hash: [8; 32], member: member(2) });
+    assert_eq!(old_member, Err(Refusal::MemberRemoved { raft_id: 2 }));
     let ticket = query::ticket(&world.map, &[7; 32]).unwrap().unwrap();
     assert_eq!(ticket.state, TicketState::Revoked);
     let topology = query::topology(&world.map).unwrap().unwrap();

@@ -45,6 +45,9 @@ fn quorum(status: &Status) -> Vec<Finding> {
         None => "No leader responds. Check the network and disks of the voters.".to_owned(),
     };
     if !status.health.quorum {
+        let remedy = format!(
+            "{remedy} Meanwhile, `shoald --stale-reads true` serves reads. If a majority is lost for good, see `shoald recover --help`."
+        );
         check.report(Failure, format!("no quorum ({count})"), &remedy);
     } else if online <= voters / 2 + 1 {
         check.report(Warning, format!("{count}; losing one stops the cluster"), &remedy);

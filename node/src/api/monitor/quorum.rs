@@ -14,11 +14,15 @@ const FAILED_CHECKS: u32 = 2;
 /// The same at startup, when the other peers may be starting too.
 const FAILED_CHECKS_AT_STARTUP: u32 = 10;
 
+/// A peer cannot tell whether the others are gone or were recovered without it.
+const LOST_MAJORITY: &str = "if another peer was recovered, restart this one with --rejoin TICKET; \
+                             if a majority is lost for good, see `shoald recover --help`";
+
 /// Explains why there is no quorum, from local state. Returns `None` if there is one.
 pub(in crate::api) async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
     let cluster = node.env().in_time(LOCAL_TIMEOUT, cluster(node)).await.ok()?;
     let reason = api::quorum_error(&cluster.peers, node.meta().in_touch().is_ok())?;
-    Some(format!("{reason}; if a majority of voters is lost for good, see `shoald recover --help`"))
+    Some(format!("{reason}; {LOST_MAJORITY}"))
 }
 
 /// Logs each outage once, and its end.

@@ -102,6 +102,7 @@ pub(in crate::chaos) async fn replicas(ctx: &Ctx) -> anyhow::Result<()> {
     for content in &contents {
         site.client.upload(&ALL, *content).await?;
     }
+    site.client.run(&ALL, &["cluster", "config", "--grace", "7"]).await?.expect(2)?;
     // The load adds far less than one object's size, so the used space counts the large replicas.
     let has_replicas = async |count: u64| {
         pause(Duration::from_secs(1)).await;
