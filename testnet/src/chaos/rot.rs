@@ -373,7 +373,8 @@ async fn only_holder(ctx: &Ctx, damage: Damage) -> anyhow::Result<()> {
         let block = ctx.http.get(&format!("{url}/api/v1/blocks/{third}")).await;
         match block {
             Err(HttpError::Problem(problem)) => {
-                let known = problem.kind == "corrupt" && problem.detail.contains("data loss");
+                // Without the path to it, the peer cannot tell which object needs the block.
+                let known = problem.kind == "corrupt";
                 ensure!(known, "the block is {}: {}", problem.kind, problem.detail);
             }
             other => bail!("the block alone: {other:?}"),

@@ -1,10 +1,14 @@
 //! Peers that keep what was read: who is asked then, what is never kept, and what is not found although it is.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::stream;
 use node::env::Env as _;
+use node::meta::Freshness;
 use node::{Node, Root, UploadOptions};
 use protocol::dag::ByteRange;
+use protocol::metadata::Op;
 use protocol::topology::ReplicaCount;
 use protocol::{Cid, Codec, Fault, Kind, OwnerId};
 
@@ -125,6 +129,12 @@ fn what_was_let_go_of_is_not_found_by_its_cid_although_it_is_in_memory() {
         assert_eq!(read(node, Root::Bare(root)).await, Ok(bytes.clone()));
         let (now_asked, now_from_disk, _) = effort(node);
         assert_eq!((now_asked, now_from_disk), (asked, from_disk));
+        // With the pin in place, the missing blocks would be data loss.
+        let unpin = node.meta().propose(Op::Unpin { root }, actor(), Duration::from_secs(15));
+        unpin.await.expect("it was pinned");
+        for other in &nodes {
+            other.meta().read(Freshness::Latest, |_| Ok(())).await.expect("it catches up");
+        }
         for other in &nodes[1..] {
             release(other, root).await;
         }
