@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use percent_encoding::percent_decode;
-use protocol::limits::{BLOCK_BYTES_MAX, WAY_BLOCKS_MAX};
+use protocol::limits::{BLOCK_BYTES_MAX, DISK_RESERVE_BYTES_MAX, WAY_BLOCKS_MAX};
 use protocol::metadata::{ObjectName, Source};
 use protocol::{Cid, Fault, Kind, OwnerId, api};
 
@@ -21,7 +21,37 @@ use super::objects::{name_of, version_of};
 use super::params::Params;
 use super::problem::Failure;
 use super::{Api, body, named};
+use crate::env::{Disk, Env};
 use crate::objects::block_at_path;
+
+/// How long a lease may wait for its commit before the disk is checked.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Reports a full disk instead of timing out. Metadata writes wait for space, and a lease that
+/// commits after its client has left simply expires.
+async fn unless_disk_is_full<T>(
+    api: &Api,
+    commit: impl Future<Output = Result<T, Fault>>,
+) -> Result<T, Fault> {
+    let env = api.node.env();
+    let until_full = async {
+        loop {
+            env.sleep_until(env.now().after(STALL_CHECK_INTERVAL)).await;
+            if env.disk().space().await.is_ok_and(|space| space.free_bytes < DISK_RESERVE_BYTES_MAX)
+            {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        biased; // a commit beats the diagnosis
+        outcome = commit => outcome,
+        () = until_full => {
+            let detail = "not enough space: this peer's disk is full; free some space or use another peer";
+            Err(Fault::new(Kind::Full, detail))
+        }
+    }
+}
 
 /// Downloads one block.
 ///
@@ -149,12 +179,14 @@ pub(super) async fn begin(
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<(StatusCode, Json<api::UploadBegun>), Failure> {
-    let (upload, ttl) = match Params::new(query).parse("ttl_ms", "a number of milliseconds")? {
-        Some(ms) => {
-            api.node.begin_upload_with_ttl(caller.actor(), Duration::from_millis(ms)).await?
+    let ttl = Params::new(query).parse("ttl_ms", "a number of milliseconds")?;
+    let begin = async {
+        match ttl.map(Duration::from_millis) {
+            Some(ttl) => api.node.begin_upload_with_ttl(caller.actor(), ttl).await,
+            None => api.node.begin_upload(caller.actor()).await,
         }
-        None => api.node.begin_upload(caller.actor()).await?,
     };
+    let (upload, ttl) = unless_disk_is_full(&api, begin).await?;
     let expires_in_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
     Ok((StatusCode::CREATED, Json(api::UploadBegun { upload: upload.to_string(), expires_in_ms })))
 }
@@ -166,6 +198,7 @@ pub(super) async fn end(
     caller: Caller,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Failure> {
-    api.node.end_upload(caller.actor(), named(id.parse::<OwnerId>())?).await?;
+    let upload = named(id.parse::<OwnerId>())?;
+    unless_disk_is_full(&api, api.node.end_upload(caller.actor(), upload)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
