@@ -142,7 +142,7 @@ select_rocksdb() {
         export ROCKSDB_LIB_DIR=$prefix/lib
         echo "Using a prebuilt RocksDB: ROCKSDB_LIB_DIR=$ROCKSDB_LIB_DIR"
     else
-        echo "No usable prebuilt RocksDB, so it is compiled from source. A first build takes 20 to 30 minutes on two cores."
+        echo "No usable prebuilt RocksDB, so it is compiled from source. A first build is slow."
     fi
 }
 
