@@ -13,6 +13,7 @@ use super::meta::{self, Metadata};
 use super::moves::{self, Moves};
 use super::permissions::{self, Permissions};
 use super::repair::{self, Repair};
+use super::repair_rate::{self, RepairRate};
 use super::report::Table;
 use super::scratch::Scratch;
 use super::search::{self, Searches};
@@ -33,6 +34,8 @@ enum Bench {
     Spread,
     /// Time to restore lost replicas, and read latency during repair.
     Repair,
+    /// Repair throughput and CPU cost without clients, for small and large blocks.
+    RepairRate,
     /// Data moved by joins and drains, compared with the minimum.
     Moves,
     /// Read latency and extra requests with one slow replica.
@@ -64,10 +67,13 @@ pub struct BenchArgs {
     /// Objects in the bucket of the metadata and backup benchmarks.
     #[arg(long, value_name = "N", default_value_t = meta::OBJECTS_DEFAULT, value_parser = clap::value_parser!(u64).range(30_000..))]
     objects: u64,
+    /// Blocks of 4 KiB in the repair-rate benchmark.
+    #[arg(long, value_name = "N", default_value_t = repair_rate::SMALL_BLOCKS_DEFAULT, value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
+    small_blocks: u32,
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..))]
     names: Option<u64>,
-    /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for survival and repair; 256 MiB for slow).
+    /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for survival, repair and repair-rate; 256 MiB for slow).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
     /// Number of throughput runs; the report shows medians.
@@ -106,6 +112,8 @@ struct Results {
     #[serde(skip_serializing_if = "Option::is_none")]
     repair: Option<Repair>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    repair_rate: Option<RepairRate>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     moves: Option<Moves>,
     #[serde(skip_serializing_if = "Option::is_none")]
     slow: Option<Slow>,
@@ -137,6 +145,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         survival: None,
         spread: None,
         repair: None,
+        repair_rate: None,
         moves: None,
         slow: None,
         metadata: None,
@@ -170,6 +179,12 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured = repair::run(&scratch, args.size.unwrap_or(repair::SIZE_DEFAULT)).await?;
         show(args, out, &measured.tables())?;
         results.repair = Some(measured);
+    }
+    if wants(Bench::RepairRate) {
+        let size = args.size.unwrap_or(repair::SIZE_DEFAULT);
+        let measured = repair_rate::run(&scratch, args.small_blocks, size).await?;
+        show(args, out, &measured.tables())?;
+        results.repair_rate = Some(measured);
     }
     if wants(Bench::Moves) {
         let measured = moves::run(&scratch, args.size.unwrap_or(moves::SIZE_DEFAULT)).await?;

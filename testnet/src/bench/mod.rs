@@ -14,6 +14,7 @@ mod permissions;
 mod raw;
 mod readers;
 mod repair;
+mod repair_rate;
 mod report;
 pub(crate) mod scratch;
 mod search;
