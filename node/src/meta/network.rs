@@ -69,6 +69,8 @@ impl<E: Env> Post<E> {
             | Reply::Block(_)
             | Reply::Released { .. }
             | Reply::Owners(_)
+            | Reply::Blocks(_)
+            | Reply::Stored(_)
             | Reply::Inventory { .. }
             | Reply::RepairStatus { .. } => Err(Fault::new(
                 Kind::Internal,

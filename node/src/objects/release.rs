@@ -64,6 +64,8 @@ async fn release_at<E: Env>(
         | Reply::Held { .. }
         | Reply::Block(_)
         | Reply::Owners(_)
+        | Reply::Blocks(_)
+        | Reply::Stored(_)
         | Reply::Meta { .. }
         | Reply::Inventory { .. }
         | Reply::RepairStatus { .. } => {

@@ -131,6 +131,8 @@ async fn get<E: Env>(
         | Reply::Held { .. }
         | Reply::Released { .. }
         | Reply::Owners(_)
+        | Reply::Blocks(_)
+        | Reply::Stored(_)
         | Reply::Meta { .. }
         | Reply::Inventory { .. }
         | Reply::RepairStatus { .. } => Err(unexpected_reply(peer)),

@@ -125,6 +125,8 @@ impl<E: Env> Rpc<E> {
             Request::PutBlock { .. }
             | Request::Claim { .. }
             | Request::GetBlock { .. }
+            | Request::GetBlocks { .. }
+            | Request::PutBlocks { .. }
             | Request::HasBlocks { .. }
             | Request::Release { .. }
             | Request::Owners { .. }
@@ -202,8 +204,12 @@ fn cost_bytes(request: &Request) -> u32 {
         Request::Meta { body } | Request::Inventory { body } => {
             u32::try_from(body.len()).unwrap_or(FRAME_BODY_BYTES_MAX)
         }
+        Request::PutBlocks { blocks } => {
+            let bytes: usize = blocks.iter().map(|block| block.bytes.len()).sum();
+            u32::try_from(bytes).unwrap_or(FRAME_BODY_BYTES_MAX)
+        }
         // The size of the answer is not known; most blocks are leaves.
-        Request::GetBlock { .. } => protocol::limits::CHUNK_BYTES,
+        Request::GetBlock { .. } | Request::GetBlocks { .. } => protocol::limits::CHUNK_BYTES,
         Request::Claim { .. }
         | Request::HasBlocks { .. }
         | Request::Release { .. }

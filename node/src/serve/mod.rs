@@ -78,6 +78,8 @@ impl<E: Env> Handler for PeerHandler<E> {
                 let found = store.get(cid).await?;
                 found.map(Reply::Block).ok_or_else(|| not_held(cid))
             }
+            Request::GetBlocks { cids } => Ok(Reply::Blocks(store.get_batch(&cids).await?)),
+            Request::PutBlocks { blocks } => Ok(Reply::Stored(store.put_batch(blocks).await)),
             Request::HasBlocks { cids } => {
                 Ok(Reply::Held { held: store.has(cids).await?, bytes: Vec::new() })
             }

@@ -6,6 +6,7 @@
 //! after a crash: recovery reads the end of the file again. `docs/protocol.md` has the formats.
 //! Never: checks that bytes hash to their CID on a put (the caller did), and never retries a failed sync.
 
+mod batch;
 mod command;
 mod depart;
 #[cfg(test)]

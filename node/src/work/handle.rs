@@ -30,6 +30,10 @@ pub(super) enum Command {
     Gone(PeerId),
     /// Do something with a job that was given up, by its number.
     Letter { number: u64, wish: LetterWish, reply: oneshot::Sender<Result<(), Fault>> },
+    /// Start small copy jobs in batches from now on.
+    EnableBatches,
+    /// Change the number of background slots.
+    BackgroundSlots(usize),
     /// How does it look?
     Look(oneshot::Sender<(Summary, Vec<DeadLetter>)>),
 }
@@ -64,7 +68,8 @@ pub struct Work {
 #[derive(Debug)]
 pub(crate) struct Inbox {
     pub(super) commands: mpsc::Receiver<Command>,
-    pub(super) tasks: mpsc::Sender<Task>,
+    /// Each message holds the jobs of one slot.
+    pub(super) tasks: mpsc::Sender<Vec<Task>>,
     pub(super) metrics: WorkMetrics,
 }
 
@@ -88,7 +93,7 @@ impl Drop for Awaited<'_> {
 
 impl Work {
     /// Returns a handle before there is anything behind it, and where its jobs come out.
-    pub(crate) fn new() -> (Self, Inbox, mpsc::Receiver<Task>) {
+    pub(crate) fn new() -> (Self, Inbox, mpsc::Receiver<Vec<Task>>) {
         let (commands, inbox) = mpsc::channel(COMMANDS_MAX);
         let (tasks, to_do) = mpsc::channel(WORK_SLOTS_MAX);
         let metrics = WorkMetrics::default();
@@ -148,6 +153,16 @@ impl Work {
     /// Says that a peer is gone, or has started again: what it was lent, it has no more.
     pub(crate) async fn gone(&self, peer: PeerId) {
         self.tell(Command::Gone(peer)).await.ok();
+    }
+
+    /// Lets the queue start small copy jobs in batches.
+    pub(crate) async fn enable_batches(&self) {
+        self.tell(Command::EnableBatches).await.ok();
+    }
+
+    /// Changes the number of background slots. Returns false if the queue is too busy to be told.
+    pub(crate) fn try_set_background_slots(&self, slots: usize) -> bool {
+        self.commands.try_send(Command::BackgroundSlots(slots)).is_ok()
     }
 
     /// Says how a task ended.

@@ -37,6 +37,8 @@ struct Shell<E: Env> {
     asked: BTreeMap<u64, Waiting>,
     /// Those that wait for the end of a job. Whoever lets many wait for one bounds them.
     awaited: BTreeMap<JobId, Vec<Ended>>,
+    /// Jobs that have started and are not yet with the executor, by slot.
+    started: BTreeMap<Option<u64>, Vec<Task>>,
     tag: u64,
     /// From where on numbers are drawn after a restart, where the disk was too full to note it.
     numbers_owed: Option<Change>,
@@ -63,6 +65,7 @@ pub(crate) async fn run<E: Env>(
         suiting,
         asked: BTreeMap::new(),
         awaited: BTreeMap::new(),
+        started: BTreeMap::new(),
         tag: 0,
         numbers_owed: None,
         sends: Arc::new(Semaphore::new(SENDS_MAX)),
@@ -143,6 +146,14 @@ impl<E: Env> Shell<E> {
             },
             Command::Peers(peers) => Input::Peers { peers },
             Command::Gone(peer) => Input::Gone { peer },
+            Command::EnableBatches => {
+                self.queue.enable_batches();
+                return;
+            }
+            Command::BackgroundSlots(slots) => {
+                self.queue.set_background_slots(slots);
+                Input::Tick
+            }
             Command::Letter { number, wish, reply } => {
                 let job = JobId { origin: self.env.net().local_peer(), number };
                 if !self.queue.is_dead_letter(job) {
@@ -215,7 +226,23 @@ impl<E: Env> Shell<E> {
                 self.output(output);
             }
         }
+        self.dispatch();
         Ok(more)
+    }
+
+    /// Passes the started jobs to the executor.
+    fn dispatch(&mut self) {
+        for batch in std::mem::take(&mut self.started).into_values() {
+            // The channel has room for every slot, so this fails only if the executor has stopped.
+            let Err(unsent) = self.inbox.tasks.try_send(batch) else { continue };
+            for Task { job, token } in unsent.into_inner() {
+                let lease = LeaseName { job: job.id, token };
+                // Jobs that start in its place cannot run either.
+                let mut ignored = Vec::new();
+                self.handle(Input::Finished { lease, outcome: Outcome::Returned }, &mut ignored);
+                debug!(?lease, "the job executor has stopped");
+            }
+        }
     }
 
     /// Stores changes, and says whether there was room for them.
@@ -255,17 +282,8 @@ impl<E: Env> Shell<E> {
                 if job.id.origin != self.env.net().local_peer() {
                     metrics.stolen.inc();
                 }
-                let lease = LeaseName { job: job.id, token };
-                // There is room for as many as run at a time.
-                if self.inbox.tasks.try_send(Task { job, token }).is_err() {
-                    // What would begin in its place would find nobody either.
-                    let mut ignored = Vec::new();
-                    self.handle(
-                        Input::Finished { lease, outcome: Outcome::Returned },
-                        &mut ignored,
-                    );
-                    debug!(?lease, "the job executor has stopped");
-                }
+                let slot = self.queue.slot_of(job.id);
+                self.started.entry(slot).or_default().push(Task { job, token });
             }
             // It goes on, in vain and without harm.
             Output::Abandon { .. } => {}

@@ -64,10 +64,22 @@ pub const REPAIR_ROWS_MAX: usize = 1 << 16;
 /// backlog is empty.
 pub const REPAIR_SURVEYED_MAX: usize = REPAIR_ROWS_MAX / 2;
 
-/// Repair jobs that a coordinator keeps in the work queue: a few seconds of work. Other repairs
-/// wait in plan order.
-pub const REPAIRS_UNDER_WAY_MAX: usize = 1 << 9;
+/// Repair jobs that a coordinator keeps in the work queue: enough small blocks to fill the batches
+/// of several peers. Other repairs wait in plan order.
+pub const REPAIRS_UNDER_WAY_MAX: usize = 1 << 11;
 const _: () = assert!(REPAIRS_UNDER_WAY_MAX < WORK_JOBS_MAX / 2);
+
+/// Blocks shorter than this are repaired in batches. The store keeps them in its index, and their
+/// cost is dominated by requests and syncs.
+pub const REPAIR_SMALL_BLOCK_BYTES: u64 = 64 << 10;
+
+/// Blocks per repair batch: a quarter of the store's write queue, which clients share.
+pub const REPAIR_BATCH_BLOCKS_MAX: usize = 64;
+
+/// Bytes per repair batch. Less than a full chunk, so that a batch delays clients no more than one
+/// large block does.
+pub const REPAIR_BATCH_BYTES_MAX: u64 = 512 << 10;
+const _: () = assert!(REPAIR_BATCH_BYTES_MAX <= FRAME_BODY_BYTES_MAX as u64);
 
 /// Surplus partitions for which confirmations are tracked, at about 200 bytes each.
 pub const REPAIR_CONFIRMED_MAX: usize = 1 << 14;

@@ -20,6 +20,9 @@ const SECOND: u64 = 1_000_000_000;
 /// too fast later than most do, and a rate that grows fast is too fast often.
 const GROWTH: u64 = 32;
 
+/// Blocks of a batch that are charged as one request, because they share round trips and a sync.
+const BLOCKS_PER_REQUEST: u64 = 4;
+
 /// How long repair rests at most, to learn how clients fare without it.
 const REST: Duration = Duration::from_secs(3);
 /// How often it rests for that at most.
@@ -185,6 +188,20 @@ impl Budget {
     /// # Errors
     /// When to try again.
     pub fn start(&mut self, now: Instant, bytes: u64, is_urgent: bool) -> Result<(), Instant> {
+        self.start_batch(now, 1, bytes, is_urgent)
+    }
+
+    /// Like [`Self::start`], for `blocks` blocks of `bytes` bytes in total that are copied together.
+    ///
+    /// # Errors
+    /// When to try again.
+    pub fn start_batch(
+        &mut self,
+        now: Instant,
+        blocks: u64,
+        bytes: u64,
+        is_urgent: bool,
+    ) -> Result<(), Instant> {
         self.pass(now);
         if now.since(core::mem::replace(&mut self.asked_at, now)) >= IDLE {
             self.rate = self.settings.bytes_per_second_min;
@@ -199,7 +216,7 @@ impl Budget {
         }
         self.watcher.disturb();
         self.bytes.pay(bytes);
-        self.requests.pay(1);
+        self.requests.pay(blocks.div_ceil(BLOCKS_PER_REQUEST));
         Ok(())
     }
 
@@ -210,6 +227,12 @@ impl Budget {
         self.bytes.pay(moved.saturating_sub(charged));
         let back = i128::from(charged.saturating_sub(moved)) * i128::from(SECOND);
         self.bytes.add(back, self.bytes_per_second(), self.settings.burst);
+    }
+
+    /// Returns whether this peer has served no client request for a few seconds.
+    #[must_use]
+    pub fn is_peer_idle(&self, now: Instant) -> bool {
+        self.watcher.is_idle(now)
     }
 
     /// Returns when the next repair may start, at the present rate.

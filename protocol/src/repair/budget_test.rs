@@ -100,6 +100,29 @@ fn an_idle_peer_repairs_at_the_highest_rate_before_long() {
 }
 
 #[test]
+fn the_rate_grows_faster_only_after_clients_have_been_absent() {
+    let rate_after_two_seconds = |idle_seconds| {
+        let mut peer = Peer::new();
+        peer.go_on(10, 10, |_| 1_000, 0);
+        peer.go_on(idle_seconds, 0, |_| 0, 0);
+        peer.go_on(2, 0, |_| 0, 50_000);
+        peer.budget.bytes_per_second()
+    };
+    assert!(rate_after_two_seconds(0) <= 4 * SETTINGS.bytes_per_second_min);
+    assert_eq!(rate_after_two_seconds(5), SETTINGS.bytes_per_second_max);
+}
+
+#[test]
+fn a_larger_batch_delays_the_next_repair_longer() {
+    let [one, many] = [1, 64].map(|blocks| {
+        let mut budget = Budget::new(Instant::ZERO, SETTINGS);
+        budget.start_batch(Instant::ZERO, blocks, 64, false).unwrap();
+        budget.next_deadline().since(Instant::ZERO)
+    });
+    assert_eq!(many, 16 * one);
+}
+
+#[test]
 fn a_repair_costs_what_it_moved() {
     for (moved, expected) in [(0, 980..=1_030), (50_000, 195..=206), (100_000, 97..=104)] {
         let mut peer = Peer::new();

@@ -16,6 +16,10 @@ use crate::Instant;
 const WINDOW_REQUESTS: u64 = 32;
 /// After this long a window is judged by what it has.
 const WINDOW: Duration = Duration::from_secs(1);
+/// A peer that has served no client request for this long is idle.
+const IDLE_AFTER: Duration = Duration::from_secs(3);
+/// The window of an idle peer, which has no latency samples to wait for.
+const IDLE_WINDOW: Duration = Duration::from_millis(200);
 /// With fewer requests a window says nothing: so few clients notice little.
 const WINDOW_REQUESTS_MIN: u64 = 4;
 
@@ -145,6 +149,8 @@ impl RequestKind {
 pub(super) struct Watcher {
     kinds: [RequestKind; 3],
     since: Instant,
+    /// When a client request was last seen.
+    active_at: Instant,
     /// Whether something was begun in the background within this window, and within the one before it, whose ends
     /// reach into this one.
     is_disturbed: [bool; 2],
@@ -156,6 +162,11 @@ impl Watcher {
         self.is_disturbed[0] = true;
     }
 
+    /// Returns whether this peer has served no client request recently.
+    pub(super) fn is_idle(&self, now: Instant) -> bool {
+        now.since(self.active_at) >= IDLE_AFTER
+    }
+
     /// Says whether calm times are known too little: a rest would tell more.
     pub(super) fn is_unsure(&self) -> bool {
         self.kinds.iter().any(|kind| kind.is_unsure)
@@ -165,10 +176,14 @@ impl Watcher {
     pub(super) fn look(&mut self, now: Instant, seen: &Foreground) -> Option<Verdict> {
         let Foreground { fetched, read, written } = *seen;
         for (kind, told) in self.kinds.iter_mut().zip([fetched, read, written]) {
+            if told.requests != kind.told.requests {
+                self.active_at = now;
+            }
             kind.take(told);
         }
+        let window = if self.is_idle(now) { IDLE_WINDOW } else { WINDOW };
         let is_whole = self.kinds.iter().any(|kind| kind.open.requests >= WINDOW_REQUESTS);
-        if !is_whole && now.since(self.since) < WINDOW {
+        if !is_whole && now.since(self.since) < window {
             return None;
         }
         self.since = now;

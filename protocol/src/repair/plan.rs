@@ -66,6 +66,8 @@ pub struct Plan {
     ranks: BTreeMap<RepairId, Rank>,
     /// Each with when it began to lack.
     under_way: BTreeMap<RepairId, (Instant, Repair)>,
+    /// The number of entries in `under_way` for each target that has any.
+    under_way_to: BTreeMap<PeerId, usize>,
     settle: Duration,
     repairs_max: usize,
 }
@@ -84,6 +86,7 @@ impl Plan {
             waiting: BTreeMap::new(),
             ranks: BTreeMap::new(),
             under_way: BTreeMap::new(),
+            under_way_to: BTreeMap::new(),
             settle,
             repairs_max,
         }
@@ -128,6 +131,10 @@ impl Plan {
             }
         }
         stopped.extend(begun.into_keys());
+        self.under_way_to.clear();
+        for id in self.under_way.keys() {
+            *self.under_way_to.entry(id.target).or_default() += 1;
+        }
         let bytes_brought = lacked.into_values().map(u64::from).fold(0, u64::saturating_add);
         Updated { stopped, bytes_brought }
     }
@@ -136,6 +143,9 @@ impl Plan {
     /// block lacks at the same peer for another owner, whose repair ends with the same copy.
     pub fn ended(&mut self, id: RepairId) -> u64 {
         let Some((_, repair)) = self.under_way.remove(&id) else { return 0 };
+        if let Some(count) = self.under_way_to.remove(&id.target).filter(|count| *count > 1) {
+            self.under_way_to.insert(id.target, count - 1);
+        }
         let first = RepairId::first(RowKey { cid: id.row.cid, owner: OWNER_FIRST });
         let is_of_same = |other: &&RepairId| other.row.cid == id.row.cid;
         let waiting = self.ranks.range(first..).map(|(other, _)| other).take_while(is_of_same);
@@ -181,13 +191,15 @@ impl Plan {
     }
 
     /// Returns the most urgent repair that has settled and may begin, and since when it has been waiting. It is under way from now
-    /// on. Cost: O(repairs under way + peers that lack something · log repairs).
+    /// on. Cost: O(peers that lack something · log repairs).
     pub fn take(&mut self, now: Instant) -> Option<(Instant, Repair)> {
         let has_settled = |rank: &Rank| rank.since.after(self.settle) <= now;
         let rank = self.eldest().into_iter().filter(has_settled).min()?;
         let repair = self.remove(&rank)?;
         self.ranks.remove(&rank.id);
-        self.under_way.insert(rank.id, (rank.since, repair.clone()));
+        if self.under_way.insert(rank.id, (rank.since, repair.clone())).is_none() {
+            *self.under_way_to.entry(rank.id.target).or_default() += 1;
+        }
         Some((rank.since, repair))
     }
 
@@ -199,10 +211,7 @@ impl Plan {
 
     /// Returns the eldest repair for each number of copies, for each peer that has a place left.
     fn eldest(&self) -> Vec<Rank> {
-        let mut taken: BTreeMap<PeerId, usize> = BTreeMap::new();
-        for id in self.under_way.keys() {
-            *taken.entry(id.target).or_default() += 1;
-        }
+        let taken = &self.under_way_to;
         let free = REPAIRS_UNDER_WAY_MAX.saturating_sub(self.under_way.len());
         let has_place = |target: &PeerId| taken.get(target).copied().unwrap_or_default() < free;
         let cid = Cid::from_digest(Codec::Raw, [0; 32]);

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use core::time::Duration;
 use prost::Message as _;
 
+use super::batch;
 use super::frame::Frame;
 use super::message::{
     BlockOutcome, GossipEntry, GossipState, Message, Notice, Reply, Request, WireError,
@@ -111,11 +112,13 @@ impl Message {
             self,
             Self::Request {
                 request: Request::PutBlock { .. }
+                    | Request::PutBlocks { .. }
                     | Request::Meta { .. }
                     | Request::Inventory { .. },
                 ..
             } | Self::Reply {
                 outcome: Ok(Reply::Block(_)
+                    | Reply::Blocks(_)
                     | Reply::Meta { .. }
                     | Reply::Inventory { .. }
                     | Reply::RepairStatus { .. }),
@@ -159,6 +162,11 @@ fn encode_request(request: &Request, body: &mut Bytes) -> Result<RequestKind, Wi
             *body = question.clone();
             RequestKind::Inventory(schema::Empty {})
         }
+        Request::GetBlocks { cids } => {
+            batch::check_count(cids.len())?;
+            RequestKind::GetBlocks(schema::Cids { cids: encode_cids(cids)? })
+        }
+        Request::PutBlocks { blocks } => RequestKind::PutBlocks(batch::encode_put(blocks, body)?),
         Request::RepairStatus => RequestKind::RepairStatus(schema::Empty {}),
         Request::Referenced { cids, owners } => {
             at_most("owners", owners.len(), REFERENCED_OWNERS_MAX)?;
@@ -187,6 +195,13 @@ fn decode_request(kind: RequestKind, body: &Bytes) -> Result<Request, WireError>
         RequestKind::Owners(owners) => Request::Owners { cid: decode_cid(&owners.cid)? },
         RequestKind::Meta(schema::Empty {}) => Request::Meta { body: body.clone() },
         RequestKind::Inventory(schema::Empty {}) => Request::Inventory { body: body.clone() },
+        RequestKind::GetBlocks(get) => {
+            batch::check_count(get.cids.len())?;
+            Request::GetBlocks { cids: decode_cids(&get.cids)? }
+        }
+        RequestKind::PutBlocks(put) => {
+            Request::PutBlocks { blocks: batch::decode_put(&put, body)? }
+        }
         RequestKind::RepairStatus(schema::Empty {}) => Request::RepairStatus,
         RequestKind::Referenced(schema::Referenced { cids, owners }) => {
             at_most("owners", owners.len(), REFERENCED_OWNERS_MAX)?;
@@ -217,6 +232,8 @@ fn encode_reply(reply: &Reply, body: &mut Bytes) -> Result<Outcome, WireError> {
             *body = bytes.clone();
             Outcome::Block(schema::Empty {})
         }
+        Reply::Blocks(blocks) => Outcome::Blocks(batch::encode_blocks(blocks, body)?),
+        Reply::Stored(outcomes) => Outcome::Stored(batch::encode_stored(outcomes)?),
         Reply::Released { blocks, bytes } => {
             Outcome::Released(schema::Released { blocks: *blocks, bytes: *bytes })
         }
@@ -253,6 +270,8 @@ fn decode_outcome(outcome: Outcome, body: &Bytes) -> Result<Result<Reply, Fault>
         Outcome::Meta(schema::Empty {}) => Reply::Meta { body: body.clone() },
         Outcome::Inventory(schema::Empty {}) => Reply::Inventory { body: body.clone() },
         Outcome::RepairStatus(schema::Empty {}) => Reply::RepairStatus { body: body.clone() },
+        Outcome::Blocks(found) => Reply::Blocks(batch::decode_blocks(&found, body)?),
+        Outcome::Stored(stored) => Reply::Stored(batch::decode_stored(&stored)?),
         Outcome::Released(released) => {
             Reply::Released { blocks: released.blocks, bytes: released.bytes }
         }
@@ -324,11 +343,11 @@ fn decode_entry(bytes: Bytes) -> Result<GossipEntry, WireError> {
     Ok(entry)
 }
 
-fn encode_cid(cid: &Cid) -> Bytes {
+pub(super) fn encode_cid(cid: &Cid) -> Bytes {
     Bytes::copy_from_slice(&cid.to_bytes())
 }
 
-fn decode_cid(bytes: &Bytes) -> Result<Cid, WireError> {
+pub(super) fn decode_cid(bytes: &Bytes) -> Result<Cid, WireError> {
     Cid::from_bytes(bytes).map_err(|_| WireError::Field { field: "cid" })
 }
 
@@ -342,11 +361,11 @@ fn decode_cids(cids: &[Bytes]) -> Result<Vec<Cid>, WireError> {
     cids.iter().map(decode_cid).collect()
 }
 
-fn encode_owner(owner: &OwnerId) -> Bytes {
+pub(super) fn encode_owner(owner: &OwnerId) -> Bytes {
     Bytes::copy_from_slice(owner.as_bytes())
 }
 
-fn decode_owner(bytes: &Bytes) -> Result<OwnerId, WireError> {
+pub(super) fn decode_owner(bytes: &Bytes) -> Result<OwnerId, WireError> {
     let bytes = bytes.as_ref().try_into().map_err(|_| WireError::Field { field: "owner" })?;
     Ok(OwnerId::from_bytes(bytes))
 }
@@ -362,7 +381,11 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-const fn at_most(field: &'static str, found: usize, max: usize) -> Result<(), WireError> {
+pub(super) const fn at_most(
+    field: &'static str,
+    found: usize,
+    max: usize,
+) -> Result<(), WireError> {
     if found > max { Err(WireError::TooMany { field, found, max }) } else { Ok(()) }
 }
 

@@ -4,11 +4,12 @@ use super::one_line;
 use crate::error::{Fault, Kind};
 use crate::limits::{
     DETAIL_BYTES_MAX, FRAME_BODY_BYTES_MAX, GOSSIP_ENTRIES_MAX, HAS_CIDS_MAX, OWNERS_MAX,
+    REPAIR_BATCH_BLOCKS_MAX,
 };
 use crate::topology::Zone;
 use crate::wire::{
-    BlockOutcome, Frame, FrameHeader, GossipEntry, GossipState, Message, Notice, Reply, Request,
-    WireError, schema,
+    BlockOutcome, Frame, FrameHeader, GossipEntry, GossipState, Message, Notice, OwnedBlock, Reply,
+    Request, WireError, schema,
 };
 use crate::{Cid, Codec, OwnerId, PeerId};
 use bytes::Bytes;
@@ -34,6 +35,10 @@ fn held(held: Vec<bool>) -> Reply {
 
 fn reply(outcome: Result<Reply, Fault>) -> Message {
     Message::Reply { id: 7, outcome }
+}
+
+fn owned(byte: u8, bytes: &'static [u8]) -> OwnedBlock {
+    OwnedBlock { cid: cid(byte), owner: owner(3), bytes: Bytes::from_static(bytes) }
 }
 
 fn entry() -> GossipEntry {
@@ -108,6 +113,30 @@ fn golden() -> Vec<(Message, String)> {
             reply(Err(Fault::busy("full up", Duration::from_millis(250)))),
             of("1212 0807 120e 0805 120766756c6c207570 18fa01"),
         ),
+        (
+            request(Request::GetBlocks { cids: vec![cid(1)] }),
+            of(&format!("0a2d 0807 10dc0b 6a26 0a24{}", cid_hex(1))),
+        ),
+        (
+            request(Request::PutBlocks { blocks: vec![owned(1, b"bl"), owned(2, b"ock")] }),
+            of(&format!(
+                "0a7b 0807 10dc0b 7274 0a24{} 0a24{} 1210{owner_hex} 1210{owner_hex} 1a02 0203",
+                cid_hex(1),
+                cid_hex(2)
+            )),
+        ),
+        (
+            reply(Ok(Reply::Blocks(vec![Some("bl".into()), None, Some("ock".into())]))),
+            of("120e 0807 5a0a 0a03 010001 1203 020003"),
+        ),
+        (
+            reply(Ok(Reply::Stored(vec![
+                Some(BlockOutcome::Stored),
+                None,
+                Some(BlockOutcome::AlreadyHeld),
+            ]))),
+            of("1209 0807 6205 0a03 010002"),
+        ),
         (reply(Ok(Reply::Put(BlockOutcome::Stored))), of("1204 0807 1801")),
         (reply(Ok(Reply::Put(BlockOutcome::AlreadyHeld))), of("1204 0807 1802")),
         (reply(Ok(held(vec![true, false, true]))), of("1209 0807 2205 0a03 010001")),
@@ -165,7 +194,7 @@ fn a_block_is_shared_with_its_frame() {
 fn a_body_is_refused_where_the_message_has_none() {
     for (message, _) in golden() {
         let mut frame = message.encode().unwrap();
-        frame.body = Bytes::from_static(b"smuggled");
+        frame.body = Bytes::from_static(b"extra");
         let decoded = Message::decode(&frame);
         assert_eq!(decoded.is_ok(), message.has_body(), "{message:?}");
     }
@@ -173,6 +202,23 @@ fn a_body_is_refused_where_the_message_has_none() {
     let large =
         request(Request::PutBlock { cid: cid(1), owner: owner(1), root: false, bytes: body });
     assert_eq!(large.encode(), Err(WireError::Field { field: "body" }));
+}
+
+#[test]
+fn a_batch_must_match_its_body_and_its_limit() {
+    let put = |count| request(Request::PutBlocks { blocks: vec![owned(1, b"ab"); count] });
+    let blocks = |count| reply(Ok(Reply::Blocks(vec![Some("ab".into()); count])));
+    for message in [put(2), blocks(2)] {
+        for body in ["", "aba", "ababa"] {
+            let frame = Frame { body: body.into(), ..message.encode().unwrap() };
+            assert_eq!(Message::decode(&frame), Err(WireError::Field { field: "blocks.bytes" }));
+        }
+    }
+    let count = REPAIR_BATCH_BLOCKS_MAX + 1;
+    let get = request(Request::GetBlocks { cids: vec![cid(1); count] });
+    for message in [put(count), blocks(count), get, reply(Ok(Reply::Stored(vec![None; count])))] {
+        assert!(matches!(message.encode(), Err(WireError::TooMany { .. })), "{message:?}");
+    }
 }
 
 #[test]
@@ -324,6 +370,12 @@ fn messages() -> impl Strategy<Value = Message> {
         body().prop_map(|body| Request::Meta { body }),
         body().prop_map(|body| Request::Inventory { body }),
         Just(Request::RepairStatus),
+        cids().prop_map(|cids| Request::GetBlocks { cids }),
+        prop::collection::vec((cid(), owner(), body()), 0..40).prop_map(|all| {
+            let blocks =
+                all.into_iter().map(|(cid, owner, bytes)| OwnedBlock { cid, owner, bytes });
+            Request::PutBlocks { blocks: blocks.collect() }
+        }),
     ];
     let replies = prop_oneof![
         Just(Ok(Reply::Put(BlockOutcome::Stored))),
@@ -334,6 +386,8 @@ fn messages() -> impl Strategy<Value = Message> {
             Ok(Reply::Held { held, bytes })
         }),
         body().prop_map(|bytes| Ok(Reply::Block(bytes))),
+        prop::collection::vec(prop::option::of(body()), 0..40)
+            .prop_map(|all| Ok(Reply::Blocks(all))),
         body().prop_map(|body| Ok(Reply::Meta { body })),
         body().prop_map(|body| Ok(Reply::Inventory { body })),
         body().prop_map(|body| Ok(Reply::RepairStatus { body })),

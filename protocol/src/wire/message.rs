@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 
+use super::batch::OwnedBlock;
 use crate::error::Fault;
 use crate::limits::{ADDRESS_BYTES_MAX, NAME_BYTES_MAX, PEER_ADDRESSES_MAX};
 use crate::topology::Zone;
@@ -116,6 +117,16 @@ pub enum Request {
         /// At most [`crate::limits::REFERENCED_OWNERS_MAX`] owners.
         owners: Vec<OwnerId>,
     },
+    /// Requests several small blocks for repair. Needs feature level 2.
+    GetBlocks {
+        /// At most [`crate::limits::REPAIR_BATCH_BLOCKS_MAX`] blocks.
+        cids: Vec<Cid>,
+    },
+    /// Verifies and durably stores several blocks for repair. Needs feature level 2.
+    PutBlocks {
+        /// At most [`crate::limits::REPAIR_BATCH_BLOCKS_MAX`] blocks.
+        blocks: Vec<OwnedBlock>,
+    },
 }
 
 /// What became of a block that was to be kept.
@@ -165,6 +176,12 @@ pub enum Reply {
         /// A [`crate::repair::RepairStatus`].
         body: Bytes,
     },
+    /// To [`Request::GetBlocks`], in order. The caller verifies the bytes. `None` does not imply
+    /// that the block is absent; [`Request::GetBlock`] returns it or the reason.
+    Blocks(Vec<Option<Bytes>>),
+    /// To [`Request::PutBlocks`], in order. `None` means that the block was rejected;
+    /// [`Request::PutBlock`] returns the reason.
+    Stored(Vec<Option<BlockOutcome>>),
 }
 
 /// What peers tell each other unasked.

@@ -33,7 +33,7 @@ pub(super) struct Request {
     pub(super) id: u64,
     #[prost(uint64, tag = "2")]
     pub(super) patience_ms: u64,
-    #[prost(oneof = "RequestKind", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "RequestKind", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub(super) kind: Option<RequestKind>,
 }
 
@@ -61,6 +61,28 @@ pub(super) enum RequestKind {
     RepairStatus(Empty),
     #[prost(message, tag = "12")]
     Referenced(Referenced),
+    #[prost(message, tag = "13")]
+    GetBlocks(Cids),
+    #[prost(message, tag = "14")]
+    PutBlocks(PutBlocks),
+}
+
+/// Three lists of equal length. The frame's body is the concatenated blocks.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct PutBlocks {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub(super) cids: Vec<Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub(super) owners: Vec<Bytes>,
+    #[prost(uint32, repeated, tag = "3")]
+    pub(super) bytes: Vec<u32>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Stored {
+    /// 0: rejected, 1: stored, 2: already held.
+    #[prost(uint32, repeated, tag = "1")]
+    pub(super) outcomes: Vec<u32>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -113,7 +135,7 @@ pub(super) struct Owner {
 pub(super) struct Reply {
     #[prost(uint64, tag = "1")]
     pub(super) id: u64,
-    #[prost(oneof = "Outcome", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "Outcome", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub(super) outcome: Option<Outcome>,
 }
 
@@ -142,6 +164,11 @@ pub(super) enum Outcome {
     /// The answer is the frame's body.
     #[prost(message, tag = "10")]
     RepairStatus(Empty),
+    /// The frame's body is the concatenated blocks.
+    #[prost(message, tag = "11")]
+    Blocks(Held),
+    #[prost(message, tag = "12")]
+    Stored(Stored),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

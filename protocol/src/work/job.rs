@@ -9,7 +9,7 @@ use crate::format::FormatError;
 use crate::format::{decode, encode};
 use crate::limits::{
     JOB_MOVES_BYTES_MAX, JOB_PAYLOAD_BYTES_MAX, JOB_ROW_BYTES_MAX, PARTITIONS,
-    WORK_ATTEMPTS_FOUND_MAX, WORK_ATTEMPTS_MAX, WORK_REASON_BYTES_MAX,
+    REPAIR_SMALL_BLOCK_BYTES, WORK_ATTEMPTS_FOUND_MAX, WORK_ATTEMPTS_MAX, WORK_REASON_BYTES_MAX,
 };
 use crate::placement::Partition;
 use crate::{Cid, OwnerId, PeerId, WallTime};
@@ -211,6 +211,13 @@ impl JobSpec {
         let mut peers = peers.iter().map(|key| PeerId::from_public_key(*key));
         let target = peers.next().filter(|_| rest.is_empty())?;
         Some(Moved { cid, owner: OwnerId::from_bytes(*owner), target, sources: peers.collect() })
+    }
+
+    /// Returns whether the job copies a small block and may run in a batch.
+    pub(super) fn is_batchable(&self) -> bool {
+        // A size of 0 can mean that it is unknown.
+        matches!(self.kind, JobKind::Repair | JobKind::Rebalance)
+            && (1..REPAIR_SMALL_BLOCK_BYTES).contains(&self.bytes)
     }
 
     /// Returns who gets the block that the job moves, or `None` for one that moves none.

@@ -22,6 +22,7 @@ mod message;
 mod own;
 mod queue;
 mod ready;
+mod slots;
 mod steal;
 mod summary;
 mod taken;
@@ -39,6 +40,8 @@ pub use message::{Done, LeaseName, Lent, Message, Outcome};
 pub use queue::Queue;
 pub use summary::{DeadLetter, Summary, Tally};
 
+#[cfg(test)]
+mod batch_test;
 #[cfg(test)]
 mod faults_test;
 #[cfg(test)]

@@ -16,6 +16,7 @@ use super::lend::{Pile, SHARE_JOBS_MIN, weight_of};
 use super::load::{Load, Meter};
 use super::message::{Done, LeaseName, Message, Outcome};
 use super::ready::{Part, Ready};
+use super::slots::Slots;
 use super::steal::{Answer, Hunger, Thief};
 use super::summary::Moves;
 use super::taken::Taken;
@@ -34,9 +35,7 @@ pub(super) struct Run {
     pub token: u64,
     weight: u64,
     since: Instant,
-    is_background: bool,
-    /// Who gets the block that it moves.
-    target: Option<PeerId>,
+    slot: u64,
 }
 
 /// One peer's part in the work of its cluster.
@@ -53,6 +52,9 @@ pub struct Queue {
     pub(super) taken: Taken,
     pub(super) ready: Ready,
     pub(super) running: BTreeMap<JobId, Run>,
+    occupied: Slots,
+    /// Whether small copy jobs start in batches.
+    batches: bool,
     pub(super) waiters: Waiters,
     /// Whether there are jobs that those who wait have not been offered.
     pub(super) has_news: bool,
@@ -105,6 +107,8 @@ impl Queue {
             taken: Taken::default(),
             ready,
             running: BTreeMap::new(),
+            occupied: Slots::default(),
+            batches: false,
             waiters: Waiters::default(),
             has_news: false,
             serve_at: None,
@@ -142,6 +146,24 @@ impl Queue {
             self.make_ready(id);
         }
         self.settle(now, fit, out);
+    }
+
+    /// Lets small repair and rebalance jobs with the same priority and target start together in
+    /// one slot. Each job keeps its own lease, outcome and attempt count.
+    pub const fn enable_batches(&mut self) {
+        self.batches = true;
+    }
+
+    /// Changes [`Policy::background_slots`] from the next input on. Running jobs continue.
+    pub const fn set_background_slots(&mut self, slots: usize) {
+        self.policy.background_slots = slots;
+    }
+
+    /// Returns the slot of a running job. Jobs in the same slot form a batch, and slot numbers
+    /// increase in starting order.
+    #[must_use]
+    pub fn slot_of(&self, job: JobId) -> Option<u64> {
+        self.running.get(&job).map(|run| run.slot)
     }
 
     /// Returns when [`Input::Tick`] is due.
@@ -248,22 +270,25 @@ impl Queue {
             while self.has_slot(is_background) {
                 // A peer that is slow would soon have all slots, and what others are to get would wait for it.
                 let mut under_way: BTreeMap<PeerId, usize> = BTreeMap::new();
-                let running = self.running.values();
-                let running = running.filter(|run| run.is_background == is_background);
-                for target in running.filter_map(|run| run.target) {
+                for target in self.occupied.targets(is_background).flatten() {
                     *under_way.entry(target).or_default() += 1;
                 }
                 let slots = self.slots_of(is_background);
-                let Some(id) = self.ready.pop(is_background, slots, &under_way) else { break };
-                self.start(now, id, out);
+                let Some(ids) = self.ready.pop(is_background, slots, &under_way, self.batches)
+                else {
+                    break;
+                };
+                let slot = self.occupied.next_number();
+                for id in ids {
+                    self.start(now, id, slot, out);
+                }
             }
         }
     }
 
     /// Says whether one more job in the background, or one that somebody waits for, may begin.
     fn has_slot(&self, is_background: bool) -> bool {
-        let running = self.running.values().filter(|run| run.is_background == is_background);
-        running.count() < self.slots_of(is_background)
+        self.occupied.targets(is_background).count() < self.slots_of(is_background)
     }
 
     fn slots_of(&self, is_background: bool) -> usize {
@@ -292,7 +317,7 @@ impl Queue {
         number
     }
 
-    fn start(&mut self, now: Instant, id: JobId, out: &mut Vec<Output>) {
+    fn start(&mut self, now: Instant, id: JobId, slot: u64, out: &mut Vec<Output>) {
         let (job, token) = if id.origin == self.own {
             let token = self.draw(out);
             let Some(entry) = self.ledger.get(id) else { return };
@@ -304,10 +329,11 @@ impl Queue {
             let Some(loan) = self.taken.get(id) else { return };
             (loan.lent.job.clone(), loan.lent.token)
         };
-        let is_background = job.spec.kind.is_background();
-        let target = job.spec.target();
-        let run = Run { token, weight: job.weight(), since: now, is_background, target };
-        self.running.insert(id, run);
+        self.occupied.enter(slot, job.spec.kind.is_background(), job.spec.target());
+        let run = Run { token, weight: job.weight(), since: now, slot };
+        if let Some(replaced) = self.running.insert(id, run) {
+            self.occupied.leave(replaced.slot);
+        }
         out.push(Output::Run { job, token });
     }
 
@@ -318,8 +344,9 @@ impl Queue {
             return;
         }
         self.running.remove(&id);
+        let batch_size = self.occupied.leave(run.slot);
         if outcome == Outcome::Done {
-            self.meter.note(run.weight, now.since(run.since));
+            self.meter.note(run.weight, now.since(run.since) / batch_size);
         }
         if id.origin != self.own {
             let outcome = match outcome {

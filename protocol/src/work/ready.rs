@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::interface::{Share, Suits};
 use super::job::{Job, JobId, Priority};
-use crate::limits::WORK_GRANT_JOBS_MAX;
+use crate::limits::{REPAIR_BATCH_BLOCKS_MAX, REPAIR_BATCH_BYTES_MAX, WORK_GRANT_JOBS_MAX};
 use crate::{PeerId, WallTime};
 
 /// Jobs that are looked at for one grant: by bytes, half of them are a full grant.
@@ -79,6 +79,8 @@ struct Waiting {
     weight: u64,
     /// Who gets the block that it moves.
     target: Option<PeerId>,
+    /// The size of that block, if the job may run in a batch.
+    batch_bytes: Option<u64>,
 }
 
 /// The jobs that may be started.
@@ -94,7 +96,9 @@ pub(super) struct Ready {
 
 impl Ready {
     pub(super) fn insert(&mut self, job: &Job) {
-        let waiting = Waiting { weight: job.weight(), target: job.spec.target() };
+        let target = job.spec.target();
+        let batch_bytes = (target.is_some() && job.spec.is_batchable()).then_some(job.spec.bytes);
+        let waiting = Waiting { weight: job.weight(), target, batch_bytes };
         let before = self.jobs.insert(Place::of(job), waiting);
         assert!(before.is_none(), "a job must be queued only once");
         self.bytes = self.bytes.saturating_add(job.weight());
@@ -134,17 +138,45 @@ impl Ready {
 
     /// Takes the first job out that is in the background, or the first that is not. Those for a peer that has enough under way are
     /// overtaken by others: by those of the same priority once it has half of the `slots`, and by all once it has all but one. `under_way`:
-    /// the slots that each peer has which gets something.
+    /// the slots that each peer has which gets something. With `batches`, a small copy job is followed by the rest of its batch.
     pub(super) fn pop(
         &mut self,
         is_background: bool,
         slots: usize,
         under_way: &BTreeMap<PeerId, usize>,
-    ) -> Option<JobId> {
-        let place = self.next(is_background, slots, under_way)?;
-        let Waiting { weight, .. } = self.jobs.remove(&place)?;
-        self.bytes = self.bytes.saturating_sub(weight);
-        Some(place.id)
+        batches: bool,
+    ) -> Option<Vec<JobId>> {
+        let first = self.next(is_background, slots, under_way)?;
+        let places = if batches { self.batch(first) } else { vec![first] };
+        for place in &places {
+            if let Some(Waiting { weight, .. }) = self.jobs.remove(place) {
+                self.bytes = self.bytes.saturating_sub(weight);
+            }
+        }
+        Some(places.into_iter().map(|place| place.id).collect())
+    }
+
+    /// Returns `first` and, if it copies a small block, the next such jobs with the same priority
+    /// and target that fit in a batch.
+    fn batch(&self, first: Place) -> Vec<Place> {
+        let mut places = vec![first];
+        let Some(&Waiting { target, batch_bytes: Some(mut total), .. }) = self.jobs.get(&first)
+        else {
+            return places;
+        };
+        for (place, job) in self.jobs.range(first..).skip(1).take(OVERTAKEN_MAX) {
+            if place.priority != first.priority || places.len() == REPAIR_BATCH_BLOCKS_MAX {
+                break;
+            }
+            if let Some(bytes) = job.batch_bytes.filter(|_| job.target == target) {
+                total += bytes;
+                if total > REPAIR_BATCH_BYTES_MAX {
+                    break;
+                }
+                places.push(*place);
+            }
+        }
+        places
     }
 
     fn next(

@@ -239,12 +239,18 @@ pub(super) fn heads() -> Vec<Vec<u8>> {
         Request::Meta { body: Bytes::new() },
         Request::Inventory { body: Bytes::new() },
         Request::RepairStatus,
+        Request::GetBlocks { cids: vec![cid; 2] },
+        Request::PutBlocks {
+            blocks: vec![protocol::wire::OwnedBlock { cid, owner, bytes: Bytes::new() }; 2],
+        },
     ];
     let replies = [
         Err(Fault::busy("full up", Duration::from_millis(250))),
         Ok(Reply::Held { held: vec![true, false], bytes: Vec::new() }),
         Ok(Reply::Held { held: vec![true, false], bytes: vec![300, 0] }),
         Ok(Reply::Block(Bytes::new())),
+        Ok(Reply::Blocks(vec![Some(Bytes::new()), None])),
+        Ok(Reply::Stored(vec![Some(protocol::wire::BlockOutcome::Stored), None])),
         Ok(Reply::Meta { body: Bytes::new() }),
         Ok(Reply::Inventory { body: Bytes::new() }),
         Ok(Reply::RepairStatus { body: Bytes::new() }),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
+use futures::stream::{self, BoxStream, FuturesUnordered};
 use protocol::repair::{Budget, BudgetSettings, Restore};
 use protocol::transfer::Bring;
 use protocol::wire::Class;
@@ -16,7 +16,9 @@ use protocol::{Fault, Instant, Kind};
 use tokio::sync::mpsc;
 use tracing::debug;
 
+use super::batch::restore_batch;
 use super::restore::restore;
+use super::{BACKGROUND_SLOTS, IDLE_BACKGROUND_SLOTS};
 use crate::env::Env;
 use crate::objects::{ReplicaWrite, Root, block};
 use crate::repair::{HealMetrics, RepairContext, gc};
@@ -29,18 +31,33 @@ const BLOCK_JOB_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often client load is sampled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+/// Bytes per poll interval above which an idle peer runs more jobs. On a slower link, more
+/// concurrent transfers would only time out.
+const FAST_BYTES_PER_POLL: u64 = 2 << 20;
+
+/// Jobs left over from a batch that are retried concurrently.
+const RETRIES_MAX: usize = 16;
+
 /// Runs jobs until the peer stops.
 pub(crate) async fn run_executor<E: Env>(
     context: RepairContext<E>,
     settings: BudgetSettings,
     metrics: HealMetrics,
-    mut tasks: mpsc::Receiver<Task>,
+    mut tasks: mpsc::Receiver<Vec<Task>>,
 ) {
     let env = context.env.clone();
     let now = env.now();
     let budget = Budget::new(now, settings);
     let running = FuturesUnordered::new();
-    let mut background = BackgroundJobs { context, metrics, budget, waiting: Vec::new(), running };
+    let mut background = BackgroundJobs {
+        context,
+        metrics,
+        budget,
+        waiting: Vec::new(),
+        running,
+        moved: 0,
+        slots: BACKGROUND_SLOTS,
+    };
     let mut next_poll = now;
     loop {
         let now = env.now();
@@ -53,15 +70,18 @@ pub(crate) async fn run_executor<E: Env>(
             biased; // settle finished jobs, then accept new ones, then the timer
             Some((charged, moved)) = background.running.next(), if !background.running.is_empty() => {
                 background.budget.settle(env.now(), charged, moved);
+                background.moved += moved;
             }
-            task = tasks.recv() => match task {
-                Some(task) if task.job.spec.kind.is_background() => background.waiting.push(task),
-                Some(task) => {
-                    let context = background.context.clone();
-                    env.spawn("work.job", async move {
-                        let outcome = context.env.in_time(BLOCK_JOB_TIMEOUT, run_relay(&context, &task.job.spec)).await;
-                        report(&context, &task, outcome).await;
-                    });
+            batch = tasks.recv() => match batch {
+                Some(batch) if batch.iter().all(|task| task.job.spec.kind.is_background()) => background.waiting.push(batch),
+                Some(batch) => {
+                    for task in batch {
+                        let context = background.context.clone();
+                        env.spawn("work.job", async move {
+                            let outcome = context.env.in_time(BLOCK_JOB_TIMEOUT, run_relay(&context, &task.job.spec)).await;
+                            report(&context, &task, outcome).await;
+                        });
+                    }
                 }
                 None => return,
             },
@@ -75,48 +95,109 @@ struct BackgroundJobs<E: Env> {
     context: RepairContext<E>,
     metrics: HealMetrics,
     budget: Budget,
-    /// Jobs waiting for budget, bounded by the queue's concurrency limit.
-    waiting: Vec<Task>,
-    /// Running jobs. Each yields its estimated and actual bytes.
+    /// Batches waiting for budget, bounded by the queue's slots. A large block is a batch of one.
+    waiting: Vec<Vec<Task>>,
+    /// Running batches. Each yields its estimated and actual bytes.
     running: FuturesUnordered<BoxFuture<'static, (u64, u64)>>,
+    /// Bytes moved since the last poll.
+    moved: u64,
+    /// The number of background slots that the queue was last given.
+    slots: usize,
 }
 
 impl<E: Env> BackgroundJobs<E> {
     fn sample_load(&mut self, now: Instant) {
         self.budget.foreground(now, &self.context.foreground());
+        let is_fast = std::mem::take(&mut self.moved) >= FAST_BYTES_PER_POLL;
+        let is_idle = self.budget.is_peer_idle(now);
+        let slots = if is_fast && is_idle { IDLE_BACKGROUND_SLOTS } else { BACKGROUND_SLOTS };
+        if slots != self.slots && self.context.work.try_set_background_slots(slots) {
+            self.slots = slots;
+        }
     }
 
     /// Starts jobs by priority while the budget allows. Returns when the next waiting job may
     /// start.
     fn begin(&mut self, now: Instant) -> Option<Instant> {
         loop {
-            let rank = |(at, task): &(usize, &Task)| (task.job.spec.priority, *at);
-            let (at, task) = self.waiting.iter().enumerate().min_by_key(rank)?;
-            let (bytes, is_urgent) = (task.job.spec.bytes, is_urgent(&task.job.spec));
-            if let Err(later) = self.budget.start(now, bytes, is_urgent) {
+            let priorities = self.waiting.iter().map(|batch| priority(batch));
+            let (priority, at) = priorities.zip(0usize..).min()?;
+            let batch = &self.waiting[at];
+            let bytes = batch.iter().map(|task| task.job.spec.bytes).sum();
+            let is_urgent = priority == Priority::Urgent;
+            if let Err(later) = self.budget.start_batch(now, batch.len() as u64, bytes, is_urgent) {
                 return Some(later);
             }
-            let task = self.waiting.remove(at);
+            let batch = self.waiting.remove(at);
             let (context, metrics) = (self.context.clone(), self.metrics.clone());
-            self.running.push(Box::pin(async move {
-                let (outcome, moved) =
-                    match run_background(&context, &metrics, &task.job.spec).await {
-                        Ok(moved) => (Ok(()), moved),
-                        Err(fault) => {
-                            metrics.failures.inc();
-                            // The actual cost is unknown, so charge the estimate.
-                            (Err(fault), bytes)
-                        }
-                    };
-                report(&context, &task, outcome).await;
-                (bytes, moved)
-            }));
+            self.running
+                .push(Box::pin(async move { (bytes, run_batch(&context, &metrics, batch).await) }));
         }
     }
 }
 
-fn is_urgent(spec: &JobSpec) -> bool {
-    spec.priority == Priority::Urgent
+fn priority(batch: &[Task]) -> Priority {
+    batch.first().map_or(Priority::Idle, |task| task.job.spec.priority)
+}
+
+/// Runs the jobs of one slot, reports each, and returns the bytes moved. Jobs that the batch did
+/// not complete run individually, so that a bad block fails only its own job.
+async fn run_batch<E: Env>(
+    context: &RepairContext<E>,
+    metrics: &HealMetrics,
+    batch: Vec<Task>,
+) -> u64 {
+    let jobs: Option<Vec<_>> = batch.iter().map(|task| Restore::of(&task.job.spec)).collect();
+    let results = match jobs.filter(|jobs| jobs.len() > 1) {
+        Some(jobs) => context.env.in_time(BLOCK_JOB_TIMEOUT, restore_batch(context, &jobs)).await,
+        None => Ok(vec![None; batch.len()]),
+    };
+    let mut moved = 0;
+    let results = match results {
+        Ok(results) => results,
+        Err(fault) => {
+            for task in batch {
+                moved += fail(context, metrics, &task, fault.clone()).await;
+            }
+            return moved;
+        }
+    };
+    let mut remaining: Vec<BoxFuture<'_, u64>> = Vec::new();
+    for (task, result) in batch.into_iter().zip(results) {
+        if let Some((restored, bytes)) = result {
+            metrics.note(restored, bytes);
+            moved += bytes;
+            report(context, &task, Ok(())).await;
+        } else {
+            remaining.push(Box::pin(run_single(context, metrics, task)));
+        }
+    }
+    let remaining: BoxStream<'_, u64> =
+        Box::pin(stream::iter(remaining).buffer_unordered(RETRIES_MAX));
+    moved + remaining.collect::<Vec<u64>>().await.iter().sum::<u64>()
+}
+
+/// Runs and reports one background job. Returns the bytes to charge.
+async fn run_single<E: Env>(context: &RepairContext<E>, metrics: &HealMetrics, task: Task) -> u64 {
+    match run_background(context, metrics, &task.job.spec).await {
+        Ok(moved) => {
+            report(context, &task, Ok(())).await;
+            moved
+        }
+        Err(fault) => fail(context, metrics, &task, fault).await,
+    }
+}
+
+/// Reports a failed background job. Returns its estimated bytes, because the actual cost is unknown.
+async fn fail<E: Env>(
+    context: &RepairContext<E>,
+    metrics: &HealMetrics,
+    task: &Task,
+    fault: Fault,
+) -> u64 {
+    metrics.failures.inc();
+    report(context, task, Err(fault)).await;
+    task.job.spec.bytes
 }
 
 /// Reports a job's result to the queue.

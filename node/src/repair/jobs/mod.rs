@@ -1,8 +1,9 @@
 //! Connects the job queue to the rest of the peer: liveness, job affinity and execution.
 //!
-//! `executor` runs local and stolen jobs, and `restore` copies one replica. Scheduling decisions
-//! are in `protocol::work`.
+//! `executor` runs local and stolen jobs, `restore` copies one replica and `batch` several.
+//! Scheduling decisions are in `protocol::work`.
 
+mod batch;
 mod executor;
 mod restore;
 
@@ -11,12 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::PeerId;
+use protocol::metadata::{FeatureLevel, query};
 use protocol::repair::{BudgetSettings, Restore};
 use protocol::work::{Collect, JobKind, JobSpec, Policy, Subject, Suits};
 use tracing::error;
 
 use super::RepairContext;
 use crate::env::{DiskError, Env};
+use crate::meta::Freshness;
 use crate::work::{Inbox, Suiting, run};
 
 pub(crate) use executor::run_executor;
@@ -26,6 +29,11 @@ pub(super) use restore::{RestoreOutcome, restore};
 const SLOTS: usize = 8;
 /// Concurrent background jobs: enough to saturate a link, and half the number that slows clients.
 const BACKGROUND_SLOTS: usize = 4;
+/// Concurrent background jobs on a fast peer without clients. Transfers then continue while the
+/// targets sync.
+const IDLE_BACKGROUND_SLOTS: usize = 8;
+/// How often the feature level is checked until it allows batches.
+const LEVEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the queue's peer list is updated.
 const PEER_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -53,6 +61,7 @@ pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, s
     if !steals {
         (policy.asked, policy.wait_after, policy.comparisons) = (0, 0, 0);
     }
+    context.env.spawn("work.level", enable_batches(context.clone()));
     match run(context.env.clone(), policy, inbox, suiting).await {
         Ok(()) => {}
         // This peer can no longer repair its partitions, but other peers would keep relying on it.
@@ -66,6 +75,17 @@ pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, s
             context.store.give_up(format!("cannot read the job queue: {err}"));
         }
         Err(err) => error!(%err, "job queue stopped"),
+    }
+}
+
+/// Enables batches once every member supports their requests. The feature level never falls.
+async fn enable_batches<E: Env>(context: RepairContext<E>) {
+    loop {
+        let level = context.meta.read(Freshness::Local, query::level).await;
+        if level.is_ok_and(|level| level >= FeatureLevel::ACCESS_CONTROL) {
+            return context.work.enable_batches().await;
+        }
+        context.env.sleep_until(context.env.now().after(LEVEL_POLL_INTERVAL)).await;
     }
 }
 

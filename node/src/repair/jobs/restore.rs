@@ -1,5 +1,5 @@
-//! Restores one missing replica or reference on a target peer. Bytes are verified before they are
-//! sent.
+//! Restores one missing replica or reference on a target peer. The target verifies the bytes before
+//! it stores them.
 
 use std::time::Duration;
 
@@ -64,9 +64,15 @@ pub(crate) async fn restore<E: Env>(
         }
     }
     if !context.is_full(*target) {
-        let bytes = fetch(context, cid, sources).await?;
-        let length = bytes.len() as u64;
-        match copy().send(*target, bytes).await {
+        let (sent, length) = match push_local(context, job, copy()).await {
+            Some(pushed) => pushed,
+            None => {
+                let bytes = fetch(context, cid, sources).await?;
+                let length = bytes.len() as u64;
+                (copy().send(*target, bytes).await, length)
+            }
+        };
+        match sent {
             Ok(BlockOutcome::Stored) => return Ok((RestoreOutcome::Block, length)),
             Ok(BlockOutcome::AlreadyHeld) if is_rewrite => {
                 return Ok((RestoreOutcome::Unwanted, length));
@@ -88,6 +94,27 @@ pub(crate) async fn restore<E: Env>(
         Kind::Full,
         format!("peer {target} has no room for a replica of block {cid}; free space or add a peer"),
     ))
+}
+
+/// Sends the local replica to a remote target without hashing it, because the store checks its
+/// checksum and the target its CID. Returns the target's response and the bytes sent, or `None` if
+/// there is no usable local replica.
+async fn push_local<E: Env>(
+    context: &RepairContext<E>,
+    job: &Restore,
+    copy: ReplicaWrite<E>,
+) -> Option<(Result<BlockOutcome, Fault>, u64)> {
+    let own = context.peers.view().own();
+    if job.target == own || !job.sources.contains(&own) {
+        return None;
+    }
+    let bytes = context.store.get(copy.cid).await.ok()??;
+    let length = bytes.len() as u64;
+    match copy.send(job.target, bytes).await {
+        // The bytes do not match the CID. `fetch` marks the replica corrupt and tries the others.
+        Err(fault) if fault.kind == Kind::Invalid => None,
+        sent => Some((sent, length)),
+    }
 }
 
 /// Reaches the replication factor on peers with free space, as an upload would. They keep their
