@@ -9,10 +9,13 @@ use bytes::Bytes;
 
 use super::ENTRY_OVERHEAD_BYTES;
 
-/// Returns the memory that so many bytes take: the allocator has four sizes for each doubling (jemalloc(3), "size classes"). Of a long block
-/// only the pages count that were written.
+/// The largest page size of the target. arm64 kernels use 4, 16 or 64 KiB.
+const PAGE_BYTES_MAX: usize = if cfg!(target_arch = "x86_64") { 4 << 10 } else { 64 << 10 };
+
+/// Returns the resident size of an allocation. jemalloc has four size classes per doubling, but the
+/// untouched pages at the end of a large allocation take no memory.
 fn allocated(length: usize) -> usize {
-    length.next_multiple_of((length.next_power_of_two() / 8).clamp(16, 4 << 10))
+    length.next_multiple_of((length.next_power_of_two() / 8).clamp(16, PAGE_BYTES_MAX))
 }
 
 /// See the module.
