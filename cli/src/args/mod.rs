@@ -105,6 +105,13 @@ pub(crate) enum LocalCommand {
         /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
+    /// Write man pages to a directory
+    #[command(after_help = "Example: shoal man ~/.local/share/man/man1")]
+    Man {
+        /// Existing directory to write the pages to
+        #[arg(value_name = "DIR")]
+        directory: std::path::PathBuf,
+    },
 }
 
 #[derive(Debug, Subcommand)]

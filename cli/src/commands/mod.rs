@@ -34,7 +34,7 @@ use clap::CommandFactory;
 use crate::args::{Action, Cli, Command, LocalCommand};
 use crate::client::endpoint::Endpoints;
 use crate::client::profile;
-use crate::failure::Failure;
+use crate::failure::{Failure, io_fault};
 use crate::output;
 
 pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
@@ -51,6 +51,10 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
             let mut script = Vec::new();
             clap_complete::generate(*shell, &mut Cli::command(), "shoal", &mut script);
             output::text(&String::from_utf8_lossy(&script))
+        }
+        Action::Local(LocalCommand::Man { directory }) => {
+            let written = clap_mangen::generate_to(Cli::command(), directory);
+            written.map_err(|error| io_fault("cannot write to", directory, &error).into())
         }
     }
 }

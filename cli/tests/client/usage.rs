@@ -58,3 +58,17 @@ fn completions_cover_nested_commands_and_options() {
         assert!(script.contains("uninvite") && script.contains("keep-versions"), "{shell}");
     }
 }
+
+#[test]
+fn man_pages_cover_nested_commands_and_need_an_existing_directory() {
+    let home = home();
+    assert_exit(&shoal(&[], &["man", home.path().to_str().unwrap()], home.path()), 0, "");
+    let page = std::fs::read_to_string(home.path().join("shoal-cluster-invite.1")).unwrap();
+    assert!(page.contains("valid\\-for"), "{page}");
+    let missing = home.path().join("missing");
+    assert_exit(
+        &shoal(&[], &["man", missing.to_str().unwrap()], home.path()),
+        3,
+        "cannot write to",
+    );
+}
