@@ -3,13 +3,15 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use anyhow::Context;
+use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
+use clap_complete::Shell;
 use etcetera::BaseStrategy;
 use node::config::{self, Config, Layer, SETTINGS, Source};
 use protocol::invite::Ticket;
 use toml::Value;
 
-use crate::daemon::recover;
+use crate::daemon::{move_blocks, recover, say};
 
 const ABOUT: &str = "Run a Shoal storage peer.
 
@@ -28,6 +30,10 @@ const RECOVER_HELP: &str =
 The other survivors then start with --rejoin TICKET and keep their blocks.
 
 If the voters are only offline, start them instead. To read data meanwhile, use --stale-reads true.";
+
+const MOVE_BLOCKS_HELP: &str = "The segments are copied and synced before the originals are deleted. If the command is \
+interrupted, start the peer with its previous settings. If it starts, empty the destination before \
+trying again. Otherwise the move took effect, and the error says what to set.";
 
 /// The parsed command line.
 #[derive(Debug)]
@@ -85,7 +91,45 @@ fn command() -> Command {
         .after_help(AFTER_HELP)
         .args([file, moved, rejoin, reset])
         .args(settings)
-        .subcommands([print, recover])
+        .subcommands([print, recover, move_blocks_command()])
+        .subcommands(documentation_commands())
+}
+
+fn move_blocks_command() -> Command {
+    let to = Arg::new("to")
+        .long("to")
+        .value_name("DIR")
+        .value_parser(value_parser!(PathBuf))
+        .help("Move the segments to this empty directory, which becomes the blocks directory");
+    let to_data_dir = Arg::new("to-data-dir")
+        .long("to-data-dir")
+        .action(ArgAction::SetTrue)
+        .help("Move the segments back into the data directory");
+    let source_lost = Arg::new("source-lost").long("source-lost").action(ArgAction::SetTrue).help(
+        "Give up the segments on a failed disk. The peer copies their blocks from other replicas",
+    );
+    Command::new("move-blocks")
+        .about("Move a stopped peer's segments to another directory or disk")
+        .after_help(MOVE_BLOCKS_HELP)
+        .args([to, to_data_dir, source_lost])
+        .group(ArgGroup::new("destination").args(["to", "to-data-dir"]).required(true))
+}
+
+fn documentation_commands() -> [Command; 2] {
+    let shell = Arg::new("shell")
+        .value_name("SHELL")
+        .required(true)
+        .value_parser(value_parser!(Shell))
+        .help("Shell to generate the script for");
+    let directory = Arg::new("directory")
+        .value_name("DIR")
+        .required(true)
+        .value_parser(value_parser!(PathBuf))
+        .help("Existing directory to write the pages to");
+    [
+        Command::new("completions").about("Print a shell completion script").arg(shell),
+        Command::new("man").about("Write man pages to a directory").arg(directory),
+    ]
 }
 
 /// Rewrites `--cache -5MB` as `--cache=-5MB`, so that the error names the setting instead of an
@@ -124,6 +168,28 @@ impl Args {
         Some(recover::Request { from, is_confirmed: matches.get_flag("yes") })
     }
 
+    /// The arguments of `shoald move-blocks`, if that is the command.
+    pub(super) fn block_move(&self) -> Option<move_blocks::Request> {
+        let matches = self.0.subcommand_matches("move-blocks")?;
+        let to = matches.get_one("to").cloned();
+        Some(move_blocks::Request { to, is_source_lost: matches.get_flag("source-lost") })
+    }
+
+    /// Runs `shoald completions` or `shoald man`, if that is the command.
+    pub(super) fn write_documentation(&self) -> Option<anyhow::Result<()>> {
+        if let Some(matches) = self.0.subcommand_matches("completions") {
+            // Buffered because the generator panics on a closed pipe.
+            let (shell, mut script) = (*matches.get_one::<Shell>("shell")?, Vec::new());
+            clap_complete::generate(shell, &mut command(), "shoald", &mut script);
+            return Some(say(String::from_utf8_lossy(&script).trim_end()));
+        }
+        let directory = self.0.subcommand_matches("man")?.get_one::<PathBuf>("directory")?;
+        // A man page's NAME section takes one line.
+        let command = command().about("Run a Shoal storage peer").long_about(ABOUT);
+        let written = clap_mangen::generate_to(command, directory);
+        Some(written.with_context(|| format!("cannot write to {}", directory.display())))
+    }
+
     /// The path of the configuration file.
     pub(super) fn file(&self) -> Option<&PathBuf> {
         self.0.get_one("config")
@@ -150,10 +216,11 @@ impl Args {
                 Ticket::from_text(ticket).map_err(|error| vec![format!("--rejoin: {error}")])?;
             (config.rejoin, config.settings.join) = (true, Some(ticket));
         }
-        if self.recovery().is_some() && (config.rejoin || config.reset_admin_token) {
-            let detail =
-                "--rejoin and --reset-admin-token apply when starting a peer, not to `recover`";
-            return Err(vec![detail.to_owned()]);
+        if let Some(name @ ("recover" | "move-blocks")) = self.0.subcommand_name()
+            && (config.rejoin || config.reset_admin_token)
+        {
+            let detail = "--rejoin and --reset-admin-token apply when starting a peer";
+            return Err(vec![format!("{detail}, not to `{name}`")]);
         }
         Ok(config)
     }

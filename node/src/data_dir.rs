@@ -171,7 +171,7 @@ pub(super) fn warn_if_accessible(path: &Path, forbidden: Mode) {
 
 /// Makes the path to a directory durable. This runs at every start, because the process that
 /// created the directory may have been killed before syncing it.
-fn sync_parents(path: &Path) -> std::io::Result<()> {
+pub(super) fn sync_parents(path: &Path) -> std::io::Result<()> {
     let path = path.canonicalize()?;
     let own = fs::metadata(&path)?;
     for parent in path.ancestors().skip(1) {
@@ -186,7 +186,7 @@ fn sync_parents(path: &Path) -> std::io::Result<()> {
 }
 
 /// Locks a file, allowing a daemon that was just killed the moment in which the kernel ends its threads.
-fn lock_patiently(lock: &File) -> Result<(), TryLockError> {
+pub(super) fn lock_patiently(lock: &File) -> Result<(), TryLockError> {
     for _ in 0..LOCK_TRIES {
         match lock.try_lock() {
             Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_PAUSE),

@@ -18,6 +18,7 @@ pub mod foreground;
 mod home;
 pub mod index;
 mod log_limiter;
+pub mod memory;
 pub mod meta;
 pub mod net;
 pub mod node;

@@ -21,7 +21,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use node::config::{Config, Settings, Source, redact};
 
-// Returns what transfers free to the system, where the C library's allocator keeps it.
+// Returns what transfers free to the system, where the C library's allocator keeps it. Its
+// options are in allocator.c.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
@@ -39,6 +40,9 @@ fn main() -> ExitCode {
         }
         Err(help) => help.exit(),
     };
+    if let Some(written) = args.write_documentation() {
+        return exit_status(written);
+    }
     let config = match args.config() {
         Ok(config) => config,
         Err(errors) => {
@@ -56,6 +60,9 @@ fn main() -> ExitCode {
     if let (Some(file), Some(Source::File)) = (args.file(), config.sources.get("join")) {
         data_dir::warn_if_accessible(file, Mode::RWXO);
     }
+    if let Some(request) = args.block_move() {
+        return exit_status(daemon::move_blocks::run(&config, &request));
+    }
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(fault) => {
@@ -65,7 +72,7 @@ fn main() -> ExitCode {
     };
     let index = daemon::restart::IndexWatch::new(&config.settings.data_dir);
     let outcome = match args.recovery() {
-        Some(request) => runtime.block_on(daemon::recover::run(&config.settings, &request)),
+        Some(request) => runtime.block_on(daemon::recover::run(&config, &request)),
         None => runtime.block_on(run::run(config)),
     };
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
@@ -77,6 +84,12 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn exit_status(outcome: anyhow::Result<()>) -> ExitCode {
+    let Err(error) = outcome else { return ExitCode::SUCCESS };
+    complain(&format!("{error:#}"));
+    ExitCode::FAILURE
 }
 
 fn log_by(settings: &Settings) {

@@ -31,6 +31,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::daemon::blocks_dir::{self, BlocksDir};
 use crate::daemon::{admin_token, format, rejoin, s3_port, snapshots};
 use crate::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
 use crate::file_budget::FileBudget;
@@ -38,7 +39,7 @@ use crate::file_budget::FileBudget;
 /// Other clusters that are known at a time: some 2 KiB each.
 const CLUSTERS_MAX: usize = 10_000;
 
-/// Memory of the process, its cache aside, above which it makes and takes no new connection.
+/// Memory of the process, its memory budget aside, above which it makes and takes no new connection.
 const MEMORY_BYTES_MAX: usize = 1 << 30;
 
 /// How long a clean end may take before the process goes anyway. What is acknowledged is durable already.
@@ -51,6 +52,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     let Config { settings, tls, print_admin_token, sources, .. } = config.clone();
     format::check(&settings.data_dir)?;
+    blocks_dir::check(&config)?;
     if let Some(ticket) = &settings.join {
         format::check_cluster(&settings.data_dir, "ticket", ticket.cluster)?;
     }
@@ -66,6 +68,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     let data_dir = DataDir::take(&settings.data_dir)?;
     let key = data_dir.key()?;
     data_dir.check_place(settings.moved)?;
+    let blocks_dir = BlocksDir::take(&data_dir, config.blocks_dir.as_deref())?;
     let listener = TcpListener::bind(settings.http)
         .await
         .with_context(|| format!("cannot listen for HTTP on {} (set by --http)", settings.http))?;
@@ -75,17 +78,21 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         Some(ticket) if config.rejoin => rejoin::prepare(data_dir.path(), ticket)?,
         Some(_) | None => None,
     };
-    let disk = RealDisk::open_with_file_limit(data_dir.path(), table_files)
+    let mut disk_options = blocks_dir.disk_options(&config);
+    disk_options.table_files = table_files;
+    let disk = RealDisk::open_with(data_dir.path(), &disk_options)
         .with_context(|| format!("cannot open the data directory {}", data_dir.path().display()))?;
     let capacity_bytes = capacity_of(&settings, &disk).await?;
+    let memory_bytes = (config.memory.total_bytes - config.memory.block_cache_bytes)
+        .saturating_add(settings.cache_bytes);
     let net = RealNet::start(&NetSettings {
         key,
         listen: settings.listen.clone(),
         bootstrap: settings.bootstrap.clone(),
         mdns: settings.mdns,
         connections_max: u32::try_from(peer_connections)?,
-        memory_bytes_max: usize::try_from(settings.cache_bytes)
-            .map_or(usize::MAX, |cache_bytes| MEMORY_BYTES_MAX.saturating_add(cache_bytes)),
+        memory_bytes_max: usize::try_from(memory_bytes)
+            .map_or(usize::MAX, |bytes| MEMORY_BYTES_MAX.saturating_add(bytes)),
         guest_rate: settings.guest_rate,
         agent_version: concat!("shoal/", env!("CARGO_PKG_VERSION")).to_owned(),
     })
@@ -108,11 +115,11 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     };
     let is_member = matches!(entry, Entry::Stay);
     let founds = matches!(entry, Entry::Found(_));
-    let index = Index::open(&data_dir.path().join("names"))
+    let index = Index::open_within(&data_dir.path().join("names"), &config.memory)
         .map_err(|fault| anyhow::anyhow!("{}", fault.detail))?;
     let federation = match settings.federate {
         true => Some(Federation {
-            index: Index::open(&data_dir.path().join("catalogs"))
+            index: Index::open_within(&data_dir.path().join("catalogs"), &config.memory)
                 .map_err(|fault| anyhow::anyhow!("{}", fault.detail))?,
             quota: CatalogQuota {
                 clusters: CLUSTERS_MAX,
@@ -126,6 +133,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     };
     let mut start_options = StartOptions::default();
     start_options.rejoin = config.rejoin;
+    start_options.memory = config.memory;
     let started = Node::start_with(
         env,
         NodeSettings {
@@ -191,6 +199,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         tls = tls.is_some(),
         capacity = %byte_count::format(capacity_bytes),
         used = %byte_count::format(node.usage().used_bytes),
+        memory = %byte_count::format(memory_bytes),
         "daemon started"
     );
 

@@ -30,7 +30,9 @@ groups:
           description: Find it with `shoal cluster status`, then restart or remove it.
 
       - alert: ShoalDiskSpaceLow
-        expr: shoal_disk_free_bytes{job="shoal"} / shoal_disk_total_bytes{job="shoal"} < 0.1
+        expr: >-
+          shoal_disk_free_bytes{job="shoal"} / shoal_disk_total_bytes{job="shoal"} < 0.1
+          or shoal_data_dir_free_bytes{job="shoal"} / shoal_data_dir_total_bytes{job="shoal"} < 0.1
         for: 5m
         labels:
           severity: warning

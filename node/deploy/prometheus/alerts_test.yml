@@ -86,6 +86,26 @@ tests:
               description: Free space on it, delete objects or add a peer.
       - { eval_time: 8m, alertname: ShoalDiskSpaceLow, exp_alerts: [] }
 
+  - name: a0 has room for blocks, but its separate metadata disk has 9% free
+    interval: 1m
+    input_series:
+      - series: shoal_disk_free_bytes{job="shoal", cluster="a", instance="a0"}
+        values: 50x10
+      - series: shoal_disk_total_bytes{job="shoal", cluster="a", instance="a0"}
+        values: 100x10
+      - series: shoal_data_dir_free_bytes{job="shoal", cluster="a", instance="a0"}
+        values: 9x10
+      - series: shoal_data_dir_total_bytes{job="shoal", cluster="a", instance="a0"}
+        values: 100x10
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: ShoalDiskSpaceLow
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a, job: shoal, instance: a0 }
+            exp_annotations:
+              summary: The file system of peer a0 is over 90% full
+              description: Free space on it, delete objects or add a peer.
+
   - name: a0 has used 91% of its capacity and a1 has used 89%
     interval: 1m
     input_series:

@@ -19,6 +19,7 @@ impl Config {
     /// Returns a commented configuration file that reproduces this configuration.
     #[must_use]
     pub fn describe(&self) -> String {
+        let is_set = |name: &str| self.sources.contains_key(name);
         let entries = SETTINGS.iter().map(|setting| {
             let value = match setting.name {
                 "tls-cert" => self.tls.as_ref().map(|tls| quoted(&tls.cert.to_string_lossy())),
@@ -30,6 +31,10 @@ impl Config {
                 "snapshot-interval" => {
                     Some(quoted(&value::format_duration(self.snapshot_interval)))
                 }
+                "memory" => Some(number(self.memory.total_bytes)),
+                // Printing the derived size would detach the cache from `memory`.
+                "cache" if is_set("memory") && !is_set("cache") => None,
+                "blocks-dir" => self.blocks_dir.as_ref().map(|dir| quoted(&dir.to_string_lossy())),
                 name => value_of(&self.settings, name),
             };
             entry(setting.name, setting.help, value)

@@ -9,8 +9,8 @@ use protocol::ClusterId;
 use protocol::id::IdError;
 use protocol::invite::Ticket;
 use protocol::limits::{
-    CACHE_BYTES, CATALOG_QUOTA, CATALOGS_QUOTA, GUEST_RATE, NAME_BYTES_MAX, REPAIR_AWAY,
-    REPAIR_RATE, REPLICAS_MAX, SCRUB_PASS,
+    CATALOG_QUOTA, CATALOGS_QUOTA, GUEST_RATE, NAME_BYTES_MAX, REPAIR_AWAY, REPAIR_RATE,
+    REPLICAS_MAX, SCRUB_PASS,
 };
 use protocol::topology::{ReplicaCount, Zone};
 use toml::Value;
@@ -20,6 +20,7 @@ use super::reader::Reader;
 use super::s3::S3Settings;
 use super::table::SETTINGS;
 use super::{log_filter, value};
+use crate::memory::MemoryBudget;
 
 /// The complete configuration of the daemon.
 #[derive(Clone, Debug)]
@@ -37,6 +38,10 @@ pub struct Config {
     pub stale_reads: bool,
     /// `snapshot-interval`
     pub snapshot_interval: Duration,
+    /// `memory`. The size of the block cache is in [`Settings::cache_bytes`].
+    pub memory: MemoryBudget,
+    /// `blocks-dir`
+    pub blocks_dir: Option<PathBuf>,
     /// `--rejoin`, which exists only as a flag. Its ticket is in [`Settings::join`].
     pub rejoin: bool,
     /// `--reset-admin-token`, which exists only as a flag.
@@ -137,7 +142,12 @@ impl Config {
         if sources.contains_key("tls-cert") != sources.contains_key("tls-key") {
             reader.errors.push("tls-cert and tls-key must be set together".into());
         }
-        let settings = Settings::parse(&mut reader, host, data_home.unwrap_or_default());
+        let memory = reader.take("memory", memory).unwrap_or_default();
+        let settings = Settings::parse(&mut reader, host, data_home.unwrap_or_default(), &memory);
+        if settings.cache_bytes > memory.total_bytes {
+            reader.warn("memory", "the cache setting is larger, so the daemon will use more");
+        }
+        let blocks_dir = reader.take("blocks-dir", value::path);
         let tls = reader.take("tls-cert", value::path).zip(reader.take("tls-key", value::path));
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
         let s3 = S3Settings::parse(&mut reader);
@@ -155,6 +165,8 @@ impl Config {
             print_admin_token,
             stale_reads,
             snapshot_interval,
+            memory,
+            blocks_dir,
             rejoin: false,
             reset_admin_token: false,
             sources,
@@ -172,7 +184,7 @@ impl Settings {
         Config::read(layers, host, Some(data_home)).map(|config| config.settings)
     }
 
-    fn parse(reader: &mut Reader, host: &str, data_home: PathBuf) -> Self {
+    fn parse(reader: &mut Reader, host: &str, data_home: PathBuf, memory: &MemoryBudget) -> Self {
         let listen = reader.take("listen", addresses).unwrap_or_else(|| {
             [
                 "/ip4/0.0.0.0/tcp/4779",
@@ -199,7 +211,9 @@ impl Settings {
             }),
             zone: reader.take("zone", zone).unwrap_or_default(),
             capacity_bytes: reader.take_bytes("capacity", value::bytes),
-            cache_bytes: reader.take_bytes("cache", value::bytes).unwrap_or(CACHE_BYTES),
+            cache_bytes: reader
+                .take_bytes("cache", value::bytes)
+                .unwrap_or(memory.block_cache_bytes),
             replicas: reader.take("replicas", replicas).unwrap_or(THREE),
             grace: reader.take("grace", value::duration).unwrap_or(GRACE),
             away: reader.take("away", seconds).unwrap_or(REPAIR_AWAY),
@@ -254,6 +268,13 @@ fn rate(value: &Value) -> Result<u64, String> {
         0 => Err("the rate must be greater than 0".to_owned()),
         bytes => Ok(bytes),
     }
+}
+
+fn memory(value: &Value) -> Result<MemoryBudget, String> {
+    MemoryBudget::new(value::bytes(value)?).ok_or_else(|| {
+        let minimum = MemoryBudget::TOTAL_BYTES_MIN >> 20;
+        format!("{} is below the minimum of {minimum}MiB", value::shown(value))
+    })
 }
 
 fn seconds(value: &Value) -> Result<Duration, String> {

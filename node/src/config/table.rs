@@ -62,12 +62,12 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "capacity",
         value_name: "BYTES",
-        help: "Maximum size of stored blocks, such as 500GB. With 0, the peer is a gateway that stores no blocks. The value at join time also sets the peer's share of the data; change that with `shoal cluster set PEER --capacity`. Default: 90% of the file system.",
+        help: "Maximum size of stored blocks, such as 500GB. With 0, the peer is a gateway that stores no blocks. The value at join time also sets the peer's share of the data; change that with `shoal cluster set PEER --capacity`. Default: 90% of the file system that holds the blocks.",
     },
     SettingInfo {
         name: "cache",
         value_name: "BYTES",
-        help: "Memory for the block read cache, such as 512MiB. 0 disables the cache. Default: 32MiB.",
+        help: "Memory for the block read cache, such as 512MiB. 0 disables the cache. This replaces the cache's share of `memory` and leaves the other shares unchanged. Default: a share of `memory`, 32MiB of 256MiB.",
     },
     SettingInfo {
         name: "replicas",
@@ -198,6 +198,16 @@ pub const SETTINGS: &[SettingInfo] = &[
         name: "s3-domain",
         value_name: "DOMAIN",
         help: "Domains for virtual-host S3 addressing, as in BUCKET.DOMAIN. Path-style addressing and BUCKET.localhost always work. Default: none.",
+    },
+    SettingInfo {
+        name: "memory",
+        value_name: "BYTES",
+        help: "Memory to divide among caches and buffers, such as 1GiB. At least 128MiB. This is a target for a busy daemon, not a hard limit. Default: 256MiB.",
+    },
+    SettingInfo {
+        name: "blocks-dir",
+        value_name: "DIR",
+        help: "Directory for blocks of 64 KiB or more, usually on another disk. For a new peer it must exist and be empty. For an existing peer, first run `shoald move-blocks`. Default: the data directory.",
     },
 ];
 

@@ -1,15 +1,30 @@
 //! The parts of `shoald` that manage files in the data directory: upgrades, snapshots and recovery.
 
 pub(crate) mod admin_token;
+pub(crate) mod blocks_dir;
 pub(crate) mod format;
+pub(crate) mod move_blocks;
 pub(crate) mod recover;
 pub(crate) mod rejoin;
 pub(crate) mod restart;
 pub(crate) mod s3_port;
 pub(crate) mod snapshots;
 
+use std::io::{self, Write};
+
+use anyhow::Context;
 use protocol::WallTime;
 use time::OffsetDateTime;
+
+/// Prints a line of an offline command's output.
+pub(crate) fn say(text: &str) -> anyhow::Result<()> {
+    match writeln!(io::stdout(), "{text}") {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(error).context("cannot write to standard output")
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
 
 fn civil(at: WallTime) -> OffsetDateTime {
     let seconds = i64::try_from(at.as_unix_millis() / 1_000).unwrap_or(i64::MAX);

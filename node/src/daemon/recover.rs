@@ -1,11 +1,11 @@
 //! `shoald recover`: explains and performs a disaster recovery on a stopped peer.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, Write};
+use std::io::{Read, Seek};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
-use node::config::Settings;
+use node::config::{Config, Settings};
 use node::disk::RealDisk;
 use node::env::real::fill;
 use node::meta::recovery::{self, Inspection, Survivor};
@@ -14,7 +14,8 @@ use protocol::backup::{BackupDecoder, BackupHeader, Rows};
 use protocol::metadata::{DisplayName, FeatureLevel, Member, MemberState};
 use protocol::{ClusterId, PeerId};
 
-use super::{format, now, rejoin, snapshots, time_text};
+use super::blocks_dir::{self, BlocksDir};
+use super::{format, now, rejoin, say, snapshots, time_text};
 use crate::data_dir::DataDir;
 use crate::run::capacity_of;
 
@@ -43,12 +44,13 @@ pub(crate) struct Request {
 }
 
 /// Describes the recovery, and performs it if the operator has confirmed it.
-pub(crate) async fn run(settings: &Settings, request: &Request) -> anyhow::Result<()> {
-    let dir = &settings.data_dir;
+pub(crate) async fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
+    let dir = &config.settings.data_dir;
     format::check(dir)?;
+    blocks_dir::check(config)?;
     let cluster = match &request.from {
-        Some(file) => from_backup(settings, file, request.is_confirmed).await?,
-        None => from_survivor(settings, request.is_confirmed).await?,
+        Some(file) => from_backup(config, file, request.is_confirmed).await?,
+        None => from_survivor(config, request.is_confirmed).await?,
     };
     if !request.is_confirmed {
         return say("Nothing was changed. To proceed, run the command again with --yes.");
@@ -57,8 +59,8 @@ pub(crate) async fn run(settings: &Settings, request: &Request) -> anyhow::Resul
     say(NEXT_STEPS)
 }
 
-async fn from_survivor(settings: &Settings, is_confirmed: bool) -> anyhow::Result<ClusterId> {
-    let dir = &settings.data_dir;
+async fn from_survivor(config: &Config, is_confirmed: bool) -> anyhow::Result<ClusterId> {
+    let (settings, dir) = (&config.settings, &config.settings.data_dir);
     let unusable = |reason: &dyn std::fmt::Display| {
         let snapshot = snapshots::list(dir).pop();
         let hint = snapshot.map(|path| format!(", such as the snapshot {}", path.display()));
@@ -72,8 +74,10 @@ async fn from_survivor(settings: &Settings, is_confirmed: bool) -> anyhow::Resul
         return Err(unusable(&"it has no metadata"));
     }
     let data_dir = DataDir::take(dir)?;
+    let blocks_dir = BlocksDir::take(&data_dir, config.blocks_dir.as_deref())?;
     let peer = peer_id_of(&data_dir.key()?);
-    let disk = RealDisk::open(dir).map_err(|error| unusable(&error))?;
+    let disk = RealDisk::open_with(dir, &blocks_dir.disk_options(config))
+        .map_err(|error| unusable(&error))?;
     let outcome = async {
         let found = recovery::inspect(&disk).await.map_err(|fault| unusable(&fault.detail))?;
         say(&describe_survivor(&found, peer))?;
@@ -90,11 +94,11 @@ async fn from_survivor(settings: &Settings, is_confirmed: bool) -> anyhow::Resul
 }
 
 async fn from_backup(
-    settings: &Settings,
+    config: &Config,
     path: &Path,
     is_confirmed: bool,
 ) -> anyhow::Result<ClusterId> {
-    let dir = &settings.data_dir;
+    let (settings, dir) = (&config.settings, &config.settings.data_dir);
     let unusable = || format!("cannot restore {}", path.display());
     let mut file = File::open(path).with_context(unusable)?;
     let header = read_backup(&mut file, async |_| Ok(())).await.with_context(unusable)?;
@@ -105,11 +109,12 @@ async fn from_backup(
     }
     file.rewind().with_context(|| format!("{} must be a regular file", path.display()))?;
     let data_dir = DataDir::take(dir)?;
+    let blocks_dir = BlocksDir::take(&data_dir, config.blocks_dir.as_deref())?;
     let peer = peer_id_of(&data_dir.key()?);
     if let Some(old) = rejoin::move_metadata_aside(dir)? {
         say(&format!("The previous metadata is now in {}.", old.display()))?;
     }
-    let disk = RealDisk::open(dir)?;
+    let disk = RealDisk::open_with(dir, &blocks_dir.disk_options(config))?;
     let outcome = async {
         let store = async |rows: Rows| Ok(recovery::restore_rows(&disk, rows).await?);
         let restored = read_backup(&mut file, store).await.with_context(unusable)?;
@@ -188,13 +193,4 @@ fn describe_backup(header: &BackupHeader, dir: &Path) -> String {
         time_text(*created),
         dir.display()
     )
-}
-
-fn say(text: &str) -> anyhow::Result<()> {
-    match writeln!(io::stdout(), "{text}") {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(error).context("cannot write to standard output")
-        }
-        Ok(()) | Err(_) => Ok(()),
-    }
 }

@@ -77,7 +77,7 @@ async fn save(node: &Node<RealEnv>, data_dir: &Path) -> anyhow::Result<PathBuf> 
     tokio::fs::create_dir_all(&directory).await.with_context(unwritable)?;
     let mut file = tokio::fs::File::create(&partial).await.with_context(unwritable)?;
     while let Some(chunk) = backup.next().await? {
-        let free_bytes = node.env().disk().space().await?.free_bytes;
+        let free_bytes = node.env().disk().metadata_space().await?.free_bytes;
         ensure!(free_bytes > RESERVE_BYTES, "the file system is almost full");
         file.write_all(&chunk).await.with_context(unwritable)?;
     }

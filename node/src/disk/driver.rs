@@ -13,12 +13,14 @@ use protocol::limits::{
     DISK_LANE_CALLS_MAX, DISK_METADATA_READ_THREADS, DISK_READ_THREADS, DISK_VIEWS_MAX,
 };
 use rocksdb::Cache;
+use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::file::{RealFile, space_at};
-use super::index::{self, Index, TABLE_FILES_MAX, new_cache};
+use super::index::{self, Index};
 use super::lane::{Health, Lane};
 use super::metrics::IndexMemory;
+use super::options::{DiskOptions, Resources};
 use super::view::RealView;
 use super::writer::{self, Queued, Write, Writer};
 use crate::env::{Batch, Disk, DiskError, Durability, Home, Map, MapReader, Space};
@@ -49,6 +51,8 @@ impl std::fmt::Debug for Opened {
 
 pub(super) struct Inner {
     files_dir: PathBuf,
+    /// The data directory, unless the segments are in it.
+    separate_data_dir: Option<PathBuf>,
     health: Health,
     /// Records, at least, that were cut off with the damaged log of the index.
     cut_records: Counter,
@@ -132,7 +136,7 @@ impl RealDisk {
     /// # Errors
     /// [`DiskError::Full`]; [`DiskError::Failed`] also when another process has it open.
     pub fn open(dir: &Path) -> Result<Self, DiskError> {
-        Self::open_with_file_limit(dir, TABLE_FILES_MAX)
+        Self::open_with(dir, &DiskOptions::default())
     }
 
     /// Like [`Self::open`], keeping at most `table_files` open in each of the two databases.
@@ -140,8 +144,18 @@ impl RealDisk {
     /// # Errors
     /// As [`Self::open`].
     pub fn open_with_file_limit(dir: &Path, table_files: usize) -> Result<Self, DiskError> {
+        Self::open_with(dir, &DiskOptions { table_files, ..DiskOptions::default() })
+    }
+
+    /// Like [`Self::open`], with options.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_with(dir: &Path, options: &DiskOptions) -> Result<Self, DiskError> {
         let health = Health::default();
-        let (index_dir, files_dir) = (dir.join("index"), dir.join("segments"));
+        let index_dir = dir.join("index");
+        let files_dir = options.segments_dir.clone().unwrap_or_else(|| dir.join("segments"));
+        let separate_data_dir = options.segments_dir.is_some().then(|| dir.to_owned());
         let metadata_dir = dir.join("metadata");
         // Existing directories are synced too: a killed process may have left unsynced entries.
         for dir in [index_dir.as_path(), &metadata_dir, &files_dir, dir] {
@@ -149,10 +163,9 @@ impl RealDisk {
                 .and_then(|()| File::open(dir)?.sync_all())
                 .map_err(|error| health.of_write(&format!("create {}", dir.display()), &error))?;
         }
-        let cache = new_cache();
-        let metadata =
-            Index::open(Home::Metadata, &metadata_dir, &cache, table_files, health.clone())?;
-        let blocks = Index::open(Home::Blocks, &index_dir, &cache, table_files, health.clone())?;
+        let resources = Resources::new(options);
+        let metadata = Index::open(Home::Metadata, &metadata_dir, &resources, health.clone())?;
+        let blocks = Index::open(Home::Blocks, &index_dir, &resources, health.clone())?;
         let mut threads = Vec::new();
         let blocks = Database::start(Home::Blocks, blocks, index_dir, &health, &mut threads)?;
         let metadata =
@@ -162,8 +175,8 @@ impl RealDisk {
         let cut_records = Counter::default();
         cut_records.inc_by(blocks.index.cut_records());
         let senders = Senders { blocks, metadata, changes, views };
-        let lanes = RwLock::new(Some(Lanes { senders, cache, threads }));
-        let inner = Inner { files_dir, health, cut_records, lanes };
+        let lanes = RwLock::new(Some(Lanes { senders, cache: resources.cache, threads }));
+        let inner = Inner { files_dir, separate_data_dir, health, cut_records, lanes };
         Ok(Self { opened: Opened { inner: Arc::new(inner) } })
     }
 
@@ -356,7 +369,8 @@ impl Disk for RealDisk {
     async fn open(&self, name: &str, create: bool) -> Result<RealFile, DiskError> {
         let dir = self.opened.inner.files_dir.clone();
         let name = name.to_owned();
-        let open = move |health: &Health| open_file(health, &dir, name, create);
+        let open =
+            move |health: &Health| open_file(health, &dir, name, create).inspect(skip_access_times);
         let file =
             if create { self.opened.change(open).await } else { self.opened.read(open).await };
         Ok(RealFile::new(file?, self.opened.clone()))
@@ -392,6 +406,11 @@ impl Disk for RealDisk {
         let dir = self.opened.inner.files_dir.clone();
         self.opened.read(move |health| space_at(&dir, health)).await
     }
+
+    async fn database_space(&self) -> Result<Option<Space>, DiskError> {
+        let Some(dir) = self.opened.inner.separate_data_dir.clone() else { return Ok(None) };
+        self.opened.read(move |health| space_at(&dir, health).map(Some)).await
+    }
 }
 
 fn open_file(health: &Health, dir: &Path, name: String, create: bool) -> Result<File, DiskError> {
@@ -408,6 +427,12 @@ fn open_file(health: &Health, dir: &Path, name: String, create: bool) -> Result<
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
         file.map_err(|error| health.of_open(&path, &error))
     })
+}
+
+/// Keeps reads, such as those of scrub, from writing access times to an otherwise idle disk.
+fn skip_access_times(file: &File) {
+    // Only the file's owner may set the flag. For anyone else the mount options decide.
+    fcntl_getfl(file).and_then(|flags| fcntl_setfl(file, flags | OFlags::NOATIME)).ok();
 }
 
 /// Creates or removes a file durably. The directory is opened first, so that running out of file

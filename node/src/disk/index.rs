@@ -13,19 +13,12 @@ use rocksdb::{
 };
 
 use super::lane::Health;
+use super::options::Resources;
 use super::rebuild;
 use super::recovery::{self, InvalidTail, OpenError, Recovered, TRUNCATED_MARKER};
 use super::sync_mark::SyncMark;
 use crate::env::{Batch, Change, DiskError, Home, Map, MapReader};
 
-/// Bytes of the cache that all maps share. Memory of a daemon is dear: indexes of a TB of large blocks are some 200 MB, of which the hot
-/// part is small.
-const CACHE_BYTES: usize = 48 << 20;
-/// Bytes that all write buffers take together; above, the largest is flushed.
-const WRITE_BUFFERS_BYTES: usize = 32 << 20;
-/// Bytes of the write buffer of small blocks, and of each other map.
-const SMALL_BUFFER_BYTES: usize = 16 << 20;
-const BUFFER_BYTES: usize = 8 << 20;
 /// Entries of a table of small blocks, one after the other, of which half are deletions when it is to be merged.
 const DELETIONS_WINDOW: usize = 128;
 /// Bytes of log after which the oldest buffers are flushed, so that a restart replays little.
@@ -65,11 +58,6 @@ struct Glance<'a> {
     has_missed: Cell<bool>,
 }
 
-/// Returns the cache that the indexes of both homes share: one that is idle leaves its room to the other.
-pub(super) fn new_cache() -> Cache {
-    Cache::new_lru_cache(CACHE_BYTES)
-}
-
 /// Returns the bytes of the write buffers of some indexes, and of what their cache holds.
 pub(super) fn memory(indexes: &[&Index], cache: &Cache) -> Option<(u64, u64)> {
     let dbs: Vec<&DB> = indexes.iter().map(|index| &index.db).collect();
@@ -82,13 +70,12 @@ impl Index {
     pub(super) fn open(
         home: Home,
         dir: &Path,
-        cache: &Cache,
-        table_files: usize,
+        resources: &Resources,
         health: Health,
     ) -> Result<Self, DiskError> {
         let opened = match home {
-            Home::Blocks => rebuild::open(dir, cache, table_files),
-            Home::Metadata => recovery::open(home, dir, cache, table_files),
+            Home::Blocks => rebuild::open(dir, resources),
+            Home::Metadata => recovery::open(home, dir, resources),
         };
         match opened {
             Ok(Recovered { db, sync_mark, cut_records }) => Ok(Self {
@@ -423,14 +410,15 @@ fn is_full(error: &rocksdb::Error) -> bool {
 }
 
 /// Returns the options of every index, but for how its log is read.
-pub(super) fn index_options(table_files: usize) -> Options {
+pub(super) fn index_options(home: Home, resources: &Resources) -> Options {
+    let table_files = resources.table_files;
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
     // All maps go to tables together: what is in none of them is a prefix of the log that remains, and short.
     options.set_atomic_flush(true);
-    options.set_db_write_buffer_size(WRITE_BUFFERS_BYTES);
+    options.set_db_write_buffer_size(resources.write_buffer_bytes(home));
     options.set_max_total_wal_size(LOG_BYTES_MAX);
     options.set_max_open_files(i32::try_from(table_files).unwrap_or(i32::MAX));
     if table_files < TABLE_FILES_MAX {
@@ -446,9 +434,9 @@ pub(super) fn index_options(table_files: usize) -> Options {
 }
 
 /// Returns the options of one map.
-pub(super) fn map_options(map: Map, cache: &Cache) -> Options {
+pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
+    table.set_block_cache(&resources.cache);
     table.set_bloom_filter(10.0, false);
     table.set_cache_index_and_filter_blocks(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
@@ -469,7 +457,7 @@ pub(super) fn map_options(map: Map, cache: &Cache) -> Options {
     options.set_target_file_size_base(16 << 20);
     match map {
         Map::Small => {
-            options.set_write_buffer_size(SMALL_BUFFER_BYTES);
+            options.set_write_buffer_size(resources.write_buffer_bytes(Home::Blocks) / 2);
             // Blocks are compressed by whoever made them, or are not worth it.
             options.set_compression_type(DBCompressionType::None);
             // Whatever is deleted takes its room until its table is merged, which nothing but new blocks would
@@ -492,7 +480,7 @@ pub(super) fn map_options(map: Map, cache: &Cache) -> Options {
             // A new name, block or request is looked for before it is written: in vain.
             options.set_memtable_whole_key_filtering(true);
             options.set_memtable_prefix_bloom_ratio(0.05);
-            options.set_write_buffer_size(BUFFER_BYTES);
+            options.set_write_buffer_size(resources.write_buffer_bytes(Home::Blocks) / 4);
             options.set_compression_type(DBCompressionType::Lz4);
         }
     }

@@ -9,8 +9,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rocksdb::{Cache, Error, ErrorKind};
+use rocksdb::{Error, ErrorKind};
 
+use super::options::Resources;
 use super::recovery::{self, OpenError, Recovered};
 use super::salvage;
 use crate::env::Home;
@@ -60,8 +61,8 @@ pub(super) fn is_corruption(error: &Error) -> bool {
 }
 
 /// Opens the block index in `dir`, and rebuilds it if it is corrupt.
-pub(super) fn open(dir: &Path, cache: &Cache, table_files: usize) -> Result<Recovered, OpenError> {
-    let open = || recovery::open(Home::Blocks, dir, cache, table_files);
+pub(super) fn open(dir: &Path, resources: &Resources) -> Result<Recovered, OpenError> {
+    let open = || recovery::open(Home::Blocks, dir, resources);
     let old = dir.with_file_name(SALVAGING);
     let opened = match known_corruption(dir)? {
         Some(reason) => Err(reason),
@@ -86,7 +87,7 @@ pub(super) fn open(dir: &Path, cache: &Cache, table_files: usize) -> Result<Reco
         }
     };
     if old.try_exists()? {
-        let is_complete = salvage::copy_small_blocks(&old, &recovered.db, cache, table_files)?;
+        let is_complete = salvage::copy_small_blocks(&old, &recovered.db, resources)?;
         let retained = dir.with_file_name(RETAINED);
         remove_if_present(&retained)?;
         fs::rename(&old, &retained)?;

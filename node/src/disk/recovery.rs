@@ -11,9 +11,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use protocol::log_end::{LogEnd, log_end, log_end_after_sync, valid_length};
-use rocksdb::{Cache, ColumnFamilyDescriptor, DB, DBRecoveryMode, Error};
+use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Error};
 
 use super::index::{index_options, map_options};
+use super::options::Resources;
 use super::salvage;
 use super::sync_mark::{SyncMark, wal_numbers, wal_path};
 use crate::env::{Home, Map};
@@ -64,12 +65,7 @@ pub(super) struct InvalidTail {
 ///
 /// RocksDB writes the replayed WAL to synced tables before it returns, so records that a killed
 /// process left in the page cache are durable before they can be read.
-pub(super) fn open(
-    home: Home,
-    dir: &Path,
-    cache: &Cache,
-    table_files: usize,
-) -> Result<Recovered, OpenError> {
+pub(super) fn open(home: Home, dir: &Path, resources: &Resources) -> Result<Recovered, OpenError> {
     let marker = dir.join(TRUNCATED_MARKER);
     let mut cut_records = 0;
     if let Some(tail) = invalid_tail(dir)? {
@@ -95,10 +91,11 @@ pub(super) fn open(
         truncate(dir, &tail)?;
     }
     let open = |verifies_wals| {
-        let mut options = index_options(table_files);
+        let mut options = index_options(home, resources);
         options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
         options.set_track_and_verify_wals_in_manifest(verifies_wals);
-        DB::open_cf_descriptors(&options, dir, families(home, cache)).map_err(OpenError::RocksDb)
+        DB::open_cf_descriptors(&options, dir, families(home, resources))
+            .map_err(OpenError::RocksDb)
     };
     if marker.try_exists()? {
         // Opening without verification clears the WAL sizes from the manifest.
@@ -151,9 +148,9 @@ fn invalid_tail(dir: &Path) -> io::Result<Option<InvalidTail>> {
     Ok(None)
 }
 
-fn families(home: Home, cache: &Cache) -> Vec<ColumnFamilyDescriptor> {
+fn families(home: Home, resources: &Resources) -> Vec<ColumnFamilyDescriptor> {
     let maps = Map::ALL.into_iter().filter(|map| map.home() == home);
-    maps.map(|map| ColumnFamilyDescriptor::new(map.name(), map_options(map, cache))).collect()
+    maps.map(|map| ColumnFamilyDescriptor::new(map.name(), map_options(map, resources))).collect()
 }
 
 #[cfg(test)]

@@ -10,11 +10,12 @@ use protocol::index::{self, Place, TOTALS_KEY, Totals, footprint};
 use protocol::record::checksum;
 use protocol::{Cid, OwnerId};
 use rocksdb::{
-    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Error, IteratorMode,
-    ReadOptions, WriteBatch,
+    ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Error, IteratorMode, ReadOptions,
+    WriteBatch,
 };
 
 use super::index::{index_options, map_options};
+use super::options::Resources;
 use super::rebuild::{is_transient, remove_if_present};
 use super::recovery::{self, OpenError};
 use super::sync_mark::{wal_numbers, wal_path};
@@ -28,10 +29,9 @@ const WAL_NUMBER_OFFSET: u64 = 1 << 20;
 pub(super) fn copy_small_blocks(
     old: &Path,
     new: &DB,
-    cache: &Cache,
-    table_files: usize,
+    resources: &Resources,
 ) -> Result<bool, OpenError> {
-    let mut salvage = Salvage { new, cache, table_files, blocks: 0 };
+    let mut salvage = Salvage { new, resources, blocks: 0 };
     let is_complete = salvage.copy_from(old)?;
 
     // An empty database has the same column family ids, so it can replay the WALs even if the
@@ -39,7 +39,7 @@ pub(super) fn copy_small_blocks(
     let scratch = old.join("wal-replay");
     remove_if_present(&scratch)?;
     fs::create_dir(&scratch)?;
-    drop(recovery::open(Home::Blocks, &scratch, cache, table_files)?);
+    drop(recovery::open(Home::Blocks, &scratch, resources)?);
     for number in wal_numbers(old)? {
         fs::copy(wal_path(old, number), wal_path(&scratch, number + WAL_NUMBER_OFFSET))?;
     }
@@ -49,7 +49,7 @@ pub(super) fn copy_small_blocks(
 
     if !is_complete {
         // This writes a new manifest for the tables that are still readable.
-        unless_transient(DB::repair(&index_options(table_files), old))?;
+        unless_transient(DB::repair(&index_options(Home::Blocks, resources), old))?;
         salvage.copy_from(old)?;
         new.flush_wal(true)?;
     }
@@ -69,20 +69,19 @@ pub(super) fn protect_all_blocks(db: &DB) -> Result<(), OpenError> {
 
 struct Salvage<'a> {
     new: &'a DB,
-    cache: &'a Cache,
-    table_files: usize,
+    resources: &'a Resources,
     blocks: u64,
 }
 
 impl Salvage<'_> {
     /// Copies what can be read from a database, and returns whether that was everything.
     fn copy_from(&mut self, dir: &Path) -> Result<bool, Error> {
-        let mut options = index_options(self.table_files);
+        let mut options = index_options(Home::Blocks, self.resources);
         options.create_if_missing(false);
         options.create_missing_column_families(false);
         options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
         let small =
-            ColumnFamilyDescriptor::new(Map::Small.name(), map_options(Map::Small, self.cache));
+            ColumnFamilyDescriptor::new(Map::Small.name(), map_options(Map::Small, self.resources));
         let opened = DB::open_cf_descriptors_read_only(&options, dir, [small], false);
         let Some(old) = unless_transient(opened)? else { return Ok(false) };
         let mut is_complete = true;

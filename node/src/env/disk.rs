@@ -357,11 +357,32 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// [`DiskError`]; after any but `Full` the state is unknown and the peer must stop.
     fn settle(&self, home: Home) -> impl Future<Output = Result<(), DiskError>> + Send;
 
-    /// Returns the room on the device.
+    /// Returns the room on the device that holds the files.
     ///
     /// # Errors
     /// [`DiskError`]
     fn space(&self) -> impl Future<Output = Result<Space, DiskError>> + Send;
+
+    /// Returns the room on the device that holds the maps, or `None` if they are stored with the files.
+    ///
+    /// # Errors
+    /// [`DiskError`]
+    fn database_space(&self) -> impl Future<Output = Result<Option<Space>, DiskError>> + Send {
+        std::future::ready(Ok(None))
+    }
+
+    /// Returns the room on the device that holds the maps, wherever the files are.
+    ///
+    /// # Errors
+    /// [`DiskError`]
+    fn metadata_space(&self) -> impl Future<Output = Result<Space, DiskError>> + Send {
+        async {
+            match self.database_space().await? {
+                Some(space) => Ok(space),
+                None => self.space().await,
+            }
+        }
+    }
 }
 
 /// An open file. Clones are handles to the same one.

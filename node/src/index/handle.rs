@@ -25,6 +25,7 @@ use super::document::{Document, Fields, Id, MODIFIED, VERSION};
 use super::integrity::Health;
 use super::query;
 use super::storage::Storage;
+use crate::memory::MemoryBudget;
 
 /// How much more something counts that was written just now, and how long until that is half of it.
 const FRESH_BOOST: f64 = 0.25;
@@ -85,6 +86,8 @@ pub(super) struct Inner {
     pub(super) fields: Fields,
     /// None before the first change, and after one that failed.
     writer: Mutex<Option<IndexWriter>>,
+    /// Memory of the writer between two commits.
+    writer_bytes: usize,
 }
 
 impl fmt::Debug for Index {
@@ -100,12 +103,20 @@ impl Index {
     /// # Errors
     /// [`Kind::Internal`] when the folder cannot be written.
     pub fn open(folder: &Path) -> Result<Self, Fault> {
+        Self::open_within(folder, &MemoryBudget::default())
+    }
+
+    /// Like [`Self::open`], with a writer sized by `memory`.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_within(folder: &Path, memory: &MemoryBudget) -> Result<Self, Fault> {
         let fields = Fields::new();
         let storage = Storage::open(folder, &fields).map_err(|error| {
             let detail = format!("cannot open the search index in {}: {error}", folder.display());
             Fault::new(Kind::Internal, detail)
         })?;
-        Ok(Self::new(Some(folder.to_owned()), storage, fields))
+        Ok(Self::new(Some(folder.to_owned()), storage, fields, memory))
     }
 
     /// Returns an empty index in memory.
@@ -115,12 +126,18 @@ impl Index {
     pub fn in_memory() -> Result<Self, Fault> {
         let fields = Fields::new();
         let storage = Storage::in_memory(&fields).map_err(|error| failed(&error))?;
-        Ok(Self::new(None, storage, fields))
+        Ok(Self::new(None, storage, fields, &MemoryBudget::default()))
     }
 
-    fn new(folder: Option<PathBuf>, storage: Storage, fields: Fields) -> Self {
+    fn new(
+        folder: Option<PathBuf>,
+        storage: Storage,
+        fields: Fields,
+        memory: &MemoryBudget,
+    ) -> Self {
         let (storage, writer) = (RwLock::new(Arc::new(storage)), Mutex::new(None));
-        Self(Arc::new(Inner { folder, storage, health: Arc::default(), fields, writer }))
+        let (health, writer_bytes) = (Arc::default(), memory.search_writer_bytes);
+        Self(Arc::new(Inner { folder, storage, health, fields, writer, writer_bytes }))
     }
 
     pub(super) fn storage(&self) -> Arc<Storage> {
@@ -197,7 +214,8 @@ impl Index {
         let outcome = self.checked(|| match writer.as_mut() {
             Some(open) => what(open),
             None => {
-                let opened = self.storage().writer().map_err(|error| failed(&error))?;
+                let opened =
+                    self.storage().writer(self.0.writer_bytes).map_err(|error| failed(&error))?;
                 opened.set_merge_policy(self.merge_policy());
                 what(writer.insert(opened))
             }

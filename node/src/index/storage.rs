@@ -19,9 +19,7 @@ use tracing::{info, warn};
 use super::directory::{self, CheckedDirectory, META_FILE};
 use super::document::{Fields, LAYOUT, PREVIOUS_LAYOUT};
 use super::words;
-
-/// Memory of the writer between two commits; slightly above tantivy's minimum.
-const WRITER_BYTES: usize = 20 << 20;
+use crate::memory::MemoryBudget;
 
 /// A larger index of local objects is not copied, because that would delay startup. It is refilled
 /// from the metadata in the background.
@@ -83,8 +81,8 @@ impl Storage {
         Ok(Self { index, reader, directory })
     }
 
-    pub(super) fn writer(&self) -> tantivy::Result<IndexWriter> {
-        self.index.writer_with_num_threads(1, WRITER_BYTES)
+    pub(super) fn writer(&self, memory_bytes: usize) -> tantivy::Result<IndexWriter> {
+        self.index.writer_with_num_threads(1, memory_bytes)
     }
 
     /// Verifies every file of the last commit. Writes may continue meanwhile.
@@ -139,7 +137,8 @@ fn copy_documents(source: &CheckedDirectory, target: &Path, fields: &Fields) -> 
     let old = tantivy::Index::open(source.clone())?;
     let metas = old.load_metas()?;
     let total: u64 = metas.segments.iter().map(|segment| u64::from(segment.max_doc())).sum();
-    let mut writer = Storage::open_verified(target, fields)?.writer()?;
+    let memory_bytes = MemoryBudget::default().search_writer_bytes;
+    let mut writer = Storage::open_verified(target, fields)?.writer(memory_bytes)?;
     for meta in metas.segments {
         source.verify_documents(&meta)?;
         let open = |component| old.directory().open_read(&meta.relative_path(component));

@@ -13,6 +13,7 @@ use protocol::transfer::SpreadRule;
 use crate::Planted;
 use crate::entry::Entry;
 use crate::index::Index;
+use crate::memory::MemoryBudget;
 use crate::meta;
 use crate::peers::Placements;
 use crate::repair::{HealSettings, WorkSettings};
@@ -61,11 +62,13 @@ pub struct StartOptions {
     pub rejoin: bool,
     /// The highest feature level that the peer claims. The simulator lowers it to model older builds.
     pub level: FeatureLevel,
+    /// Sizes the buffers of uploads and downloads.
+    pub memory: MemoryBudget,
 }
 
 impl Default for StartOptions {
     fn default() -> Self {
-        Self { rejoin: false, level: FeatureLevel::LATEST }
+        Self { rejoin: false, level: FeatureLevel::LATEST, memory: MemoryBudget::default() }
     }
 }
 

@@ -19,7 +19,7 @@ use crate::entry::{self, Newcomer};
 use crate::env::{Env, GuestProtocol, Membership, Net};
 use crate::federation::{self, Catalogs};
 use crate::meta::Meta;
-use crate::objects::{LockWaits, ObjectContext, ObjectMetrics};
+use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, TransferState};
 use crate::peers::{Peers, PeersSettings, StatsSource};
 use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
 use crate::rpc::{Rpc, RpcMetrics, dispatch};
@@ -115,7 +115,7 @@ impl<E: Env> Node<E> {
             spread: settings.spread,
             metrics: ObjectMetrics::default(),
             bugs: settings.bugs(),
-            state: Arc::default(),
+            state: Arc::new(TransferState::new(options.memory.transfer_bytes)),
         }));
         let compat = Arc::new(settings.compat_context(&subsystems));
         let search = Search::over(settings.index);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use protocol::fault_injection::Bugs;
 use protocol::limits::{TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX};
 use protocol::metadata::{query, session_of};
-use protocol::transfer::{Pace, SpreadRule};
+use protocol::transfer::{Pace, SpreadRule, window_bytes_within};
 use protocol::{Fault, Kind, OwnerId};
 use tokio::sync::Semaphore;
 
@@ -67,6 +67,8 @@ pub(crate) struct TransferState {
     pace: Mutex<Pace>,
     /// The newest upload session that this peer has caught up with, or 0.
     settled: AtomicU64,
+    /// The transfers' share of the memory budget.
+    memory_bytes: u32,
     pub(super) memory: Arc<Semaphore>,
     pub(super) transfers: Arc<Semaphore>,
     /// Slots for acknowledged uploads that wait for late replicas.
@@ -75,13 +77,20 @@ pub(crate) struct TransferState {
 
 impl Default for TransferState {
     fn default() -> Self {
+        Self::new(TRANSFER_BYTES_MAX)
+    }
+}
+
+impl TransferState {
+    pub(crate) fn new(memory_bytes: u32) -> Self {
         Self {
             renewed: RenewalCache::default(),
             edit_queues: EditQueues::default(),
             lost: LostContent::default(),
             pace: Mutex::default(),
             settled: AtomicU64::default(),
-            memory: Arc::new(Semaphore::new(TRANSFER_BYTES_MAX as usize)),
+            memory_bytes,
+            memory: Arc::new(Semaphore::new(memory_bytes as usize)),
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX as usize)),
             late: Arc::new(Semaphore::new(TRANSFERS_LATE_MAX as usize)),
         }
@@ -142,6 +151,11 @@ impl<E: Env> ObjectContext<E> {
     pub(super) fn active_transfers(&self) -> u32 {
         let free = u32::try_from(self.state.transfers.available_permits()).unwrap_or(TRANSFERS_MAX);
         TRANSFERS_MAX.saturating_sub(free)
+    }
+
+    /// Returns the read-ahead of a download whose client has taken `taken` bytes.
+    pub(super) fn download_window(&self, taken: u64) -> u32 {
+        window_bytes_within(self.state.memory_bytes, self.active_transfers(), taken)
     }
 
     /// Acquires a transfer slot, or fails with `busy`.

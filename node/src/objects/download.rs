@@ -14,9 +14,7 @@ use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
 use protocol::dag::ByteRange;
 use protocol::limits::{BLOCK_REQUEST_TIMEOUT, UNREAD_MAX};
-use protocol::transfer::{
-    Download as Machine, DownloadConfig, DownloadInput, DownloadOutput, window_bytes,
-};
+use protocol::transfer::{Download as Machine, DownloadConfig, DownloadInput, DownloadOutput};
 use protocol::wire::{Class, Request};
 use protocol::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
 use tokio::sync::{mpsc, oneshot};
@@ -289,7 +287,7 @@ impl<E: Env> DownloadTask<E> {
     }
 
     fn step(&mut self, input: DownloadInput) {
-        self.machine.set_window(window_bytes(self.context.active_transfers(), self.taken));
+        self.machine.set_window(self.context.download_window(self.taken));
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let mut outputs = Vec::new();

@@ -252,10 +252,18 @@ impl<E: Env> Writer<E> {
         }
         let space = self.shared.env.disk().space().await;
         let space = space.map_err(|error| self.shared.noted(error))?;
+        let reserve_bytes = self.settings.reserve_on(space);
+        let database = self.shared.env.disk().database_space().await;
+        let database = database.map_err(|error| self.shared.noted(error))?;
+        // Small blocks and index rows must not use up the reserve of a separate metadata disk.
+        // Leaving only this disk's reserve refuses new blocks, but still allows compaction.
+        let is_database_full =
+            database.is_some_and(|it| it.free_bytes < self.settings.reserve_on(it));
+        let usable_bytes = if is_database_full { reserve_bytes } else { u64::MAX };
         self.room = Some(Room {
             asked: now,
-            free_bytes: space.free_bytes,
-            reserve_bytes: self.settings.reserve_on(space),
+            free_bytes: space.free_bytes.min(usable_bytes),
+            reserve_bytes,
             written_bytes: 0,
         });
         Ok(())

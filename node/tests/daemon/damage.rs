@@ -16,7 +16,7 @@ fn start(dir: &Path) -> Daemon {
     Daemon::start(dir, "true", &["--grace", "1s"])
 }
 
-fn stop(mut daemon: Daemon) {
+pub(crate) fn stop(mut daemon: Daemon) {
     kill_process(Pid::from_child(&daemon.child), Signal::TERM).unwrap();
     daemon.child.wait().unwrap();
 }
@@ -27,13 +27,13 @@ fn objects() -> [(&'static str, String); 3] {
     [("small", text(100)), ("medium", text(30_000)), ("large", text(400_000))]
 }
 
-fn put_objects(daemon: &Daemon, bucket: &str) {
+pub(crate) fn put_objects(daemon: &Daemon, bucket: &str) {
     for (key, body) in objects() {
         daemon.retry(&format!("PUT /api/v1/objects/{bucket}/{key}"), &body);
     }
 }
 
-fn check_objects(daemon: &Daemon, bucket: &str) {
+pub(crate) fn check_objects(daemon: &Daemon, bucket: &str) {
     for (key, body) in objects() {
         let response = daemon.retry(&format!("GET /api/v1/objects/{bucket}/{key}"), "");
         assert!(response.ends_with(&body), "{bucket}/{key} has the wrong content");

@@ -2,8 +2,10 @@
 #![cfg(test)]
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
+mod blocks_dir;
 mod damage;
 mod file_limit;
+mod memory;
 mod process;
 mod s3;
 mod secrets;

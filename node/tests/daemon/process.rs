@@ -111,6 +111,13 @@ impl Daemon {
         });
         last.1
     }
+
+    /// Returns the value of a metric without labels.
+    pub(crate) fn metric(&self, name: &str) -> u64 {
+        let metrics = self.retry("GET /metrics", "");
+        let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        value.unwrap_or_else(|| panic!("no metric {name}")).parse().unwrap()
+    }
 }
 
 impl Drop for Daemon {

@@ -8,7 +8,7 @@ use node::config::{SETTINGS, reference};
 use crate::process::shoald;
 
 /// Runs `shoald config`. Returns its output and warnings, or its usage error.
-fn config(setup: &str, file: &str, flags: &[&str]) -> Result<(String, String), String> {
+pub(crate) fn config(setup: &str, file: &str, flags: &[&str]) -> Result<(String, String), String> {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("shoal.toml"), file).unwrap();
     let mut command = shoald(dir.path(), setup);

@@ -11,10 +11,9 @@ pub const UPLOAD_WINDOW_BYTES: u32 = 16 << 20;
 /// Read-ahead per download.
 pub const DOWNLOAD_WINDOW_BYTES: u32 = 16 << 20;
 
-/// Block memory shared by all uploads on a peer. Downloads share about as much again for
-/// read-ahead, but each may always hold one chunk, plus one or two being delivered. This keeps the
-/// daemon below 300 MiB, including RocksDB and connections.
-pub const TRANSFER_BYTES_MAX: u32 = 96 << 20;
+/// Default block memory shared by all uploads on a peer. Downloads share about as much again for
+/// read-ahead, but each may always hold one chunk, plus one or two being delivered.
+pub const TRANSFER_BYTES_MAX: u32 = 64 << 20;
 
 /// Concurrent uploads and downloads. Each holds a connection and a few KiB besides its blocks.
 pub const TRANSFERS_MAX: u32 = 256;
@@ -91,7 +90,5 @@ pub const BUSY_RETRIES_MAX: u8 = 6;
 /// Delay after a replica's first `busy` response, doubled on each further one for the same block.
 pub const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Default block cache size. It serves blocks reread within minutes and is small enough, with
-/// transfer memory, to keep the daemon below 300 MiB.
+/// Default block cache size. It serves blocks reread within minutes.
 pub const CACHE_BYTES: u64 = 32 << 20;
-const _: () = assert!(CACHE_BYTES + TRANSFER_BYTES_MAX as u64 <= 128 << 20);

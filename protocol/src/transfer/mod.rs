@@ -19,7 +19,7 @@ pub use pace::Pace;
 pub use patience::Patience;
 pub use spread::{Bring, SpreadRule};
 pub use upload::{Upload, UploadConfig, UploadInput, UploadOutput};
-pub use window::window_bytes;
+pub use window::{window_bytes, window_bytes_within};
 
 #[cfg(test)]
 mod download_model_test;

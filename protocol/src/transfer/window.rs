@@ -9,7 +9,13 @@ use crate::limits::{CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES, TRANSFER_BYTES_MAX};
 /// is not read holds little. At least a chunk, so that everybody moves.
 #[must_use]
 pub fn window_bytes(transfers: u32, taken: u64) -> u32 {
-    let share = TRANSFER_BYTES_MAX / transfers.max(1);
+    window_bytes_within(TRANSFER_BYTES_MAX, transfers, taken)
+}
+
+/// Like [`window_bytes`], for transfers that share `budget_bytes`.
+#[must_use]
+pub fn window_bytes_within(budget_bytes: u32, transfers: u32, taken: u64) -> u32 {
+    let share = budget_bytes / transfers.max(1);
     let shown = u32::try_from(taken).unwrap_or(u32::MAX).saturating_add(CHUNK_BYTES);
     share.min(shown).clamp(CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES)
 }
@@ -24,6 +30,12 @@ mod tests {
         assert_eq!(window_bytes(1, 0), CHUNK_BYTES);
         assert_eq!(window_bytes(1, 3 << 20), CHUNK_BYTES + (3 << 20));
         assert_eq!(window_bytes(0, u64::MAX), DOWNLOAD_WINDOW_BYTES);
+    }
+
+    #[test]
+    fn the_window_follows_the_budget() {
+        assert_eq!(window_bytes_within(16 << 20, 8, u64::MAX), 2 << 20);
+        assert_eq!(window_bytes_within(1 << 30, 64, u64::MAX), DOWNLOAD_WINDOW_BYTES);
     }
 
     #[test]

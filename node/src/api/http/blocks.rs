@@ -37,8 +37,8 @@ async fn unless_disk_is_full<T>(
     let until_full = async {
         loop {
             env.sleep_until(env.now().after(STALL_CHECK_INTERVAL)).await;
-            if env.disk().space().await.is_ok_and(|space| space.free_bytes < DISK_RESERVE_BYTES_MAX)
-            {
+            let space = env.disk().metadata_space().await;
+            if space.is_ok_and(|space| space.free_bytes < DISK_RESERVE_BYTES_MAX) {
                 return;
             }
         }

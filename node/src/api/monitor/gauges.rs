@@ -15,10 +15,11 @@ impl Monitor {
     /// Returns the process, HTTP, cluster, disk and repair metrics. Waits for no other peer.
     pub(in crate::api) async fn scrape(&self) -> Registry {
         let (node, env) = (&self.node, self.node.env());
-        let (process, cluster, space, repair) = tokio::join!(
+        let (process, cluster, space, metadata_space, repair) = tokio::join!(
             env.within(LOCAL_TIMEOUT, env.compute(ProcessUsage::read)),
             env.in_time(LOCAL_TIMEOUT, cluster(node)),
             env.within(LOCAL_TIMEOUT, env.disk().space()),
+            env.within(LOCAL_TIMEOUT, env.disk().metadata_space()),
             env.in_time(LOCAL_TIMEOUT, node.repair_status()),
         );
         let mut registry = Registry::default();
@@ -35,8 +36,19 @@ impl Monitor {
             register_members(shoal, &cluster.peers);
         }
         if let Some(Ok(space)) = space {
-            gauge(shoal, "disk_free_bytes", "Free space on the data file system", space.free_bytes);
-            gauge(shoal, "disk_total_bytes", "Size of the data file system", space.total_bytes);
+            gauge(
+                shoal,
+                "disk_free_bytes",
+                "Free space on the blocks' file system",
+                space.free_bytes,
+            );
+            gauge(shoal, "disk_total_bytes", "Size of the blocks' file system", space.total_bytes);
+        }
+        if let Some(Ok(space)) = metadata_space {
+            let help = "Free space on the data directory's file system";
+            gauge(shoal, "data_dir_free_bytes", help, space.free_bytes);
+            let help = "Size of the data directory's file system";
+            gauge(shoal, "data_dir_total_bytes", help, space.total_bytes);
         }
         if let Ok(repair) = repair {
             register_repair(shoal, &repair);

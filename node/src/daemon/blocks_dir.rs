@@ -1,0 +1,244 @@
+//! `blocks-dir`: pairs a data directory with the directory that holds its segments.
+//!
+//! The file `blocks-id` in the blocks directory holds a random id. The file `blocks-dir` in the data
+//! directory holds the same id and the last known path. A peer starts only if the two match, so it
+//! never takes an unmounted disk for lost data and never writes to another peer's segments.
+
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+use node::config::Config;
+use node::disk::DiskOptions;
+
+use crate::data_dir::{DataDir, lock_patiently, sync_parents, write_atomically};
+
+/// In a data directory or a blocks directory: the directory of the segment files.
+pub(super) const SEGMENTS: &str = "segments";
+/// In the data directory: the id and the path of the blocks directory, one per line.
+pub(super) const RECORD: &str = "blocks-dir";
+/// In the blocks directory: its id.
+pub(super) const MARKER: &str = "blocks-id";
+
+const ID_DIGITS: usize = 32;
+
+const GUARD_TEXT: &str = "The segments are in the directory that the file blocks-dir names.\n";
+
+/// What a data directory records about its blocks directory.
+pub(super) struct Record {
+    pub(super) id: String,
+    pub(super) path: PathBuf,
+}
+
+impl Record {
+    /// Returns `None` if the peer keeps its segments in the data directory.
+    pub(super) fn read(data_dir: &Path) -> anyhow::Result<Option<Self>> {
+        let file = data_dir.join(RECORD);
+        let bytes = match fs::read(&file) {
+            Ok(bytes) => bytes,
+            Err(error) if is_missing(&error) => return Ok(None),
+            Err(error) => return Err(error).context(format!("cannot read {}", file.display())),
+        };
+        let text = String::from_utf8_lossy(&bytes);
+        match text.trim_end_matches('\n').split_once('\n') {
+            Some((id, path)) if id.len() == ID_DIGITS => {
+                Ok(Some(Self { id: id.to_owned(), path: path.into() }))
+            }
+            Some(_) | None => bail!(
+                "{} is corrupt; it must contain the line from the file {MARKER} in the blocks directory, then that directory's path",
+                file.display()
+            ),
+        }
+    }
+
+    pub(super) fn write(&self, data_dir: &Path) -> anyhow::Result<()> {
+        let text = format!("{}\n{}\n", self.id, std::path::absolute(&self.path)?.display());
+        write_atomically(data_dir, RECORD, text.as_bytes())
+    }
+}
+
+/// The verified location of a peer's segments, for as long as the value lives.
+#[derive(Debug)]
+pub(crate) struct BlocksDir {
+    /// `None` if the segments are in the data directory.
+    segments: Option<PathBuf>,
+    /// The locked marker. It also keeps the disk from being unmounted.
+    _lock: Option<File>,
+}
+
+impl BlocksDir {
+    /// Locks the configured blocks directory. A new peer claims an empty one.
+    pub(crate) fn take(data_dir: &DataDir, configured: Option<&Path>) -> anyhow::Result<Self> {
+        let data_dir = data_dir.path();
+        let record = verify(data_dir, configured)?;
+        let Some(path) = configured else { return Ok(Self { segments: None, _lock: None }) };
+        match record {
+            None => claim(path)?.write(data_dir)?,
+            Some(record) if record.path != std::path::absolute(path)? => {
+                Record { path: path.to_owned(), ..record }.write(data_dir)?;
+            }
+            Some(_) => {}
+        }
+        let lock = lock(path)?;
+        place_guard(data_dir)?;
+        Ok(Self { segments: Some(path.join(SEGMENTS)), _lock: Some(lock) })
+    }
+
+    /// Returns the options that open the disk with these segments.
+    pub(crate) fn disk_options(&self, config: &Config) -> DiskOptions {
+        let mut options = DiskOptions::default();
+        options.segments_dir.clone_from(&self.segments);
+        options.memory = config.memory;
+        options
+    }
+}
+
+/// Refuses a `blocks-dir` setting that does not fit the data directory. Changes nothing.
+pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
+    verify(&config.settings.data_dir, config.blocks_dir.as_deref()).map(drop)
+}
+
+fn verify(data_dir: &Path, configured: Option<&Path>) -> anyhow::Result<Option<Record>> {
+    let record = Record::read(data_dir)?;
+    match (&record, configured) {
+        (None, None) => {}
+        (Some(record), Some(path)) => check_paired(record, path)?,
+        (Some(record), None) => bail!(
+            "this peer keeps its segments in {}, but blocks-dir is not set; set it, or move the segments back with `shoald move-blocks --to-data-dir`",
+            record.path.display()
+        ),
+        (None, Some(path)) if holds_a_peer(data_dir) => bail!(
+            "blocks-dir is set, but this peer keeps its segments in {}; remove the setting, or move the segments with `shoald move-blocks --to {}`",
+            data_dir.join(SEGMENTS).display(),
+            path.display()
+        ),
+        (None, Some(path)) => check_unused(data_dir, path)?,
+    }
+    Ok(record)
+}
+
+/// Whether a daemon has stored anything in a data directory.
+pub(super) fn holds_a_peer(data_dir: &Path) -> bool {
+    ["index", "metadata", SEGMENTS]
+        .iter()
+        .any(|name| data_dir.join(name).symlink_metadata().is_ok())
+}
+
+/// Checks that `path` is the blocks directory that `record` describes.
+pub(super) fn check_paired(record: &Record, path: &Path) -> anyhow::Result<()> {
+    let problem = match read_id(path)? {
+        Some(id) if id != record.id => "belongs to another peer, or this peer has moved out of it",
+        Some(_) if path.join(SEGMENTS).is_dir() => return Ok(()),
+        Some(_) => "has no segments directory",
+        None if path.is_dir() => "does not hold this peer's segments",
+        None => "does not exist",
+    };
+    bail!(
+        "the blocks directory {} {problem}; the segments were last in {}. Check the path and that the disk is mounted. If the disk is lost, run `shoald move-blocks --source-lost --to DIR`",
+        path.display(),
+        record.path.display()
+    )
+}
+
+/// Checks that `path` can become a blocks directory. It is never created, because its disk might
+/// not be mounted.
+pub(super) fn check_unused(data_dir: &Path, path: &Path) -> anyhow::Result<()> {
+    let shown = path.display();
+    ensure!(
+        path.is_dir(),
+        "the blocks directory {shown} does not exist or is not a directory; mount its disk and create it"
+    );
+    let resolved = data_dir.canonicalize().or_else(|_| std::path::absolute(data_dir))?;
+    ensure!(
+        !resolved.starts_with(path.canonicalize()?),
+        "the blocks directory {shown} must not be or contain the data directory"
+    );
+    ensure!(
+        !path.canonicalize()?.starts_with(resolved.join(SEGMENTS)),
+        "the blocks directory {shown} must not be in the data directory's {SEGMENTS} directory"
+    );
+    ensure!(
+        read_id(path)?.is_none(),
+        "the blocks directory {shown} belongs to another peer or is already in use; choose an empty directory"
+    );
+    check_empty(path)
+}
+
+/// Refuses a directory with contents other than those of a new file system.
+pub(super) fn check_empty(path: &Path) -> anyhow::Result<()> {
+    let unreadable = || format!("cannot read {}", path.display());
+    for entry in fs::read_dir(path).with_context(unreadable)? {
+        let name = entry.with_context(unreadable)?.file_name();
+        ensure!(
+            name == "lost+found",
+            "{} is not empty: it contains {name:?}. Segments need an empty directory",
+            path.display()
+        );
+    }
+    Ok(())
+}
+
+/// Durably turns an empty directory into a blocks directory with a new id.
+pub(super) fn claim(path: &Path) -> anyhow::Result<Record> {
+    let mut random = [0; 16];
+    node::env::real::fill(&mut random);
+    let id = format!("{:032x}", u128::from_le_bytes(random));
+    let write = || -> io::Result<()> {
+        // Fails if another new peer has claimed the directory since it was checked.
+        let mut marker = File::create_new(path.join(MARKER))?;
+        writeln!(marker, "{id}")?;
+        marker.sync_all()?;
+        fs::create_dir(path.join(SEGMENTS))?;
+        File::open(path)?.sync_all()?;
+        sync_parents(path)
+    };
+    write().with_context(|| unwritable(path))?;
+    Ok(Record { id, path: path.to_owned() })
+}
+
+/// Locks a blocks directory against a daemon that runs from a copy of the data directory.
+pub(super) fn lock(path: &Path) -> anyhow::Result<File> {
+    let marker = OpenOptions::new().write(true).open(path.join(MARKER));
+    let marker = marker.with_context(|| unwritable(path))?;
+    match lock_patiently(&marker) {
+        Ok(()) => Ok(marker),
+        Err(TryLockError::WouldBlock) => {
+            bail!("another daemon uses the blocks directory {}", path.display())
+        }
+        Err(TryLockError::Error(error)) => {
+            Err(error).with_context(|| format!("cannot lock {}", path.display()))
+        }
+    }
+}
+
+/// Puts a file where `segments/` would be. Versions without `blocks-dir` then fail to start, instead
+/// of creating that directory and treating every segment as lost.
+pub(super) fn place_guard(data_dir: &Path) -> anyhow::Result<()> {
+    if data_dir.join(SEGMENTS).symlink_metadata().is_ok() {
+        return Ok(());
+    }
+    write_atomically(data_dir, SEGMENTS, GUARD_TEXT.as_bytes())
+}
+
+fn read_id(path: &Path) -> anyhow::Result<Option<String>> {
+    let (marker, mut bytes) = (path.join(MARKER), Vec::new());
+    let read = File::open(&marker)
+        .and_then(|file| file.take(2 * ID_DIGITS as u64).read_to_end(&mut bytes));
+    match read {
+        Ok(_) => Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned())),
+        Err(error) if is_missing(&error) => Ok(None),
+        Err(error) => Err(error).with_context(|| format!("cannot read {}", marker.display())),
+    }
+}
+
+fn is_missing(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+}
+
+fn unwritable(path: &Path) -> String {
+    format!(
+        "cannot write to the blocks directory {} (check its owner and, under systemd, ReadWritePaths)",
+        path.display()
+    )
+}

@@ -1,0 +1,54 @@
+//! Where a disk keeps its segments, and how much memory and how many files it may use.
+
+use std::path::PathBuf;
+
+use rocksdb::Cache;
+
+use super::index::TABLE_FILES_MAX;
+use crate::env::Home;
+use crate::memory::MemoryBudget;
+
+/// Options of [`RealDisk::open_with`](super::RealDisk::open_with).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct DiskOptions {
+    /// An existing directory for segment files, instead of `segments/` in the data directory.
+    pub segments_dir: Option<PathBuf>,
+    /// Table files that each of the two databases keeps open.
+    pub table_files: usize,
+    /// Sizes RocksDB's cache and write buffers.
+    pub memory: MemoryBudget,
+}
+
+impl Default for DiskOptions {
+    fn default() -> Self {
+        Self { segments_dir: None, table_files: TABLE_FILES_MAX, memory: MemoryBudget::default() }
+    }
+}
+
+/// What the two databases may use.
+pub(super) struct Resources {
+    /// Shared, so that an idle database leaves its room to the other.
+    pub(super) cache: Cache,
+    pub(super) table_files: usize,
+    write_buffer_bytes: usize,
+}
+
+impl Resources {
+    pub(super) fn new(options: &DiskOptions) -> Self {
+        Self {
+            cache: Cache::new_lru_cache(options.memory.database_cache_bytes),
+            table_files: options.table_files,
+            write_buffer_bytes: options.memory.write_buffer_bytes,
+        }
+    }
+
+    /// Returns the total size of one database's write buffers. The block index gets more, because
+    /// it holds small blocks.
+    pub(super) fn write_buffer_bytes(&self, home: Home) -> usize {
+        match home {
+            Home::Blocks => self.write_buffer_bytes / 3 * 2,
+            Home::Metadata => self.write_buffer_bytes / 3,
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Segments on their own disk: `blocks-dir` and `shoald move-blocks`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+use crate::damage::{check_objects, put_objects, stop};
+use crate::process::{Daemon, shoald};
+
+const ON_HDD: &[&str] = &["--blocks-dir", "hdd"];
+
+/// Returns a directory with a stopped peer in `data` that has stored objects.
+fn peer_with_objects(flags: &[&str]) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = Daemon::start(dir.path(), "mkdir -p hdd/lost+found empty", flags);
+    put_objects(&daemon, "box");
+    stop(daemon);
+    dir
+}
+
+/// Returns a directory on another file system than the usual temporary one.
+fn other_disk() -> TempDir {
+    tempfile::tempdir_in("/dev/shm").unwrap()
+}
+
+/// Returns the size and the times of change of everything below `dir`, except the daemon's log.
+fn tree(dir: &Path) -> BTreeMap<PathBuf, (u64, i64, i64)> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        let metadata = entry.metadata().unwrap();
+        if metadata.is_dir() {
+            found.extend(tree(&entry.path()));
+        }
+        found.insert(entry.path(), (metadata.len(), metadata.ctime(), metadata.ctime_nsec()));
+    }
+    found.remove(&dir.join("output"));
+    found
+}
+
+/// Runs an offline command. Returns its output, or its error message.
+fn offline(dir: &Path, arguments: &[&str]) -> Result<String, String> {
+    let output = shoald(dir, "true").args(arguments).arg("--data-dir=data").output().unwrap();
+    let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    if output.status.success() { Ok(out) } else { Err(err) }
+}
+
+fn assert_start_refused(dir: &Path, flags: &[&str], reason: &str) {
+    let before = tree(dir);
+    let mut daemon = Daemon::spawn(dir, "true", flags);
+    daemon.wait_for(reason);
+    assert_eq!(daemon.child.wait().unwrap().code(), Some(1));
+    assert_eq!(tree(dir), before, "{flags:?}");
+}
+
+fn assert_command_refused(dir: &Path, arguments: &[&str], reason: &str) {
+    let before = tree(dir);
+    let error = offline(dir, arguments).unwrap_err();
+    assert!(error.contains(reason), "{error}");
+    assert_eq!(tree(dir), before, "{arguments:?}");
+}
+
+fn assert_serves_objects(dir: &Path, flags: &[&str]) {
+    let daemon = Daemon::start(dir, "true", flags);
+    check_objects(&daemon, "box");
+    stop(daemon);
+}
+
+#[test]
+fn a_new_peer_needs_an_existing_empty_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    assert_start_refused(dir, ON_HDD, "hdd does not exist");
+    fs::create_dir_all(dir.join("hdd/photos")).unwrap();
+    assert_start_refused(dir, ON_HDD, "hdd is not empty");
+    fs::create_dir(dir.join("data")).unwrap();
+    assert_start_refused(
+        dir,
+        &["--blocks-dir", "data"],
+        "must not be or contain the data directory",
+    );
+    let other = peer_with_objects(ON_HDD);
+    let taken = other.path().join("hdd");
+    assert_start_refused(
+        dir,
+        &["--blocks-dir", taken.to_str().unwrap()],
+        "belongs to another peer",
+    );
+}
+
+#[test]
+fn a_peer_starts_only_with_its_own_blocks_directory() {
+    let (dir, other) = (peer_with_objects(ON_HDD), peer_with_objects(ON_HDD));
+    let dir = dir.path();
+    assert!(dir.join("hdd/segments/0000000001.segment").is_file());
+    // This stops versions that do not know the setting.
+    assert!(dir.join("data/segments").is_file());
+    fs::rename(other.path().join("hdd"), dir.join("foreign")).unwrap();
+    let cases: [(&[&str], &str); 4] = [
+        (&[], "blocks-dir is not set"),
+        (&["--blocks-dir", "missing"], "does not exist"),
+        (&["--blocks-dir", "empty"], "does not hold this peer's segments"),
+        (&["--blocks-dir", "foreign"], "belongs to another peer"),
+    ];
+    for (flags, reason) in cases {
+        assert_start_refused(dir, flags, reason);
+        assert_command_refused(dir, &[&["recover", "--yes"], flags].concat(), reason);
+    }
+    fs::rename(dir.join("hdd"), dir.join("remounted")).unwrap();
+    assert_serves_objects(dir, &["--blocks-dir", "remounted"]);
+    assert_start_refused(dir, &[], "remounted, but blocks-dir is not set");
+}
+
+#[test]
+fn segments_move_out_across_disks_and_back() {
+    let (dir, disk) = (peer_with_objects(&[]), other_disk());
+    let (dir, far) = (dir.path(), disk.path().to_str().unwrap());
+    assert_start_refused(dir, ON_HDD, "shoald move-blocks --to hdd");
+    assert_command_refused(dir, &["move-blocks", "--to=missing"], "does not exist");
+    assert_command_refused(dir, &["move-blocks", "--to=data/index"], "is not empty");
+    assert_command_refused(dir, &["move-blocks", "--to-data-dir"], "already in the data directory");
+    let running = Daemon::start(dir, "true", &[]);
+    assert!(offline(dir, &["move-blocks", "--to=hdd"]).unwrap_err().contains("another daemon"));
+    stop(running);
+
+    assert!(offline(dir, &["move-blocks", "--to=hdd"]).unwrap().contains("Moved 1 segment"));
+    assert_start_refused(dir, &[], "blocks-dir is not set");
+    assert_serves_objects(dir, ON_HDD);
+
+    offline(dir, &["move-blocks", "--to", far]).unwrap();
+    assert_eq!(tree(&dir.join("hdd")).len(), 1, "only lost+found remains");
+    assert_start_refused(dir, ON_HDD, far);
+    assert_serves_objects(dir, &["--blocks-dir", far]);
+
+    offline(dir, &["move-blocks", "--to-data-dir"]).unwrap();
+    assert!(tree(disk.path()).is_empty());
+    assert_serves_objects(dir, &[]);
+}
+
+#[test]
+fn a_lost_disk_is_replaced_only_on_request() {
+    let dir = peer_with_objects(ON_HDD);
+    let dir = dir.path();
+    let replace = ["move-blocks", "--to=empty", "--source-lost"];
+    assert_command_refused(dir, &replace, "the segments are still in");
+    fs::rename(dir.join("hdd"), dir.join("failed")).unwrap();
+    assert_command_refused(dir, &replace[..2], "hdd does not exist");
+    offline(dir, &replace).unwrap();
+
+    let daemon = Daemon::start(dir, "true", &["--blocks-dir", "empty"]);
+    daemon.wait_for("blocks of a segment were lost");
+    put_objects(&daemon, "box");
+    check_objects(&daemon, "box");
+    stop(daemon);
+    assert_start_refused(dir, &["--blocks-dir", "failed"], "has moved out of it");
+}
+
+#[test]
+fn index_rebuild_and_recovery_use_the_blocks_directory() {
+    let dir = peer_with_objects(ON_HDD);
+    let dir = dir.path();
+    let daemon = Daemon::start(dir, "rm data/index/CURRENT", ON_HDD);
+    daemon.wait_for("block references restored");
+    check_objects(&daemon, "box");
+    stop(daemon);
+    offline(dir, &["recover", "--yes", "--blocks-dir=hdd"]).unwrap();
+    assert_serves_objects(dir, ON_HDD);
+}
+
+#[test]
+fn space_is_that_of_the_blocks_disk_and_an_idle_peer_leaves_it_unchanged() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), other_disk());
+    let flags = ["--blocks-dir", disk.path().to_str().unwrap(), "--snapshot-interval", "1s"];
+    let daemon = Daemon::start(dir.path(), "true", &flags);
+    put_objects(&daemon, "box");
+    let size = |path: &Path| {
+        let device = rustix::fs::statvfs(path).unwrap();
+        device.f_blocks * device.f_frsize
+    };
+    assert_eq!(daemon.metric("shoal_disk_total_bytes"), size(disk.path()));
+    assert_eq!(daemon.metric("shoal_store_capacity_bytes"), size(disk.path()) / 10 * 9);
+    assert_eq!(daemon.metric("shoal_data_dir_total_bytes"), size(dir.path()));
+
+    let segment = disk.path().join("segments/0000000001.segment");
+    let state = || (tree(disk.path()), segment.metadata().unwrap().accessed().unwrap());
+    let before = state();
+    let verified = daemon.metric("shoal_scrub_blocks_total") + daemon.metric("shoal_store_blocks");
+    daemon.retry("POST /api/v1/repair/scrub", "");
+    daemon.wait_until("the scrub", || daemon.metric("shoal_scrub_blocks_total") >= verified);
+    for request in
+        ["GET /healthz", "GET /readyz", "GET /api/v1/fsck", "POST /api/v1/repair/collect"]
+    {
+        daemon.retry(request, "");
+    }
+    daemon.wait_until("a snapshot", || dir.path().join("data/snapshots").exists());
+    stop(daemon);
+    assert_eq!(state(), before);
+}
