@@ -12,6 +12,7 @@ use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::state::NodeState;
+use super::tokens;
 
 /// How long a daemon may take to be ready. Recovery of a test's data takes far less.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -156,11 +157,7 @@ pub(super) async fn wait_until_ready(
     client: &reqwest::Client,
     node: &NodeState,
 ) -> anyhow::Result<()> {
-    let url = format!("{}/readyz", node.http);
-    wait_until(node, "become ready", || async {
-        client.get(&url).send().await.is_ok_and(|answer| answer.status().is_success())
-    })
-    .await
+    wait_until(node, "become ready", || probe(client, node, "readyz")).await
 }
 
 /// Returns when the node answers, ready or not.
@@ -171,11 +168,18 @@ pub(super) async fn wait_until_answering(
     client: &reqwest::Client,
     node: &NodeState,
 ) -> anyhow::Result<()> {
-    let url = format!("{}/healthz", node.http);
-    wait_until(node, "answer", || async {
-        client.get(&url).send().await.is_ok_and(|answer| answer.status().is_success())
-    })
-    .await
+    wait_until(node, "answer", || probe(client, node, "healthz")).await
+}
+
+/// Returns whether a health route responds with success. Sends the admin token, which `--private-metrics` requires.
+async fn probe(client: &reqwest::Client, node: &NodeState, route: &str) -> bool {
+    let url = format!("{}/{route}", node.http);
+    // Until a cluster's first node is ready, the token is only in that node's data directory.
+    let request = match std::fs::read_to_string(node.data_dir.join("admin-token")) {
+        Ok(token) => client.get(&url).bearer_auth(token.trim()),
+        Err(_) => tokens::authorised(client.get(&url), &url),
+    };
+    request.send().await.is_ok_and(|response| response.status().is_success())
 }
 
 /// Returns when `condition` holds of a node.
