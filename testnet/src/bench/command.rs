@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::backup::{self, Backup};
 use super::cache::{self, Rates};
 use super::catalogs::{self, Catalogs};
+use super::compare::{self, CompareArgs, Comparison};
 use super::meta::{self, Metadata};
 use super::moves::{self, Moves};
 use super::permissions::{self, Permissions};
@@ -52,6 +53,8 @@ enum Bench {
     Meta,
     /// Small-read throughput of a restricted user, compared with an unrestricted one.
     Permissions,
+    /// S3 throughput, latency, CPU and memory, compared with SeaweedFS, Garage and MinIO.
+    Compare,
 }
 
 /// Measure real daemons and the real client.
@@ -76,8 +79,8 @@ pub struct BenchArgs {
     /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for survival, repair and repair-rate; 256 MiB for slow).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
-    /// Number of throughput runs; the report shows medians.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
+    /// Number of runs for throughput, meta and compare; the report shows medians.
+    #[arg(long, visible_alias = "rounds", value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     repeat: u32,
     /// Parent directory for temporary files and daemon data (default: `$TMPDIR`).
     #[arg(long, value_name = "DIR")]
@@ -85,6 +88,8 @@ pub struct BenchArgs {
     /// Print one JSON document instead of tables.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    compare: CompareArgs,
 }
 
 impl BenchArgs {
@@ -129,6 +134,8 @@ struct Results {
     catalogs: Option<Catalogs>,
     #[serde(skip_serializing_if = "Option::is_none")]
     permissions: Option<Permissions>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compare: Option<Comparison>,
 }
 
 /// Runs the benchmarks that are asked for; returns whether every bound held.
@@ -137,6 +144,9 @@ struct Results {
 /// A daemon or the client failed, or a wrong byte came back. What was started is taken down all the same.
 pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Result<bool> {
     let wants = |bench| args.wants(bench);
+    if args.name.or(args.only) == Some(Bench::Compare) && args.size.is_some() {
+        anyhow::bail!("compare does not use --size; select object sizes with --sizes");
+    }
     let scratch = Scratch::make(args.dir.as_deref())?;
     let cores = std::thread::available_parallelism()?.get();
     let mut results = Results {
@@ -154,6 +164,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         search: None,
         catalogs: None,
         permissions: None,
+        compare: None,
     };
     if !args.json {
         writeln!(out, "{cores} cores; files and daemons in {}", scratch.path().display())?;
@@ -229,6 +240,14 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.catalogs = Some(measured);
     }
+    // Last, because it takes over SIGINT and SIGTERM for the rest of the process.
+    if wants(Bench::Compare) {
+        let measured = Box::pin(compare::run(&scratch, &args.compare, args.repeat)).await?;
+        if !args.json {
+            write!(out, "\n{measured}")?;
+        }
+        results.compare = Some(measured);
+    }
     if args.json {
         writeln!(out, "{}", serde_json::to_string_pretty(&results)?)?;
     }
@@ -237,6 +256,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         && results.repair.is_none_or(|repair| repair.holds())
         && results.slow.is_none_or(|slow| slow.holds())
         && results.cache.is_none_or(|cache| cache.holds())
+        && results.compare.is_none_or(|compare| compare.holds())
         && results.moves.is_none_or(|moves| moves.holds()))
 }
 

@@ -8,6 +8,7 @@ mod cache;
 mod catalogs;
 mod client;
 mod command;
+mod compare;
 mod meta;
 mod moves;
 mod permissions;

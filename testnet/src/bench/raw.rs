@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use md5::Md5;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -38,13 +39,20 @@ pub(super) async fn measure(dir: &Path, size: u64) -> anyhow::Result<Raw> {
     let loopback = rate(loopback(&piece, pieces).await?);
     let path = dir.join("raw");
     let (sha256, disk) = tokio::task::spawn_blocking(move || {
-        let hashed = sha256(&piece, pieces);
+        let hashed = hash::<Sha256>(&piece, pieces);
         let written = disk(&path, &piece, pieces)
             .with_context(|| format!("cannot write {}", path.display()))?;
         anyhow::Ok((hashed, written))
     })
     .await??;
     Ok(Raw { loopback, sha256: rate(sha256), disk: rate(disk) })
+}
+
+/// Returns the rate of MD5 on one core over `size` bytes, in bytes per second.
+pub(super) fn md5(size: u64) -> f64 {
+    let pieces = size.div_ceil(PIECE_BYTES as u64);
+    let elapsed = hash::<Md5>(&vec![1; PIECE_BYTES], pieces);
+    (pieces * PIECE_BYTES as u64) as f64 / elapsed.as_secs_f64()
 }
 
 async fn loopback(piece: &[u8], pieces: u64) -> anyhow::Result<Duration> {
@@ -69,9 +77,9 @@ async fn loopback(piece: &[u8], pieces: u64) -> anyhow::Result<Duration> {
     Ok(elapsed)
 }
 
-fn sha256(piece: &[u8], pieces: u64) -> Duration {
+fn hash<D: Digest>(piece: &[u8], pieces: u64) -> Duration {
     let begin = Instant::now();
-    let mut hash = Sha256::new();
+    let mut hash = D::new();
     for _ in 0..pieces {
         hash.update(piece);
     }

@@ -18,5 +18,7 @@ pub use connections::Connection;
 pub use daemon::{log_tail, program};
 pub use net::{Testnet, UpOptions};
 #[cfg(feature = "suites")]
+pub(crate) use observe::find_on_path;
+#[cfg(feature = "suites")]
 pub(crate) use ports::free_ports;
 pub use state::{ClusterState, NodeState, State};

@@ -98,7 +98,7 @@ impl Colour {
 ///
 /// # Errors
 /// It cannot be drawn, or the folder not written.
-pub(super) fn save(figure: &Figure, dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
+pub(crate) fn save(figure: &Figure, dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let files = [
         ("svg", svg(figure)?.into_bytes()),
         ("png", png(figure)?),

@@ -7,52 +7,52 @@ const TICKS_MAX: usize = 8;
 
 /// A picture.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Figure {
+pub(crate) struct Figure {
     /// What its files are called.
-    pub(super) name: &'static str,
-    pub(super) title: String,
+    pub(crate) name: &'static str,
+    pub(crate) title: String,
     /// Panels side by side; further ones stand below.
-    pub(super) columns: usize,
-    pub(super) panels: Vec<Panel>,
+    pub(crate) columns: usize,
+    pub(crate) panels: Vec<Panel>,
     /// What was measured, and how.
-    pub(super) caption: String,
+    pub(crate) caption: String,
 }
 
 /// Series over the same two axes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Panel {
-    pub(super) title: String,
-    pub(super) x: XAxis,
-    pub(super) y_label: String,
+pub(crate) struct Panel {
+    pub(crate) title: String,
+    pub(crate) x: XAxis,
+    pub(crate) y_label: String,
     /// Where the y axis ends although there are values above; those are told in figures.
-    pub(super) y_cut: Option<f64>,
-    pub(super) series: Vec<Series>,
-    pub(super) marks: Vec<Mark>,
+    pub(crate) y_cut: Option<f64>,
+    pub(crate) series: Vec<Series>,
+    pub(crate) marks: Vec<Mark>,
 }
 
 /// An axis of numbers, from zero on, or of names.
 #[derive(Clone, Debug, Default)]
-pub(super) struct XAxis {
+pub(crate) struct XAxis {
     /// With the unit.
-    pub(super) label: String,
+    pub(crate) label: String,
     /// What stands at 0, 1, 2 and so on; none for an axis of numbers.
-    pub(super) names: Vec<String>,
+    pub(crate) names: Vec<String>,
     /// Where an axis of numbers ends at least, so that panels below each other have the same.
-    pub(super) end: f64,
+    pub(crate) end: f64,
 }
 
 /// Something that was measured at several places of the x axis.
 #[derive(Clone, Debug)]
-pub(super) struct Series {
-    pub(super) name: String,
-    pub(super) colour: Colour,
-    pub(super) shape: Shape,
-    pub(super) points: Vec<Point>,
+pub(crate) struct Series {
+    pub(crate) name: String,
+    pub(crate) colour: Colour,
+    pub(crate) shape: Shape,
+    pub(crate) points: Vec<Point>,
 }
 
 /// Colours that people tell apart however they see them: those of Okabe and Ito.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Colour {
+pub(crate) enum Colour {
     Ink,
     Orange,
     Sky,
@@ -65,7 +65,7 @@ pub(super) enum Colour {
 
 /// How a series is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(crate) enum Shape {
     /// From point to point.
     Line,
     /// The same, but thicker.
@@ -80,28 +80,28 @@ pub(super) enum Shape {
 
 /// One figure that was measured.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Point {
-    pub(super) x: f64,
-    pub(super) y: f64,
+pub(crate) struct Point {
+    pub(crate) x: f64,
+    pub(crate) y: f64,
     /// The least and the most of what `y` is the mean of.
-    pub(super) spread: Option<(f64, f64)>,
+    pub(crate) spread: Option<(f64, f64)>,
 }
 
 /// When something happened.
 #[derive(Clone, Debug)]
-pub(super) struct Mark {
-    pub(super) x: f64,
+pub(crate) struct Mark {
+    pub(crate) x: f64,
     /// Empty where another panel says it.
-    pub(super) label: String,
+    pub(crate) label: String,
 }
 
 impl Point {
-    pub(super) const fn new(x: f64, y: f64) -> Self {
+    pub(crate) const fn new(x: f64, y: f64) -> Self {
         Self { x, y, spread: None }
     }
 
     /// Returns the mean of some figures with their least and most; `None` of none.
-    pub(super) fn mean_of(x: f64, figures: &[f64]) -> Option<Self> {
+    pub(crate) fn mean_of(x: f64, figures: &[f64]) -> Option<Self> {
         let least = figures.iter().copied().min_by(f64::total_cmp)?;
         let most = figures.iter().copied().max_by(f64::total_cmp)?;
         let y = figures.iter().sum::<f64>() / figures.len() as f64;
@@ -110,12 +110,12 @@ impl Point {
 }
 
 impl XAxis {
-    pub(super) fn numbers(label: &str) -> Self {
+    pub(crate) fn numbers(label: &str) -> Self {
         Self { label: label.to_owned(), ..Self::default() }
     }
 
     /// Returns an axis of these names.
-    pub(super) fn names(label: &str, names: Vec<String>) -> Self {
+    pub(crate) fn names(label: &str, names: Vec<String>) -> Self {
         Self { label: label.to_owned(), names, ..Self::default() }
     }
 
@@ -131,14 +131,14 @@ impl XAxis {
 
 impl Panel {
     /// Returns where the x axis begins and ends.
-    pub(super) fn x_range(&self) -> (f64, f64) {
+    pub(crate) fn x_range(&self) -> (f64, f64) {
         let points = self.series.iter().flat_map(|series| &series.points).map(|point| point.x);
         let marks = self.marks.iter().map(|mark| mark.x);
         self.x.range(points.chain(marks).fold(0.0, f64::max))
     }
 
     /// Returns the ticks of the x axis.
-    pub(super) fn x_ticks(&self) -> Vec<f64> {
+    pub(crate) fn x_ticks(&self) -> Vec<f64> {
         let (_, end) = self.x_range();
         match self.x.names.len() {
             0 => ticks(end).into_iter().filter(|tick| *tick <= end).collect(),
@@ -147,7 +147,7 @@ impl Panel {
     }
 
     /// Returns what stands at a place of the x axis.
-    pub(super) fn x_text(&self, x: f64) -> String {
+    pub(crate) fn x_text(&self, x: f64) -> String {
         if self.x.names.is_empty() {
             return number(x);
         }
@@ -157,13 +157,13 @@ impl Panel {
     }
 
     /// Returns the ticks of the y axis: from zero to the first one that nothing exceeds, or to where the axis is cut.
-    pub(super) fn y_ticks(&self) -> Vec<f64> {
+    pub(crate) fn y_ticks(&self) -> Vec<f64> {
         let most = self.most();
         ticks(self.y_cut.map_or(most, |cut| most.min(cut)))
     }
 
     /// Says whether there is something that the y axis is too short for.
-    pub(super) fn is_cut(&self) -> bool {
+    pub(crate) fn is_cut(&self) -> bool {
         self.y_cut.is_some_and(|cut| self.most() > cut)
     }
 
@@ -176,7 +176,7 @@ impl Panel {
 
 impl Figure {
     /// Returns the series that the legend tells apart, each name once.
-    pub(super) fn legend(&self) -> Vec<&Series> {
+    pub(crate) fn legend(&self) -> Vec<&Series> {
         let mut told: Vec<&Series> = Vec::new();
         for series in self.panels.iter().flat_map(|panel| &panel.series) {
             if told.iter().all(|other| other.name != series.name) {
@@ -187,7 +187,7 @@ impl Figure {
     }
 
     /// Returns everything that is drawn as rows of comma-separated values.
-    pub(super) fn csv(&self) -> String {
+    pub(crate) fn csv(&self) -> String {
         let mut rows = vec!["panel,series,x,y,least,most".to_owned()];
         for panel in &self.panels {
             let title = quoted(&panel.title);
@@ -232,7 +232,7 @@ fn ticks(most: f64) -> Vec<f64> {
 }
 
 /// Returns a number as people read it: thousands apart, and no more digits than it needs.
-pub(super) fn number(value: f64) -> String {
+pub(crate) fn number(value: f64) -> String {
     let text = format!("{value:.3}");
     let (whole, rest) = text.split_once('.').unwrap_or((&text, ""));
     let rest = rest.trim_end_matches('0');
@@ -251,7 +251,7 @@ pub(super) fn number(value: f64) -> String {
 }
 
 /// Returns the row that each of these stretches stands in, so that none touches another: each in the first that has room.
-pub(super) fn rows_apart(stretches: &[(i32, i32)]) -> Vec<usize> {
+pub(crate) fn rows_apart(stretches: &[(i32, i32)]) -> Vec<usize> {
     let mut ends: Vec<i32> = Vec::new();
     let mut rows = Vec::new();
     for (from, to) in stretches {

@@ -6,7 +6,7 @@
 mod command;
 mod draw;
 mod failure;
-mod figure;
+pub(crate) mod figure;
 mod growth;
 mod healing;
 mod load;
@@ -14,3 +14,4 @@ mod series;
 mod stealing;
 
 pub use command::{PlotArgs, main};
+pub(crate) use draw::save;

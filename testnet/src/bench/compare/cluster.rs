@@ -1,0 +1,132 @@
+//! A running deployment of one system. Dropping it kills its processes and deletes its data.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use anyhow::{Context, ensure};
+use tempfile::TempDir;
+
+use super::sigv4::{Credentials, hex};
+use crate::harness::{Testnet, UpOptions, log_tail};
+use crate::process;
+
+/// Storage nodes, and also copies of each object.
+pub(super) const NODES: u8 = 3;
+
+#[derive(Debug)]
+pub(super) struct Server {
+    pub(super) name: String,
+    pub(super) pid: u32,
+    log: PathBuf,
+}
+
+#[derive(Debug)]
+pub(super) struct Cluster {
+    /// `HOST:PORT` of each S3 listener.
+    pub(super) endpoints: Vec<String>,
+    pub(super) credentials: Credentials,
+    pub(super) servers: Vec<Server>,
+    children: Vec<Child>,
+    shoal: Option<Testnet>,
+    dir: TempDir,
+}
+
+impl Cluster {
+    /// Returns a cluster with no processes and random credentials, in a new directory under `parent`.
+    pub(super) fn new(parent: &Path) -> anyhow::Result<Self> {
+        // The format that Garage requires; the others accept any.
+        let access_key = format!("GK{}", random_hex(12)?);
+        Ok(Self {
+            endpoints: Vec::new(),
+            credentials: Credentials { access_key, secret_key: random_hex(32)? },
+            servers: Vec::new(),
+            children: Vec::new(),
+            shoal: None,
+            dir: tempfile::tempdir_in(parent.canonicalize()?)?,
+        })
+    }
+
+    pub(super) fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
+    pub(super) async fn start_shoal(&mut self, flags: &[String]) -> anyhow::Result<()> {
+        let options = UpOptions {
+            nodes: vec![NODES.into()],
+            replicas: NODES,
+            flags: flags.to_vec(),
+            ..UpOptions::default()
+        };
+        let net = Testnet::up(&self.dir().join("net"), &options).await?;
+        let net = self.shoal.insert(net);
+        net.create_s3_keys().await?;
+        let state = net.state().clusters.first().context("the network has no cluster")?;
+        let keys = state.access_key.clone().zip(state.secret_key.clone());
+        let (access_key, secret_key) = keys.context("the cluster has no S3 key")?;
+        self.credentials = Credentials { access_key, secret_key };
+        for node in &state.nodes {
+            let endpoint = node.s3.as_deref().and_then(|url| url.strip_prefix("http://"));
+            let endpoint = endpoint.context("the benchmark assigns S3 ports; remove --s3")?;
+            self.endpoints.push(endpoint.to_owned());
+            let name = node.name.clone();
+            self.servers.push(Server { name, pid: node.pid, log: node.log.clone() });
+        }
+        Ok(())
+    }
+
+    /// Returns a command that runs in the cluster's directory, without the user's environment or home directory.
+    pub(super) fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(self.dir()).stdin(Stdio::null()).env_clear();
+        command.env("HOME", self.dir()).env("TMPDIR", self.dir());
+        command
+    }
+
+    /// Starts a server process without waiting until it is ready.
+    pub(super) fn spawn(&mut self, name: &str, command: &mut Command) -> anyhow::Result<()> {
+        let log = self.dir().join(format!("{name}.log"));
+        let file = File::create(&log)?;
+        let child = command.stdout(file.try_clone()?).stderr(file).spawn();
+        let child = child.with_context(|| format!("cannot start {name}"))?;
+        self.servers.push(Server { name: name.to_owned(), pid: child.id(), log });
+        self.children.push(child);
+        Ok(())
+    }
+
+    /// Fails, with the end of its log, if a server has exited.
+    pub(super) fn check_running(&self) -> anyhow::Result<()> {
+        for Server { name, pid, log } in &self.servers {
+            ensure!(!process::has_ended(*pid), "{name} exited; its log ends:\n{}", log_tail(log));
+        }
+        Ok(())
+    }
+
+    /// Returns the CPU time that all servers have used so far, in seconds.
+    pub(super) fn cpu_s(&self) -> f64 {
+        self.servers.iter().filter_map(|server| process::cpu_s(server.pid)).sum()
+    }
+}
+
+impl Drop for Cluster {
+    // The data is about to be deleted, so a graceful shutdown would only take time.
+    fn drop(&mut self) {
+        for child in &mut self.children {
+            drop(child.kill());
+            drop(child.wait());
+        }
+        if let Some(net) = self.shoal.take() {
+            for server in &self.servers {
+                drop(net.kill(&server.name));
+            }
+            drop(net.down());
+        }
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "secrets of real servers must not be predictable")]
+pub(super) fn random_hex(length: usize) -> anyhow::Result<String> {
+    let mut bytes = vec![0_u8; length];
+    rustix::rand::getrandom(&mut bytes[..], rustix::rand::GetRandomFlags::empty())?;
+    Ok(hex(&bytes))
+}

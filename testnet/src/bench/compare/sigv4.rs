@@ -1,0 +1,133 @@
+//! AWS Signature Version 4, for requests that have no query and whose path needs no escaping.
+
+use hmac::{Hmac, KeyInit, Mac};
+use protocol::api::S3_REGION;
+use sha2::{Digest, Sha256};
+
+/// An S3 key pair.
+#[derive(Clone, Debug)]
+pub(super) struct Credentials {
+    pub(super) access_key: String,
+    pub(super) secret_key: String,
+}
+
+/// Signs requests with a fixed timestamp, which servers accept for 15 minutes.
+#[derive(Clone, Debug)]
+pub(super) struct Signer {
+    access_key: String,
+    timestamp: String,
+    scope: String,
+    signing_key: Hmac<Sha256>,
+}
+
+impl Signer {
+    pub(super) fn new(credentials: &Credentials, unix_s: u64) -> anyhow::Result<Self> {
+        let (date, time) = utc(unix_s);
+        let scope = format!("{date}/{S3_REGION}/s3/aws4_request");
+        let secret = format!("AWS4{}", credentials.secret_key);
+        let mut key = Hmac::<Sha256>::new_from_slice(secret.as_bytes())?;
+        for part in scope.split('/') {
+            key = Hmac::new_from_slice(&key.chain_update(part).finalize().into_bytes())?;
+        }
+        Ok(Self {
+            access_key: credentials.access_key.clone(),
+            timestamp: format!("{date}T{time}Z"),
+            scope,
+            signing_key: key,
+        })
+    }
+
+    /// Returns the value of the `x-amz-date` header.
+    pub(super) fn timestamp(&self) -> &str {
+        &self.timestamp
+    }
+
+    /// Returns the `Authorization` header. `headers` must be sorted by their lowercase names.
+    pub(super) fn authorization(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        payload_hash: &str,
+    ) -> String {
+        let names = headers.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";");
+        let lines: String = headers.iter().flat_map(|&(name, v)| [name, ":", v, "\n"]).collect();
+        let request = format!("{method}\n{path}\n\n{lines}\n{names}\n{payload_hash}");
+        let Self { access_key, timestamp, scope, signing_key } = self;
+        let digest = hex(&Sha256::digest(request));
+        let text = format!("AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{digest}");
+        let signature = hex(&signing_key.clone().chain_update(text).finalize().into_bytes());
+        format!(
+            "AWS4-HMAC-SHA256 Credential={access_key}/{scope},SignedHeaders={names},Signature={signature}"
+        )
+    }
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    let nibbles = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16)).collect()
+}
+
+/// Returns a Unix time as `YYYYMMDD` and `HHMMSS`.
+fn utc(unix_s: u64) -> (String, String) {
+    let (mut days, seconds) = (unix_s / 86_400, unix_s % 86_400);
+    let (mut year, mut month) = (1970_u64, 1);
+    loop {
+        let is_leap =
+            year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
+        let length = match month {
+            2 => 28 + u64::from(is_leap),
+            4 | 6 | 9 | 11 => 30,
+            _ => 31,
+        };
+        if days < length {
+            break;
+        }
+        days -= length;
+        (year, month) = if month == 12 { (year + 1, 1) } else { (year, month + 1) };
+    }
+    (
+        format!("{year}{month:02}{:02}", days + 1),
+        format!("{:02}{:02}{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Credentials, Signer, utc};
+
+    /// The "GET Object" example of the Amazon S3 API reference.
+    #[test]
+    fn the_signature_matches_the_aws_example() {
+        let credentials = Credentials {
+            access_key: "AKIAIOSFODNN7EXAMPLE".to_owned(),
+            secret_key: "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY".to_owned(),
+        };
+        let signer = Signer::new(&credentials, 1_369_353_600).unwrap();
+        let empty = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+        let headers = [
+            ("host", "examplebucket.s3.amazonaws.com"),
+            ("range", "bytes=0-9"),
+            ("x-amz-content-sha256", empty),
+            ("x-amz-date", signer.timestamp()),
+        ];
+        assert_eq!(
+            signer.authorization("GET", "/test.txt", &headers, empty),
+            "AWS4-HMAC-SHA256 Credential=AKIAIOSFODNN7EXAMPLE/20130524/us-east-1/s3/aws4_request,\
+             SignedHeaders=host;range;x-amz-content-sha256;x-amz-date,\
+             Signature=f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41"
+        );
+    }
+
+    #[test]
+    fn dates_account_for_leap_years() {
+        for (unix_s, date, time) in [
+            (0, "19700101", "000000"),
+            (951_868_799, "20000229", "235959"),
+            (1_735_689_599, "20241231", "235959"),
+            (4_107_542_400, "21000301", "000000"),
+        ] {
+            assert_eq!(utc(unix_s), (date.to_owned(), time.to_owned()));
+        }
+    }
+}

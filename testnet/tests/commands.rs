@@ -1,0 +1,43 @@
+//! Runs the `testnet` executable against real daemons. Build the workspace first, so that `shoald` is next to it.
+#![cfg(test)]
+
+use std::path::Path;
+use std::process::Command;
+
+/// Runs `testnet` with space-separated arguments, in `dir` and with no rival on `PATH`. Returns its output.
+fn testnet(dir: &Path, arguments: &str) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_testnet"));
+    command.current_dir(dir).env("PATH", dir).args(arguments.split(' '));
+    let output = command.output().unwrap();
+    let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    assert!(output.status.success(), "testnet {arguments}:\n{out}\n{err}");
+    out
+}
+
+#[test]
+fn up_works_with_private_metrics() {
+    let dir = tempfile::tempdir().unwrap();
+    let status = testnet(dir.path(), "up --dir net --nodes 2 -- --private-metrics true");
+    testnet(dir.path(), "down --dir net");
+    assert_eq!(status.matches("sees 2 of 2 alive").count(), 2, "{status}");
+}
+
+#[cfg(feature = "suites")]
+#[test]
+fn compare_measures_shoal_and_skips_missing_rivals() {
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = "bench compare --sizes 4KiB --clients 2 --rounds 1 --seconds 0.1 --dir data --out out --json";
+    let json: serde_json::Value = serde_json::from_str(&testnet(dir.path(), arguments)).unwrap();
+    let results = &json["compare"];
+    assert_eq!(results["skipped"], serde_json::json!(["seaweedfs", "garage", "minio"]));
+    for (index, operation) in ["put", "get"].into_iter().enumerate() {
+        let row = &results["rows"][index];
+        assert_eq!(row["operation"], operation);
+        let sample = &row["systems"]["shoal"]["rounds"][0];
+        assert!(sample["completed"].as_u64().unwrap() >= 2 && sample["failed"] == 0, "{sample}");
+    }
+    let peaks = &results["systems"]["shoal"]["peak_memory"]["rounds"][0];
+    assert_eq!(peaks.as_object().unwrap().len(), 3);
+    assert!(dir.path().join("out/compare.png").is_file());
+    assert_eq!(std::fs::read_dir(dir.path().join("data")).unwrap().count(), 0);
+}
