@@ -2,13 +2,11 @@
 
 use bytes::Bytes;
 use protocol::index::Place;
-use protocol::placement::Partition;
-use protocol::repair::Bucket;
 use protocol::wire::BlockOutcome;
 use protocol::{Cid, OwnerId};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use super::depart::{Proviso, Step};
+use super::depart::{ConfirmedRange, Proviso, Step};
 use super::error::StoreError;
 
 /// Where the answer goes. Whoever asked may have gone; then nobody wants it.
@@ -20,7 +18,7 @@ pub(super) enum Command {
     Put(Put),
     Claim(Claim),
     Release { owner: OwnerId, reply: ReplyTo<Released> },
-    Depart { wanted: Vec<(Partition, Bucket)>, proviso: Proviso, reply: ReplyTo<Step> },
+    Depart { wanted: Vec<ConfirmedRange>, proviso: Proviso, reply: ReplyTo<Step> },
     TakeNew { is_open: bool, reply: ReplyTo<()> },
     MarkCorrupt { cid: Cid, seen: Option<Place>, reply: ReplyTo<()> },
     Stop { reply: oneshot::Sender<()> },

@@ -1,8 +1,9 @@
-//! Letting go of whole partitions, because others hold them.
+//! Deletes surplus partitions that other peers have confirmed.
 //!
-//! The writer looks at a partition once more before it removes it, so that what came since the others were asked
-//! stays. All references of a partition go in one synced batch, and with them the blocks that nobody else refers
-//! to. Never: says whether a peer may let go; asks anybody.
+//! The unit of deletion is a range of references with a digest. The writer rereads the range and
+//! deletes it in one synced batch, only if the digest still matches. A range is normally a whole
+//! partition. A partition too large for one batch is first split into ranges whose digests add up
+//! to the confirmed one, so each range contains only confirmed references.
 
 use protocol::index::{self, Place};
 use std::collections::BTreeSet;
@@ -18,12 +19,12 @@ use protocol::{Cid, OwnerId};
 use super::command::Command;
 use super::draft::Draft;
 use super::error::StoreError;
-use super::handle::Store;
+use super::handle::{Shared, Store};
 use super::task::Writer;
 use crate::env::{Disk, Durability, Env, Map};
 
-/// Partitions that the writer is told of at a time.
-const PARTITIONS_MAX: usize = 256;
+/// Ranges per command to the writer.
+const RANGES_MAX: usize = 256;
 
 /// What must still be so in the moment of removal.
 #[derive(Clone)]
@@ -55,96 +56,192 @@ pub struct Departed {
     pub blocks: u64,
     /// Their bytes.
     pub bytes: u64,
-    /// Partitions that stay, since they have more references than [`STORE_DROP_ROWS_MAX`].
+    /// Always 0: no partition is too large to delete.
     pub too_large: u64,
 }
 
-/// What one step of it came to.
-#[derive(Clone, Copy, Debug, Default)]
+/// A key range of references within one partition, and the digest of its confirmed rows.
+#[derive(Clone, Debug)]
+pub(super) struct ConfirmedRange {
+    partition: Partition,
+    from: Bytes,
+    until: Option<Bytes>,
+    bucket: Bucket,
+}
+
+/// The result of one or more commands.
+#[derive(Debug, Default)]
 pub(super) struct Step {
-    pub(super) departed: Departed,
-    /// Partitions, from the first on, that were looked at: they went, or are kept.
-    pub(super) looked_at: usize,
+    /// Here `partitions` counts ranges.
+    departed: Departed,
+    /// How many ranges, from the first, were examined.
+    looked_at: usize,
+    /// Ranges that were kept because they exceed [`STORE_DROP_ROWS_MAX`].
+    oversized: Vec<ConfirmedRange>,
 }
 
-/// What may go of a partition.
-enum Going {
-    All(Held),
-    /// It is not what it was, or a block of it is corrupt.
-    No,
-    TooLarge,
-}
-
-/// All references to the blocks of a partition.
-struct Held {
+/// One page of references.
+struct ReferencePage {
     references: Vec<RowKey>,
-    blocks: Vec<(Cid, Place)>,
+    /// The digest of those that belong in an inventory.
+    bucket: Bucket,
+    /// The key that follows the page, if the range continues.
+    next: Option<Bytes>,
+}
+
+impl Departed {
+    const fn include(&mut self, other: Self) {
+        self.partitions += other.partitions;
+        self.blocks += other.blocks;
+        self.bytes += other.bytes;
+    }
 }
 
 impl<E: Env> Store<E> {
-    /// Removes all references of these partitions, and the blocks that nobody else refers to, as long as
-    /// `proviso` holds: each partition whole, or not at all if its inventory is not the one that is named any more,
-    /// if a block of it is corrupt, or if it has more than [`STORE_DROP_ROWS_MAX`] references. After an
-    /// error some may be gone.
+    /// Deletes the references of these partitions, and the blocks left without any, for as long as
+    /// `proviso` holds. A partition is kept if its inventory differs from its bucket or one of its
+    /// blocks is corrupt.
+    ///
+    /// A partition of up to [`STORE_DROP_ROWS_MAX`] references is deleted atomically. A larger one
+    /// takes several writes, and part of it can remain. After an error, some may be deleted.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn depart(
         &self,
-        mut partitions: Vec<(Partition, Bucket)>,
+        partitions: Vec<(Partition, Bucket)>,
         proviso: Proviso,
     ) -> Result<Departed, StoreError> {
-        let mut departed = Departed::default();
-        while !partitions.is_empty() {
-            let wanted = partitions.iter().take(PARTITIONS_MAX).copied().collect();
-            let proviso = proviso.clone();
-            let step = self.ask(|reply| Command::Depart { wanted, proviso, reply }).await?;
-            departed.partitions += step.departed.partitions;
-            departed.blocks += step.departed.blocks;
-            departed.bytes += step.departed.bytes;
-            departed.too_large += step.departed.too_large;
-            partitions.drain(..step.looked_at.clamp(1, partitions.len()));
+        let whole = partitions.into_iter().map(|(partition, bucket)| {
+            let (from, until) = index::references_within(partition);
+            ConfirmedRange { partition, from, until, bucket }
+        });
+        let whole: Vec<ConfirmedRange> = whole.collect();
+        let Step { mut departed, oversized, .. } = self.depart_ranges(&whole, &proviso).await?;
+        for partition in oversized {
+            if !proviso.holds() {
+                break;
+            }
+            let Some(ranges) = self.split(&partition).await? else { continue };
+            let part = self.depart_ranges(&ranges, &proviso).await?.departed;
+            let is_whole = part.partitions == ranges.len() as u64;
+            departed.include(Departed { partitions: is_whole.into(), ..part });
         }
         Ok(departed)
+    }
+
+    async fn depart_ranges(
+        &self,
+        ranges: &[ConfirmedRange],
+        proviso: &Proviso,
+    ) -> Result<Step, StoreError> {
+        let mut total = Step::default();
+        while total.looked_at < ranges.len() {
+            let wanted = ranges[total.looked_at..].iter().take(RANGES_MAX).cloned().collect();
+            let proviso = proviso.clone();
+            let step = self.ask(|reply| Command::Depart { wanted, proviso, reply }).await?;
+            total.departed.include(step.departed);
+            total.looked_at += step.looked_at.max(1);
+            total.oversized.extend(step.oversized);
+        }
+        Ok(total)
+    }
+
+    /// Splits a range into pieces of [`STORE_DROP_STEP`] references, without blocking the writer.
+    /// Returns `None` unless their rows are exactly the confirmed ones.
+    async fn split(
+        &self,
+        whole: &ConfirmedRange,
+    ) -> Result<Option<Vec<ConfirmedRange>>, StoreError> {
+        let (mut pieces, mut total) = (Vec::new(), Bucket::default());
+        let mut next = Some(whole.from.clone());
+        while let Some(from) = next {
+            let rest = ConfirmedRange { from, ..whole.clone() };
+            let page = self.shared.reference_page(&rest, STORE_DROP_STEP).await?;
+            total = total.and(page.bucket);
+            if total.rows > whole.bucket.rows {
+                return Ok(None);
+            }
+            let until = page.next.clone().or_else(|| whole.until.clone());
+            pieces.push(ConfirmedRange { until, bucket: page.bucket, ..rest });
+            next = page.next;
+        }
+        Ok((total == whole.bucket).then_some(pieces))
+    }
+}
+
+impl<E: Env> Shared<E> {
+    /// Reads the first `limit` references of a range.
+    async fn reference_page(
+        &self,
+        range: &ConfirmedRange,
+        limit: usize,
+    ) -> Result<ReferencePage, StoreError> {
+        let (from, until) = (range.from.clone(), range.until.clone());
+        let found = self.env.disk().scan(Map::References, from, until, limit + 1).await;
+        let found = found.map_err(|error| self.noted(error))?;
+        let partition = range.partition;
+        let page = self.env.compute(move || {
+            let keys = found.iter().take(limit);
+            let references: Vec<RowKey> =
+                keys.filter_map(|(key, _)| index::reference_in(key)).collect();
+            let mut summary = Summary::new();
+            for RowKey { cid, owner } in &references {
+                if *owner != OwnerId::REPAIR {
+                    // The length is not part of the digest.
+                    summary.insert(&Row { cid: *cid, owner: *owner, root: false, bytes: 0 });
+                }
+            }
+            let next = found.get(limit).map(|(key, _)| key.clone());
+            ReferencePage { references, bucket: summary.bucket(partition), next }
+        });
+        Ok(page.await)
     }
 }
 
 impl<E: Env> Writer<E> {
-    /// Lets go of the first of these partitions.
+    /// Deletes the first few of these ranges in one batch.
     pub(super) async fn depart_step(
         &mut self,
-        wanted: &[(Partition, Bucket)],
+        wanted: &[ConfirmedRange],
         proviso: &Proviso,
     ) -> Result<Step, StoreError> {
         self.shared.check()?;
         let mut draft = Draft::new(&self.table);
         let (mut step, mut references, mut freed_small_bytes) = (Step::default(), 0, 0);
-        for (partition, bucket) in wanted {
-            if references >= STORE_DROP_STEP {
+        let mut partitions = BTreeSet::new();
+        for range in wanted {
+            // Reads do not see the draft, so two ranges that share a block need separate batches.
+            if references >= STORE_DROP_STEP || !partitions.insert(range.partition) {
                 break;
             }
             step.looked_at += 1;
-            let held = match self.held_of(*partition, *bucket).await? {
-                Going::All(held) => held,
-                Going::No => continue,
-                Going::TooLarge => {
-                    step.departed.too_large += 1;
-                    continue;
+            let page = self.shared.reference_page(range, STORE_DROP_ROWS_MAX).await?;
+            references += page.references.len();
+            if page.next.is_some() {
+                step.oversized.push(range.clone());
+                continue;
+            }
+            if page.references.is_empty() || page.bucket != range.bucket {
+                continue;
+            }
+            let Some(blocks) = self.intact_blocks(&page.references).await? else { continue };
+            let mut still_referenced = BTreeSet::new();
+            for (cid, _) in blocks.first().into_iter().chain(blocks.last()) {
+                if self.is_referenced_outside(cid, range).await? {
+                    still_referenced.insert(*cid);
                 }
-            };
-            references += held.references.len();
-            let mut unexplained = BTreeSet::new();
-            for RowKey { cid, owner } in &held.references {
+            }
+            for RowKey { cid, owner } in &page.references {
                 if *owner == OwnerId::REPAIR {
-                    // Nobody can tell what it means, so nobody confirmed it.
-                    unexplained.insert(*cid);
+                    // The placeholder is in no inventory, so no peer has confirmed it.
+                    still_referenced.insert(*cid);
                     continue;
                 }
                 draft.drop_references(index::reference_keys(cid, owner));
                 draft.drop_references(index::root_keys(cid, owner));
             }
-            let going = held.blocks.iter().filter(|(cid, _)| !unexplained.contains(cid));
-            for (cid, place) in going {
+            for (cid, place) in blocks.iter().filter(|(cid, _)| !still_referenced.contains(cid)) {
                 draft.vacate(cid, *place);
                 draft.forget(cid);
                 step.departed.blocks += 1;
@@ -155,10 +252,9 @@ impl<E: Env> Writer<E> {
             }
             step.departed.partitions += 1;
         }
-        // Last of all: nothing is looked at any more before it is written.
+        // Check the proviso last, with no wait between it and the write.
         if draft.is_empty() || !proviso.holds() {
-            let too_large = step.departed.too_large;
-            return Ok(Step { departed: Departed { too_large, ..Departed::default() }, ..step });
+            return Ok(Step { departed: Departed::default(), ..step });
         }
         let changes = draft.finish();
         self.commit(changes, Durability::Synced).await?;
@@ -166,48 +262,44 @@ impl<E: Env> Writer<E> {
         Ok(step)
     }
 
-    /// Returns what is held of a partition if that is what `bucket` tells and all of it may go.
-    async fn held_of(&self, partition: Partition, bucket: Bucket) -> Result<Going, StoreError> {
-        let (from, until) = index::references_within(partition);
-        let disk = self.shared.env.disk();
-        let found = disk.scan(Map::References, from, until, STORE_DROP_ROWS_MAX + 1).await;
-        let found = found.map_err(|error| self.shared.noted(error))?;
-        if found.len() > STORE_DROP_ROWS_MAX {
-            return Ok(Going::TooLarge);
-        }
-        if found.is_empty() {
-            return Ok(Going::No);
-        }
-        let references: Vec<RowKey> =
-            found.iter().filter_map(|(key, _)| index::reference_in(key)).collect();
+    /// Returns the referenced blocks in order, or `None` if one is corrupt. A corrupt block is in no
+    /// inventory, so no peer has confirmed its references.
+    async fn intact_blocks(
+        &self,
+        references: &[RowKey],
+    ) -> Result<Option<Vec<(Cid, Place)>>, StoreError> {
         let mut cids: Vec<Cid> = references.iter().map(|reference| reference.cid).collect();
         cids.dedup();
         let keys: Vec<Bytes> = cids.iter().map(index::block_key).collect();
-        let places = disk.get_many(Map::Blocks, keys).await;
+        let places = self.shared.env.disk().get_many(Map::Blocks, keys).await;
         let places = places.map_err(|error| self.shared.noted(error))?;
-        let mut blocks = Vec::with_capacity(cids.len());
-        for (cid, value) in cids.into_iter().zip(places) {
-            // What is referred to and not whole is in no inventory, so that nobody confirmed its references.
-            let place = value.and_then(|value| Place::decode(&value));
-            let Some(place) = place.filter(|place| place.is_held()) else { return Ok(Going::No) };
-            blocks.push((cid, place));
-        }
-        let held = Held { references, blocks };
-        let (now, held) = self.shared.env.compute(move || (held.bucket(partition), held)).await;
-        Ok(if now == bucket { Going::All(held) } else { Going::No })
+        let blocks = cids.into_iter().zip(places).map(|(cid, value)| {
+            let place = Place::decode(&value?).filter(|place| place.is_held())?;
+            Some((cid, place))
+        });
+        Ok(blocks.collect())
     }
-}
 
-impl Held {
-    /// Returns its inventory in short.
-    fn bucket(&self, partition: Partition) -> Bucket {
-        let mut summary = Summary::new();
-        for RowKey { cid, owner } in &self.references {
-            if *owner != OwnerId::REPAIR {
-                // The length is in no digest.
-                summary.insert(&Row { cid: *cid, owner: *owner, root: false, bytes: 0 });
+    /// Returns whether a block has references after or before a range. Only the range's first and
+    /// last blocks can.
+    async fn is_referenced_outside(
+        &self,
+        cid: &Cid,
+        range: &ConfirmedRange,
+    ) -> Result<bool, StoreError> {
+        let (first, end) = index::range_of(&index::references_of(cid));
+        let after = range.until.clone().zip(end);
+        // Look before the range last, because that scan passes the tombstones of earlier ranges.
+        let sides = [after, Some((first, range.from.clone()))];
+        for (from, until) in sides.into_iter().flatten() {
+            if from >= until {
+                continue;
+            }
+            let found = self.shared.env.disk().scan(Map::References, from, Some(until), 1).await;
+            if !found.map_err(|error| self.shared.noted(error))?.is_empty() {
+                return Ok(true);
             }
         }
-        summary.bucket(partition)
+        Ok(false)
     }
 }

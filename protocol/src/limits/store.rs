@@ -38,7 +38,7 @@ pub const STORE_OWNERS_MAX: usize = 64;
 pub const STORE_FALSE_RECORDS_MAX: usize = 1024;
 
 /// References deleted with one partition, in a single write of a few megabytes. A larger partition
-/// is kept. That takes two billion references in total, or this many uploads of one block.
+/// is deleted in ranges of [`STORE_DROP_STEP`] references.
 pub const STORE_DROP_ROWS_MAX: usize = 1 << 14;
 
 /// References deleted before the store yields to other commands between partitions.

@@ -1,7 +1,7 @@
 //! Deletes surplus replicas once the assigned peers confirm that they hold them.
 //!
 //! `protocol::repair::may_drop` decides, and the store checks each partition again against the
-//! confirmed digest. Partitions are deleted whole. Confirmations last for one round and one epoch.
+//! confirmed digest. Confirmations last for one round and one epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,8 +110,7 @@ impl<'a> SurplusPartitions<'a> {
         eviction.inventory.invalidate();
         drop(pause);
         outcome.departed = departed?;
-        // Retrying does not help partitions that are too large to delete in one write.
-        outcome.is_open |= outcome.departed.partitions + outcome.departed.too_large < count;
+        outcome.is_open |= outcome.departed.partitions < count;
         debug!(
             epoch = self.snapshot.desired.epoch().0,
             partitions = outcome.departed.partitions,
