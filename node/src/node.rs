@@ -96,6 +96,12 @@ impl<E: Env> Node<E> {
         self.objects().store.usage()
     }
 
+    /// Returns how much of the index anti-entropy and garbage collection have read.
+    #[must_use]
+    pub fn scan_metrics(&self) -> &repair::ScanMetrics {
+        &self.subsystems.repair.scan_metrics
+    }
+
     /// Adds the metrics of every service to a registry.
     pub fn register_metrics(&self, registry: &mut Registry) {
         self.objects().store.metrics().register(registry);
@@ -104,6 +110,7 @@ impl<E: Env> Node<E> {
         self.objects().meta.metrics().register(registry);
         self.objects().metrics.register(registry);
         self.subsystems.repair.gc_metrics.register(registry);
+        self.scan_metrics().register(registry);
         self.subsystems.search.metrics.register(registry);
         self.subsystems.federation.metrics.register(registry);
         self.heal.metrics().register(registry);

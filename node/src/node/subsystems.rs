@@ -6,7 +6,7 @@ use crate::cluster::ClusterContext;
 use crate::env::Env;
 use crate::federation::{FederationContext, FederationMetrics};
 use crate::objects::ObjectContext;
-use crate::repair::{GcMetrics, RepairContext};
+use crate::repair::{GcMetrics, RepairContext, ScanMetrics};
 use crate::search::{SearchContext, SearchMetrics};
 
 /// The context of every subsystem on this peer.
@@ -34,6 +34,7 @@ impl<E: Env> Subsystems<E> {
                 work: work.clone(),
                 objects: Arc::clone(&objects),
                 gc_metrics: GcMetrics::default(),
+                scan_metrics: ScanMetrics::default(),
                 bugs: *bugs,
                 full: Arc::default(),
             },

@@ -8,7 +8,7 @@ use protocol::fault_injection::Bugs;
 use protocol::repair::Foreground;
 use protocol::{Instant, PeerId};
 
-use super::GcMetrics;
+use super::{GcMetrics, ScanMetrics};
 use crate::cluster::ClusterContext;
 use crate::env::Env;
 use crate::meta::Meta;
@@ -32,6 +32,7 @@ pub(crate) struct RepairContext<E: Env> {
     pub(crate) work: Work,
     pub(crate) objects: Arc<ObjectContext<E>>,
     pub(crate) gc_metrics: GcMetrics,
+    pub(crate) scan_metrics: ScanMetrics,
     pub(crate) bugs: Bugs,
     /// Peers that reported a full disk, and when each report expires.
     pub(crate) full: Arc<Mutex<BTreeMap<PeerId, Instant>>>,

@@ -3,26 +3,41 @@
 //! Each peer checks the owners of its blocks against its local metadata. A dead owner never comes
 //! back to life (see `protocol::metadata`), so stale metadata is safe and no coordination is
 //! needed. A crash only repeats work. Age alone never frees a block.
+//!
+//! An owner is checked when the metadata reports its death, when its session closes, and when it
+//! gains a reference, which may arrive after it died. A sweep checks all owners whenever such events
+//! may have been missed, and once a day.
 
+use std::mem;
+use std::pin::pin;
 use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use protocol::fault_injection::Bug;
-use protocol::limits::OWNERS_MAX;
+use protocol::limits::{FULL_SCAN_INTERVAL, OWNERS_MAX};
 use protocol::metadata::query::{self, UploadState};
+use protocol::metadata::upload_in;
+use protocol::repair::GcBacklog;
 use protocol::{Fault, OwnerId};
+use tokio::sync::Notify;
 use tracing::{debug, warn};
 
 use super::RepairContext;
 use crate::env::Env;
-use crate::meta::Freshness;
+use crate::meta::{Effects, Freshness, Told};
 
-/// Longest interval between rounds. With many owners, a round scans the index.
-const ROUND_MAX: Duration = Duration::from_secs(600);
+/// How long events are batched.
+const BATCH_DELAY: Duration = Duration::from_secs(1);
 
-/// Shortest interval between rounds, however short the grace period.
-const ROUND_MIN: Duration = Duration::from_secs(1);
+/// The pause after a sweep is this many times as long as the sweep, within the two bounds below. It
+/// limits the cost of a load that keeps overflowing the event queues.
+const SWEEP_PAUSE_FACTOR: u32 = 20;
+const SWEEP_PAUSE_MIN: Duration = Duration::from_secs(1);
+const SWEEP_PAUSE_MAX: Duration = Duration::from_secs(600);
+
+/// Shortest pause after a failed sweep.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Garbage collection counters. Clones share the same values.
 #[derive(Clone, Debug, Default)]
@@ -50,40 +65,131 @@ impl GcMetrics {
 
 /// Collects garbage until the peer stops.
 pub(crate) async fn run_gc<E: Env>(context: RepairContext<E>) {
-    loop {
-        let pause = match round(&context).await {
-            Ok(grace) => (grace / 4).clamp(ROUND_MIN, ROUND_MAX),
-            Err(fault) => {
-                warn!(err = %fault, "garbage collection failed; will retry");
-                ROUND_MIN * 10
-            }
-        };
-        context.env.sleep_until(context.env.now().after(pause)).await;
+    // Subscribe before the first sweep, so that every death is seen by one or the other.
+    let effects = context.meta.effects(GcBacklog::is_relevant);
+    let sweep_requested = Notify::new();
+    tokio::select! {
+        biased; // both run concurrently, so that a long sweep does not overflow the event queues
+        () = follow_events(&context, effects, &sweep_requested) => {}
+        () = run_sweeps(&context, &sweep_requested) => {}
     }
 }
 
-/// Frees the blocks of dead owners and returns the grace period.
+/// Collects in batches until the metadata stops.
+async fn follow_events<E: Env>(
+    context: &RepairContext<E>,
+    mut effects: Effects,
+    sweep_requested: &Notify,
+) {
+    let mut backlog = GcBacklog::default();
+    loop {
+        let batch = mem::take(&mut backlog);
+        let mut work = pin!(async move {
+            match collect_batch(context, batch).await {
+                Ok(false) => {}
+                Ok(true) => sweep_requested.notify_one(),
+                Err(fault) => {
+                    // The sweep covers the rest of the batch, and warns if the error persists.
+                    debug!(err = %fault, "cannot collect recent garbage");
+                    sweep_requested.notify_one();
+                }
+            }
+            context.env.sleep_until(context.env.now().after(BATCH_DELAY)).await;
+        });
+        loop {
+            tokio::select! {
+                biased; // a stream of events must not starve the batch
+                () = &mut work => break,
+                event = effects.next() => match event {
+                    Some(Told::Effect(effect)) => backlog.note(&effect),
+                    Some(Told::Missed) => backlog.needs_sweep = true,
+                    None => return,
+                },
+            }
+        }
+    }
+}
+
+/// Checks a backlog and the owners of new references. Returns whether a sweep is needed too.
+async fn collect_batch<E: Env>(
+    context: &RepairContext<E>,
+    GcBacklog { mut uploads, sessions, needs_sweep }: GcBacklog,
+) -> Result<bool, Fault> {
+    let new_owners = context.store.take_new_owners();
+    let needs_sweep = needs_sweep || new_owners.is_none();
+    uploads.extend(new_owners.into_iter().flatten());
+    let owners: Vec<OwnerId> = uploads.into_iter().collect();
+    for page in owners.chunks(OWNERS_MAX) {
+        collect(context, page.to_vec()).await?;
+    }
+    for session in sessions {
+        let after = session.checked_sub(1).map(|previous| upload_in(previous, u64::MAX));
+        collect_range(context, after, upload_in(session, u64::MAX)).await?;
+    }
+    Ok(needs_sweep)
+}
+
+/// Sweeps at startup, on request, and once per [`FULL_SCAN_INTERVAL`].
+async fn run_sweeps<E: Env>(context: &RepairContext<E>, requested: &Notify) {
+    let env = &context.env;
+    loop {
+        let started = env.now();
+        let outcome = sweep(context).await;
+        let pause = env.now().since(started) * SWEEP_PAUSE_FACTOR;
+        let mut pause = pause.clamp(SWEEP_PAUSE_MIN, SWEEP_PAUSE_MAX);
+        if let Err(fault) = outcome {
+            warn!(err = %fault, "garbage collection failed; will retry");
+            pause = pause.max(RETRY_DELAY);
+            requested.notify_one();
+        }
+        env.sleep_until(env.now().after(pause)).await;
+        env.within(FULL_SCAN_INTERVAL, requested.notified()).await;
+    }
+}
+
+/// Checks every owner in the store and frees the blocks of dead ones.
 ///
 /// # Errors
 /// Fails if the store or the metadata cannot be read.
-pub(super) async fn round<E: Env>(context: &RepairContext<E>) -> Result<Duration, Fault> {
-    let mut after = None;
+pub(super) async fn sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
+    collect_range(context, None, upload_in(u64::MAX, u64::MAX)).await?;
+    context.scan_metrics.gc_sweeps.inc();
+    Ok(())
+}
+
+/// Checks the store's owners that follow `after`, up to and including `last`.
+async fn collect_range<E: Env>(
+    context: &RepairContext<E>,
+    mut after: Option<OwnerId>,
+    last: OwnerId,
+) -> Result<(), Fault> {
     loop {
-        let owners = context.store.owners_after(after, OWNERS_MAX).await?;
-        let Some(last) = owners.last().copied() else { break };
-        for owner in dead_owners(context, owners).await? {
-            let (blocks, bytes) = context.store.release(owner).await?;
-            if blocks > 0 {
-                debug!(%owner, blocks, bytes, "unreferenced blocks freed");
-            }
-            context.gc_metrics.collected_blocks.inc_by(blocks);
-            context.gc_metrics.collected_bytes.inc_by(bytes);
+        let mut owners = context.store.owners_after(after, OWNERS_MAX).await?;
+        owners.retain(|owner| *owner <= last);
+        if owners.is_empty() {
+            return Ok(());
         }
-        after = Some(last);
+        after = owners.last().copied();
+        collect(context, owners).await?;
     }
-    let settings = context.meta.read(Freshness::Local, |state| query::settings(state)).await?;
-    // The grace period is unknown until the cluster settings arrive, so check again soon.
-    Ok(settings.map_or(ROUND_MIN, |settings| Duration::from_millis(settings.grace_ms)))
+}
+
+/// Frees the blocks of those `owners` that are dead.
+async fn collect<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Result<(), Fault> {
+    context.scan_metrics.gc_owners.inc_by(owners.len() as u64);
+    for owner in dead_owners(context, owners).await? {
+        // Every peer hears of every death. Those without a replica need not interrupt their writer.
+        if context.store.owned_after(owner, None, 1).await?.is_empty() {
+            continue;
+        }
+        let (blocks, bytes) = context.store.release(owner).await?;
+        if blocks > 0 {
+            debug!(%owner, blocks, bytes, "unreferenced blocks freed");
+        }
+        context.gc_metrics.collected_blocks.inc_by(blocks);
+        context.gc_metrics.collected_bytes.inc_by(bytes);
+    }
+    Ok(())
 }
 
 /// Returns the owners that are dead according to the local metadata.

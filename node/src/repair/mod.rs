@@ -11,11 +11,13 @@ mod gc;
 mod jobs;
 mod lost;
 mod references;
+mod scan_metrics;
 mod scrub;
 mod survey;
 
 pub use anti_entropy::{Heal, HealMetrics, HealSettings, repair_status};
 pub use jobs::WorkSettings;
+pub use scan_metrics::ScanMetrics;
 pub use scrub::{Scrub, ScrubMetrics};
 
 pub(crate) use anti_entropy::{cluster_repair_status, run_anti_entropy};

@@ -16,6 +16,7 @@ use protocol::{Cid, OwnerId};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
+use super::changes::ChangeTracker;
 use super::command::{Claim, Command, Put};
 use super::error::StoreError;
 use super::metrics::StoreMetrics;
@@ -38,6 +39,7 @@ pub(super) struct Shared<E: Env> {
     pub(super) files: Mutex<LruCache<u32, <E::Disk as Disk>::File>>,
     pub(super) metrics: StoreMetrics,
     pub(super) pulse: Pulse,
+    pub(super) changes: ChangeTracker,
     /// Where blocks that were found corrupt are told.
     found: mpsc::Sender<Cid>,
     /// The other end, until somebody takes it.
@@ -136,6 +138,7 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
         files: Mutex::new(LruCache::new(FILES_OPEN_MAX)),
         metrics,
         pulse: Pulse::default(),
+        changes: ChangeTracker::new(),
         found,
         corrupt: Mutex::new(Some(corrupt)),
         failure: OnceLock::new(),
@@ -153,6 +156,9 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
 /// Blocks found corrupt of which nobody has taken notice yet: 36 bytes each, and as many as some seconds of a
 /// scrub find on a disk that is all wrong.
 const CORRUPT_MAX: usize = 4096;
+
+/// Keys read per seek when listing owners.
+const OWNER_KEYS_MAX: usize = 64;
 
 const FILES_OPEN_MAX: std::num::NonZeroUsize =
     match std::num::NonZeroUsize::new(STORE_FILES_OPEN_MAX) {
@@ -312,7 +318,7 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns the owners of blocks that come after `after` in the order of their ids, at most `limit`: all of
-    /// them, page by page. Cost: one seek in the index for each.
+    /// them, page by page. Cost: at most one seek in the index for each.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -332,14 +338,18 @@ impl<E: Env> Store<E> {
                 from = behind;
             }
             let disk = self.shared.env.disk();
-            let found = disk.scan(Map::References, from.clone(), until.clone(), 1).await;
+            // Most owners have few blocks, so one scan usually finds many of them.
+            let keys = (limit - owners.len()).min(OWNER_KEYS_MAX);
+            let found = disk.scan(Map::References, from.clone(), until.clone(), keys).await;
             let found = found.map_err(|error| self.shared.noted(error))?;
-            let Some(owner) = found.first().and_then(|(key, _)| index::owner_before_block(key))
-            else {
+            let mut found: Vec<OwnerId> =
+                found.iter().filter_map(|(key, _)| index::owner_before_block(key)).collect();
+            found.dedup();
+            if found.is_empty() {
                 break;
-            };
-            owners.push(owner);
-            last = Some(owner);
+            }
+            last = found.last().copied();
+            owners.append(&mut found);
         }
         Ok(owners)
     }

@@ -64,10 +64,14 @@ impl RowsWanted {
         Some(behind.map_or(first.clone(), |behind| behind.max(first)))
     }
 
-    /// Returns where to read on behind a partition that is not wanted.
-    fn skip(&self, unwanted: Partition) -> Option<Bytes> {
-        let partitions = self.partitions.as_ref()?;
-        let next = partitions.partition_point(|partition| *partition < unwanted);
+    /// Returns where to continue after `key`, skipping to the next wanted partition if necessary.
+    fn resume_after(&self, key: &[u8]) -> Option<Bytes> {
+        let at = index::reference_in(key).map(|reference| Partition::of(&reference.cid));
+        let (Some(partitions), Some(at)) = (&self.partitions, at.filter(|at| !self.has(*at)))
+        else {
+            return Some(index::behind(key));
+        };
+        let next = partitions.partition_point(|partition| *partition < at);
         partitions.get(next).map(|partition| index::references_from(*partition))
     }
 }
@@ -96,21 +100,16 @@ fn read(reader: &dyn MapReader, wanted: &RowsWanted) -> Result<Rows, DiskError> 
     while let Some(begin) = from.take() {
         let keys = reader.scan(Map::References, &begin, until.as_deref(), at_a_time)?;
         if keys.len() == at_a_time {
-            from = keys.last().map(|(key, _)| index::behind(key));
+            from = keys.last().and_then(|(key, _)| wanted.resume_after(key));
         }
         for at in keys.iter().filter_map(|(key, _)| index::reference_in(key)) {
-            let partition = Partition::of(&at.cid);
-            if !wanted.has(partition) {
-                from = wanted.skip(partition);
-                break;
-            }
             if found.rows.len() >= wanted.limit || looked_at >= LOOKED_AT_MAX {
                 found.next = last;
                 return Ok(found);
             }
             looked_at += 1;
             last = Some(at);
-            if at.owner == OwnerId::REPAIR {
+            if at.owner == OwnerId::REPAIR || !wanted.has(Partition::of(&at.cid)) {
                 continue;
             }
             let bytes = match block {

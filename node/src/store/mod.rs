@@ -7,6 +7,7 @@
 //! Never: checks that bytes hash to their CID on a put (the caller did), and never retries a failed sync.
 
 mod batch;
+mod changes;
 mod command;
 mod depart;
 #[cfg(test)]
@@ -38,6 +39,7 @@ mod segment;
 mod settings;
 #[cfg(test)]
 mod store_test;
+mod summary;
 mod task;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -50,3 +52,4 @@ pub use inventory::{Rows, RowsWanted};
 pub use metrics::StoreMetrics;
 pub use scrub::Indexed;
 pub use settings::{StoreSettings, Usage};
+pub use summary::{RefreshedSummary, SummaryCache};

@@ -14,6 +14,7 @@ use protocol::Instant;
 use protocol::limits::{STORE_GROUP_BYTES_MAX, STORE_QUEUE_COMMANDS_MAX};
 use tokio::sync::{mpsc, oneshot};
 
+use super::changes::BatchChanges;
 use super::command::Command;
 use super::draft::{Changes, Draft};
 use super::error::StoreError;
@@ -196,12 +197,17 @@ impl<E: Env> Writer<E> {
     }
 
     /// Writes a batch. Any error but a full disk is the end: what the index holds is in doubt then.
+    /// Every change to blocks or references must pass through here, or repair will not notice it.
     pub(super) async fn write(
         &self,
         batch: Batch,
         durability: Durability,
     ) -> Result<(), StoreError> {
-        self.shared.env.disk().write(batch, durability).await.map_err(|error| self.fatal(error))
+        let changes = BatchChanges::of(&batch);
+        let written = self.shared.env.disk().write(batch, durability).await;
+        // Record after an error too, because part of a failed write may be visible.
+        self.shared.changes.record(changes);
+        written.map_err(|error| self.fatal(error))
     }
 
     /// Returns the error of a write to the disk, after which only a full disk lets the store go on.

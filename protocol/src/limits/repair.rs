@@ -26,6 +26,13 @@ pub const REPAIR_CONFIRMED_FOR: Duration = Duration::from_secs(60);
 /// costs only a few hundred bytes.
 pub const REPAIR_INTERVAL: Duration = Duration::from_secs(600);
 
+/// Interval between the full index scans of anti-entropy and garbage collection. Both otherwise
+/// follow changes, so the scans only catch what no event reported, such as index corruption.
+pub const FULL_SCAN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+
+/// Owners in each of garbage collection's queues, about 2 MiB. An overflow causes a full sweep.
+pub const GC_PENDING_MAX: usize = 1 << 16;
+
 /// Offline peers listed per inventory request. Only a disaster exceeds this. Unlisted peers are
 /// treated as online and then found unreachable.
 pub const REPAIR_ABSENT_MAX: usize = 64;

@@ -13,6 +13,7 @@ mod comparison;
 mod desired;
 mod findings;
 mod foreground;
+mod gc_backlog;
 mod leave;
 mod message;
 mod plan;
@@ -34,6 +35,7 @@ pub use comparison::{Answering, Comparison, Step, View, answer, check, differing
 pub use desired::{Absence, Desired, Scope};
 pub use findings::{Findings, Repair};
 pub use foreground::{Foreground, Tally, square_of};
+pub use gc_backlog::GcBacklog;
 pub use leave::{Confirmations, Evidence, Keep, may_drop};
 pub use message::{Answer, Page, Question, RepairFormatError};
 pub use plan::{Plan, RepairId, Updated};

@@ -78,6 +78,19 @@ impl Summary {
         });
     }
 
+    /// Replaces the buckets of `partitions` with those in `fresh`. Unchanged ones keep their stamps.
+    pub fn replace(&mut self, partitions: &[Partition], fresh: &Self) {
+        for &partition in partitions {
+            let bucket = fresh.bucket(partition);
+            if bucket == Bucket::default() {
+                self.buckets.remove(&partition);
+            } else if bucket != self.bucket(partition) {
+                self.changes += 1;
+                self.buckets.insert(partition, (bucket, Stamp(self.changes)));
+            }
+        }
+    }
+
     fn change(&mut self, row: &Row, changed: impl Fn(Bucket) -> Bucket) {
         let partition = row.partition();
         if self.bugs.has(Bug::SkipPartitions) && partition.index().is_multiple_of(8) {

@@ -18,16 +18,13 @@ use super::HealMetrics;
 use super::handle::stopping;
 use crate::env::Env;
 use crate::repair::RepairContext;
-use crate::store::{Rows, RowsWanted, Store};
+use crate::store::{Rows, RowsWanted, Store, SummaryCache};
 
 /// Maximum age of a summary used in responses. One comparison's requests arrive within this time.
 const AGE_MAX: Duration = Duration::from_secs(5);
 
-/// A summary also stays valid for this multiple of its scan time, which caps scanning at 10%.
+/// A summary also stays valid for this multiple of its refresh time, which caps reading at 10%.
 const AGE_SCANS: u32 = 10;
-
-/// Rows added to a summary at a time.
-const SCAN_ROWS: usize = 4096;
 
 /// Cached desired placements, each at most the size of a placement table. Few are needed, because
 /// peers mostly agree on which are offline.
@@ -42,6 +39,8 @@ pub(super) struct InventorySnapshot {
     pub(super) own: PeerId,
     pub(super) desired: Arc<Desired>,
     pub(super) summary: Arc<Summary>,
+    /// Duration of the last full scan, which estimates how long another peer may need for its own.
+    pub(super) full_scan: Duration,
 }
 
 impl InventorySnapshot {
@@ -54,7 +53,7 @@ impl InventorySnapshot {
 /// How recent a summary must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SummaryAge {
-    /// Scanned after the request.
+    /// Includes every change acknowledged before the request.
     Fresh,
     /// May be a few seconds old.
     Recent,
@@ -80,7 +79,10 @@ impl Inventory {
     pub(super) fn start<E: Env>(context: &RepairContext<E>, metrics: HealMetrics) -> Self {
         let (wanted, inbox) = mpsc::channel(WAITING_MAX);
         let evictions = Arc::<AtomicU64>::default();
+        let rows_read = context.scan_metrics.summary_rows.clone();
         let task = InventoryTask {
+            cache: SummaryCache::new(context.store.clone(), context.bugs, rows_read),
+            full_scan: Duration::ZERO,
             context: context.clone(),
             metrics,
             latest: None,
@@ -115,7 +117,9 @@ impl Inventory {
 struct InventoryTask<E: Env> {
     context: RepairContext<E>,
     metrics: HealMetrics,
-    /// The latest summary, with the time and eviction count at the start of its scan.
+    cache: SummaryCache<E>,
+    full_scan: Duration,
+    /// The latest summary, with the time and eviction count at the start of its refresh.
     latest: Option<(Instant, u64, Arc<Summary>)>,
     evictions: Arc<AtomicU64>,
     age_max: Duration,
@@ -139,7 +143,8 @@ impl<E: Env> InventoryTask<E> {
     ) -> Result<InventorySnapshot, Fault> {
         let desired = self.desired(scope).await?;
         let summary = self.summary(age).await?;
-        Ok(InventorySnapshot { own: self.context.peers.view().own(), desired, summary })
+        let own = self.context.peers.view().own();
+        Ok(InventorySnapshot { own, desired, summary, full_scan: self.full_scan })
     }
 
     async fn desired(&mut self, scope: Scope) -> Result<Arc<Desired>, Fault> {
@@ -172,35 +177,20 @@ impl<E: Env> InventoryTask<E> {
         {
             return Ok(Arc::clone(summary));
         }
-        let summary = Arc::new(scan(&self.context).await?);
-        self.metrics.scans.inc();
-        let took = self.context.env.now().since(started);
-        debug!(
-            partitions = summary.partitions().count(),
-            elapsed_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
-            "inventory scanned"
-        );
+        let refreshed = self.cache.refresh().await?;
+        let (summary, took) = (refreshed.summary, self.context.env.now().since(started));
+        if refreshed.is_full_scan {
+            self.metrics.scans.inc();
+            self.full_scan = took;
+            debug!(
+                partitions = summary.partitions().count(),
+                elapsed_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
+                "inventory scanned"
+            );
+        }
         self.age_max = AGE_MAX.max(took * AGE_SCANS);
         self.latest = Some((started, evictions, Arc::clone(&summary)));
         Ok(summary)
-    }
-}
-
-/// Scans the store into a summary.
-async fn scan<E: Env>(context: &RepairContext<E>) -> Result<Summary, Fault> {
-    let (mut summary, mut after) = (Summary::with_bugs(context.bugs), None);
-    loop {
-        let wanted = RowsWanted { partitions: None, after, limit: SCAN_ROWS };
-        let Rows { rows, next } = context.store.rows(wanted).await?;
-        let added = context.env.compute(move || {
-            rows.iter().for_each(|row| summary.insert(row));
-            summary
-        });
-        summary = added.await;
-        if next.is_none() {
-            return Ok(summary);
-        }
-        after = next;
     }
 }
 

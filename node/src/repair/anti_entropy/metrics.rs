@@ -20,7 +20,7 @@ pub struct HealMetrics {
     pub rounds: Counter,
     /// Rounds that did not reach every peer.
     pub rounds_incomplete: Counter,
-    /// Inventory scans.
+    /// Full inventory scans.
     pub scans: Counter,
     /// Surplus partitions deleted.
     pub dropped_partitions: Counter,
@@ -62,7 +62,7 @@ impl HealMetrics {
                 "Anti-entropy rounds that did not reach every peer",
                 &self.rounds_incomplete,
             ),
-            ("repair_scans", "Scans of the local inventory", &self.scans),
+            ("repair_scans", "Full scans of the local inventory", &self.scans),
             (
                 "repair_dropped_partitions",
                 "Surplus partitions deleted after handoff",

@@ -5,8 +5,7 @@
 //! (`compare`, `server`) and queues copy jobs, which any idle peer may run. `protocol::repair`
 //! decides what differs, and the order and rate of copying.
 //!
-//! The inventory summary is not maintained incrementally. It comes from a scan of the store, which
-//! is linear in the number of references, and responses reuse it for a few seconds.
+//! The inventory summary is kept in memory, and only changed partitions are read again.
 //!
 //! A peer hands off surplus replicas and deletes them only after every assigned peer confirms that
 //! it has the block (`evict`).

@@ -104,7 +104,7 @@ pub(super) struct RoundReport {
     pub(super) is_open: bool,
 }
 
-/// Runs a round. This scans the local store, and each other peer scans unless it just did.
+/// Runs a round. Each peer first rereads the partitions that changed since its last summary.
 ///
 /// # Errors
 /// Fails if the local store cannot be read.
@@ -117,7 +117,7 @@ pub(super) async fn round<E: Env>(
     let started = context.env.now();
     let snapshot = eviction.inventory.snapshot(scope, SummaryAge::Fresh).await?;
     let scan = context.env.now().since(started);
-    let timeout = timeout.beside(scan);
+    let timeout = timeout.beside(scan.max(snapshot.full_scan));
     let mut round = RoundReport {
         desired: Arc::clone(&snapshot.desired),
         repairs: Vec::new(),

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::repair::{self, Answer, Answering, Desired, Question, Scope, Summary};
@@ -68,20 +69,28 @@ async fn answer<E: Env>(
     };
     let epoch = placement.topology().epoch();
     let plain = Scope { epoch, absent: BTreeMap::new() };
-    let scope = question.scope().cloned().unwrap_or_else(|| plain.clone());
-    let is_bare = match &question {
-        // Rows come directly from the store.
-        Question::Rows { .. } => true,
-        Question::All { .. } | Question::Groups { .. } | Question::Check { .. } => {
-            // On an epoch mismatch, the response contains only the epoch.
-            scope.epoch != epoch
-        }
+    let partial = |summary: Summary| InventorySnapshot {
+        own,
+        desired: Arc::new(Desired::new(placement, plain)),
+        summary: Arc::new(summary),
+        full_scan: Duration::ZERO,
     };
-    let snapshot = if is_bare {
-        let desired = Arc::new(Desired::new(placement, plain));
-        InventorySnapshot { own, desired, summary: Arc::new(Summary::new()) }
-    } else {
-        inventory.snapshot(scope, SummaryAge::Recent).await?
+    let snapshot = match &question {
+        Question::All { scope, .. } | Question::Groups { scope, .. } if scope.epoch == epoch => {
+            inventory.snapshot(scope.clone(), SummaryAge::Recent).await?
+        }
+        // The requester deletes its replicas on this response, so it must come from the index and
+        // not from the cached summary.
+        Question::Check { epoch: asked, sums } if *asked == epoch => {
+            let partitions = Some(sums.iter().map(|(partition, _)| *partition).collect());
+            let rows_read = &context.scan_metrics.summary_rows;
+            partial(context.store.summarize(partitions, context.bugs, rows_read).await?)
+        }
+        // Rows come directly from the store. On an epoch mismatch, the response is only the epoch.
+        Question::Rows { .. }
+        | Question::All { .. }
+        | Question::Groups { .. }
+        | Question::Check { .. } => partial(Summary::new()),
     };
     let answering = move || repair::answer(&snapshot.view(), from, question);
     let answer = match context.env.compute(answering).await {

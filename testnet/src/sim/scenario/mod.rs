@@ -20,6 +20,8 @@ mod host;
 #[cfg(test)]
 mod hung_test;
 #[cfg(test)]
+mod idle_test;
+#[cfg(test)]
 mod late_leader_test;
 #[cfg(test)]
 mod newcomer_test;
