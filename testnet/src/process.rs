@@ -23,6 +23,12 @@ pub(crate) fn resident_bytes(pid: u32) -> Option<u64> {
     bytes_of("VmRSS:", &std::fs::read_to_string(file(pid, "status")).ok()?)
 }
 
+/// Returns a counter of `/proc/PID/io`, such as `read_bytes:`.
+pub(crate) fn io_bytes(pid: u32, field: &str) -> Option<u64> {
+    let text = std::fs::read_to_string(file(pid, "io")).ok()?;
+    text.lines().find_map(|line| line.strip_prefix(field))?.trim().parse().ok()
+}
+
 /// Says whether a process has ended and waits to be waited for.
 pub(crate) fn has_ended(pid: u32) -> bool {
     let stat = std::fs::read_to_string(file(pid, "stat")).unwrap_or_default();

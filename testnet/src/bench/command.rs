@@ -10,6 +10,7 @@ use super::backup::{self, Backup};
 use super::cache::{self, Rates};
 use super::catalogs::{self, Catalogs};
 use super::compare::{self, CompareArgs, Comparison};
+use super::idle::{self, Idle, IdleArgs};
 use super::meta::{self, Metadata};
 use super::moves::{self, Moves};
 use super::permissions::{self, Permissions};
@@ -47,6 +48,8 @@ enum Bench {
     Search,
     /// Federated search over five clusters: latency, freshness, recall, partitions and traffic.
     Catalogs,
+    /// CPU time and disk reads of a small and a large idle cluster. Runs only when named.
+    Idle,
     /// Time and memory to restore and back up the metadata.
     Backup,
     /// Metadata commit rate, compared with synced appends, and operations on a large bucket.
@@ -82,6 +85,8 @@ pub struct BenchArgs {
     /// Number of runs for throughput, meta and compare; the report shows medians.
     #[arg(long, visible_alias = "rounds", value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     repeat: u32,
+    #[command(flatten)]
+    idle: IdleArgs,
     /// Parent directory for temporary files and daemon data (default: `$TMPDIR`).
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -127,6 +132,8 @@ struct Results {
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<Backup>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    idle: Option<Idle>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     cache: Option<Rates>,
     #[serde(skip_serializing_if = "Option::is_none")]
     search: Option<Searches>,
@@ -160,6 +167,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         slow: None,
         metadata: None,
         backup: None,
+        idle: None,
         cache: None,
         search: None,
         catalogs: None,
@@ -213,6 +221,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured = meta::run(&scratch, args.objects, args.repeat).await?;
         show(args, out, &measured.tables())?;
         results.metadata = Some(measured);
+    }
+    if args.name.or(args.only) == Some(Bench::Idle) {
+        let measured = idle::run(&scratch, args.idle).await?;
+        show(args, out, &measured.tables())?;
+        results.idle = Some(measured);
     }
     if wants(Bench::Backup) {
         let measured = backup::run(&scratch, args.objects).await?;

@@ -9,6 +9,7 @@ mod catalogs;
 mod client;
 mod command;
 mod compare;
+mod idle;
 mod meta;
 mod moves;
 mod permissions;
