@@ -21,12 +21,13 @@ use super::gather::Gather;
 /// opens up to 32 in each direction. Opening one more ends the connection.
 const STREAMS_MAX: usize = 96;
 
-/// Bytes that one connection may hold for streams whose readers lag, once its windows have grown. Covers
-/// 1 GB/s at a round trip of 24 ms.
-const WINDOW_BYTES_MAX: usize = 24 << 20;
+/// Bytes by which the receive windows of one connection may grow, together. Yamux grows a window
+/// only while its reader keeps up and the round trip limits the stream.
+const WINDOW_GROWTH_BYTES: usize = protocol::limits::CREDIT_BYTES as usize;
 
-// Yamux gives every stream 256 KiB from the start.
-const _: () = assert!(STREAMS_MAX * (256 << 10) <= WINDOW_BYTES_MAX);
+/// The limit on all receive windows of one connection. Yamux reserves the initial window of every
+/// possible stream, and lets windows grow only into the remainder.
+const WINDOW_BYTES_MAX: usize = STREAMS_MAX * yamux::DEFAULT_CREDIT as usize + WINDOW_GROWTH_BYTES;
 
 /// Makes a multiplexer of an encrypted socket.
 #[derive(Clone, Debug)]
