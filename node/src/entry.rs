@@ -7,7 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::catalog::{ClusterKey, ClusterSeed};
 use protocol::invite::{JoinOptions, JoinRequest, Ticket};
-use protocol::metadata::{Actor, Command, DisplayName, Member, MemberState, Op, RequestId, query};
+use protocol::metadata::{
+    Actor, Command, ControlOp, DisplayName, Member, MemberState, Op, RequestId, query,
+};
+use protocol::timeouts::TimeoutPreset;
 use protocol::topology::{ReplicaCount, Zone};
 use protocol::{Fault, Kind, PeerId};
 use tracing::info;
@@ -52,6 +55,8 @@ pub(crate) struct Newcomer {
     pub(crate) zone: Zone,
     pub(crate) capacity_bytes: u64,
     pub(crate) rejoin: bool,
+    /// Applies only if it founds the cluster.
+    pub(crate) timeouts: TimeoutPreset,
 }
 
 /// Says whether this disk belongs to a cluster that it did not found just now.
@@ -144,7 +149,7 @@ pub(crate) async fn enter<E: Env>(
     entry: &Entry,
     newcomer: Newcomer,
 ) -> Result<Home, Fault> {
-    let Newcomer { peer, name, zone, capacity_bytes, rejoin } = newcomer;
+    let Newcomer { peer, name, zone, capacity_bytes, rejoin, timeouts } = newcomer;
     // It says where it listens once it knows.
     let addresses = Vec::new();
     let raft_id = meta.raft_id().0;
@@ -176,6 +181,10 @@ pub(crate) async fn enter<E: Env>(
                 meta.propose(op, Actor::System, KEY_PATIENCE).await?;
             }
             if let Some(op) = meta.plan_upgrade().await? {
+                meta.propose(op, Actor::System, KEY_PATIENCE).await?;
+            }
+            if timeouts != meta.timeouts() {
+                let op = Op::Control(ControlOp::SetTimeouts { preset: timeouts });
                 meta.propose(op, Actor::System, KEY_PATIENCE).await?;
             }
             let home = Home { cluster: home.cluster, stage: Stage::Member(Vec::new()) };

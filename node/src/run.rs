@@ -133,6 +133,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     };
     let mut start_options = StartOptions::default();
     start_options.rejoin = config.rejoin;
+    start_options.timeouts = config.timeouts;
     start_options.memory = config.memory;
     let started = Node::start_with(
         env,
@@ -206,8 +207,9 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     if founds {
         announce_admin_token(&data_dir, print_admin_token)?;
     } else {
-        let unused =
-            ["cluster", "replicas", "grace"].into_iter().chain(is_member.then_some("zone"));
+        let unused = ["cluster", "replicas", "grace", "timeouts"]
+            .into_iter()
+            .chain(is_member.then_some("zone"));
         let unused: Vec<_> = unused.filter(|name| sources.contains_key(name)).collect();
         if !unused.is_empty() {
             let settings = unused.join(",");

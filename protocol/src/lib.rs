@@ -28,6 +28,7 @@ pub mod record;
 pub mod repair;
 pub mod search;
 pub mod time;
+pub mod timeouts;
 pub mod topology;
 pub mod transfer;
 pub mod wire;

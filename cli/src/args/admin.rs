@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand};
 
 use protocol::limits::TOKEN_TTL_MS_MAX;
+use protocol::timeouts::TimeoutPreset;
 
 use super::value::{bytes, duration, identifier};
 
@@ -302,7 +303,7 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         change: PeerChange,
     },
-    /// Show or change the replication factor and the grace period
+    /// Show or change the replication factor, the grace period and the timeout preset
     #[command(after_help = "Example: shoal cluster config --replicas 3 --grace 7d\n\n\
                       Existing data gains or loses replicas in the background; watch `shoal repair status`.")]
     Config {
@@ -312,6 +313,9 @@ pub(crate) enum ClusterCommand {
         /// How long data deleted from now on can be restored; at most 30d
         #[arg(long, value_name = "TIME", value_parser = grace_period)]
         grace: Option<Duration>,
+        /// Timeout preset: lan, or wan for slow or distant links
+        #[arg(long, value_name = "PRESET")]
+        timeouts: Option<TimeoutPreset>,
     },
     /// Enable new features once every peer runs the current version
     #[command(after_help = "Example: shoal cluster upgrade\n\n\

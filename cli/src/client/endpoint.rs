@@ -56,6 +56,10 @@ pub(crate) const UNAVAILABLE_PATIENCE: Duration = Duration::from_secs(10);
 const ENDPOINTS_MAX: usize = 64;
 /// Requests for blocks under way at a time, over all transfers of this process.
 pub(crate) const BLOCK_REQUESTS_MAX: usize = 16;
+/// How long a responsive peer may take for a block that it fetches over a slow link, behind all others.
+const QUEUED_BLOCK_TIMEOUT: Duration = protocol::timeouts::transfer_time(
+    BLOCK_REQUESTS_MAX as u64 * protocol::limits::CHUNK_BYTES as u64,
+);
 
 /// Where `localhost` is. The port is that of the address.
 const LOOPBACK: [SocketAddr; 2] = [
@@ -207,8 +211,7 @@ impl Endpoints {
     async fn probe(&self, peer: &Endpoint) -> Result<(), Refusal> {
         if self.peers.len() > 1 && !peer.is_known.load(Ordering::Relaxed) {
             let request = self.http.get(peer.url_of("readyz"));
-            let timeout = if peer.is_https() { TLS_CONNECT_TIMEOUT } else { PROBE_TIMEOUT };
-            match answer(peer, "connect", request, timeout).await {
+            match answer(peer, "connect", request, peer.probe_timeout()).await {
                 // Whatever it says of its health, it says something.
                 Ok(_) | Err(Refusal::Final(_) | Refusal::Answered(_)) => {}
                 Err(refusal @ Refusal::Unreachable(_)) => return Err(refusal),
@@ -273,6 +276,13 @@ impl Endpoints {
         answer(peer, "connect", request, ANSWER_TIMEOUT).await.map(drop)
     }
 
+    /// Returns whether `peer` promptly reports that it is ready. This tells a peer that is waiting
+    /// for a slow link to its replicas from one that hangs.
+    pub(crate) async fn is_responsive(&self, peer: &Endpoint) -> bool {
+        let request = self.http.get(peer.url_of("readyz"));
+        answer(peer, "connect", request, peer.probe_timeout()).await.is_ok()
+    }
+
     /// Returns the bytes of a block, verified. A corrupt copy is asked for elsewhere.
     ///
     /// # Errors
@@ -299,9 +309,21 @@ impl Endpoints {
         let below = above.iter().map(Cid::to_string).collect::<Vec<_>>().join(",");
         let question = Question::get(format!("blocks/{cid}"), format!("get block {cid}"))
             .parameter_if("below", Some(below).filter(|below| !below.is_empty()));
-        let question = origin.apply(question);
+        let question = origin.apply(question).within(QUEUED_BLOCK_TIMEOUT);
         self.ask(First::InTurn, async |peer| {
-            let response = question.ask_peer(self, peer).await?;
+            let hangs = async {
+                sleep(ANSWER_TIMEOUT).await;
+                while self.is_responsive(peer).await {
+                    sleep(ANSWER_TIMEOUT).await;
+                }
+                let why = format!("no response within {} s", ANSWER_TIMEOUT.as_secs());
+                peer.broken(&question.doing, &why)
+            };
+            let response = tokio::select! {
+                biased; // a response counts, even if it came late
+                response = Box::pin(question.ask_peer(self, peer)) => response?,
+                refusal = Box::pin(hangs) => return Err(refusal),
+            };
             let bytes = body(peer, response, BLOCK_BYTES_MAX as usize).await?;
             verified(peer, cid, bytes).await
         })
@@ -328,6 +350,10 @@ impl Endpoint {
             is_known: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
         }
+    }
+
+    fn probe_timeout(&self) -> Duration {
+        if self.is_https() { TLS_CONNECT_TIMEOUT } else { PROBE_TIMEOUT }
     }
 
     fn is_https(&self) -> bool {

@@ -86,8 +86,12 @@ pub(crate) async fn run(
             output::line(&output::plain(&format!("removed {}  {}", peer.peer_id, peer.name)))
         }
         ClusterCommand::Set { peer, change } => set(endpoints, peer, change, json).await,
-        ClusterCommand::Config { replicas, grace } => {
-            let change = SetClusterSettings { replicas: *replicas, grace_ms: grace.map(millis) };
+        ClusterCommand::Config { replicas, grace, timeouts } => {
+            let change = SetClusterSettings {
+                replicas: *replicas,
+                grace_ms: grace.map(millis),
+                timeouts: *timeouts,
+            };
             settings::config(endpoints, &change, json).await
         }
         ClusterCommand::Upgrade => settings::upgrade(endpoints, json).await,

@@ -111,6 +111,7 @@ fn print(settings: &ClusterSettings, json: bool) -> Result<(), Failure> {
     output::fields(&[
         ("Replicas", settings.replicas.to_string()),
         ("Grace period", format!("{}{suffix}", settings.grace_ms / unit)),
+        ("Timeouts", settings.timeouts.to_string()),
         ("Garbage collection", gc_state(settings).to_owned()),
         ("Feature level", settings.feature_level.to_string()),
         ("Versions", versions.collect::<Vec<_>>().join(", ")),

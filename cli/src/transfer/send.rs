@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol::dag::{Chunker, Root};
+use protocol::timeouts::transfer_time;
 use protocol::{Cid, Codec, Fault, Kind};
 use reqwest::{Body, Response};
 use serde::Deserialize;
@@ -23,6 +24,10 @@ use crate::client::request::Question;
 use crate::client::response::{accepted, innermost, json_body};
 use crate::output::Progress;
 use crate::transfer::source::{Reading, Source};
+
+/// Bytes that may be sent but not yet replicated: the peer's upload window, and as much again in
+/// socket buffers.
+const UNREPLICATED_BYTES_MAX: u64 = 2 * protocol::limits::UPLOAD_WINDOW_BYTES as u64;
 
 /// What every answer to stored content says.
 #[derive(Debug, Default, Deserialize)]
@@ -173,7 +178,7 @@ impl Sending<'_> {
             request = request.header(reqwest::header::CONTENT_LENGTH, bytes);
         }
         let mut answer = std::pin::pin!(request.send());
-        let mut bytes_before = 0;
+        let (mut bytes_before, mut stalled) = (0, std::time::Duration::ZERO);
         loop {
             tokio::select! {
                 biased; // an answer counts, even if it came late
@@ -189,12 +194,17 @@ impl Sending<'_> {
             }
             let bytes = bytes_sent.load(Ordering::Relaxed);
             // A slow pipe is nobody's fault, so its silence is not held against the peer.
-            if bytes == bytes_before && self.source.is_rereadable() {
-                let why =
-                    format!("no progress for {} s after {bytes} bytes", IDLE_TIMEOUT.as_secs());
+            if bytes != bytes_before || !self.source.is_rereadable() {
+                (bytes_before, stalled) = (bytes, std::time::Duration::ZERO);
+                continue;
+            }
+            stalled += IDLE_TIMEOUT;
+            // The peer may still be replicating what it has received over a slow link.
+            let allowance = transfer_time(bytes.min(UNREPLICATED_BYTES_MAX));
+            if stalled > allowance || !self.endpoints.is_responsive(peer).await {
+                let why = format!("no progress for {} s after {bytes} bytes", stalled.as_secs());
                 return Err(peer.broken(&self.request.doing, &why));
             }
-            bytes_before = bytes;
         }
     }
 

@@ -192,6 +192,7 @@ export interface Scrub {
 export interface ClusterSettings {
   replicas: number;
   grace_ms: number;
+  timeouts: "lan" | "wan";
   gc_paused: boolean;
   feature_level: number;
   latest_feature_level: number;

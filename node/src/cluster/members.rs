@@ -147,7 +147,7 @@ pub(crate) async fn follow_members<E: Env>(
         }
         // Keep the reported members until the leader appears in the local log.
         let leader_in_log = matches!(context.meta.status().leader, Some((_, Some(_))));
-        if context.meta.silent_for() < SILENCE_MAX {
+        if context.meta.silent_for() < context.meta.timeouts().scale(SILENCE_MAX) {
             if leader_in_log {
                 reported.clear();
             }

@@ -44,7 +44,7 @@ pub(crate) async fn removal<E: Env>(
         );
         return Err(Fault::new(Kind::Conflict, detail));
     }
-    let end = context.env.now().after(VOTER_CHANGE_TIMEOUT);
+    let end = context.env.now().after(context.meta.timeouts().scale(VOTER_CHANGE_TIMEOUT));
     loop {
         let members = context.meta.read(Freshness::Latest, |state| all_members(state)).await?;
         let voters: BTreeSet<u64> = context.meta.status().voters().iter().map(|id| id.0).collect();

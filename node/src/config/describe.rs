@@ -27,6 +27,7 @@ impl Config {
                 "s3" => self.s3.address.setting().as_deref().map(quoted),
                 "s3-domain" => Some(list(&self.s3.domains)),
                 "print-admin-token" => Some(self.print_admin_token.to_string()),
+                "timeouts" => Some(quoted(&self.timeouts.to_string())),
                 "stale-reads" => Some(self.stale_reads.to_string()),
                 "snapshot-interval" => {
                     Some(quoted(&value::format_duration(self.snapshot_interval)))

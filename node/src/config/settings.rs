@@ -12,6 +12,7 @@ use protocol::limits::{
     CATALOG_QUOTA, CATALOGS_QUOTA, GUEST_RATE, NAME_BYTES_MAX, REPAIR_AWAY, REPAIR_RATE,
     REPLICAS_MAX, SCRUB_PASS,
 };
+use protocol::timeouts::TimeoutPreset;
 use protocol::topology::{ReplicaCount, Zone};
 use toml::Value;
 
@@ -34,6 +35,8 @@ pub struct Config {
     pub s3: S3Settings,
     /// `print-admin-token`
     pub print_admin_token: bool,
+    /// `timeouts`
+    pub timeouts: TimeoutPreset,
     /// `stale-reads`
     pub stale_reads: bool,
     /// `snapshot-interval`
@@ -152,6 +155,7 @@ impl Config {
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
         let s3 = S3Settings::parse(&mut reader);
         let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(true);
+        let timeouts = reader.take("timeouts", timeout_preset).unwrap_or_default();
         let stale_reads = reader.take("stale-reads", value::boolean).unwrap_or(false);
         let snapshot_interval =
             reader.take("snapshot-interval", seconds).unwrap_or(SNAPSHOT_INTERVAL);
@@ -163,6 +167,7 @@ impl Config {
             tls,
             s3,
             print_admin_token,
+            timeouts,
             stale_reads,
             snapshot_interval,
             memory,
@@ -342,6 +347,11 @@ pub(super) fn socket_address(value: &Value) -> Result<SocketAddr, String> {
     local.as_deref().unwrap_or(text).parse().map_err(|_| {
         format!("{} is not an IP address and port, such as 127.0.0.1:4780", value::shown(value))
     })
+}
+
+fn timeout_preset(value: &Value) -> Result<TimeoutPreset, String> {
+    let unknown = |_| format!("{} is not a timeout preset; use lan or wan", value::shown(value));
+    value::text(value)?.parse().map_err(unknown)
 }
 
 fn log_format(value: &Value) -> Result<bool, String> {

@@ -180,6 +180,11 @@ pub const SETTINGS: &[SettingInfo] = &[
         help: "Print the admin token to standard output when creating a cluster. Set this to false under a service manager, which logs the output. The token is always saved as `admin-token` in the data directory. Default: true.",
     },
     SettingInfo {
+        name: "timeouts",
+        value_name: "PRESET",
+        help: "Timeout preset of the cluster, `lan` or `wan`. Use `wan` if peers are more than 100 ms apart or their links are slower than 50 Mbit/s. Applies when this peer creates the cluster; change it later with `shoal cluster config`. Default: lan.",
+    },
+    SettingInfo {
         name: "stale-reads",
         value_name: "BOOL",
         help: "Serve reads from this peer's copy of the metadata when there is no quorum. Such responses carry `X-Shoal-Stale: true`. They can miss recent writes, and recently revoked tokens and grants still work. Default: false.",

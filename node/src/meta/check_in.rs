@@ -18,6 +18,7 @@ use futures::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
 use protocol::limits::META_MARKS_MAX;
 use protocol::raft::{Answer, Ask, Mark, Marks, Standing, decode, encode, is_enough, judge};
+use protocol::timeouts::TimeoutPreset;
 use protocol::{Fault, Instant, Kind, PeerId};
 use tracing::{debug, info};
 
@@ -265,15 +266,20 @@ impl<E: Env> Meta<E> {
         leads: bool,
     ) -> Result<(), Fault> {
         let check_in = self.check_in();
-        check_in.ensure_noted(raft_id, peer, PATIENCE).await?;
+        // A joining peer reads the cluster's preset from the log that this check lets in.
+        let timeout =
+            if self.applied() == 0 { TimeoutPreset::Wan.scale(PATIENCE) } else { PATIENCE };
+        check_in.ensure_noted(raft_id, peer, timeout).await?;
         if check_in.takes_part() {
             return Ok(());
         }
-        if leads && self.env().now().since(check_in.inner.began) >= LEADER_AFTER {
+        if leads
+            && self.env().now().since(check_in.inner.began) >= self.timeouts().scale(LEADER_AFTER)
+        {
             self.take_part();
             return Ok(());
         }
-        let end = self.env().now().after(LETTER_PATIENCE);
+        let end = self.env().now().after(self.timeouts().scale(LETTER_PATIENCE));
         let mut watch = check_in.inner.watch.clone();
         while !*watch.value() {
             tokio::select! {
@@ -313,7 +319,8 @@ impl<E: Env> Meta<E> {
         // of nobody to check in with.
         let is_known = voters.iter().any(|set| !set.is_empty()) || self.log().is_empty();
         let is_everybody = voters.iter().flatten().all(|id| *id == own || noted.contains(id));
-        let has_waited = self.env().now().since(check_in.inner.began) >= OTHERS_PATIENCE;
+        let has_waited =
+            self.env().now().since(check_in.inner.began) >= self.timeouts().scale(OTHERS_PATIENCE);
         if is_known && (is_everybody || has_waited && is_enough(&voters, own, &noted)) {
             info!(voters = noted.len(), "rollback check passed");
             self.take_part();

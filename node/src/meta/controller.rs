@@ -111,14 +111,17 @@ async fn step<E: Env>(
         return Ok(true);
     }
     let silence = meta.env().now().since(leading_since);
-    let views = views(&status, &wanted, silence);
+    // The voter policy's limits are LAN times.
+    let factor = meta.timeouts().factor();
+    let mut views = views(&status, &wanted, silence);
+    views.iter_mut().for_each(|view| view.away /= factor);
     let voters: BTreeSet<u64> = status.voters().iter().map(|id| id.0).collect();
     let Some(change) = next_change(&views, &voters, status.raft_id.0) else { return Ok(false) };
     let now = meta.env().now();
     // Who takes its place may be another one in each round.
     let before = before.filter(|(demoted, _)| *demoted == change.demoted());
     let (_, since) = *wanted_before.insert(before.unwrap_or((change.demoted(), now)));
-    if !is_confirmed(change, &views, &voters, now.since(since)) {
+    if !is_confirmed(change, &views, &voters, now.since(since) / factor) {
         return Ok(false);
     }
     let after: BTreeSet<RaftId> = change.applied(&voters).into_iter().map(RaftId).collect();

@@ -114,8 +114,8 @@ impl<E: Env> Meta<E> {
         let check_in = CheckIn::start(env.clone(), post.clone(), failure.clone(), is_off);
         let check_in = check_in.await.map_err(unreadable)?;
         let quiet = Quiet::default();
-        let lines = Lines::new(post.clone(), check_in.clone(), quiet.clone());
-        let host = MetaHost::new(env.clone());
+        let lines = Lines::new(post.clone(), check_in.clone(), quiet.clone(), settings.election.0);
+        let host = MetaHost::new(env.clone(), settings.election.0);
         let raft = Raft::new(identity.raft_id, config, lines, log.clone(), machine);
         let raft = host.scope(raft).await.map_err(unreadable)?;
         let inner = Inner {
@@ -143,6 +143,7 @@ impl<E: Env> Meta<E> {
             env,
         };
         let meta = Self { inner: Arc::new(inner) };
+        meta.follow_timeouts().await;
         meta.env().spawn("meta.watch", meta.clone().watch());
         // A founder waits for nobody.
         meta.take_part_if_enough();
@@ -196,7 +197,7 @@ impl<E: Env> Meta<E> {
     #[must_use]
     pub fn status(&self) -> MetaStatus {
         let metrics = self.raft().metrics().borrow_watched().clone();
-        MetaStatus::of(&metrics, self.env().now())
+        MetaStatus::of(&metrics, self.inner.host.now(), self.timeouts())
     }
 
     /// Returns for how long no leader was heard of: nothing where this peer leads. A peer may remember a leader that has
@@ -284,7 +285,7 @@ impl<E: Env> Meta<E> {
             return;
         }
         let mut watch = self.watch_status();
-        let end = self.env().now().after(TRANSFER_PATIENCE);
+        let end = self.env().now().after(self.timeouts().scale(TRANSFER_PATIENCE));
         while self.status().is_leader {
             tokio::select! {
                 biased; // a new leader matters more than the time
@@ -327,6 +328,10 @@ impl<E: Env> Meta<E> {
 
     pub(super) fn raft(&self) -> &Raft<E> {
         &self.inner.raft
+    }
+
+    pub(super) fn host(&self) -> &MetaHost {
+        &self.inner.host
     }
 
     pub(super) fn identity(&self) -> Identity {

@@ -76,7 +76,7 @@ impl StoreBuilder<Types, Log<TestEnv<RealDisk>>, Machine<TestEnv<RealDisk>>, Roc
 #[tokio::test]
 async fn the_store_suite_of_openraft_passes_in_memory() {
     for synced in [false, true] {
-        let host = MetaHost::new(TestEnv::new(MemoryDisk::new(DEVICE_BYTES)));
+        let host = MetaHost::new(TestEnv::new(MemoryDisk::new(DEVICE_BYTES)), Default::default());
         host.scope(Suite::test_all(InMemory { synced })).await.unwrap();
     }
 }
@@ -84,7 +84,7 @@ async fn the_store_suite_of_openraft_passes_in_memory() {
 // The thread that closes a disk waits for calls under way, which another one finishes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_store_suite_of_openraft_passes_on_rocksdb() {
-    let host = MetaHost::new(TestEnv::new(MemoryDisk::new(DEVICE_BYTES)));
+    let host = MetaHost::new(TestEnv::new(MemoryDisk::new(DEVICE_BYTES)), Default::default());
     host.scope(Suite::test_all(InRocks)).await.unwrap();
 }
 

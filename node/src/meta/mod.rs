@@ -8,6 +8,7 @@
 
 mod backup;
 mod check_in;
+mod clock;
 mod controller;
 mod convert;
 mod due;
@@ -33,6 +34,7 @@ mod settings;
 mod snapshot;
 mod source;
 mod status;
+mod timeouts;
 mod touch;
 mod types;
 mod watch;

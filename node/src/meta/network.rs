@@ -16,7 +16,11 @@ use openraft::raft::{
 use openraft::{OptionalSend, Snapshot};
 use protocol::format::Blob;
 use protocol::format::FormatError;
-use protocol::raft::{Answer, Appended, Ask, Candidacy, Identity, Letter, Voted, open, seal};
+use protocol::raft::{
+    Answer, Appended, Ask, BatchSize, Candidacy, Identity, Letter, Voted, is_snapshot_overdue,
+    open, seal,
+};
+use protocol::timeouts::transfer_time;
 use protocol::wire::{Class, Reply, Request};
 use protocol::{Fault, Kind, PeerId};
 
@@ -24,16 +28,19 @@ use super::check_in::CheckIn;
 use super::convert;
 use super::quiet::Quiet;
 use super::snapshot::{Contents, Pages};
-use super::types::{LeaderId, Seat, Types, Vote};
+use super::types::{Entry, LeaderId, Payload, Seat, Types, Vote};
 use crate::env::Env;
 use crate::rpc::Rpc;
 
-/// How long entries may be on their way to a follower and its disk. Signs of life have a deadline of their own.
+/// Timeout for replicating entries and syncing them, before the allowance for their size.
 const APPEND_PATIENCE: Duration = Duration::from_millis(800);
-/// How long one page of a snapshot may be.
+/// Timeout for one snapshot page, before the allowance for its size.
 const PAGE_PATIENCE: Duration = Duration::from_secs(5);
 /// How long taking over a whole snapshot may take: one synced write.
 const FINISH_PATIENCE: Duration = Duration::from_secs(20);
+
+/// Approximate encoded size of a log entry without its command.
+const ENTRY_OVERHEAD_BYTES: usize = 24;
 
 /// How this peer reaches others of its agreement. Clones are handles to the same one.
 #[derive(Clone, Debug)]
@@ -48,7 +55,11 @@ impl<E: Env> Post<E> {
         Self { env, rpc, identity }
     }
 
-    /// Asks a peer and returns its answer.
+    pub(super) fn rpc(&self) -> &Rpc<E> {
+        &self.rpc
+    }
+
+    /// Asks a peer and returns its answer. The timeout grows with the size of the request.
     pub(super) async fn ask(
         &self,
         to: u64,
@@ -61,6 +72,7 @@ impl<E: Env> Post<E> {
             Fault::new(Kind::Internal, format!("invalid Raft message: {error}"))
         };
         let body = seal("letter", &Letter { cluster, from, to, ask }).map_err(internal)?;
+        let patience = patience.saturating_add(transfer_time(body.len() as u64));
         let request = Request::Meta { body };
         match self.rpc.call(peer, Class::Control, request, patience).await? {
             Reply::Meta { body } => open("answer", &body).map_err(internal),
@@ -86,11 +98,17 @@ pub(super) struct Lines<E: Env> {
     post: Post<E>,
     check_in: CheckIn<E>,
     quiet: Quiet,
+    heartbeat_timeout: Duration,
 }
 
 impl<E: Env> Lines<E> {
-    pub(super) fn new(post: Post<E>, check_in: CheckIn<E>, quiet: Quiet) -> Self {
-        Self { post, check_in, quiet }
+    pub(super) fn new(
+        post: Post<E>,
+        check_in: CheckIn<E>,
+        quiet: Quiet,
+        heartbeat_timeout: Duration,
+    ) -> Self {
+        Self { post, check_in, quiet, heartbeat_timeout }
     }
 }
 
@@ -99,7 +117,15 @@ impl<E: Env> RaftNetworkFactory<Types> for Lines<E> {
 
     async fn new_client(&mut self, target: u64, seat: &Seat) -> Line<E> {
         let (post, check_in) = (self.post.clone(), self.check_in.clone());
-        Line { post, check_in, quiet: self.quiet.clone(), target, peer: seat.peer }
+        Line {
+            post,
+            check_in,
+            quiet: self.quiet.clone(),
+            target,
+            peer: seat.peer,
+            heartbeat_timeout: self.heartbeat_timeout,
+            batch: BatchSize::default(),
+        }
     }
 }
 
@@ -111,9 +137,26 @@ pub(super) struct Line<E: Env> {
     quiet: Quiet,
     target: u64,
     peer: PeerId,
+    heartbeat_timeout: Duration,
+    batch: BatchSize,
 }
 
 impl<E: Env> Line<E> {
+    /// Sends `bytes` of entries or snapshot data, and adapts the batch size to the response time.
+    async fn send_batch(
+        &mut self,
+        ask: Ask,
+        bytes: usize,
+        timeout: Duration,
+    ) -> Result<Answer, RPCError<Types>> {
+        let started = self.post.env.now();
+        let response = self.ask(ask, timeout).await;
+        let elapsed = response.is_ok().then(|| self.post.env.now().since(started));
+        let target = self.post.rpc.timeouts().scale(self.heartbeat_timeout) / 2;
+        self.batch.record(bytes, elapsed, target);
+        response
+    }
+
     async fn ask(&self, ask: Ask, patience: Duration) -> Result<Answer, RPCError<Types>> {
         let noted = self.check_in.ensure_noted(self.target, self.peer, patience).await;
         noted.map_err(|fault| RPCError::Unreachable(Unreachable::from_string(fault)))?;
@@ -148,7 +191,7 @@ impl<E: Env> Line<E> {
 
     /// Sends all pages and has the receiver take them over.
     async fn send_snapshot(
-        &self,
+        &mut self,
         vote: Vote,
         snapshot: Snapshot<LeaderId, u64, Seat, Contents<E>>,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
@@ -158,15 +201,25 @@ impl<E: Env> Line<E> {
         let transfer = self.post.env.prng().next_u64();
         let mut pages = Pages::new(&view, generation);
         let mut number = 0;
+        let (started, mut sent_bytes) = (self.post.env.now(), 0);
         loop {
-            let page = pages.next().await.map_err(broken)?;
+            let page = pages.next_within(self.batch.bytes()).await.map_err(broken)?;
             // An empty state is one empty page.
             if page.is_empty() && number > 0 {
                 break;
             }
+            let elapsed = self.post.env.now().since(started);
+            if is_snapshot_overdue(sent_bytes, elapsed) {
+                let seconds = elapsed.as_secs();
+                return Err(broken(format!(
+                    "snapshot timed out: {sent_bytes} bytes sent in {seconds} s"
+                )));
+            }
+            let bytes: usize = page.iter().map(|(key, value)| key.len() + value.len()).sum();
+            sent_bytes += bytes as u64;
             let entries = page.into_iter().map(|(key, value)| (Blob(key), Blob(value))).collect();
             let ask = Ask::Page { transfer, number, entries };
-            let Answer::Page(is_kept) = self.ask(ask, PAGE_PATIENCE).await? else {
+            let Answer::Page(is_kept) = self.send_batch(ask, bytes, PAGE_PATIENCE).await? else {
                 return Err(unexpected().into());
             };
             if !is_kept {
@@ -189,6 +242,23 @@ impl<E: Env> Line<E> {
     }
 }
 
+/// Returns how many leading entries fit in `bytes_max`, and their size. The first always fits.
+fn leading_batch(entries: &[Entry], bytes_max: usize) -> (usize, usize) {
+    let mut total = 0;
+    for (count, entry) in entries.iter().enumerate() {
+        let bytes = ENTRY_OVERHEAD_BYTES
+            + match &entry.payload {
+                Payload::Normal(command) => command.0.len(),
+                Payload::Blank | Payload::Membership(_) => 0,
+            };
+        if count > 0 && total + bytes > bytes_max {
+            return (count, total);
+        }
+        total += bytes;
+    }
+    (entries.len(), total)
+}
+
 fn unexpected() -> RPCError<Types> {
     RPCError::Unreachable(Unreachable::from_string("the response does not match the request"))
 }
@@ -203,7 +273,7 @@ impl<E: Env> RaftNetworkV2<Types> for Line<E> {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let ballot = convert::ballot(request.vote);
         if self.quiet.is_kept_in(ballot.term) {
@@ -211,17 +281,22 @@ impl<E: Env> RaftNetworkV2<Types> for Line<E> {
                 "this leader has paused replication",
             )));
         }
-        let patience = if request.entries.is_empty() { option.hard_ttl() } else { APPEND_PATIENCE };
+        let (count, bytes) = leading_batch(&request.entries, self.batch.bytes());
+        let (batch, rest) = request.entries.split_at(count);
+        let timeout = if batch.is_empty() { self.heartbeat_timeout } else { APPEND_PATIENCE };
         let ask = Ask::Append {
             ballot,
             previous: request.prev_log_id.map(convert::place),
-            entries: request.entries.iter().map(convert::record).collect(),
+            entries: batch.iter().map(convert::record).collect(),
             committed: request.leader_commit.map(convert::place),
         };
-        let Answer::Appended(appended) = self.ask(ask, patience).await? else {
+        let Answer::Appended(appended) = self.send_batch(ask, bytes, timeout).await? else {
             return Err(unexpected());
         };
         Ok(match appended {
+            Appended::All if !rest.is_empty() => {
+                AppendEntriesResponse::PartialSuccess(batch.last().map(|entry| entry.log_id))
+            }
             Appended::All => AppendEntriesResponse::Success,
             Appended::Part(until) => {
                 AppendEntriesResponse::PartialSuccess(until.map(convert::log_id))

@@ -33,7 +33,7 @@ enum Attempt {
 
 impl<E: Env> Meta<E> {
     /// Has a command committed and applied, and returns what it did. Tries over changes of the leader until
-    /// `patience` ends. Not cancel-safe in that a cancelled call may have been carried out.
+    /// `patience`, scaled by [`Meta::timeouts`], ends. Not cancel-safe in that a cancelled call may have been carried out.
     ///
     /// # Errors
     /// What the state machine refused with. [`Kind::Unavailable`] at the end of patience: then it says whether the
@@ -67,7 +67,7 @@ impl<E: Env> Meta<E> {
         // An older member would stop on a command above the cluster's level.
         self.require_level(command.op.required_level()).await?;
         let began = self.env().now();
-        let end = began.after(patience);
+        let end = began.after(self.timeouts().scale(patience));
         let bytes = command.encode();
         let bytes = bytes.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
         self.metrics().proposals.inc();

@@ -33,9 +33,10 @@ impl Quiet {
 
 /// Looks whether a quorum answers, for as long as this peer leads.
 pub(super) async fn watch<E: Env>(meta: Meta<E>) {
-    let (env, election) = (meta.env(), meta.settings().election.1);
+    let env = meta.env();
     let since = env.now();
     loop {
+        let election = meta.timeouts().scale(meta.settings().election.1);
         let status = meta.status();
         let silence = status.quorum_silence().unwrap_or_else(|| env.now().since(since));
         let term = if keeps_quiet(silence, election) { status.term } else { NEVER };

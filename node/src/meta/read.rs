@@ -74,7 +74,7 @@ impl<E: Env> Meta<E> {
         question: impl Fn(&dyn Source) -> Result<T, SourceError> + Send + 'static,
     ) -> Result<T, Fault> {
         if freshness != Freshness::Local {
-            let end = self.env().now().after(READ_PATIENCE);
+            let end = self.env().now().after(self.timeouts().scale(READ_PATIENCE));
             tokio::select! {
                 biased; // what is there beats a deadline that has just passed
                 caught_up = self.catch_up(freshness) => caught_up?,
@@ -166,7 +166,7 @@ impl<E: Env> Meta<E> {
 
     /// Asks whoever leads, over changes of the leader.
     async fn find_read_index(&self) -> Result<u64, Fault> {
-        let end = self.env().now().after(READ_PATIENCE);
+        let end = self.env().now().after(self.timeouts().scale(READ_PATIENCE));
         let mut hint = None;
         let mut pause = PAUSE_MIN;
         loop {

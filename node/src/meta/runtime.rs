@@ -10,16 +10,18 @@ use std::future::Future;
 use std::io;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use openraft::OptionalSend;
 use openraft::async_runtime::AsyncRuntime;
+use protocol::timeouts::TimeoutPreset;
 use protocol::{Instant, Prng};
 use rand_core::TryRng;
 use tokio::sync::oneshot;
 
+use super::clock::RaftClock;
 use super::watch::FairWatch;
 use crate::env::Env;
 
@@ -47,20 +49,32 @@ trait Host: Send + Sync {
     fn sleep_until(&self, at: Instant) -> Boxed;
     fn spawn(&self, task: Boxed);
     fn next_u64(&self) -> u64;
+    fn set_preset(&self, preset: TimeoutPreset);
+    fn timeout_min(&self) -> Duration;
 }
 
 struct Machine<E> {
     env: E,
     chance: Mutex<Prng>,
+    clock: Mutex<RaftClock>,
+    timeout_min: Duration,
+}
+
+impl<E> Machine<E> {
+    fn clock(&self) -> MutexGuard<'_, RaftClock> {
+        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl<E: Env> Host for Machine<E> {
     fn now(&self) -> Instant {
-        self.env.now()
+        // Read under the lock, so that a concurrent change of preset cannot turn time back.
+        let clock = self.clock();
+        clock.raft_time(self.env.now())
     }
 
     fn sleep_until(&self, at: Instant) -> Boxed {
-        let env = self.env.clone();
+        let (env, at) = (self.env.clone(), self.clock().machine_time(at));
         Box::pin(async move { env.sleep_until(at).await })
     }
 
@@ -71,13 +85,35 @@ impl<E: Env> Host for Machine<E> {
     fn next_u64(&self) -> u64 {
         self.chance.lock().unwrap_or_else(PoisonError::into_inner).next_u64()
     }
+
+    fn set_preset(&self, preset: TimeoutPreset) {
+        let mut clock = self.clock();
+        clock.set_preset(self.env.now(), preset);
+    }
+
+    fn timeout_min(&self) -> Duration {
+        self.timeout_min
+    }
 }
 
 impl MetaHost {
-    /// Returns the host over a machine.
-    pub(super) fn new<E: Env>(env: E) -> Self {
+    /// Returns the host over a machine. No timeout that openraft sets is shorter than `timeout_min`.
+    ///
+    /// openraft allows a heartbeat only one heartbeat interval for its response, which would limit
+    /// the round trip between voters to that interval. Its other requests use the election timeout.
+    pub(super) fn new<E: Env>(env: E, timeout_min: Duration) -> Self {
         let chance = Mutex::new(env.prng());
-        Self(Arc::new(Machine { env, chance }))
+        Self(Arc::new(Machine { env, chance, clock: Mutex::default(), timeout_min }))
+    }
+
+    /// Returns the time on Raft's clock.
+    pub(super) fn now(&self) -> Instant {
+        self.0.now()
+    }
+
+    /// Sets the rate of Raft's clock. Timers that are already running keep their deadlines.
+    pub(super) fn set_preset(&self, preset: TimeoutPreset) {
+        self.0.set_preset(preset);
     }
 
     /// Runs a call into Raft on this host.
@@ -95,7 +131,7 @@ impl MetaHost {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MetaRuntime;
 
-/// A point on the machine's monotonic clock, with the arithmetic that Raft wants.
+/// A point on the [`RaftClock`], with the arithmetic that Raft wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct MetaInstant(Instant);
 
@@ -143,7 +179,7 @@ impl openraft::Instant for MetaInstant {
 }
 
 impl MetaInstant {
-    /// Returns the point on the machine's clock.
+    /// Returns the point in Raft time.
     pub(super) const fn get(self) -> Instant {
         self.0
     }
@@ -255,6 +291,7 @@ impl AsyncRuntime for MetaRuntime {
         duration: Duration,
         future: F,
     ) -> MetaTimeout<F> {
+        let duration = duration.max(MetaHost::current().0.timeout_min());
         MetaTimeout { future: Box::pin(future), end: Self::sleep(duration) }
     }
 

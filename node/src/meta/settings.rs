@@ -138,8 +138,6 @@ impl MetaSettings {
             heartbeat_interval: millis(self.heartbeat),
             election_timeout_min: millis(self.election.0),
             election_timeout_max: millis(self.election.1),
-            // Also the deadline of a whole snapshot, whose pages have deadlines of their own.
-            install_snapshot_timeout: millis(super::snapshot::SEND_PATIENCE),
             max_payload_entries: META_ENTRIES_MAX,
             max_append_entries: Some(META_ENTRIES_MAX),
             api_batch_capacity: META_ENTRIES_MAX,

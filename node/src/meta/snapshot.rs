@@ -7,7 +7,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::limits::META_PAGE_BYTES;
@@ -18,8 +17,6 @@ use super::machine::MachineView;
 use super::source::{PREFIX_BYTES, end_of, key_in};
 use crate::env::{Batch, Disk, DiskError, DiskView, Durability, Env, Map};
 
-/// How long sending a whole snapshot may take: 1,000,000 objects are some 500 MB, at 2 MB/s.
-pub(super) const SEND_PATIENCE: Duration = Duration::from_secs(300);
 /// Entries of one page, at most.
 const PAGE_ENTRIES_MAX: usize = 4_096;
 
@@ -57,8 +54,16 @@ impl<V: DiskView> Pages<V> {
 
     /// Returns the next page, its keys without their prefix; an empty one at the end.
     pub(super) async fn next(&mut self) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
+        self.next_within(META_PAGE_BYTES).await
+    }
+
+    /// Like [`Self::next`], for a page of about `bytes`.
+    pub(super) async fn next_within(
+        &mut self,
+        bytes: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         let (from, until) = (self.next.clone(), Some(self.until.clone()));
-        let page = self.view.scan(Map::Metadata, from, until, PAGE_ENTRIES_MAX, META_PAGE_BYTES);
+        let page = self.view.scan(Map::Metadata, from, until, PAGE_ENTRIES_MAX, bytes);
         let page = page.await?;
         if let Some((last, _)) = page.last() {
             let mut next = last.to_vec();

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use protocol::raft::{Place, quorum_silence};
+use protocol::timeouts::TimeoutPreset;
 use protocol::{Instant, PeerId};
 
 use super::convert;
@@ -89,7 +90,8 @@ impl MetaStatus {
         quorum_silence(voters.map(|seat| seat.silent_for)).filter(|_| self.is_leader)
     }
 
-    pub(super) fn of(metrics: &Metrics, now: Instant) -> Self {
+    /// `now` is in Raft time, which runs at the rate of `preset`.
+    pub(super) fn of(metrics: &Metrics, now: Instant, preset: TimeoutPreset) -> Self {
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         let is_leader = metrics.state.is_leader();
@@ -102,7 +104,7 @@ impl MetaStatus {
                 end.saturating_sub(matched.map_or(0, |matched| matched.index + 1))
             });
             let heard = metrics.heartbeat.as_ref().and_then(|of| of.get(id).copied().flatten());
-            let silent_for = heard.map(|heard| now.since(heard.get()));
+            let silent_for = heard.map(|heard| preset.scale(now.since(heard.get())));
             Seated {
                 raft_id: RaftId(*id),
                 peer: seat.peer,

@@ -57,7 +57,7 @@ impl<E: Env> Meta<E> {
             asked.since.map(|since| now.since(since))
         };
         let touch = Touch { leader: self.leader_silence(), quorum, unanswered };
-        touch.check(self.settings().election.1 * PATIENCE_ELECTIONS)
+        touch.check(self.timeouts().scale(self.settings().election.1 * PATIENCE_ELECTIONS))
     }
 
     async fn ask_until_answered(&self) {

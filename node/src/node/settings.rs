@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use protocol::ClusterId;
 use protocol::metadata::{DisplayName, FeatureLevel};
 use protocol::repair::ScrubSettings;
+use protocol::timeouts::TimeoutPreset;
 use protocol::topology::Zone;
 use protocol::transfer::SpreadRule;
 
@@ -64,11 +65,18 @@ pub struct StartOptions {
     pub level: FeatureLevel,
     /// Sizes the buffers of uploads and downloads.
     pub memory: MemoryBudget,
+    /// The timeout preset of a cluster that this peer founds.
+    pub timeouts: TimeoutPreset,
 }
 
 impl Default for StartOptions {
     fn default() -> Self {
-        Self { rejoin: false, level: FeatureLevel::LATEST, memory: MemoryBudget::default() }
+        Self {
+            rejoin: false,
+            level: FeatureLevel::LATEST,
+            memory: MemoryBudget::default(),
+            timeouts: TimeoutPreset::Lan,
+        }
     }
 }
 

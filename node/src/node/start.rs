@@ -81,6 +81,7 @@ impl<E: Env> Node<E> {
             zone: settings.zone.clone(),
             capacity_bytes: settings.store.capacity_bytes,
             rejoin: options.rejoin,
+            timeouts: options.timeouts,
         };
         let home = entry::enter(&env, &meta, home, &settings.entry, newcomer).await?;
         let first = home.first_peers();

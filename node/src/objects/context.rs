@@ -123,7 +123,7 @@ impl<E: Env> ObjectContext<E> {
     /// [`Kind::Unavailable`] on timeout.
     pub(super) async fn follow_topology(&self, freshness: Freshness) -> Result<bool, Fault> {
         let before = self.peers.view().placement().topology().epoch();
-        let end = self.env.now().after(COMMIT_TIMEOUT);
+        let end = self.env.now().after(self.meta.timeouts().scale(COMMIT_TIMEOUT));
         let mut freshness = freshness;
         loop {
             let committed = self.meta.read(freshness, |state| query::topologies(state)).await?;

@@ -152,7 +152,8 @@ async fn start<E: Env>(
     range: ByteRange,
 ) -> Result<Download, Fault> {
     let permit = context.admit()?;
-    let config = DownloadConfig::new(Some(context.peers.view().own()));
+    let mut config = DownloadConfig::new(Some(context.peers.view().own()));
+    config.request_timeout = context.rpc.timeouts().block_timeout();
     let machine = Machine::new(config, root, range, context.env.prng());
     let (opened, is_open) = oneshot::channel();
     let (out, pieces) = mpsc::channel(PIECES_MAX);

@@ -103,6 +103,7 @@ pub(crate) async fn find<E: Env>(
     candidates: Vec<Candidate>,
     timeout: Duration,
 ) -> Option<Candidate> {
+    let timeout = context.rpc.timeouts().scale(timeout);
     let (mut left, mut responses) = (candidates.into_iter(), FuturesUnordered::new());
     loop {
         for candidate in left.by_ref().take(FANOUT_MAX - responses.len()) {

@@ -98,6 +98,7 @@ impl<E: Env> Task<E> {
                     None => return,
                 },
                 () = self.env.sleep_until(deadline) => {
+                    self.membership.set_config(Config::for_preset(self.rpc.timeouts()));
                     self.step(Input::Tick).await;
                     // What peers hold changes without an event of its own.
                     self.refresh();

@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use protocol::limits::{CREDIT_BYTES, FRAME_BODY_BYTES_MAX, REQUESTS_IN_FLIGHT_MAX};
+use protocol::timeouts::{QUEUED_REQUEST_TIMEOUT, TimeoutPreset, transfer_time};
 use protocol::wire::{Class, Message, Reply, Request};
-use protocol::{Fault, Kind, PeerId};
+use protocol::{Fault, Instant, Kind, PeerId};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::RpcMetrics;
@@ -42,6 +43,9 @@ struct Shared {
     pending: Mutex<BTreeMap<Key, oneshot::Sender<Result<Reply, Fault>>>>,
     // One entry per peer, class and purse ever used: bounded by the size of the cluster.
     credits: Mutex<BTreeMap<(PeerId, Class, Purse), Arc<Semaphore>>>,
+    timeouts: Mutex<TimeoutPreset>,
+    /// When each peer last responded in each class. Bounded by the size of the cluster.
+    responded: Mutex<BTreeMap<(PeerId, Class), Instant>>,
     metrics: RpcMetrics,
 }
 
@@ -63,6 +67,10 @@ impl Shared {
     ) -> std::sync::MutexGuard<'_, BTreeMap<Key, oneshot::Sender<Result<Reply, Fault>>>> {
         // A panic while holding this lock leaves a valid map: nothing inside can be half done.
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn responded(&self) -> std::sync::MutexGuard<'_, BTreeMap<(PeerId, Class), Instant>> {
+        self.responded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn credit(&self, peer: PeerId, class: Class, purse: Purse) -> Arc<Semaphore> {
@@ -87,7 +95,18 @@ impl<E: Env> Rpc<E> {
         &self.shared.metrics
     }
 
+    /// Returns the preset that scales every request's timeout.
+    #[must_use]
+    pub fn timeouts(&self) -> TimeoutPreset {
+        *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_timeouts(&self, preset: TimeoutPreset) {
+        *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner) = preset;
+    }
+
     /// Asks a peer and returns its answer. Waits for credit first; `patience` covers everything.
+    /// It is the timeout on a LAN, and is scaled by [`Self::timeouts`].
     /// Cancel-safe: a cancelled call gives its credit back, and an answer that still comes is ignored.
     ///
     /// # Errors
@@ -99,18 +118,52 @@ impl<E: Env> Rpc<E> {
         request: Request,
         patience: Duration,
     ) -> Result<Reply, Fault> {
+        let preset = self.timeouts();
+        let patience = preset.scale(patience);
+        if preset == TimeoutPreset::Wan && class != Class::Control {
+            return self.call_while_progressing(to, class, request, patience).await;
+        }
         let deadline = self.env.now().after(patience);
         tokio::select! {
             biased; // an answer beats a deadline that passed while it was waiting to be read
             outcome = self.call_without_deadline(to, class, request, patience) => outcome,
-            () = self.env.sleep_until(deadline) => {
-                self.shared.metrics.requests_timed_out.inc();
-                Err(Fault::new(
-                    Kind::Unavailable,
-                    format!("peer {to} did not respond within {} ms", patience.as_millis()),
-                ))
-            }
+            () = self.env.sleep_until(deadline) => Err(self.timed_out(to, patience)),
         }
+    }
+
+    /// On a slow link a request can wait minutes behind earlier blocks. Its timeout therefore grows
+    /// with its size, and restarts whenever the peer responds to another request of the class.
+    async fn call_while_progressing(
+        &self,
+        to: PeerId,
+        class: Class,
+        request: Request,
+        timeout: Duration,
+    ) -> Result<Reply, Fault> {
+        let timeout = timeout.saturating_add(transfer_time(cost_bytes(&request).into()));
+        let (started, total) = (self.env.now(), timeout.max(QUEUED_REQUEST_TIMEOUT));
+        let stalled = async {
+            loop {
+                let responded = self.shared.responded().get(&(to, class)).copied();
+                let progress = responded.unwrap_or(started).max(started);
+                let deadline = progress.after(timeout).min(started.after(total));
+                if self.env.now() >= deadline {
+                    return deadline.since(started);
+                }
+                self.env.sleep_until(deadline).await;
+            }
+        };
+        tokio::select! {
+            biased; // a response beats a deadline that has just passed
+            outcome = self.call_without_deadline(to, class, request, total) => outcome,
+            waited = stalled => Err(self.timed_out(to, waited)),
+        }
+    }
+
+    fn timed_out(&self, peer: PeerId, waited: Duration) -> Fault {
+        self.shared.metrics.requests_timed_out.inc();
+        let detail = format!("peer {peer} did not respond within {} ms", waited.as_millis());
+        Fault::new(Kind::Unavailable, detail)
     }
 
     async fn call_without_deadline(
@@ -169,6 +222,10 @@ impl<E: Env> Rpc<E> {
         id: u64,
         outcome: Result<Reply, Fault>,
     ) {
+        // A response to a cancelled request also shows that the queue is moving.
+        if class != Class::Control {
+            self.shared.responded().insert((from, class), self.env.now());
+        }
         if let Some(reply_to) = self.shared.pending().remove(&(from, class, id)) {
             // The caller may just have given up: then nobody needs this.
             drop(reply_to.send(outcome));

@@ -13,4 +13,5 @@ mod s3;
 mod s3_client;
 mod s3_keys;
 mod sessions;
+mod timeouts;
 mod user_metadata;

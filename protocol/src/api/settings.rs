@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::timeouts::TimeoutPreset;
+
 /// The response header that marks a read served without a quorum.
 pub const STALE_HEADER: &str = "x-shoal-stale";
 
@@ -13,6 +15,9 @@ pub struct ClusterSettings {
     pub replicas: u8,
     /// How long deleted data can be restored, in milliseconds.
     pub grace_ms: u64,
+    /// The timeout preset.
+    #[serde(default)]
+    pub timeouts: TimeoutPreset,
     /// Whether garbage collection is paused, as it is after a disaster recovery.
     pub gc_paused: bool,
     /// Number of disaster recoveries that the cluster has been through.
@@ -48,6 +53,9 @@ pub struct SetClusterSettings {
     /// Grace period for later deletions, in milliseconds; at most 30 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_ms: Option<u64>,
+    /// The timeout preset. Requires feature level 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeouts: Option<TimeoutPreset>,
 }
 
 /// Body of `PUT cluster/gc`.

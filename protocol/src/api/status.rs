@@ -26,6 +26,9 @@ pub struct Status {
     /// Whether garbage collection is paused.
     #[serde(default)]
     pub gc_paused: bool,
+    /// The timeout preset.
+    #[serde(default)]
+    pub timeouts: crate::timeouts::TimeoutPreset,
     /// Overall health.
     pub health: Health,
     /// Repair and scrub progress, combined over the reachable peers.

@@ -1,6 +1,7 @@
 //! What goes into the machine and what comes out, and its times.
 
 use crate::PeerId;
+use crate::timeouts::TimeoutPreset;
 use crate::topology::Zone;
 use crate::wire::{GossipEntry, Notice};
 use core::time::Duration;
@@ -33,6 +34,19 @@ impl Default for Config {
             suspect_after: Duration::from_secs(3),
             dead_after: Duration::from_secs(10),
             forget_after: Duration::from_secs(24 * 3600),
+        }
+    }
+}
+
+impl Config {
+    /// Returns the default configuration with its timeouts converted to a preset.
+    #[must_use]
+    pub fn for_preset(preset: TimeoutPreset) -> Self {
+        let lan = Self::default();
+        Self {
+            suspect_after: preset.scale(lan.suspect_after),
+            dead_after: preset.scale(lan.dead_after),
+            ..lan
         }
     }
 }

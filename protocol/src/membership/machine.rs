@@ -64,6 +64,11 @@ impl Membership {
         Ok(Self { own: id, config, prng, table, listed, strangers, cursor, round_at, last_round })
     }
 
+    /// Replaces the configuration, from the next round on.
+    pub const fn set_config(&mut self, config: Config) {
+        self.config = config;
+    }
+
     /// Adds a peer known from before, suspected until it is heard of. What is already known, left
     /// the cluster, is no member or fails [`GossipEntry::validate`] is passed over.
     pub fn remember(&mut self, now: Instant, entry: GossipEntry) {

@@ -1,4 +1,4 @@
-//! Commands for upgrades and disaster recovery.
+//! Commands for upgrades, timeouts and disaster recovery.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::level::FeatureLevel;
 use super::value::Member;
 use crate::WallTime;
+use crate::timeouts::TimeoutPreset;
 
 /// The minimum gap between the lost history and the recovered one, in log entries.
 const INDEX_GAP: u64 = 1 << 32;
@@ -37,6 +38,11 @@ pub enum ControlOp {
         /// The highest level that the survivor supports.
         level: FeatureLevel,
     },
+    /// Sets the timeout preset of every member. For administrators.
+    SetTimeouts {
+        /// The new preset.
+        preset: TimeoutPreset,
+    },
 }
 
 impl ControlOp {
@@ -48,6 +54,7 @@ impl ControlOp {
             Self::PauseGc { paused: true } => "pause garbage collection".to_owned(),
             Self::PauseGc { paused: false } => "resume garbage collection".to_owned(),
             Self::Recover { survivor, .. } => format!("recover the cluster on {}", survivor.name),
+            Self::SetTimeouts { preset } => format!("set the timeout preset to {preset}"),
         }
     }
 }

@@ -110,3 +110,16 @@ fn the_encodings_are_fixed() {
     let recovery = super::Recovery { generation: 3, at: WallTime::from_unix_millis(4) };
     assert_eq!(encode("a value", &recovery, 1_000).unwrap().to_vec(), [1, 3, 4]);
 }
+
+#[test]
+fn only_administrators_set_the_timeout_preset() {
+    use crate::timeouts::TimeoutPreset::{Lan, Wan};
+    let (mut world, _) = World::founded();
+    let set = |preset| Op::Control(ControlOp::SetTimeouts { preset });
+    assert_eq!(set(Wan).required_level(), FeatureLevel::ACCESS_CONTROL);
+    world.system(raise(FeatureLevel::LATEST, &[1])).unwrap();
+    assert!(matches!(world.user("ann", set(Wan)), Err(Refusal::Denied { .. })));
+    assert_eq!(query::timeouts(&world.map), Ok(Lan));
+    world.user("admin", set(Wan)).unwrap();
+    assert_eq!(query::timeouts(&world.map), Ok(Wan));
+}

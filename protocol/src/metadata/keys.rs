@@ -29,6 +29,8 @@ pub(super) const LEVEL: &[u8] = b"L";
 pub(super) const GC_PAUSED: &[u8] = b"G";
 /// The most recent disaster recovery.
 pub(super) const RECOVERY: &[u8] = b"H";
+/// The timeout preset, absent until it is first set.
+pub(super) const TIMEOUTS: &[u8] = b"N";
 
 /// Letters of the tables.
 pub(super) mod table {

@@ -71,7 +71,9 @@ impl Op {
             Self::Control(ControlOp::RaiseLevel { .. } | ControlOp::Recover { .. }) => {
                 FeatureLevel::RELEASED
             }
-            Self::Control(ControlOp::PauseGc { .. }) => FeatureLevel::ACCESS_CONTROL,
+            Self::Control(ControlOp::PauseGc { .. } | ControlOp::SetTimeouts { .. }) => {
+                FeatureLevel::ACCESS_CONTROL
+            }
             Self::Access(_) | Self::S3(_) | Self::CreateS3Key(_) => FeatureLevel::ACCESS_CONTROL,
             _ => FeatureLevel::RELEASED,
         }

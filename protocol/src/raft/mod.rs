@@ -4,11 +4,13 @@
 //! is agreed on; that is the library's (`openraft`, in `node::meta`), and [`crate::metadata`]'s.
 //! Source: D. Ongaro, Consensus: Bridging Theory and Practice, 2014.
 
+mod batch;
 mod letter;
 mod mark;
 mod touch;
 mod value;
 
+pub use batch::{BatchSize, is_snapshot_overdue};
 pub use letter::{ANYBODY, Answer, Appended, Ask, Candidacy, Letter, Voted, open, seal};
 pub use mark::{EARLIER_MARKS_MAX, Mark, Marks, Standing, is_enough, judge};
 pub use touch::{OutOfTouch, Touch, keeps_quiet, quorum_silence};

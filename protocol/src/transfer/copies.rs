@@ -358,7 +358,7 @@ impl Copies {
         let detail = format!(
             "no write quorum: block {cid} needs {quorum} peers ({known} known: {answers}); nothing was acknowledged"
         );
-        let retry_after = Some(rule.request_timeout);
+        let retry_after = Some(rule.request_timeout.min(crate::limits::BLOCK_REQUEST_TIMEOUT));
         Fault { kind: Kind::Unavailable, detail, retry_after }
     }
 }

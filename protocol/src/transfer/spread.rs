@@ -5,6 +5,7 @@
 
 use core::time::Duration;
 
+use crate::timeouts::TimeoutPreset;
 use crate::work::{JobKind, JobSpec, Moved, Priority, Subject};
 use crate::{Cid, OwnerId, PeerId};
 
@@ -34,6 +35,16 @@ impl Default for SpreadRule {
 }
 
 impl SpreadRule {
+    /// Returns this rule with its timeouts converted to a preset.
+    #[must_use]
+    pub const fn scaled(self, preset: TimeoutPreset) -> Self {
+        Self {
+            first_patience: preset.scale(self.first_patience),
+            bring_patience: preset.scale(self.bring_patience),
+            ..self
+        }
+    }
+
     /// Says whether a block spreads that comes after `offered_bytes` of its upload.
     #[must_use]
     pub const fn applies(&self, offered_bytes: u64, bytes_len: u32) -> bool {

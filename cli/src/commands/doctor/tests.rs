@@ -90,7 +90,15 @@ fn clock_skew_excludes_network_delay() {
     finds(|s| s.peers[1].clock_offset_ms = Some(-60_000), Failure, "60 s ahead of b");
     let slow_link =
         problems(|s| (s.peers[1].clock_offset_ms, s.peers[1].rtt_ms) = (Some(2_000), Some(900)));
-    assert!(slow_link.is_empty());
+    assert!(slow_link.iter().all(|finding| finding.check == "timeouts"));
+}
+
+#[test]
+fn distant_peers_need_the_wan_preset() {
+    use protocol::timeouts::TimeoutPreset::Wan;
+    finds(|s| s.peers[1].rtt_ms = Some(101), Warning, "round trips to b exceed 100 ms");
+    assert!(problems(|s| s.peers[1].rtt_ms = Some(100)).is_empty());
+    assert!(problems(|s| (s.peers[1].rtt_ms, s.timeouts) = (Some(300), Wan)).is_empty());
 }
 
 #[test]

@@ -29,10 +29,12 @@ export function settingsCard(settings, hasQuorum) {
 }
 
 /** @param {ClusterSettings} settings */
-function details({ replicas, grace_ms, gc_paused, feature_level, latest_feature_level }) {
+function details(settings) {
+  const { replicas, grace_ms, timeouts, gc_paused, feature_level, latest_feature_level } = settings;
   return facts({
     Replicas: replicas,
     "Grace period": duration(grace_ms),
+    Timeouts: timeouts.toUpperCase(),
     "Garbage collection": gc_paused ? badge("Paused", "warn") : "Running",
     "Feature level":
       feature_level < latest_feature_level

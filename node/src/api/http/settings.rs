@@ -13,7 +13,7 @@ use protocol::{Fault, api};
 
 use super::auth::Caller;
 use super::problem::Failure;
-use super::{Api, proposed};
+use super::{Api, propose, proposed, request_id};
 use crate::cluster::all_members;
 use crate::meta::Freshness;
 
@@ -27,7 +27,7 @@ pub(super) async fn show(State(api): State<Arc<Api>>) -> Settings {
     describe(&api, Freshness::Local).await
 }
 
-/// Changes the replication factor or the grace period.
+/// Changes the replication factor, the grace period or the timeout preset.
 ///
 /// Existing blocks gain or lose replicas in the background. Requires an administrator.
 #[utoipa::path(patch, path = "/api/v1/cluster/settings", request_body = api::SetClusterSettings,
@@ -36,7 +36,7 @@ pub(super) async fn set(
     State(api): State<Arc<Api>>,
     caller: Caller,
     headers: HeaderMap,
-    Json(api::SetClusterSettings { replicas, grace_ms }): Json<api::SetClusterSettings>,
+    Json(api::SetClusterSettings { replicas, grace_ms, timeouts }): Json<api::SetClusterSettings>,
 ) -> Settings {
     caller.must_be_admin()?;
     let out_of_range = || Failure::invalid(format!("replicas must be from 1 to {REPLICAS_MAX}"));
@@ -45,8 +45,19 @@ pub(super) async fn set(
         let days = GRACE_MS_MAX / 86_400_000;
         return Err(Failure::invalid(format!("the grace period must be at most {days} days")));
     }
-    let op = Op::SetCluster { name: None, replicas: replicas.transpose()?, grace_ms };
-    proposed(&api, &caller, &headers, op).await?;
+    let replicas = replicas.transpose()?;
+    let mut request = request_id(&api, &headers)?;
+    // First, because a low feature level rejects only this part.
+    if let Some(preset) = timeouts {
+        let op = Op::Control(ControlOp::SetTimeouts { preset });
+        propose(api.node.meta(), request, op, caller.actor()).await?;
+        // The second command needs its own id, and a retry must derive the same one.
+        request.0 = request.0.map(|byte| !byte);
+    }
+    if timeouts.is_none() || replicas.is_some() || grace_ms.is_some() {
+        let op = Op::SetCluster { name: None, replicas, grace_ms };
+        propose(api.node.meta(), request, op, caller.actor()).await?;
+    }
     describe(&api, Freshness::Latest).await
 }
 
@@ -89,6 +100,7 @@ async fn describe(api: &Api, freshness: Freshness) -> Settings {
         let settings = api::ClusterSettings {
             replicas: u8::try_from(stored.replicas.get()).unwrap_or(u8::MAX),
             grace_ms: stored.grace_ms,
+            timeouts: query::timeouts(state)?,
             gc_paused: query::gc_paused(state)?,
             recoveries: query::recovery(state)?.map_or(0, |recovery| recovery.generation),
             feature_level: query::level(state)?.0,

@@ -37,6 +37,7 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
     Ok(Status {
         feature_level,
         gc_paused,
+        timeouts: node.meta().timeouts(),
         time_ms: node.env().wall().as_unix_millis(),
         cluster_id: cluster.id,
         cluster_name: cluster.name,

@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use protocol::limits::BLOCK_REQUEST_TIMEOUT;
+use protocol::timeouts::TimeoutPreset;
 use protocol::wire::{BlockOutcome, Class, Reply, Request};
 use protocol::{Cid, Fault, OwnerId, PeerId};
 
@@ -88,7 +89,13 @@ impl<E: Env> ReplicaWrite<E> {
             });
         }
         let claim = Request::Claim { cids: vec![*cid], owner: *owner, root: false };
-        let reply = context.rpc.call(peer, *class, claim, BLOCK_REQUEST_TIMEOUT).await?;
+        // Behind queued blocks, the claims of a window would return together and leave a distant
+        // link idle for a round trip.
+        let class = match (context.rpc.timeouts(), *class) {
+            (TimeoutPreset::Wan, Class::Bulk) => Class::Control,
+            (_, class) => class,
+        };
+        let reply = context.rpc.call(peer, class, claim, BLOCK_REQUEST_TIMEOUT).await?;
         let Reply::Held { held, bytes } = reply else { return Err(unexpected_reply(peer)) };
         Ok(match held[..] {
             [true] => ClaimOutcome::Held { bytes: bytes.first().copied() },

@@ -189,9 +189,13 @@ impl<E: Env> UploadTask<E> {
         let replicas = options
             .replicas
             .unwrap_or_else(|| context.peers.view().placement().topology().copies());
-        let machine = Upload::new(UploadConfig::new(replicas)).with_bugs(context.bugs);
+        let preset = context.rpc.timeouts();
+        let mut config = UploadConfig::new(replicas);
+        config.request_timeout = preset.block_timeout();
+        config.late_copy_grace = preset.scale(config.late_copy_grace);
+        let machine = Upload::new(config).with_bugs(context.bugs);
         Self {
-            spread: RelayPlan::new(context.spread),
+            spread: RelayPlan::new(context.spread.scaled(preset)),
             context,
             slot,
             owner,

@@ -78,7 +78,8 @@ pub(crate) async fn run_executor<E: Env>(
                     for task in batch {
                         let context = background.context.clone();
                         env.spawn("work.job", async move {
-                            let outcome = context.env.in_time(BLOCK_JOB_TIMEOUT, run_relay(&context, &task.job.spec)).await;
+                            let timeout = context.rpc.timeouts().scale(BLOCK_JOB_TIMEOUT);
+                            let outcome = context.env.in_time(timeout, run_relay(&context, &task.job.spec)).await;
                             report(&context, &task, outcome).await;
                         });
                     }
@@ -149,7 +150,15 @@ async fn run_batch<E: Env>(
 ) -> u64 {
     let jobs: Option<Vec<_>> = batch.iter().map(|task| Restore::of(&task.job.spec)).collect();
     let results = match jobs.filter(|jobs| jobs.len() > 1) {
-        Some(jobs) => context.env.in_time(BLOCK_JOB_TIMEOUT, restore_batch(context, &jobs)).await,
+        Some(jobs) => {
+            context
+                .env
+                .in_time(
+                    context.rpc.timeouts().scale(BLOCK_JOB_TIMEOUT),
+                    restore_batch(context, &jobs),
+                )
+                .await
+        }
         None => Ok(vec![None; batch.len()]),
     };
     let mut moved = 0;
@@ -229,8 +238,10 @@ async fn run_background<E: Env>(
         return gc::sweep(context).await.map(|()| 0);
     }
     let (cid, job) = Restore::of(spec).ok_or_else(|| unknown(spec))?;
-    let (restored, bytes) =
-        context.env.in_time(BLOCK_JOB_TIMEOUT, restore(context, cid, &job)).await?;
+    let (restored, bytes) = context
+        .env
+        .in_time(context.rpc.timeouts().scale(BLOCK_JOB_TIMEOUT), restore(context, cid, &job))
+        .await?;
     metrics.note(restored, bytes);
     Ok(bytes)
 }

@@ -1,4 +1,4 @@
-//! Applies upgrades, garbage collection pauses and disaster recovery.
+//! Applies upgrades, timeout presets, garbage collection pauses and disaster recovery.
 
 use std::collections::BTreeSet;
 
@@ -33,6 +33,7 @@ impl Step<'_> {
             ControlOp::PauseGc { paused: true } => self.mark(keys::GC_PAUSED.to_vec()),
             ControlOp::PauseGc { paused: false } => self.delete(keys::GC_PAUSED.to_vec()),
             ControlOp::Recover { survivor, level } => self.recover(survivor, *level)?,
+            ControlOp::SetTimeouts { preset } => self.set(keys::TIMEOUTS.to_vec(), preset)?,
         }
         self.effect(Effect::SettingsChanged);
         Ok(Outcome::Done)

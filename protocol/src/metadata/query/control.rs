@@ -1,10 +1,11 @@
-//! The feature level and the state of disaster recovery.
+//! The feature level, the timeout preset and the state of disaster recovery.
 
 use crate::metadata::control::Recovery;
 use crate::metadata::keys;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
+use crate::timeouts::TimeoutPreset;
 
 /// Returns the cluster's feature level.
 ///
@@ -28,4 +29,12 @@ pub fn gc_paused(source: &dyn Source) -> Result<bool, SourceError> {
 /// [`SourceError`] if the state cannot be read.
 pub fn recovery(source: &dyn Source) -> Result<Option<Recovery>, SourceError> {
     Ok(table::get(source, keys::RECOVERY)?)
+}
+
+/// Returns the cluster's timeout preset.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn timeouts(source: &dyn Source) -> Result<TimeoutPreset, SourceError> {
+    Ok(table::get(source, keys::TIMEOUTS)?.unwrap_or_default())
 }

@@ -28,7 +28,7 @@ pub use content::{
     ContentCursor, ContentName, ContentPage, InvalidCursor, NamedContent, OpenUploads,
     committed_upload, committed_uploads, contents, open_uploads,
 };
-pub use control::{gc_paused, level, recovery};
+pub use control::{gc_paused, level, recovery, timeouts};
 pub use list::{ListQuery, Listing, list};
 pub use lock::{leases, lock, lock_waiters, locks, uploads_of};
 pub use object::{

@@ -15,6 +15,8 @@ mod restored_test;
 mod scenario_test;
 mod storm;
 mod verdict;
+#[cfg(test)]
+mod wan_test;
 
 use std::time::Duration;
 

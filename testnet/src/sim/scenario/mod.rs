@@ -41,5 +41,7 @@ mod storm;
 #[cfg(test)]
 mod unread_test;
 mod verdict;
+#[cfg(test)]
+mod wan_test;
 
 pub use faults::{Options, Outcome, Plant, run};

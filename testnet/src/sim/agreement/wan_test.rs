@@ -1,0 +1,150 @@
+//! Raft over slow and distant links.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use node::env::Env as _;
+use node::meta::Meta;
+use protocol::metadata::{Actor, ControlOp, FeatureLevel, Label, Op};
+use protocol::timeouts::TimeoutPreset::{self, Lan, Wan};
+use protocol::{Fault, WallTime};
+
+use super::clients::{read, write};
+use super::group::{Group, Host, within};
+use super::history::History;
+use super::plan::Plan;
+use crate::sim::world::{self, World};
+use crate::sim::{LinkHabits, Loss, SimEnv};
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const TWO_MBIT: u64 = 250_000;
+const GIGABIT: u64 = 125_000_000;
+
+/// Founds a cluster of three on a LAN. Returns its hosts with the leader first.
+async fn found(world: &World, snapshot_entries: u64) -> (Group, Vec<Arc<Host>>) {
+    let drawn = Plan::draw(&mut world.prng(), Some(3));
+    let plan = Plan { ambushes: false, churn: false, snapshot_entries, ..drawn };
+    let group = Group::new(world, &History::new(world), plan, None);
+    group.found().await;
+    let members = group.hosts().iter().map(|host| meta(host).raft_id().0).collect();
+    let raise = ControlOp::RaiseLevel { level: FeatureLevel::LATEST, members };
+    group.command(Op::Control(raise)).await.expect("the level rises");
+    let mut hosts = group.hosts();
+    hosts.sort_by_key(|host| !meta(host).status().is_leader);
+    (group, hosts)
+}
+
+fn meta(host: &Host) -> Meta<SimEnv> {
+    host.meta().expect("the peer runs")
+}
+
+fn set_links(group: &Group, round_trip_ms: u64, bytes_per_second: u64) {
+    let delay = Duration::from_millis(round_trip_ms / 2);
+    let habits = LinkHabits { delay: (delay, delay), bytes_per_second, ..LinkHabits::default() };
+    for from in group.hosts() {
+        for to in group.hosts() {
+            group.world.network().set_habits(from.machine.peer(), to.machine.peer(), habits);
+        }
+    }
+}
+
+async fn set_preset(group: &Group, preset: TimeoutPreset) {
+    group.command(Op::Control(ControlOp::SetTimeouts { preset })).await.expect("it commits");
+    group.world.clock().sleep(Duration::from_secs(5)).await;
+    assert!(group.hosts().iter().all(|host| meta(host).timeouts() == preset));
+}
+
+/// Writes and reads through every peer after idle periods, and checks that there was no election.
+async fn assert_stable(group: &Group, first_value: u64) {
+    let terms = || group.hosts().iter().map(|host| meta(host).status().term).collect::<Vec<_>>();
+    let before = terms();
+    for (value, host) in (first_value..).zip(group.hosts()) {
+        group.world.clock().sleep(Duration::from_secs(20)).await;
+        assert!(write(group, &host, value, TIMEOUT).await && read(group, &host).await);
+    }
+    assert_eq!(terms(), before);
+}
+
+/// Adds about 200 kB to the log and to the state.
+async fn add_tickets(leader: &Host) {
+    let meta = meta(leader);
+    let added = within(leader, async move {
+        for _ in 0..1_000 {
+            let mut secret_hash = [0; 32];
+            meta.env().fill_secret(&mut secret_hash);
+            let label = Label::new(&"x".repeat(128)).expect("the label fits");
+            let op = Op::Invite {
+                secret_hash,
+                expires: WallTime::from_unix_millis(u64::MAX / 2),
+                label,
+            };
+            meta.propose(op, Actor::System, TIMEOUT).await?;
+        }
+        Ok::<(), Fault>(())
+    });
+    added.await.expect("the tickets are created");
+}
+
+#[test]
+fn a_cluster_that_moves_apart_can_still_change_its_preset() {
+    for seed in 1..=3 {
+        let test = async |world: World| {
+            let (group, _) = found(&world, 100).await;
+            set_links(&group, 300, GIGABIT);
+            assert_stable(&group, 7_000).await;
+            set_preset(&group, Wan).await;
+            set_links(&group, 900, GIGABIT);
+            assert_stable(&group, 8_000).await;
+        };
+        world::run(seed, false, test).expect("there is a runtime");
+    }
+}
+
+#[test]
+fn the_preset_sets_the_failover_time_and_survives_a_restart() {
+    for (preset, is_replaced) in [(Wan, false), (Lan, true)] {
+        let test = async |world: World| {
+            let (group, hosts) = found(&world, 100).await;
+            set_preset(&group, Wan).await;
+            set_preset(&group, preset).await;
+            let has_leader = || hosts[1..].iter().any(|host| meta(host).status().is_leader);
+            hosts[0].end(Loss::Process);
+            world.clock().sleep(Duration::from_millis(3_500)).await;
+            assert_eq!(has_leader(), is_replaced, "{preset}");
+            world.clock().sleep(Duration::from_secs(7)).await;
+            assert!(has_leader(), "{preset}");
+            group.boot(&hosts[0]);
+            assert_eq!(group.started(&hosts[0]).await.expect("it starts").timeouts(), preset);
+        };
+        world::run(1, false, test).expect("there is a runtime");
+    }
+}
+
+#[test]
+fn a_follower_catches_up_over_a_slow_link() {
+    // At the lower rate, the whole backlog in one message would exceed any fixed timeout.
+    let cases = [(Lan, 20, TWO_MBIT / 2), (Wan, 300, TWO_MBIT), (Wan, 300, TWO_MBIT / 8)];
+    for (preset, round_trip_ms, rate) in cases {
+        for needs_snapshot in [false, true] {
+            let test = async |world: World| {
+                let (group, hosts) =
+                    found(&world, if needs_snapshot { 100 } else { 100_000 }).await;
+                set_preset(&group, preset).await;
+                let (leader, follower) = (&hosts[0], &hosts[1]);
+                follower.end(Loss::Process);
+                add_tickets(leader).await;
+                let before = meta(leader).status();
+                set_links(&group, round_trip_ms, rate);
+                group.boot(follower);
+                world.clock().sleep(Duration::from_secs(25)).await;
+
+                let case = format!("{preset}, {rate} B/s, snapshot: {needs_snapshot}");
+                assert!(meta(follower).status().applied >= before.applied, "{case}");
+                let installed = meta(follower).metrics().snapshots_installed.get();
+                assert_eq!(installed > 0, needs_snapshot, "{case}");
+                assert_eq!(meta(leader).status().term, before.term, "{case}");
+            };
+            world::run(1, false, test).expect("there is a runtime");
+        }
+    }
+}
