@@ -23,6 +23,7 @@ use super::slow::{self, Slow};
 use super::spread::{self, Spread};
 use super::survival::{self, Survival};
 use super::throughput::{self, Throughput};
+use super::wan::{self, Wan};
 use crate::harness::cables;
 
 /// What there is to measure.
@@ -42,6 +43,8 @@ enum Bench {
     Moves,
     /// Read latency and extra requests with one slow replica.
     Slow,
+    /// Upload and download speed over a 100 ms link, compared with plain TCP.
+    Wan,
     /// Block cache hit rates, compared with other policies and the optimum.
     Cache,
     /// Search latency on a large index, compared with SQLite.
@@ -79,7 +82,7 @@ pub struct BenchArgs {
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..))]
     names: Option<u64>,
-    /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for survival, repair and repair-rate; 256 MiB for slow).
+    /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for survival, repair and repair-rate; 256 MiB for slow; 320 MiB for wan).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
     /// Number of runs for throughput, meta and compare; the report shows medians.
@@ -106,7 +109,7 @@ impl BenchArgs {
 /// Says whether what is asked for needs cables between peers: those are laid in a network namespace of one's own.
 #[must_use]
 pub fn needs_cables(args: &BenchArgs) -> bool {
-    args.wants(Bench::Slow) || args.wants(Bench::Catalogs)
+    args.wants(Bench::Slow) || args.wants(Bench::Wan) || args.wants(Bench::Catalogs)
 }
 
 /// Everything that was measured.
@@ -127,6 +130,8 @@ struct Results {
     moves: Option<Moves>,
     #[serde(skip_serializing_if = "Option::is_none")]
     slow: Option<Slow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wan: Option<Wan>,
     #[serde(skip_serializing_if = "Option::is_none")]
     metadata: Option<Metadata>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -165,6 +170,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         repair_rate: None,
         moves: None,
         slow: None,
+        wan: None,
         metadata: None,
         backup: None,
         idle: None,
@@ -217,6 +223,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.slow = Some(measured);
     }
+    if wants(Bench::Wan) && !is_left_out {
+        let measured = wan::run(&scratch, args.size.unwrap_or(wan::SIZE_DEFAULT)).await?;
+        show(args, out, &measured.tables())?;
+        results.wan = Some(measured);
+    }
     if wants(Bench::Meta) {
         let measured = meta::run(&scratch, args.objects, args.repeat).await?;
         show(args, out, &measured.tables())?;
@@ -268,6 +279,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         && results.spread.is_none_or(|spread| spread.holds())
         && results.repair.is_none_or(|repair| repair.holds())
         && results.slow.is_none_or(|slow| slow.holds())
+        && results.wan.is_none_or(|wan| wan.holds())
         && results.cache.is_none_or(|cache| cache.holds())
         && results.compare.is_none_or(|compare| compare.holds())
         && results.moves.is_none_or(|moves| moves.holds()))

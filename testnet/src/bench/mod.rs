@@ -25,5 +25,6 @@ mod spread;
 pub(crate) mod stock;
 mod survival;
 mod throughput;
+mod wan;
 
 pub use command::{BenchArgs, main, needs_cables};

@@ -61,6 +61,7 @@ mod users;
 mod vectors;
 mod views;
 pub(crate) mod wait;
+mod wan;
 mod winners;
 
 pub use runner::{Share, list, run};

@@ -263,6 +263,11 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| super::drills::disaster::rejoin(ctx).boxed_local(),
     },
     Scenario {
+        name: "wan",
+        shows: "three voters on 300 ms, 2 Mbit/s links keep one leader, and a peer that was down catches up",
+        run: |ctx| super::wan::run(ctx).boxed_local(),
+    },
+    Scenario {
         name: "folders",
         shows: "a directory tree survives a round trip with a peer killed, and large uploads resume",
         run: |ctx| folders::run(ctx).boxed_local(),

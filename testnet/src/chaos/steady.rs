@@ -176,6 +176,13 @@ impl Steady {
         Ok(())
     }
 
+    /// Fails when a write was not acknowledged.
+    pub(super) fn ensure_no_write_failed(&self) -> anyhow::Result<()> {
+        let failed = self.refused_writes.load(Ordering::Relaxed);
+        ensure!(failed == 0, "{failed} writes failed");
+        Ok(())
+    }
+
     /// Fails when a read had no answer.
     pub(super) fn ensure_all_answered(&self) -> anyhow::Result<()> {
         let list = lock(&self.unanswered);

@@ -4,14 +4,19 @@
 //! it is still asked. The switches are in this process's own namespace, which [`enter`] makes, so that nothing
 //! outside sees any of it; all of it goes with the processes. Never: changes the network of the machine itself.
 
+use std::fs::File;
 use std::io;
+use std::net::Ipv4Addr;
+use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use anyhow::{Context, bail, ensure};
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde::{Deserialize, Serialize};
 
 use super::line::Line;
+use super::wan::{Emulator, WanLink};
 
 /// Says that this process is in a namespace that [`enter`] made.
 const ENTERED: &str = "TESTNET_OWN_NETWORK";
@@ -31,6 +36,9 @@ const CLIENT_END: &str = "client";
 /// Ports of every node: each has an address of its own.
 pub(super) const PEER_PORT: u16 = 4779;
 pub(super) const HTTP_PORT: u16 = 4780;
+
+/// The address of the WAN emulator on the switch of peers.
+const WAN_ROUTER: &str = "10.47.0.254";
 
 /// Nodes that there are addresses for.
 const NODES_MAX: u8 = 200;
@@ -55,6 +63,23 @@ impl Cable {
         format!("10.48.0.{}", self.number)
     }
 
+    /// Runs `work` in this end's namespace, giving it the peer address.
+    pub(super) fn within<T: Send>(
+        self,
+        work: impl FnOnce(Ipv4Addr) -> io::Result<T> + Send,
+    ) -> anyhow::Result<T> {
+        let address = self.peer_address().parse()?;
+        in_namespace(self.holder, || work(address))
+    }
+
+    /// Sends this end's peer traffic through the WAN emulator, one packet at a time.
+    fn route_through_wan(self) -> anyhow::Result<()> {
+        inside(self.holder, "ip", &["link", "set", PEER_END, "gso_max_segs", "1"])?;
+        let route =
+            ["route", "replace", "10.47.0.0/24", "via", WAN_ROUTER, "dev", PEER_END, "onlink"];
+        inside(self.holder, "ip", &route)
+    }
+
     /// Returns what runs a program at this end.
     pub(super) fn command(self, program: &std::path::Path) -> Command {
         let mut command = enter_of(self.holder);
@@ -73,6 +98,7 @@ pub(super) struct Cables {
     nodes: u8,
     /// The number of the node that has a line, and the line once it is laid.
     lined: Option<(u8, Option<Line>)>,
+    wan: Option<Emulator>,
 }
 
 impl Cables {
@@ -90,7 +116,7 @@ impl Cables {
         }
         ip(&["addr", "add", "10.48.0.254/24", "dev", CLIENTS])?;
         let lined = lined.map(|index| (index.saturating_add(1), None));
-        Ok(Self { holders: Vec::new(), laid: 0, nodes, lined })
+        Ok(Self { holders: Vec::new(), laid: 0, nodes, lined, wan: None })
     }
 
     /// Makes a namespace and lays its cables.
@@ -119,7 +145,22 @@ impl Cables {
             connect((&format!("p{number}"), PEERS), (far, PEER_END), &[own])?;
             self.lined = Some((number, Some(Line::lay(near, far, PEER_PORT)?)));
         }
+        if self.wan.is_some() {
+            cable.route_through_wan()?;
+        }
         Ok(cable)
+    }
+
+    /// Puts these cables, and all later ones, behind emulated WAN links.
+    pub(super) fn emulate_wan(&mut self, link: WanLink, laid: &[Cable]) -> anyhow::Result<()> {
+        ensure!(link.bits_per_second > 0, "the link rate must not be zero");
+        ensure!(self.wan.is_none(), "the network already has WAN links");
+        let router = self.namespace()?;
+        // The interface of an earlier network can outlive it for a moment.
+        drop(ip(&["link", "del", "wan"]));
+        connect(("wan", PEERS), (router, PEER_END), &[WAN_ROUTER.to_owned()])?;
+        self.wan = Some(Emulator::start(router, link)?);
+        laid.iter().try_for_each(|cable| cable.route_through_wan())
     }
 
     /// Returns the line of a node.
@@ -152,6 +193,7 @@ impl Drop for Cables {
     fn drop(&mut self) {
         // It is in namespaces that are about to go.
         self.lined = None;
+        self.wan = None;
         for holder in &mut self.holders {
             drop(holder.kill());
             drop(holder.wait());
@@ -213,6 +255,21 @@ fn ip(arguments: &[&str]) -> anyhow::Result<()> {
 fn inside(holder: u32, program: &str, arguments: &[&str]) -> anyhow::Result<()> {
     ran(enter_of(holder).arg(program).args(arguments))
         .with_context(|| format!("{program} {}", arguments.join(" ")))
+}
+
+/// Runs `work` on a thread in the namespace of process `holder`. Sockets that it opens stay there.
+pub(super) fn in_namespace<T: Send>(
+    holder: u32,
+    work: impl FnOnce() -> io::Result<T> + Send,
+) -> anyhow::Result<T> {
+    let namespace = File::open(format!("/proc/{holder}/ns/net"))?;
+    let enter_and_work = || -> anyhow::Result<T> {
+        move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
+            .context("cannot enter a network namespace")?;
+        Ok(work()?)
+    };
+    let joined = std::thread::scope(|scope| scope.spawn(enter_and_work).join());
+    joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 fn enter_of(holder: u32) -> Command {

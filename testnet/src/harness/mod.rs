@@ -13,6 +13,7 @@ mod ports;
 mod state;
 mod tls;
 pub mod tokens;
+mod wan;
 
 pub use connections::Connection;
 pub use daemon::{log_tail, program};
@@ -22,3 +23,4 @@ pub(crate) use observe::find_on_path;
 #[cfg(feature = "suites")]
 pub(crate) use ports::free_ports;
 pub use state::{ClusterState, NodeState, State};
+pub use wan::WanLink;

@@ -16,7 +16,7 @@ use super::connections::{self, Connection};
 use super::daemon;
 use super::ports::Ports;
 use super::state::{NodeState, State};
-use super::{observe, tls, tokens};
+use super::{WanLink, observe, tls, tokens};
 
 /// How many nodes of one network there may be: as many as one machine can run.
 const NODES_MAX: usize = 200;
@@ -367,6 +367,29 @@ impl Testnet {
             cable.with_context(|| format!("node {name} has no virtual link"))?,
             bytes_per_s,
         )
+    }
+
+    /// Puts every node, including those added later, behind its own slow and distant link. Call this
+    /// before peers connect to each other.
+    ///
+    /// # Errors
+    /// The network has no virtual links, or the system does not allow packet sockets.
+    pub fn emulate_wan(&mut self, link: WanLink) -> anyhow::Result<()> {
+        let laid: Vec<_> = self.nodes().filter_map(|node| node.cable).collect();
+        self.cables.as_mut().context("the network has no virtual links")?.emulate_wan(link, &laid)
+    }
+
+    /// Runs `work` in a node's network namespace, giving it the node's peer address.
+    ///
+    /// # Errors
+    /// The node has no virtual link, or `work` fails.
+    pub fn in_namespace_of<T: Send>(
+        &self,
+        name: &str,
+        work: impl FnOnce(std::net::Ipv4Addr) -> std::io::Result<T> + Send,
+    ) -> anyhow::Result<T> {
+        let cable = self.state.node(name)?.cable;
+        cable.with_context(|| format!("node {name} has no virtual link"))?.within(work)
     }
 
     /// Returns a node's open connections, and what they carried.
