@@ -62,12 +62,12 @@ impl<E: Env> Meta<E> {
     pub(crate) async fn decide(
         &self,
         command: Command,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Result<Outcome, Refusal>, Fault> {
         // An older member would stop on a command above the cluster's level.
         self.require_level(command.op.required_level()).await?;
         let began = self.env().now();
-        let end = began.after(self.timeouts().scale(patience));
+        let end = began.after(self.timeouts().scale(timeout));
         let bytes = command.encode();
         let bytes = bytes.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
         self.metrics().proposals.inc();

@@ -1,8 +1,8 @@
 //! Checks that a restricted user uploaded every block of a DAG that they want to name or pin.
 //!
-//! Otherwise a CID alone, or a node that links to one, would give access to anybody's data. A block
-//! counts if one of the user's unfinished uploads references it, which takes sending its bytes. The
-//! result does not depend on what other users store.
+//! Otherwise a CID alone, or a node that links to one, would give access to other users' data. A
+//! block counts if one of the user's unfinished uploads references it, which takes sending its bytes.
+//! The result does not depend on what other users store.
 
 use std::collections::{BTreeMap, BTreeSet};
 

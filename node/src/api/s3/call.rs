@@ -195,8 +195,8 @@ impl Call {
         }
     }
 
-    /// Returns a version with content, for a caller with read access. With `honour_acl`, anybody
-    /// may read a `public-read` version.
+    /// Returns a version with content, for a caller with read access. With `honour_acl`, any
+    /// caller may read a `public-read` version.
     pub(super) async fn version(
         &mut self,
         key: &str,

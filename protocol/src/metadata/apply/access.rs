@@ -172,7 +172,7 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    /// Says whether somebody else has an administrator token that does not expire. Cost: O(users), which are bounded.
+    /// Returns whether another user has an administrator token that does not expire. Cost: O(users), which are bounded.
     fn has_other_admin(&self, name: &UserName) -> Result<bool, Stop> {
         let limit = usize::try_from(USERS_MAX).unwrap_or(usize::MAX);
         let users: Vec<User> = table::values(&self.draft, &[keys::table::USER], None, limit)?;
