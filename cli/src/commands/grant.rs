@@ -1,6 +1,6 @@
 //! `shoal grant`: lists, gives and revokes access to buckets.
 
-use protocol::api::{Grant, GrantAccess, Grants, SetGrant};
+use protocol::api::{Grant, GrantAccess, GrantDetails, Grants, SetGrant};
 use reqwest::Method;
 use serde_json::json;
 
@@ -31,7 +31,14 @@ pub(crate) async fn run(
     }
     let access = if args.write { GrantAccess::Write } else { GrantAccess::Read };
     let request = Question::change(Method::PUT, path, format!("grant {user} access to {bucket}"));
-    let grant: Grant = request.json(&SetGrant { access }).ask(endpoints).await?;
+    let GrantDetails { grant, unrestricted } =
+        request.json(&SetGrant { access }).ask(endpoints).await?;
+    if unrestricted {
+        let adds = if args.write { "write access" } else { "the right to copy from it" };
+        output::warning(&format!(
+            "{user} is unrestricted and can already read every bucket; the grant on {bucket} only adds {adds}"
+        ));
+    }
     if json {
         return output::json(&grant);
     }

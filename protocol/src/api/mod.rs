@@ -43,7 +43,7 @@ pub use object::{
     UploadBegun, Versions,
 };
 pub use permissions::{
-    AuditLog, AuditRecord, BucketDetails, BucketList, Grant, GrantAccess, Grants, NewToken,
+    AuditLog, AuditRecord, BucketDetails, BucketList, Grant, GrantAccess, GrantDetails, Grants, NewToken,
     NewUser, OBJECT_HEADER, SecretDetails, SessionDetails, SetGrant, SetUser, TokenDetails,
     TokenList, UserDetails, UserList, VERSION_HEADER,
 };

@@ -166,6 +166,17 @@ pub struct Grant {
     pub access: GrantAccess,
 }
 
+/// Response to `PUT grants/{bucket}/{user}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct GrantDetails {
+    /// The bucket, the user and the access.
+    #[serde(flatten)]
+    pub grant: Grant,
+    /// Whether the user can read every bucket, with or without a grant.
+    #[serde(default)]
+    pub unrestricted: bool,
+}
+
 /// Response to `GET grants`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Grants {

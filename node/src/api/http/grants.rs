@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, StatusCode};
 use protocol::Fault;
 use protocol::api::{self, GrantAccess};
 use protocol::metadata::{
-    Access, AccessOp, BucketName, Grant, Op, Refusal, Source, UserName, query,
+    Access, AccessOp, BucketName, Grant, Op, Principal, Refusal, Source, UserName, query,
 };
 
 use super::auth::{Caller, GUARDED};
@@ -55,14 +55,14 @@ pub(super) async fn list(
 ///
 /// Replaces the user's earlier grant. Requires the bucket's owner or an administrator.
 #[utoipa::path(put, path = "/api/v1/grants/{bucket}/{user}", request_body = api::SetGrant,
-    responses((status = 200, body = api::Grant)))]
+    responses((status = 200, body = api::GrantDetails)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path((bucket, user)): Path<(String, String)>,
     headers: HeaderMap,
     Json(set): Json<api::SetGrant>,
-) -> Result<Json<api::Grant>, Failure> {
+) -> Result<Json<api::GrantDetails>, Failure> {
     let (bucket, user) = (named(BucketName::new(&bucket))?, named(UserName::new(&user))?);
     let access = match set.access {
         GrantAccess::Read => Access::Read,
@@ -70,7 +70,11 @@ pub(super) async fn set(
     };
     let grant = Grant { bucket, user, access };
     proposed(&api, &caller, &headers, Op::Access(AccessOp::Grant(grant.clone()))).await?;
-    Ok(Json(document(&grant)))
+    let user = grant.user.clone();
+    let read = move |state: &dyn Source| Principal::named(state, &user);
+    let grantee = api.node.meta().read(GUARDED, read).await?;
+    let unrestricted = grantee.is_some_and(|grantee| !grantee.is_restricted());
+    Ok(Json(api::GrantDetails { grant: document(&grant), unrestricted }))
 }
 
 /// Revokes a user's grant on a bucket.
