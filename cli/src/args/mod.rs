@@ -209,7 +209,7 @@ pub(crate) enum Command {
     Versions(Versions),
     /// Restore an older version or a deleted object
     #[command(
-        after_help = "Example: shoal restore photos/oslo.jpg 17\n\nThe restored object is private until you publish it."
+        after_help = "Example: shoal restore photos/oslo.jpg 17\n\nThe restored object is private until you publish it, unless its bucket is public."
     )]
     Restore(Restore),
     /// Show, set or remove an object's tags
@@ -219,15 +219,16 @@ pub(crate) enum Command {
     Tag(Tags),
     /// Make objects searchable and readable by anyone who can reach a peer
     #[command(
-        after_help = "Examples:\n  shoal publish photos/oslo.jpg\n  shoal publish --recursive photos/2024/\n\n\
+        after_help = "Examples:\n  shoal publish photos/oslo.jpg\n  shoal publish --recursive photos/2024/\n  shoal publish --bucket photos\n\n\
                       An object stays public after `update`, `write`, `append`, `tag` and `mv`. Uploading over it \
                       makes it private unless --public is given. Copies, restored versions and objects added \
-                      later under the same prefix are private."
+                      later under the same prefix are private, unless the whole bucket is published with --bucket."
     )]
     Publish(Publish),
     /// Make public objects private again
     #[command(
-        after_help = "Examples:\n  shoal unpublish photos/oslo.jpg\n  shoal unpublish --recursive photos\n\n\
+        after_help = "Examples:\n  shoal unpublish photos/oslo.jpg\n  shoal unpublish --recursive photos\n  shoal unpublish --bucket photos\n\n\
+                      With --bucket, objects that were published individually stay public. \
                       Other clusters drop the objects from their search results at the next catalog update. \
                       Copies that were already downloaded are unaffected."
     )]
@@ -405,6 +406,7 @@ mod tests {
             "shoal search --tag a=b --cluster home",
             "shoal download bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku --import b/k",
             "shoal publish b/k b/l",
+            "shoal publish --bucket b",
             "shoal publish --recursive b/photos/",
             "shoal unpublish b/k --json",
             "shoal catalog clusters --json",
@@ -450,6 +452,7 @@ mod tests {
             "shoal search x --limit 0",
             "shoal download b/k --import b/l -o x",
             "shoal publish",
+            "shoal publish --bucket --recursive b",
             "shoal catalog",
             "shoal search x --local --cluster y",
             "shoal queue p",

@@ -192,12 +192,15 @@ pub(crate) struct Search {
 
 #[derive(Debug, Args)]
 pub(crate) struct Publish {
-    /// BUCKET/KEY, or the CID of a file or directory that you uploaded without a name; with --recursive also BUCKET or BUCKET/PREFIX/
+    /// BUCKET/KEY, or the CID of a file or directory that you uploaded without a name; with --recursive also BUCKET or BUCKET/PREFIX/; with --bucket, BUCKET
     #[arg(required = true, value_name = "NAME")]
     pub(crate) names: Vec<String>,
     /// Include every existing object below KEY/ or in the bucket
     #[arg(short, long)]
     pub(crate) recursive: bool,
+    /// Change the bucket as a whole, which also covers objects that are added later
+    #[arg(long, conflicts_with = "recursive")]
+    pub(crate) bucket: bool,
 }
 
 #[derive(Debug, Args)]

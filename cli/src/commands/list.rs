@@ -4,7 +4,7 @@
 //! Never: sorts; peers answer in order.
 
 use protocol::api::{
-    AuditLog, Bucket, Buckets, Listing, Object, ObjectList, TokenList, UserList,
+    AuditLog, Bucket, BucketDetails, BucketList, Listing, Object, ObjectList, TokenList, UserList,
     Versions as VersionsPage,
 };
 use protocol::{Fault, Kind};
@@ -78,19 +78,38 @@ pub(crate) async fn buckets(
     let mut pages = Pages::new(endpoints, question, limit, after);
     let mut rows = json.then(|| JsonRows::open("buckets"));
     let mut table = Vec::new();
-    while let Some(page) = pages.next::<Buckets>().await? {
+    while let Some(page) = pages.next::<BucketList>().await? {
         match &mut rows {
             Some(rows) => rows.rows(&page.buckets)?,
-            None => table.extend(page.buckets.into_iter().map(bucket_row)),
+            None => table.extend(page.buckets),
         }
     }
     match rows {
         Some(rows) => rows.close(&[("next", pages.rest())]),
         None => {
-            output::table(["BUCKET", "OWNER", "OBJECTS", "VERSIONS", "SIZE", "CREATED"], &table)?;
+            bucket_table(table)?;
             pages.tell_rest()
         }
     }
+}
+
+/// The last column appears only if a bucket is public, so that other output keeps its columns.
+fn bucket_table(buckets: Vec<BucketDetails>) -> Result<(), Failure> {
+    if !buckets.iter().any(|details| details.public) {
+        let rows: Vec<_> = buckets.into_iter().map(|details| bucket_row(details.bucket)).collect();
+        return output::table(["BUCKET", "OWNER", "OBJECTS", "VERSIONS", "SIZE", "CREATED"], &rows);
+    }
+    let row = |details: BucketDetails| {
+        let public = match (details.public, details.scanning) {
+            (true, true) => "scanning",
+            (true, false) => "yes",
+            (false, _) => "no",
+        };
+        let [name, owner, objects, versions, size, created] = bucket_row(details.bucket);
+        [name, owner, objects, versions, size, created, public.to_owned()]
+    };
+    let rows: Vec<_> = buckets.into_iter().map(row).collect();
+    output::table(["BUCKET", "OWNER", "OBJECTS", "VERSIONS", "SIZE", "CREATED", "PUBLIC"], &rows)
 }
 
 fn bucket_row(bucket: Bucket) -> [String; 6] {
@@ -181,7 +200,7 @@ impl Page for ObjectList {
     }
 }
 
-impl Page for Buckets {
+impl Page for BucketList {
     fn row_count(&self) -> usize {
         self.buckets.len()
     }

@@ -1,15 +1,16 @@
-//! `shoal publish` and `shoal unpublish`: what others than this cluster may find and read.
+//! `shoal publish` and `shoal unpublish`: control what non-members can find and read.
 //!
-//! Content without a name can be published too, a directory among that: it is in no catalog, and for whoever knows its CID.
-//! Never: changes what is published by itself; each object that is named, and no later one.
+//! The target is an object, a prefix, a whole bucket or a pin. A pin appears in no catalog, so its
+//! readers need the CID.
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::{Listing, Object, ObjectOp, SetContent};
+use protocol::api::{BucketDetails, Listing, Object, ObjectOp, SetContent};
+use protocol::metadata::BucketName;
 use protocol::{Fault, Kind};
 use reqwest::Method;
 
 use crate::args::Publish;
-use crate::args::target::{Name, Place, Target};
+use crate::args::target::{Name, Place, Target, segment};
 use crate::client::endpoint::Endpoints;
 use crate::client::request::Question;
 use crate::commands::list::{Pages, in_bucket};
@@ -29,12 +30,63 @@ pub(crate) async fn run(
     is_public: bool,
     json: bool,
 ) -> Result<(), Failure> {
+    if args.bucket {
+        return buckets(endpoints, &args.names, is_public, json).await;
+    }
     let mut report = Report { is_public, rows: json.then(Vec::new) };
     let ended = all(endpoints, args, is_public, &mut report).await;
     if let Some(rows) = report.rows {
         output::json(&rows)?;
     }
     ended
+}
+
+/// Changes whole buckets, and stops at the first failure.
+async fn buckets(
+    endpoints: &Endpoints,
+    names: &[String],
+    is_public: bool,
+    json: bool,
+) -> Result<(), Failure> {
+    let verb = doing(is_public);
+    for name in names {
+        BucketName::new(name).map_err(|error| {
+            Fault::new(Kind::Invalid, format!("cannot {verb} bucket {name:?}: {error}"))
+        })?;
+    }
+    let mut rows = Vec::new();
+    let change_all = async {
+        for name in names {
+            let method = if is_public { Method::PUT } else { Method::DELETE };
+            let path = format!("buckets/{}/public", segment(name));
+            let request = Question::change(method, path, format!("{verb} bucket {name}"));
+            let bucket: BucketDetails = request.ask(endpoints).await?;
+            if !json {
+                show_bucket(&bucket, is_public)?;
+            }
+            rows.push(bucket);
+        }
+        Ok::<(), Failure>(())
+    };
+    let result = change_all.await;
+    if json {
+        output::json(&rows)?;
+    }
+    result
+}
+
+fn show_bucket(details: &BucketDetails, is_public: bool) -> Result<(), Failure> {
+    let name = &details.bucket.name;
+    let what = if is_public { "published" } else { "withdrawn" };
+    output::line(&output::plain(&format!("{what} bucket {name}")))?;
+    if is_public && details.scanning {
+        output::warning("the objects are joining the catalog in the background; see `shoal bucket ls`");
+    } else if !is_public && details.bucket.objects > 0 {
+        output::warning(&format!(
+            "any objects that were published individually stay public; withdraw them with `shoal unpublish --recursive {name}`"
+        ));
+    }
+    Ok(())
 }
 
 struct Report {

@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use protocol::api::{Object, Versions};
+use protocol::api::{BucketDetails, Object, Versions};
 use protocol::dag::pb::Node;
 use protocol::dag::{Content, DagError, LeafStep, Leaves};
-use protocol::{Cid, Codec, Fault};
+use protocol::{Cid, Codec, Fault, Kind};
 
 use crate::args::Stat;
-use crate::args::target::{Name, Target};
+use crate::args::target::{Name, Target, segment};
 use crate::client::endpoint::Endpoints;
 use crate::client::origin::Origin;
 use crate::client::request::Question;
@@ -28,7 +28,7 @@ const BLOCKS_MAX: usize = 1 << 20;
 /// Shows what a target is.
 ///
 /// # Errors
-/// Those of fetching its nodes; [`protocol::Kind::Invalid`] if it is neither file nor directory.
+/// Those of fetching its nodes; [`Kind::Invalid`] if it is neither file nor directory.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Result<(), Failure> {
     let version = args.version.as_deref();
     let row = match &args.target {
@@ -38,10 +38,19 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
         }
         Target::Name(name) => {
             let object = object::look(endpoints, name, version).await?;
-            look_at_object(endpoints, name, object).await?
+            let public_bucket = object.current && is_bucket_public(endpoints, &name.bucket).await?;
+            ObjectRow { public_bucket, ..look_at_object(endpoints, name, object).await? }
         }
     };
     if json { output::json(&row) } else { show(&row) }
+}
+
+async fn is_bucket_public(endpoints: &Endpoints, bucket: &str) -> Result<bool, Fault> {
+    let request = Question::get(format!("buckets/{}", segment(bucket)), format!("read bucket {bucket}"));
+    match request.ask::<BucketDetails>(endpoints).await {
+        Err(fault) if fault.kind == Kind::NotFound => Ok(false),
+        details => Ok(details?.public),
+    }
 }
 
 async fn look_at_object(
@@ -116,6 +125,7 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
         ("owner", row.owner.clone()),
         ("modified", row.modified.clone()),
         ("public", row.public.filter(|public| *public).map(|_| "yes".to_owned())),
+        ("public bucket", row.public_bucket.then(|| "yes".to_owned())),
         ("links", row.links.map(|links| links.to_string())),
         ("blocks", blocks(row.blocks, row.block_bytes)),
         ("new blocks", blocks(row.new_blocks, row.new_block_bytes)),

@@ -34,6 +34,9 @@ pub(crate) struct ObjectRow {
     pub(crate) modified: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) public: Option<bool>,
+    /// Set by `stat` for the current version of an object in a public bucket.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) public_bucket: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) current: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]

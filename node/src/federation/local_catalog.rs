@@ -15,7 +15,7 @@ use protocol::catalog::{
 use protocol::limits::{
     CLUSTER_PEERS_MAX, LIST_ROWS_MAX, OVERLAY_ENTRIES_BYTES_MAX, OVERLAY_IDS_MAX,
 };
-use protocol::metadata::{Catalog, Effect, Source, SourceError, query};
+use protocol::metadata::{Catalog, Effect, ObjectVersion, Source, SourceError, query};
 use protocol::{Fault, Instant, Kind, WallTime};
 use tokio::sync::Mutex as AsyncMutex;
 use tracing::debug;
@@ -257,8 +257,13 @@ pub(super) fn entry(
     let Some((_, published)) = found.filter(|(found, _)| *found == version) else {
         return Ok(None);
     };
+    if !query::is_listed(state, &published)? {
+        return Ok(None);
+    }
     let object = query::object(state, &published.name.bucket, &published.name.key)?;
     let object = object.filter(|object| object.version == version);
+    // An object that is listed through its bucket does not have the flag itself.
+    let object = object.map(|object| ObjectVersion { public: true, ..object });
     Ok(object.and_then(|object| Entry::of(epoch, &published, &object)))
 }
 
@@ -280,7 +285,7 @@ async fn read_all<E: Env>(
             for (version, published) in &page {
                 let (version, sequence) = (*version, published.sequence);
                 let id = match known.as_ref().and_then(|known| known.known(version, sequence)) {
-                    Some(id) => Some(id),
+                    Some(id) => query::is_listed(state, published)?.then_some(id),
                     None => entry(state, epoch, version)?.map(|entry| entry.id()),
                 };
                 entries.extend(id.map(|id| EntryRow { version, sequence, id }));

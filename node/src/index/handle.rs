@@ -255,6 +255,17 @@ impl Index {
         last: Option<&Id>,
         limit: usize,
     ) -> Result<Vec<(Id, u64)>, Fault> {
+        let found = self.ids_with_visibility(after, last, limit)?;
+        Ok(found.into_iter().map(|(id, version, _)| (id, version)).collect())
+    }
+
+    /// Like [`Self::ids`], and also returns whether each document is indexed as public.
+    pub(crate) fn ids_with_visibility(
+        &self,
+        after: Option<&Id>,
+        last: Option<&Id>,
+        limit: usize,
+    ) -> Result<Vec<(Id, u64, bool)>, Fault> {
         let mut found = BTreeSet::new();
         for segment in self.searcher().segment_readers() {
             let read =
@@ -269,7 +280,7 @@ impl Index {
         segment: &SegmentReader,
         (after, last): (Option<&Id>, Option<&Id>),
         limit: usize,
-    ) -> Result<Vec<(Id, u64)>, TantivyError> {
+    ) -> Result<Vec<(Id, u64, bool)>, TantivyError> {
         let versions = segment.fast_fields().u64(VERSION)?;
         let index = segment.inverted_index(self.0.fields.id)?;
         let mut range = index.terms().range();
@@ -292,10 +303,21 @@ impl Index {
             if docs.doc() != TERMINATED
                 && let Some(id) = Id::from_term(term)
             {
-                found.push((id, versions.first(docs.doc()).unwrap_or(0)));
+                found.push((docs.doc(), id));
             }
         }
-        Ok(found)
+        // Postings can only be read forwards.
+        found.sort_unstable();
+        let term = Term::from_field_bool(self.0.fields.public, true);
+        let index = segment.inverted_index(self.0.fields.public)?;
+        let mut public = index.read_postings(&term, IndexRecordOption::Basic)?;
+        let described = found.into_iter().map(|(doc, id)| {
+            let is_public = public.as_mut().is_some_and(|public| {
+                public.doc() == doc || (public.doc() < doc && public.seek(doc) == doc)
+            });
+            (id, versions.first(doc).unwrap_or(0), is_public)
+        });
+        Ok(described.collect())
     }
 
     /// Searches what was committed last. Cost: a walk over what the rarest condition finds; a word with typing errors costs one

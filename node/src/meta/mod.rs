@@ -7,6 +7,7 @@
 //! Source: Ongaro and Ousterhout, "In search of an understandable consensus algorithm", 2014.
 
 mod backup;
+mod bucket_scan;
 mod check_in;
 mod clock;
 mod controller;

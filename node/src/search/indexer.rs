@@ -188,7 +188,9 @@ impl<E: Env> IndexUpdater<E> {
             let change = |name: &ObjectName| {
                 let now = query::object(state, &name.bucket, &name.key)?;
                 let id = Id::of(name.bucket.as_str(), name.key.as_str());
-                Ok(now.map_or(IndexChange::Remove(id), |version| put(name, &version)))
+                let Some(mut version) = now else { return Ok(IndexChange::Remove(id)) };
+                version.public = query::is_object_public(state, &name.bucket, &version)?;
+                Ok(put(name, &version))
             };
             names.iter().map(change).collect::<Result<Vec<IndexChange>, _>>()
         });
@@ -214,10 +216,13 @@ impl<E: Env> IndexUpdater<E> {
             loop {
                 let listed = ListQuery { after, limit: LIST_ROWS_MAX, ..ListQuery::default() };
                 let of = name.clone();
-                let page = self
-                    .context
-                    .meta
-                    .read(Freshness::Local, move |state| query::list(state, &of, &listed));
+                let page = self.context.meta.read(Freshness::Local, move |state| {
+                    let mut page = query::list(state, &of, &listed)?;
+                    if query::is_bucket_public(state, &of)? {
+                        page.objects.iter_mut().for_each(|named| named.object.public = true);
+                    }
+                    Ok(page)
+                });
                 let page = page.await?;
                 let id = |name: &ObjectName| Id::of(name.bucket.as_str(), name.key.as_str());
                 let current: BTreeMap<Id, NamedObject> =
@@ -252,14 +257,16 @@ impl<E: Env> IndexUpdater<E> {
         loop {
             let (from, until) = (after.clone(), last.clone());
             let held =
-                self.on_index(move |index| index.ids(from.as_ref(), until.as_ref(), LIST_ROWS_MAX));
+                self.on_index(move |index| index.ids_with_visibility(from.as_ref(), until.as_ref(), LIST_ROWS_MAX));
             let held = held.await?;
             let is_last = held.len() < LIST_ROWS_MAX;
-            after = held.last().map(|(id, _)| id.clone());
+            after = held.last().map(|(id, ..)| id.clone());
             let (mut changes, mut names) = (Vec::new(), Vec::new());
-            for (id, version) in held {
+            for (id, version, public) in held {
                 match current.remove(&id) {
-                    Some(NamedObject { object, .. }) if object.version == version => {}
+                    // A bucket changes the visibility of its objects without renumbering them.
+                    Some(NamedObject { object, .. })
+                        if (object.version, object.public) == (version, public) => {}
                     Some(NamedObject { name, object }) => changes.push(put(&name, &object)),
                     None => {
                         let (bucket, key) = id.parts();

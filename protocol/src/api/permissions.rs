@@ -124,7 +124,14 @@ pub struct BucketDetails {
     #[serde(flatten)]
     pub bucket: Bucket,
     /// `read`, `write`, or `manage` for the owner and administrators.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub access: String,
+    /// Whether every object in the bucket is public.
+    #[serde(default)]
+    pub public: bool,
+    /// Whether the catalog is still being updated after a change of `public`.
+    #[serde(default)]
+    pub scanning: bool,
 }
 
 /// A page of buckets. Response to `GET buckets`.

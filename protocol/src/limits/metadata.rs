@@ -65,6 +65,14 @@ const _: () =
 /// Versions and pins removed per command, which takes a few milliseconds on every peer.
 pub const PURGE_STEP: usize = 1024;
 
+/// Objects visited per command when a bucket becomes public or private. Each emits one event per
+/// subscriber, so a step fills at most a quarter of a subscriber's queue.
+pub const BUCKET_SCAN_STEP: usize = super::META_EFFECTS_MAX / 4;
+
+/// Entries up to which public buckets may fill the catalog. Other clusters cannot search a larger
+/// one.
+pub const CATALOG_ENTRIES_MAX: u64 = super::SUMMARY_NAMES_MAX as u64;
+
 /// Users per cluster.
 pub const USERS_MAX: u64 = 10_000;
 

@@ -152,6 +152,12 @@ fn describe_access(op: &AccessOp, id: u64) -> (&'static str, String) {
         AccessOp::Revoke { bucket, user } => {
             ("grant.revoke", format!("revoke the access of {user} to bucket {bucket}"))
         }
+        AccessOp::SetBucketPublic { bucket, public: true } => {
+            ("bucket.publish", format!("make bucket {bucket} public"))
+        }
+        AccessOp::SetBucketPublic { bucket, public: false } => {
+            ("bucket.unpublish", format!("make bucket {bucket} private"))
+        }
         AccessOp::CreateExpiringToken { user, ttl_ms, .. } => {
             let lifetime = duration(*ttl_ms);
             ("token.create", format!("create token {id} for {user}, valid for {lifetime}"))

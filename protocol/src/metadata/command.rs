@@ -530,4 +530,10 @@ pub enum Op {
     S3(S3Op),
     /// Creates an S3 access key. For the user and administrators. Gives [`super::Outcome::TokenCreated`].
     CreateS3Key(super::s3_key::CreateS3Key),
+    /// Updates the catalog rows of a bucket's next [`crate::limits::BUCKET_SCAN_STEP`] objects after
+    /// its visibility changed. Does nothing if no scan is pending. For the leader.
+    ScanBucket {
+        /// The bucket.
+        bucket: BucketName,
+    },
 }

@@ -40,6 +40,8 @@ pub(super) mod table {
     pub(crate) const OWNED: u8 = b'w';
     pub(crate) const PUBLIC: u8 = b'f';
     pub(crate) const PUBLIC_ROOT: u8 = b'F';
+    pub(crate) const PUBLIC_BUCKET: u8 = b'h';
+    pub(crate) const BUCKET_SCAN: u8 = b'1';
     pub(crate) const UPLOAD: u8 = b'p';
     pub(crate) const TOMB: u8 = b'z';
     pub(crate) const PIN: u8 = b'k';
@@ -177,6 +179,26 @@ pub(super) fn public_root(root: &Cid, version: u64) -> Vec<u8> {
 
 pub(super) fn public_pin(root: &Cid, user: &UserName) -> Vec<u8> {
     public_roots(root).number(0).text(user.as_str()).end()
+}
+
+/// The objects with this root that one public bucket lists. They sort after all other rows of the
+/// root, grouped by bucket, so that a reader can skip a bucket with one seek.
+pub(super) fn bucket_roots(root: &Cid, bucket: &BucketName) -> Key {
+    public_roots(root).number(u64::MAX).ended(bucket.as_str())
+}
+
+pub(super) fn bucket_root(root: &Cid, bucket: &BucketName, version: u64) -> Vec<u8> {
+    bucket_roots(root, bucket).number(version).end()
+}
+
+/// Present while a bucket is public.
+pub(super) fn public_bucket(bucket: &BucketName) -> Vec<u8> {
+    Key::of(table::PUBLIC_BUCKET).text(bucket.as_str()).end()
+}
+
+/// Present until a bucket's catalog rows match its visibility.
+pub(super) fn bucket_scan(bucket: &BucketName) -> Vec<u8> {
+    Key::of(table::BUCKET_SCAN).text(bucket.as_str()).end()
 }
 
 pub(super) fn upload(upload: OwnerId) -> Vec<u8> {

@@ -75,6 +75,7 @@ impl Op {
                 FeatureLevel::ACCESS_CONTROL
             }
             Self::Access(_) | Self::S3(_) | Self::CreateS3Key(_) => FeatureLevel::ACCESS_CONTROL,
+            Self::ScanBucket { .. } => FeatureLevel::ACCESS_CONTROL,
             _ => FeatureLevel::RELEASED,
         }
     }

@@ -20,6 +20,7 @@ mod level;
 mod name;
 mod outcome;
 mod principal;
+mod public_bucket;
 pub mod query;
 mod reference;
 mod refusal;
@@ -48,6 +49,8 @@ mod model_test;
 #[cfg(test)]
 mod object_test;
 #[cfg(test)]
+mod public_bucket_test;
+#[cfg(test)]
 mod public_test;
 #[cfg(test)]
 mod random_test;
@@ -73,7 +76,7 @@ pub use name::{
 pub use outcome::{Outcome, Written, decode_answer, encode_answer};
 pub use principal::Principal;
 pub use query::{ListQuery, Listing, NamedObject, UploadState};
-pub use reference::{Misfit, Reference};
+pub use reference::{DIRECTORY_TYPE, Misfit, Reference};
 pub use refusal::{Bounded, Need, Quota, Refusal};
 pub use request::{Asked, RequestId};
 pub use s3_key::{CreateS3Key, S3AccessKey, S3Credentials, S3SecretKey};

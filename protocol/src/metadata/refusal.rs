@@ -36,6 +36,8 @@ pub enum Bounded {
     Waiters,
     /// Grants on one bucket, or of one user.
     Grants,
+    /// Entries in the catalog.
+    CatalogEntries,
 }
 
 /// A bound of a bucket.
@@ -364,6 +366,12 @@ pub enum Refusal {
     /// A reason that is specific to the S3 data model.
     #[error("{0}")]
     S3(S3Refusal),
+    /// An object cannot be unpublished while its bucket is public.
+    #[error("every object in bucket {bucket} is public; move the object to another bucket, or run `shoal unpublish --bucket {bucket}` first")]
+    BucketIsPublic {
+        /// The bucket.
+        bucket: BucketName,
+    },
 }
 
 fn needed(need: &Need) -> String {
@@ -384,6 +392,7 @@ const fn bounded(what: Bounded) -> &'static str {
         Bounded::Users => "too many users; remove some first",
         Bounded::Tokens => "too many tokens for this user; revoke some first",
         Bounded::Grants => "too many grants on this bucket or for this user; revoke some first",
+        Bounded::CatalogEntries => "too many public objects for the catalog; unpublish or delete some first",
         Bounded::Buckets => "too many buckets; remove some first",
         Bounded::Members => "too many members; remove some first",
         Bounded::Tickets => {
@@ -433,6 +442,7 @@ impl Refusal {
                 | Bounded::Buckets
                 | Bounded::Members
                 | Bounded::Grants
+                | Bounded::CatalogEntries
                 | Bounded::Tickets => Kind::Full,
             },
             Self::QuotaExceeded { .. } => Kind::Full,
@@ -454,6 +464,7 @@ impl Refusal {
             | Self::BucketExists { .. }
             | Self::BucketNameTaken { .. }
             | Self::BucketNotEmpty { .. }
+            | Self::BucketIsPublic { .. }
             | Self::UploadExpired { .. }
             | Self::UploadMismatch { .. }
             | Self::LeaseLost { .. }

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use protocol::api;
-use protocol::metadata::{BucketName, Op, Source, UserName};
+use protocol::metadata::{AccessOp, BucketName, Op, Source, UserName};
 
 use super::auth::{Caller, GUARDED};
 use super::params::Params;
@@ -25,11 +25,14 @@ pub(super) async fn list(
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| named(BucketName::new(&text))).transpose()?;
     let limit = limit_of(&mut params)?;
-    let read = move |state: &dyn Source| caller.principal.buckets(state, after.as_ref(), limit);
+    let read = move |state: &dyn Source| {
+        let found = caller.principal.buckets(state, after.as_ref(), limit)?;
+        found.iter().map(|found| documents::bucket(state, found)).collect::<Result<Vec<_>, _>>()
+    };
     let found = api.node.meta().read(GUARDED, read).await?;
-    let next = found.last().filter(|_| found.len() == limit).map(|(last, _)| last.name.to_string());
+    let next = found.last().filter(|_| found.len() == limit).map(|last| last.bucket.name.clone());
     debug_assert!(limit <= PAGE_MAX);
-    Ok(Json(api::BucketList { buckets: found.iter().map(documents::bucket).collect(), next }))
+    Ok(Json(api::BucketList { buckets: found, next }))
 }
 
 /// Returns a bucket's settings and usage.
@@ -90,6 +93,47 @@ pub(super) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// Makes a bucket public, including the objects that are added later.
+///
+/// A large bucket joins the catalog in the background while `scanning` is true. Requires the bucket's
+/// owner or an administrator.
+#[utoipa::path(put, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketDetails)))]
+pub(super) async fn publish(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<Json<api::BucketDetails>, Failure> {
+    set_public(&api, caller, &name, &headers, true).await
+}
+
+/// Makes a public bucket private at once.
+///
+/// Objects that were published individually stay public. Requires the bucket's owner or an
+/// administrator.
+#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketDetails)))]
+pub(super) async fn unpublish(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<Json<api::BucketDetails>, Failure> {
+    set_public(&api, caller, &name, &headers, false).await
+}
+
+async fn set_public(
+    api: &Api,
+    caller: Caller,
+    name: &str,
+    headers: &HeaderMap,
+    public: bool,
+) -> Result<Json<api::BucketDetails>, Failure> {
+    let name = named(BucketName::new(name))?;
+    let op = Op::Access(AccessOp::SetBucketPublic { bucket: name.clone(), public });
+    proposed(api, &caller, headers, op).await?;
+    bucket(api, caller, name).await.map(Json)
+}
+
 fn set_op(name: BucketName, set: api::SetBucket) -> Result<Op, Failure> {
     Ok(Op::SetBucket {
         name,
@@ -107,8 +151,10 @@ async fn bucket(
     name: BucketName,
 ) -> Result<api::BucketDetails, Failure> {
     let wanted = name.clone();
-    let read = move |state: &dyn Source| caller.principal.bucket(state, &wanted);
+    let read = move |state: &dyn Source| {
+        let found = caller.principal.bucket(state, &wanted)?;
+        found.map(|found| documents::bucket(state, &found)).transpose()
+    };
     let found = api.node.meta().read(Freshness::Latest, read).await?;
-    let found = found.ok_or_else(|| missing::bucket(&name))?;
-    Ok(documents::bucket(&found))
+    found.ok_or_else(|| missing::bucket(&name))
 }

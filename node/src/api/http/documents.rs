@@ -1,12 +1,10 @@
 //! The cluster's values as documents of the API.
-//!
-//! Never: reads or changes anything.
 
 use protocol::api;
 use protocol::metadata::query::NamedObject;
 use protocol::metadata::{
-    Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Ticket, Token,
-    User, Written,
+    Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Source, SourceError, Ticket, Token,
+    User, Written, query,
 };
 use protocol::{Fault, Kind, WallTime};
 use time::OffsetDateTime;
@@ -100,7 +98,12 @@ pub(super) fn pin((pin, is_public): &(Pin, bool)) -> api::Object {
 }
 
 /// Returns a bucket and the caller's access to it.
-pub(super) fn bucket((bucket, access): &(Bucket, Access)) -> api::BucketDetails {
+pub(super) fn bucket(
+    state: &dyn Source,
+    (bucket, access): &(Bucket, Access),
+) -> Result<api::BucketDetails, SourceError> {
+    let public = query::is_bucket_public(state, &bucket.name)?;
+    let scanning = query::is_scanning(state, &bucket.name)?;
     let bucket = api::Bucket {
         name: bucket.name.to_string(),
         owner: bucket.owner.to_string(),
@@ -112,7 +115,7 @@ pub(super) fn bucket((bucket, access): &(Bucket, Access)) -> api::BucketDetails 
         quota_bytes: bucket.quota_bytes,
         quota_objects: bucket.quota_objects,
     };
-    api::BucketDetails { bucket, access: access.to_string() }
+    Ok(api::BucketDetails { bucket, access: access.to_string(), public, scanning })
 }
 
 /// Returns a user.

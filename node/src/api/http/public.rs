@@ -43,10 +43,12 @@ async fn find(api: &Api, bucket: &str, key: &str) -> Result<Entity, Failure> {
     let not_found = || Fault::new(Kind::NotFound, "no public object exists at this URL");
     let name = objects::name_of(bucket, key).map_err(|_| not_found())?;
     let wanted = name.clone();
-    let read = move |state: &dyn Source| query::object(state, &wanted.bucket, &wanted.key);
+    let read = move |state: &dyn Source| match query::object(state, &wanted.bucket, &wanted.key)? {
+        Some(object) if query::is_object_public(state, &wanted.bucket, &object)? => Ok(Some(object)),
+        Some(_) | None => Ok(None),
+    };
     // A stale read could serve an object that is no longer published.
-    let object = api.node.meta().read(Freshness::Latest, read).await?;
-    let object = object.filter(|object| object.public).ok_or_else(not_found)?;
+    let object = api.node.meta().read(Freshness::Latest, read).await?.ok_or_else(not_found)?;
     let mut entity = Entity::object(&name, &object.content.ok_or_else(not_found)?, object.modified);
     // Shared caches may keep it but must revalidate, so unpublishing takes effect at once.
     entity.cache_control = "public, no-cache";

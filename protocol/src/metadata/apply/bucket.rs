@@ -74,6 +74,8 @@ impl Step<'_> {
             self.forget_grant(name, &grant.user);
         }
         self.forget_s3_bucket(name)?;
+        self.delete(keys::public_bucket(name));
+        self.delete(keys::bucket_scan(name));
         self.delete(keys::bucket(name));
         Ok(Outcome::Done)
     }

@@ -23,6 +23,7 @@ impl Step<'_> {
             AccessOp::SetRestricted { name, restricted } => self.set_restricted(name, *restricted),
             AccessOp::Grant(grant) => self.set_grant(grant),
             AccessOp::Revoke { bucket, user } => self.revoke_grant(bucket, user),
+            AccessOp::SetBucketPublic { bucket, public } => self.set_bucket_public(bucket, *public),
             AccessOp::CreateExpiringToken { user, hash, label, ttl_ms } => {
                 self.create_expiring_token(user, hash, label, *ttl_ms)
             }

@@ -7,6 +7,7 @@
 mod access;
 mod audit;
 mod bucket;
+mod catalog;
 mod cluster;
 mod control;
 mod due;
@@ -16,6 +17,7 @@ mod lock;
 mod member;
 mod object;
 mod pin;
+mod public_bucket;
 mod s3;
 mod s3_key;
 mod step;
@@ -207,6 +209,7 @@ impl Step<'_> {
             Op::S3(op) => self.s3(op),
             Op::Access(op) => self.change_access(op),
             Op::CreateS3Key(create) => self.create_s3_key(create),
+            Op::ScanBucket { bucket } => self.scan_bucket(bucket),
         }
     }
 }

@@ -7,12 +7,12 @@ use super::upload::Release;
 use crate::limits::MATCH_TAGS_MAX;
 use crate::metadata::access::Access;
 use crate::metadata::command::{Match, ObjectName, Op, Precondition, Tag};
-use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
 use crate::metadata::outcome::{Outcome, Written};
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::{self, Attributes, S3Refusal};
 use crate::metadata::value::{Bucket, Content, ObjectVersion};
+use crate::metadata::{keys, query};
 
 /// What a version is made of.
 pub(super) struct NewVersion {
@@ -204,6 +204,9 @@ impl Step<'_> {
         let record = self.bucket_for(bucket, Access::Write)?;
         let current = self.existing_object(bucket, key)?;
         check(precondition, Some(&current))?;
+        if *public == Some(false) && query::is_bucket_public(&self.draft, bucket)? {
+            return Err(Refusal::BucketIsPublic { bucket: bucket.clone() }.into());
+        }
         let mut new = NewVersion::of(current.clone()).ok_or_else(|| no_object(bucket, key))?;
         new.tags = tags.clone().unwrap_or(new.tags);
         new.public = public.unwrap_or(new.public);

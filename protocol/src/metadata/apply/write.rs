@@ -13,7 +13,7 @@ use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::refusal::{Quota, Refusal};
 use crate::metadata::s3::Attributes;
 use crate::metadata::table;
-use crate::metadata::value::{Bucket, Catalog, Due, ObjectVersion, Published};
+use crate::metadata::value::{Bucket, Due, ObjectVersion};
 
 impl Step<'_> {
     /// Returns the current version of an object; none when there is no object, or it is deleted.
@@ -155,7 +155,7 @@ impl Step<'_> {
             }
         }
         let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
-        self.list_public(&name, before, after)?;
+        self.update_catalog(&name, before, after)?;
         self.effect(Effect::ObjectChanged { name });
         match after {
             Some(after) => self.set(keys::object(bucket, key), after)?,
@@ -163,44 +163,6 @@ impl Step<'_> {
         }
         record.objects = record.objects + u64::from(after.is_some()) - u64::from(before.is_some());
         Ok(())
-    }
-
-    /// Keeps the catalog in step with what is current: others may find and read what is in it, and nothing else.
-    fn list_public(
-        &mut self,
-        name: &ObjectName,
-        before: Option<&ObjectVersion>,
-        after: Option<&ObjectVersion>,
-    ) -> Result<(), Stop> {
-        let root_of = |version: &ObjectVersion| {
-            version.content.as_ref().filter(|_| version.public).map(|content| content.root)
-        };
-        let mut before = before.and_then(|version| Some((version.version, root_of(version)?)));
-        let after = after.and_then(|version| Some((version.version, root_of(version)?)));
-        // What an earlier build made public has no row before it is written again.
-        if let Some((version, _)) = before
-            && !self.draft_has(&keys::public(version))?
-        {
-            before = None;
-        }
-        if before.is_none() && after.is_none() {
-            return Ok(());
-        }
-        let mut catalog: Catalog = self.get(keys::CATALOG)?.unwrap_or_default();
-        if let Some((version, root)) = before {
-            self.delete(keys::public(version));
-            self.delete(keys::public_root(&root, version));
-        }
-        catalog.sequence += 1;
-        if let Some((version, root)) = after {
-            let published = Published { name: name.clone(), sequence: catalog.sequence };
-            self.set(keys::public(version), &published)?;
-            self.mark(keys::public_root(&root, version));
-            self.effect(Effect::RootPublished { root });
-        }
-        catalog.entries =
-            catalog.entries + u64::from(after.is_some()) - u64::from(before.is_some());
-        Ok(self.set(keys::CATALOG.to_vec(), &catalog)?)
     }
 
     /// Puts a deleted object on the due list, if it is not there already; takes any other off it.
@@ -235,6 +197,9 @@ impl Step<'_> {
     /// Refuses what brought a bucket above its quotas, or further above.
     pub(super) fn check_quotas(&self, before: &Bucket) -> Result<(), Stop> {
         let after = self.bucket(&before.name)?;
+        if after.objects > before.objects {
+            self.check_catalog_room(&after.name)?;
+        }
         let over = |limit: Option<u64>, before: u64, after: u64| {
             limit.filter(|limit| after > *limit && after > before)
         };

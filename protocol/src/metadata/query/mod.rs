@@ -11,6 +11,7 @@ mod control;
 mod list;
 mod lock;
 mod object;
+mod public_bucket;
 mod s3_key;
 mod upload;
 mod user;
@@ -34,6 +35,9 @@ pub use lock::{leases, lock, lock_waiters, locks, uploads_of};
 pub use object::{
     bucket, buckets, is_public, object, owned, pin, pins, pins_of, public_roots, published,
     version, versions,
+};
+pub use public_bucket::{
+    is_bucket_public, is_listed, is_object_public, is_scanning, scan_budget, scanning_buckets,
 };
 pub use s3_key::{S3Key, s3_access_key, s3_key};
 pub use upload::{UploadState, is_upload_of, upload_state};

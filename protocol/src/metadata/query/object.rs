@@ -170,6 +170,7 @@ pub fn pins_of(source: &dyn Source, root: &Cid, limit: usize) -> Result<Vec<Pin>
 }
 
 /// Returns public objects by the versions of them that are current, in that order, behind `after`.
+/// Check each row with [`super::is_listed`] before disclosing it.
 ///
 /// # Errors
 /// [`SourceError`] when the state cannot be read.
@@ -184,7 +185,7 @@ pub fn published(
 }
 
 /// Returns roots of what is public, each once, in their order behind `after`: as many as there are among so many rows, and whether
-/// there may be more.
+/// there may be more. The roots of a bucket that was just made private linger here, so check each with [`is_public`].
 ///
 /// # Errors
 /// [`SourceError`] when the state cannot be read.
@@ -204,11 +205,22 @@ pub fn public_roots(
     Ok((roots, rows.len() == page(limit)))
 }
 
-/// Says whether a root is the content of a public object, or kept without a name and public. Cost: one read, and as much for one that is
-/// not.
+/// Returns whether a root belongs to a public object, an object in a public bucket, or a public pin.
+/// Cost: one seek, plus a read and a seek for each bucket that was just made private and holds the root.
 ///
 /// # Errors
 /// [`SourceError`] when the state cannot be read.
 pub fn is_public(source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
-    Ok(!table::rows(source, &keys::public_roots(root).end(), None, 1)?.is_empty())
+    let (prefix, mut from) = (keys::public_roots(root).end(), None::<Vec<u8>>);
+    while let Some((key, value)) = table::rows(source, &prefix, from.as_deref(), 1)?.pop() {
+        if value.is_empty() {
+            return Ok(true);
+        }
+        let bucket: BucketName = table::value(&key, &value)?;
+        if super::is_bucket_public(source, &bucket)? {
+            return Ok(true);
+        }
+        from = Some(keys::behind(&keys::bucket_roots(root, &bucket).end()));
+    }
+    Ok(false)
 }
