@@ -120,6 +120,7 @@ pub(crate) enum Command {
     #[command(
         after_help = "Examples:\n  shoal upload photo.jpg --to photos/oslo.jpg --tag place=Oslo\n  \
                       shoal upload album/ --to photos/2024          (photos/2024/FILE... for every file of the tree)\n  \
+                      shoal upload album/ --to photos/album --tree  (one object that holds the whole directory)\n  \
                       shoal upload *.jpg --to photos/new/           (photos/new/FILE)\n  \
                       tar c src | shoal upload - --to backup/src.tar\n  \
                       shoal upload album/                           (no names: one UnixFS directory, found by its CID)\n\n\
@@ -429,6 +430,7 @@ mod tests {
             "shoal upload",
             "shoal upload a --tag k=v",
             "shoal upload a --public",
+            "shoal upload a --tree",
             "shoal upload a --if-none-match *",
             "shoal upload a --to b",
             "shoal upload a --to b/k --tag novalue",

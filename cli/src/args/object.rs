@@ -17,6 +17,9 @@ pub(crate) struct Upload {
     /// Object name, or a prefix ending in `/` under which each PATH keeps its file name [default: store by CID only]
     #[arg(long, value_name = "BUCKET/KEY")]
     pub(crate) to: Option<Destination>,
+    /// Store one directory as a single object, with its symlinks and empty directories [default: one object per file]
+    #[arg(long, requires = "to", conflicts_with_all = ["content_type", "preserve"])]
+    pub(crate) tree: bool,
     /// Continue after a file fails; failures are listed and the exit status is non-zero
     #[arg(long)]
     pub(crate) keep_going: bool,
@@ -26,7 +29,7 @@ pub(crate) struct Upload {
     /// Leave out names inside directories that start with a dot [default: include them, like `ipfs add -H`]
     #[arg(long)]
     pub(crate) no_hidden: bool,
-    /// Upload the targets of symlinks [default: skip symlinks with --to, store them as links without it]
+    /// Upload the targets of symlinks [default: store them as links with --tree or without --to, otherwise skip them]
     #[arg(long)]
     pub(crate) follow_symlinks: bool,
     #[command(flatten)]
@@ -114,7 +117,7 @@ pub(crate) struct Download {
     /// Restore the mode and modification time from the object's user metadata
     #[arg(long, conflicts_with_all = ["range", "import"])]
     pub(crate) preserve: bool,
-    /// Store another cluster's public content as this object instead of writing a file; TARGET must be a CID
+    /// Store another cluster's public file or directory as this object instead of writing a file; TARGET must be a CID
     #[arg(long, value_name = "BUCKET/KEY", value_parser = Name::read_for_body, conflicts_with_all = ["output", "range", "version", "force"])]
     pub(crate) import: Option<Name>,
 }

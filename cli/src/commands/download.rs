@@ -113,7 +113,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
             {
                 target = path.to_owned();
             }
-            let bytes = tree_download::run(endpoints, cid, &root, &target).await?;
+            let bytes = tree_download::run(endpoints, (origin, cid), &root, &target).await?;
             let mut row = row("directory", bytes);
             row.bytes_written = Some(bytes);
             row

@@ -66,5 +66,7 @@ async fn bring(
         content_type: imported.content_type,
         public: false,
     };
-    Question::on_object(name, &op, format!("import {cid} as {name}")).ask(endpoints).await
+    // The commit claims every block, and a directory can have very many.
+    let commit = Question::on_object(name, &op, format!("import {cid} as {name}"));
+    commit.within(WITHIN).ask(endpoints).await
 }

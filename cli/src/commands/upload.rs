@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use futures::stream::{self, StreamExt};
-use protocol::{Fault, Kind};
+use protocol::metadata::DIRECTORY_TYPE;
+use protocol::{Codec, Fault, Kind};
 
 use crate::args::target::{Destination, Name, Place};
 use crate::args::{Labels, Preconditions, Update, Upload};
@@ -17,6 +18,7 @@ use crate::transfer::report::Report;
 use crate::transfer::scan::{Scan, VANISHED};
 use crate::transfer::source::Source;
 use crate::transfer::store::{Uploader, with_live_file};
+use crate::transfer::tree::TreeObject;
 use crate::transfer::{JOBS_DEFAULT, preserve, tree};
 
 /// Uploads every path. Prints everything that was stored, even if something else failed.
@@ -27,6 +29,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Res
     let report = &Report::new(args.keep_going);
     let mut command = UploadCommand { endpoints, args, report, rows: json.then(Vec::new) };
     match &args.to {
+        Some(to) if args.tree => command.tree(to).await.unwrap_or_else(|fault| report.fail(fault)),
         Some(to) => command.objects(to).await.unwrap_or_else(|fault| report.fail(fault)),
         None => {
             for path in args.paths.iter().take_while(|_| !report.is_stopped()) {
@@ -69,7 +72,7 @@ impl UploadCommand<'_> {
             let bytes = scan.files().map(|(_, bytes)| bytes).sum();
             let progress = &report.start_progress(&label, Some(bytes));
             let uploader = Uploader { endpoints, storage, progress };
-            let Some(root) = tree::upload(uploader, path, &scan, report).await? else {
+            let Some((root, _)) = tree::upload(uploader, path, &scan, report, None).await? else {
                 return Ok(());
             };
             (root, "directory", root.dag_bytes)
@@ -86,6 +89,36 @@ impl UploadCommand<'_> {
                 ..ObjectRow::new(root.cid, kind, size)
             }),
             None => report.line(&format!("{}  {label}", root.cid)),
+        }
+        Ok(())
+    }
+
+    /// Stores one directory as a single object.
+    async fn tree(&mut self, to: &Destination) -> Result<(), Fault> {
+        let Self { endpoints, args, report, .. } = *self;
+        let ([path], Destination::Name(name)) = (args.paths.as_slice(), to) else {
+            let why = "--tree needs one directory, and --to BUCKET/KEY without a trailing slash";
+            return Err(invalid(&args.paths[0], why));
+        };
+        if !path.metadata().map_err(|error| io_fault("cannot read", path, &error))?.is_dir() {
+            return Err(invalid(path, "--tree needs a directory"));
+        }
+        args.labels.validate().map_err(|why| invalid(path, &why))?;
+        let (label, scan) = (path.display().to_string(), self.scan(path).await?);
+        let bytes = scan.files().map(|(_, bytes)| bytes).sum();
+        let progress = &report.start_progress(&label, Some(bytes));
+        let uploader = Uploader { endpoints, storage: args.storage, progress };
+        let target = TreeObject { name, labels: &args.labels, conditions: &args.conditions };
+        let stored = tree::upload(uploader, path, &scan, report, Some(target)).await?;
+        let Some((root, Some(object))) = stored else { return Ok(()) };
+        match &mut self.rows {
+            Some(rows) => rows.push(ObjectRow {
+                kind: Some("directory"),
+                path: Some(label),
+                dag_bytes: Some(root.dag_bytes),
+                ..ObjectRow::of(object)
+            }),
+            None => report.line(&output::object_line(&object)),
         }
         Ok(())
     }
@@ -210,6 +243,10 @@ pub(crate) async fn update(
     let mut attempt = 1;
     loop {
         let (before, version) = object::look_to_change(endpoints, name, if_match.as_ref()).await?;
+        if before.content_type == DIRECTORY_TYPE && object::cid_of(name, &before)?.codec() == Codec::DagPb {
+            let detail = format!("cannot update {name}: it is a directory; use `shoal upload --tree`");
+            return Err(Fault::new(Kind::Invalid, detail).into());
+        }
         let conditions = Preconditions { if_match: Some(version), if_none_match: None };
         let progress = &Progress::start(&source.name(), source.bytes());
         let uploader = Uploader { endpoints, storage: *storage, progress };

@@ -144,7 +144,7 @@ impl Uploader<'_> {
     }
 
     /// Checks the name, the permission and the preconditions with an update that changes nothing.
-    async fn preflight(
+    pub(super) async fn preflight(
         self,
         name: &Name,
         conditions: &Preconditions,

@@ -1,4 +1,4 @@
-//! Uploads a directory tree as one UnixFS DAG. Nothing is pinned until every block is stored.
+//! Uploads a directory tree as one UnixFS DAG. Nothing is committed until every block is stored.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -7,8 +7,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
+use protocol::api::{Object, ObjectOp};
 use protocol::dag::directory::{self, Entry};
 use protocol::dag::{Block, Root, symlink};
+use protocol::metadata::DIRECTORY_TYPE;
 use protocol::{Cid, Codec, Fault, Kind};
 
 use super::lease::{Lease, commit_timeout};
@@ -17,7 +19,10 @@ use super::resumable::{self, StagedFile};
 use super::scan::{EntryKind, Scan, VANISHED};
 use super::store::{Uploader, with_live_file};
 use super::{JOBS_DEFAULT, parents};
+use crate::args::target::Name;
+use crate::args::{Labels, Preconditions};
 use crate::client::endpoint::BLOCK_REQUESTS_MAX;
+use crate::client::request::Question;
 use crate::failure::io_fault;
 
 /// Levels of directories in an unnamed tree.
@@ -27,25 +32,41 @@ pub(crate) const TREE_ENTRIES_MAX: usize = 200_000;
 /// Well below the five minutes that a lease lasts by default.
 const RENEW_INTERVAL: Duration = Duration::from_secs(90);
 
-/// Stores and pins the scanned tree. Returns `None` if a reported failure stopped the upload.
+/// The object that a tree becomes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TreeObject<'a> {
+    pub(crate) name: &'a Name,
+    pub(crate) labels: &'a Labels,
+    pub(crate) conditions: &'a Preconditions,
+}
+
+/// The root of a stored tree, and its object unless it was pinned.
+type StoredTree = (Root, Option<Object>);
+
+/// Stores the scanned tree as `object`, or else pins it. Returns `None` if a reported failure stopped
+/// the upload.
 pub(crate) async fn upload(
     uploader: Uploader<'_>,
     path: &Path,
     scan: &Scan,
     report: &Report,
-) -> Result<Option<Root>, Fault> {
+    object: Option<TreeObject<'_>>,
+) -> Result<Option<StoredTree>, Fault> {
     let doing = &format!("upload {}", path.display());
     check_limits(scan)
-        .map_err(|why| Fault::new(Kind::Invalid, format!("cannot {doing}: {why}; use --to")))?;
+        .map_err(|why| Fault::new(Kind::Invalid, format!("cannot {doing}: {why}; use --to without --tree")))?;
     scan.report_omissions(path, true, report);
     if report.is_stopped() {
         return Ok(None);
+    }
+    if let Some(object) = object {
+        uploader.preflight(object.name, object.conditions, doing).await?;
     }
     let lease = Lease::begin(uploader.endpoints, doing, None).await?;
     let tree =
         TreeUpload { uploader, path, scan, report, doing, lease, staged: RefCell::default() };
     let stored = tokio::select! {
-        stored = Box::pin(tree.store()) => stored,
+        stored = Box::pin(tree.store(object)) => stored,
         never = tree.renew_leases() => match never {},
     };
     tree.lease.end(uploader.endpoints).await;
@@ -98,7 +119,7 @@ impl Directories {
 }
 
 impl TreeUpload<'_> {
-    async fn store(&self) -> Result<Option<Root>, Fault> {
+    async fn store(&self, object: Option<TreeObject<'_>>) -> Result<Option<StoredTree>, Fault> {
         let directories = RefCell::new(Directories::default());
         let store_entry = async |(relative, kind): (&String, &EntryKind)| {
             let path = self.path.join(relative);
@@ -133,9 +154,22 @@ impl TreeUpload<'_> {
             stream::iter(&blocks).map(|block| self.lease.put(self.uploader, block, self.doing));
         puts.buffer_unordered(BLOCK_REQUESTS_MAX).try_collect::<()>().await?;
         let timeout = commit_timeout(self.scan.entries.len() as u64 + (root.dag_bytes >> 20));
-        let pin = self.lease.pin(root.cid, root.dag_bytes, self.doing).within(timeout);
-        pin.tell(self.uploader.endpoints).await?;
-        Ok(Some(root))
+        let Some(TreeObject { name, labels, conditions }) = object else {
+            let pin = self.lease.pin(root.cid, root.dag_bytes, self.doing).within(timeout);
+            pin.tell(self.uploader.endpoints).await?;
+            return Ok(Some((root, None)));
+        };
+        let op = ObjectOp::Name {
+            cid: root.cid.to_string(),
+            upload: self.lease.id.clone(),
+            size: root.dag_bytes,
+            tags: labels.tags.iter().map(|tag| (tag.name.clone(), tag.value.clone())).collect(),
+            content_type: Some(DIRECTORY_TYPE.to_owned()),
+            public: labels.public,
+        };
+        let commit = Question::on_object(name, &op, self.doing).conditions(conditions).within(timeout);
+        let object: Object = commit.ask(self.uploader.endpoints).await?;
+        Ok(Some((root, Some(object))))
     }
 
     /// Keeps idle leases alive while other files are sent. Storing any block renews a lease.

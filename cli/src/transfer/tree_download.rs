@@ -56,7 +56,7 @@ enum Outcome {
 /// [`Kind::Conflict`] if something came to be at `target` meanwhile.
 pub(crate) async fn run(
     endpoints: &Endpoints,
-    cid: Cid,
+    (origin, cid): (Origin<'_>, Cid),
     root: &Bytes,
     target: &Path,
 ) -> Result<u64, Fault> {
@@ -75,7 +75,7 @@ pub(crate) async fn run(
     let tree = beside.path().join("tree");
     let (_, dag_bytes) = links_of(cid, root).map_err(|error| dag_fault(cid, &error))?;
     let progress = Progress::start(&target.display().to_string(), Some(dag_bytes));
-    let download = TreeDownload { endpoints, progress: &progress };
+    let download = TreeDownload { endpoints, origin, progress: &progress };
     let fetched =
         download.all(Task { cid, above: Arc::new([]), path: tree.clone(), depth: 0 }, root).await;
     progress.finish();
@@ -87,6 +87,7 @@ pub(crate) async fn run(
 
 struct TreeDownload<'a> {
     endpoints: &'a Endpoints,
+    origin: Origin<'a>,
     progress: &'a Progress,
 }
 
@@ -126,7 +127,7 @@ impl TreeDownload<'_> {
     }
 
     async fn one(&self, task: Task) -> Result<Outcome, Fault> {
-        let root = self.endpoints.block_below(Origin::Cid, &task.above, task.cid).await?;
+        let root = self.endpoints.block_below(self.origin, &task.above, task.cid).await?;
         let link = symlink::target(task.cid, &root).map_err(|error| dag_fault(task.cid, &error))?;
         if let Some(target) = link {
             // Every entry is created exclusively, so no later entry can be written through this.
@@ -147,7 +148,7 @@ impl TreeDownload<'_> {
         let (cid, above, window_bytes) = (task.cid, &task.above[..], WINDOW_BYTES);
         let fetch = Fetch {
             endpoints,
-            origin: Origin::Cid,
+            origin: self.origin,
             cid,
             root,
             above,
@@ -207,7 +208,7 @@ impl TreeDownload<'_> {
                 let way = to(ways.to(shard).map_err(wrong)?);
                 requests.push(async move {
                     let above = &way[..way.len() - 1];
-                    let block = self.endpoints.block_below(Origin::Cid, above, shard).await;
+                    let block = self.endpoints.block_below(self.origin, above, shard).await;
                     (shard, way, block)
                 });
             }

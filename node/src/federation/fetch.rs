@@ -13,21 +13,20 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use protocol::catalog::{Answer, Answered, Question};
 use protocol::dag::{ByteRange, Reader, Ways};
 use protocol::limits::{CHUNK_BYTES, UNREAD_MAX};
-use protocol::metadata::{Actor, ContentType};
 use protocol::transfer::fault_of;
-use protocol::{Cid, Fault, Kind, OwnerId};
+use protocol::{Cid, Fault, Kind};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{Instrument, debug};
 
 use super::client::send_request;
+use super::import::ImportTarget;
 use super::sources::{SharedSources, entries_of, sources};
 use super::{Catalogs, FederationContext};
 use crate::env::Env;
-use crate::index::Document;
-use crate::objects::{Download, UploadOptions, put_block};
+use crate::objects::Download;
 
 /// Concurrent block requests.
-const IN_FLIGHT_MAX: usize = 4;
+pub(super) const IN_FLIGHT_MAX: usize = 4;
 
 /// Bytes buffered for the consumer or in flight.
 const WINDOW_BYTES: u64 = 16 << 20;
@@ -50,65 +49,18 @@ pub(crate) async fn fetch<E: Env>(
     range: ByteRange,
 ) -> Result<Download, Fault> {
     let listed = entries_of(context, catalogs, root).await?;
-    open((context, catalogs), root, range, &listed, None).await
+    let sources = sources(context, catalogs, root, &listed).await?;
+    open((context, catalogs), root, range, sources, None).await
 }
 
-/// Copies remote content into a local upload, block by block. Returns its size and its catalog
-/// metadata, if any. The caller must commit the upload, or the blocks are freed when it ends.
-///
-/// # Errors
-/// See [`fetch`] and [`put_block`].
-pub(crate) async fn import<E: Env>(
-    context: &FederationContext<E>,
-    catalogs: &Catalogs,
-    root: Cid,
-    target: ImportTarget,
-) -> Result<(u64, Option<Document>), Fault> {
-    let all = ByteRange { start: 0, end: None };
-    let listed = entries_of(context, catalogs, root).await?;
-    let mut pieces = open((context, catalogs), root, all, &listed, Some(target)).await?;
-    if !listed.is_empty() && listed.iter().all(|entry| entry.size != pieces.size()) {
-        let detail = format!(
-            "cannot import {root}: its size of {} bytes matches no catalog entry; to keep it \
-             anyway, download it and upload it to this cluster",
-            pieces.size()
-        );
-        return Err(Fault::new(Kind::Invalid, detail));
-    }
-    while let Some(piece) = pieces.next().await {
-        piece?;
-    }
-    Ok((pieces.size(), common_metadata(listed)))
-}
-
-/// Returns the metadata common to all listings. Any cluster can list any CID with arbitrary
-/// metadata, so no single listing is trusted.
-fn common_metadata(listed: Vec<Document>) -> Option<Document> {
-    listed.into_iter().reduce(|mut all, other| {
-        if all.content_type != other.content_type {
-            all.content_type = ContentType::default().into();
-        }
-        all.tags.retain(|name, value| other.tags.get(name) == Some(value));
-        all
-    })
-}
-
-/// The upload that stores fetched blocks.
-#[derive(Clone, Debug)]
-pub(crate) struct ImportTarget {
-    pub(crate) actor: Actor,
-    pub(crate) upload: OwnerId,
-    pub(crate) options: UploadOptions,
-}
-
-async fn open<E: Env>(
+/// Starts a download of a file. With a `target`, each block is also stored there.
+pub(super) async fn open<E: Env>(
     (context, catalogs): (&FederationContext<E>, &Catalogs),
     root: Cid,
     range: ByteRange,
-    listed: &[Document],
+    sources: SharedSources,
     target: Option<ImportTarget>,
 ) -> Result<Download, Fault> {
-    let sources = sources(context, catalogs, root, listed).await?;
     let permit = context.objects.admit()?;
     context.metrics.fetches.inc();
     let (opened, is_open) = oneshot::channel();
@@ -260,12 +212,10 @@ impl<E: Env> FetchTask<E> {
             let (context, target) = (self.context.clone(), self.target.clone());
             self.in_flight.push(Box::pin(async move {
                 let fetched = get.await;
-                let (Ok(bytes), Some(ImportTarget { actor, upload, options })) = (&fetched, target)
-                else {
+                let (Ok(bytes), Some(target)) = (&fetched, target) else {
                     return (wanted.cid, fetched);
                 };
-                let block = (wanted.cid, bytes.clone());
-                let stored = put_block(&context.objects, &actor, upload, block, options).await;
+                let stored = target.store(&context, wanted.cid, bytes.clone()).await;
                 (wanted.cid, stored.and(fetched))
             }));
         }
@@ -279,7 +229,7 @@ impl<E: Env> FetchTask<E> {
 }
 
 /// Fetches and verifies one block.
-async fn get<E: Env>(
+pub(super) async fn get<E: Env>(
     (context, catalogs): (FederationContext<E>, Catalogs),
     sources: SharedSources,
     root: Cid,

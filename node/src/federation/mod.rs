@@ -5,12 +5,13 @@
 //! requests. Visibility itself is decided by the replicated metadata.
 //!
 //! `registry` tracks remote clusters and schedules a `pull` or a `remote_summary` for each. `fetch`
-//! downloads remote content from the peers that `sources` finds.
+//! downloads remote content from the peers that `sources` finds, and `import` stores it locally.
 
 mod client;
 mod context;
 mod fetch;
 mod head_sync;
+mod import;
 mod local_catalog;
 mod local_summary;
 mod metrics;
@@ -36,7 +37,8 @@ use tokio::sync::Semaphore;
 
 pub(crate) use client::send_request;
 pub(crate) use context::FederationContext;
-pub(crate) use fetch::{ImportTarget, fetch, fetch_block, import};
+pub(crate) use fetch::{fetch, fetch_block};
+pub(crate) use import::{ImportTarget, import};
 pub(crate) use local_catalog::announce_catalog;
 pub(crate) use metrics::FederationMetrics;
 pub(crate) use provide::provide;

@@ -11,8 +11,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use lru::LruCache;
+use protocol::dag::Content;
 use protocol::metadata::{
-    Actor, Asked, Op, Outcome, Principal, Reference, RequestId, Source, UserName, query, recall,
+    Actor, Asked, FeatureLevel, Op, Outcome, Principal, Reference, RequestId, Source, UserName, query, recall,
 };
 use protocol::{Cid, Fault, Instant, Kind, OwnerId};
 
@@ -152,7 +153,7 @@ pub async fn refer<E: Env>(
     let (has_result, principal) = context.meta.read(Freshness::Latest, read).await?;
     // A retry gets its original result, even after the upload has ended.
     if !has_result {
-        let reference = Reference::of(&op).ok_or_else(|| {
+        let mut reference = Reference::of(&op).ok_or_else(|| {
             Fault::new(Kind::Internal, "the command does not reference an upload")
         })?;
         let adopting = async {
@@ -162,6 +163,11 @@ pub async fn refer<E: Env>(
             adopt(context, reference.upload, reference.root).await
         };
         let audited = while_renewed(context, &actor, reference.upload, Box::pin(adopting)).await?;
+        if audited.content == Content::Directory && Reference::names_directory(&op) {
+            // Older members expect every object to be a file.
+            context.meta.require_level(FeatureLevel::ACCESS_CONTROL).await?;
+            reference.is_named = false;
+        }
         reference
             .check(&audited)
             .map_err(|misfit| Fault::new(misfit.kind(), misfit.to_string()))?;

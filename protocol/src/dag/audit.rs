@@ -256,6 +256,22 @@ impl Audit {
         self.measuring.contains_key(cid)
     }
 
+    /// Returns the chain of links to the block of the step that [`Self::next_step`] just returned. It
+    /// excludes the root and ends with that block. Cost: O(depth).
+    #[must_use]
+    pub fn path_to(&self, step: AuditStep) -> Vec<Cid> {
+        let (AuditStep::Read(cid) | AuditStep::Measure(cid)) = step;
+        let parent = match step {
+            AuditStep::Measure(_) => self.measuring.get(&cid).and_then(|places| places.first()).map(|place| place.depth),
+            AuditStep::Read(_) => self.path.iter().position(|open| {
+                open.nodes.iter().rev().take(LOOK_AHEAD_LINKS + 1).any(|edge| edge.cid == cid)
+            }),
+        };
+        let above = self.path.iter().take(parent.unwrap_or(0) + 1).map(|open| open.cid);
+        // The first two are the placeholder above the root, and the root.
+        above.chain([cid]).skip(2).collect()
+    }
+
     /// Returns what the DAG came to, once all of it was looked through.
     #[must_use]
     pub const fn found(&self) -> Option<Audited> {

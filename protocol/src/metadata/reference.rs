@@ -7,6 +7,9 @@ use crate::dag::{Audited, Content};
 use crate::error::Kind;
 use crate::{Cid, OwnerId};
 
+/// The content type of an object whose content is a directory tree.
+pub const DIRECTORY_TYPE: &str = "inode/directory";
+
 /// What a change says of the content that it refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reference {
@@ -16,7 +19,7 @@ pub struct Reference {
     pub size: u64,
     /// Which upload has it.
     pub upload: OwnerId,
-    /// Whether it becomes an object: a file alone can.
+    /// Whether it becomes an object that must be a file.
     pub is_named: bool,
 }
 
@@ -34,7 +37,7 @@ pub enum Misfit {
         size: u64,
     },
     /// It is no file.
-    #[error("{root} is a directory and cannot be the content of an object; pin it instead")]
+    #[error("{root} is a directory and cannot be the content of a file object; pin it instead, or name it with the content type {DIRECTORY_TYPE}")]
     Directory {
         /// Its root.
         root: Cid,
@@ -72,6 +75,18 @@ impl Reference {
             }
             _ => return None,
         })
+    }
+
+    /// Returns whether a change names its content as a directory, by its content type.
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all others name no content")]
+    pub fn names_directory(op: &Op) -> bool {
+        let content = match op {
+            Op::Put { content, .. } => content,
+            Op::S3(super::s3::S3Op::NativePut(put)) => &put.content,
+            _ => return false,
+        };
+        content.content_type.as_str() == DIRECTORY_TYPE
     }
 
     /// Checks what was found at the root.

@@ -123,7 +123,7 @@ pub(super) async fn pin(
     Ok(StatusCode::CREATED)
 }
 
-/// Copies another cluster's published content into an upload.
+/// Copies another cluster's published file or directory into an upload.
 ///
 /// To keep the content, name it with `POST objects/{bucket}/{key}` or pin it.
 #[utoipa::path(post, path = "/api/v1/content/{cid}/import",
