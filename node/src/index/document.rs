@@ -73,7 +73,7 @@ impl Id {
 }
 
 /// What is kept of an object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Document {
     /// Of which catalog it is, and as which entry; `None` for an object of this cluster.
     pub listed: Option<(ClusterId, EntryId)>,

@@ -9,6 +9,7 @@ mod isolation;
 mod monitoring;
 mod objects;
 mod permissions;
+mod publishing;
 mod s3;
 mod s3_client;
 mod s3_keys;

@@ -309,3 +309,42 @@ fn answers_that_nobody_asked_for_change_nothing() {
     audit.leaf(leaf.cid, 5).unwrap();
     assert_eq!(audit.found().map(|found| found.content), Some(Content::File { size: 4 }));
 }
+
+#[test]
+fn every_step_has_a_path_of_links_from_the_root() {
+    let mut blocks = Vec::new();
+    let mut entries = Vec::new();
+    // Enough entries for a HAMT, with a repeated leaf and more subdirectories than are read ahead.
+    for number in 0..1500_u32 {
+        let bytes = Bytes::from((number % 700).to_string());
+        let mut cid = Cid::of(Codec::Raw, &bytes);
+        blocks.push(Block { cid, bytes });
+        if number % 3 == 0 {
+            let file = Entry { name: "file".to_owned(), cid, dag_bytes: 1 };
+            cid = directory::build(vec![file], &mut blocks).unwrap().cid;
+        }
+        entries.push(Entry { name: format!("{number:0200}"), cid, dag_bytes: 1 });
+    }
+    let root = directory::build(entries, &mut blocks).unwrap().cid;
+    let blocks: BTreeMap<Cid, Bytes> = blocks.into_iter().map(|b| (b.cid, b.bytes)).collect();
+    let mut audit = Audit::new(root);
+    while audit.found().is_none() {
+        let mut steps = Vec::new();
+        while let Some(step) = audit.next_step().unwrap() {
+            let end = audit.path_to(step).into_iter().fold(root, |parent, child| {
+                let links = Node::decode(&blocks[&parent], usize::MAX).unwrap().links;
+                assert!(links.iter().any(|link| link.cid == child));
+                child
+            });
+            assert!([AuditStep::Read(end), AuditStep::Measure(end)].contains(&step));
+            steps.push(step);
+        }
+        assert!(!steps.is_empty() || audit.found().is_some());
+        for step in steps.into_iter().rev() {
+            match step {
+                AuditStep::Read(cid) => audit.node(cid, &blocks[&cid]).unwrap(),
+                AuditStep::Measure(cid) => audit.leaf(cid, blocks[&cid].len() as u64).unwrap(),
+            }
+        }
+    }
+}

@@ -49,8 +49,6 @@ mod model_test;
 #[cfg(test)]
 mod object_test;
 #[cfg(test)]
-mod public_bucket_test;
-#[cfg(test)]
 mod public_test;
 #[cfg(test)]
 mod random_test;

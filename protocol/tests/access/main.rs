@@ -5,6 +5,7 @@ mod audit;
 mod cluster;
 mod golden;
 mod grants;
+mod public_buckets;
 mod s3_keys;
 mod tokens;
 mod users;

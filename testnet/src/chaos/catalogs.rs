@@ -121,7 +121,7 @@ pub(super) async fn search(ctx: &Ctx, url: &str, query: &str) -> anyhow::Result<
 }
 
 /// Waits until a query finds one object, of this key.
-async fn found_one(ctx: &Ctx, url: &str, query: &str, key: &str) -> anyhow::Result<Hit> {
+pub(super) async fn found_one(ctx: &Ctx, url: &str, query: &str, key: &str) -> anyhow::Result<Hit> {
     let mut one = None;
     until(PATIENCE, async || {
         let mut found = search(ctx, url, query).await?;
@@ -135,7 +135,7 @@ async fn found_one(ctx: &Ctx, url: &str, query: &str, key: &str) -> anyhow::Resu
 }
 
 /// Waits until a query finds so many objects.
-async fn counts(ctx: &Ctx, url: &str, query: &str, wanted: u64) -> anyhow::Result<()> {
+pub(super) async fn counts(ctx: &Ctx, url: &str, query: &str, wanted: u64) -> anyhow::Result<()> {
     until(PATIENCE, async || {
         let found = search(ctx, url, query).await?;
         ensure!(found.total == wanted, "{query:?} finds {} at {url}, not {wanted}", found.total);

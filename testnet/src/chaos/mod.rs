@@ -35,6 +35,7 @@ mod outsider;
 mod paused;
 mod permissions;
 mod privacy;
+mod publishing;
 mod rebuild;
 mod reindex;
 mod requests;

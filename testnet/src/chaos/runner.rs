@@ -13,7 +13,7 @@ use super::wait::Watch;
 use super::{
     appends, asked, backlog, cached, catalogs, crash, crowd, drops, edit, folders, full, heal,
     histories, hostile, joins, leader, letters, liars, locks, members, paused, permissions,
-    privacy, rot, scrub, search, settings, silent, space, steal, stress, tickets, twenty, unlisted,
+    privacy, publishing, rot, scrub, search, settings, silent, space, steal, stress, tickets, twenty, unlisted,
     unread, users, vectors, winners,
 };
 
@@ -96,6 +96,11 @@ const SCENARIOS: &[Scenario] = &[
         name: "catalogs",
         shows: "other clusters can find and fetch only currently published objects",
         run: |ctx| catalogs::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "publishing",
+        shows: "another cluster follows a public bucket across a leader change, and imports a directory",
+        run: |ctx| publishing::run(ctx).boxed_local(),
     },
     Scenario {
         name: "unlisted",

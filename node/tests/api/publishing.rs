@@ -1,0 +1,117 @@
+//! Public buckets, and directory trees as objects.
+
+use futures::{StreamExt as _, stream};
+use protocol::dag::directory::{self, Entry};
+use protocol::limits::BUCKET_SCAN_STEP;
+use protocol::{Cid, Codec};
+use serde_json::json;
+
+use crate::daemon::{Daemon, Expect, eventually};
+use crate::s3_client::S3;
+
+async fn catalog_entries(daemon: &Daemon) -> u64 {
+    let clusters = daemon.admin("GET /api/v1/catalog/clusters").expect(200).await.json();
+    clusters["own"]["entries"].as_u64().unwrap()
+}
+
+#[tokio::test]
+async fn every_kind_of_write_to_a_public_bucket_is_public_until_the_bucket_is_private() {
+    let daemon = Daemon::start(&[]).await;
+    let root = daemon.put("box/before", "before").await;
+    daemon.put("box/own?public", "own").await;
+    daemon.put("vault/secret", "secret").await;
+    let eve = daemon.restricted("eve").await;
+    eve.request(&format!("GET content/{root}")).expect(404).await;
+
+    let bucket = daemon.admin("PUT /api/v1/buckets/box/public").expect(200).await.json();
+    assert_eq!((&bucket["public"], &bucket["scanning"]), (&json!(true), &json!(false)));
+    daemon.put("box/later", "later").await;
+    daemon.admin("PATCH /api/v1/objects/box/later?append=true").body("!").expect(200).await;
+    let copy = json!({ "op": "copy", "from": { "bucket": "vault", "key": "secret" } });
+    daemon.admin("POST /api/v1/objects/box/copy").json(&copy).expect(200).await;
+    S3::new(&daemon, "admin").await.put("box/s3", "s3").await;
+    daemon.put("box/deleted", "deleted").await;
+    daemon.admin("DELETE /api/v1/objects/box/deleted").expect(200).await;
+    let shared = [("before", "before"), ("later", "later!"), ("copy", "secret"), ("s3", "s3")];
+    for (key, body) in shared {
+        assert_eq!(daemon.guest(&format!("GET /public/box/{key}")).expect(200).await.body, body);
+    }
+    for name in ["box/deleted", "vault/secret"] {
+        daemon.guest(&format!("GET /public/{name}")).expect(404).await;
+    }
+    eve.request(&format!("GET content/{root}")).expect(200).await;
+    assert_eq!(catalog_entries(&daemon).await, 5);
+    let unpublish = json!({ "op": "set", "public": false });
+    daemon.admin("POST /api/v1/objects/box/later").json(&unpublish).expect(409).await;
+
+    let bucket = daemon.admin("DELETE /api/v1/buckets/box/public").expect(200).await.json();
+    assert_eq!(bucket["public"], false);
+    for (key, _) in shared {
+        daemon.guest(&format!("GET /public/box/{key}")).expect(404).await;
+    }
+    eve.request(&format!("GET content/{root}")).expect(404).await;
+    daemon.guest("GET /public/box/own").expect(200).await;
+    assert_eq!(catalog_entries(&daemon).await, 1);
+    let log = daemon.admin("GET /api/v1/audit?limit=1").expect(200).await.json();
+    assert_eq!(log["entries"][0]["action"], "bucket.unpublish");
+}
+
+#[tokio::test]
+async fn the_owner_publishes_a_large_bucket_and_the_leader_finishes_the_scan() {
+    let daemon = Daemon::start(&[]).await;
+    let (ann, bob) = (daemon.restricted("ann").await, daemon.restricted("bob").await);
+    ann.request("PUT objects/box/0").body("x").expect(201).await;
+    let copy = &json!({ "op": "copy", "from": { "bucket": "box", "key": "0" } });
+    let copies = stream::iter(1..=BUCKET_SCAN_STEP)
+        .map(|key| ann.request(&format!("POST objects/box/{key}")).json(copy).expect(200));
+    copies.buffer_unordered(16).count().await;
+
+    bob.request("PUT buckets/box/public").expect(404).await;
+    let grant = ann.request("PUT grants/box/bob").json(&json!({ "access": "write" }));
+    assert_eq!(grant.expect(200).await.json()["unrestricted"], false);
+    bob.request("PUT buckets/box/public").expect(403).await;
+    ann.request("PUT buckets/box/public").expect(200).await;
+    bob.request("DELETE buckets/box/public").expect(403).await;
+    eventually("the end of the scan", async || {
+        let buckets = bob.request("GET buckets").expect(200).await.json();
+        (buckets["buckets"][0]["scanning"] == false).then_some(())
+    })
+    .await;
+    assert_eq!(catalog_entries(&daemon).await, BUCKET_SCAN_STEP as u64 + 1);
+}
+
+#[tokio::test]
+async fn a_directory_object_needs_its_type_and_is_never_read_as_a_file() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = daemon.restricted("ann").await;
+    let upload = ann.request("POST uploads").expect(201).await.text("upload");
+    let put = |cid: Cid| ann.request(&format!("PUT blocks/{cid}?upload={upload}"));
+    let (leaf, mut blocks) = (Cid::of(Codec::Raw, b"leaf"), Vec::new());
+    let entry = Entry { name: "file".to_owned(), cid: leaf, dag_bytes: 4 };
+    let root = directory::build(vec![entry], &mut blocks).unwrap();
+    put(leaf).body("leaf").expect(201).await;
+    put(root.cid).body(blocks.remove(0).bytes).expect(201).await;
+    let name = |content_type: &str, size: u64| {
+        ann.request("POST objects/box/tree").json(&json!({
+            "op": "name", "cid": root.cid.to_string(), "upload": upload, "size": size,
+            "content_type": content_type, "public": true,
+        }))
+    };
+    name("text/plain", root.dag_bytes).expect(400).await;
+    name("inode/directory", 4).expect(400).await;
+    name("inode/directory", root.dag_bytes).expect(200).await;
+
+    let block = ann.request(&format!("GET blocks/{leaf}?below={}", root.cid));
+    assert_eq!(block.expect(200).await.body, "leaf");
+    for request in [
+        ann.request("GET objects/box/tree"),
+        ann.request("PATCH objects/box/tree?append=true").body("x"),
+        ann.request("PATCH objects/box/tree?offset=0").body("x".repeat(1000)),
+        daemon.guest("GET /public/box/tree"),
+        S3::new(&daemon, "admin").await.request("GET /box/tree"),
+    ] {
+        assert!(request.expect(400).await.body.contains("directory"));
+    }
+    let report = daemon.admin("GET /api/v1/fsck").expect(200).await.json();
+    assert_eq!((&report["checked"], &report["problems"]), (&json!(1), &json!([])));
+}
