@@ -36,6 +36,22 @@ export function updateBucket(name, body) {
   return request("PATCH", apiUrl(["buckets", name]), { body });
 }
 
+/**
+ * @param {string} name
+ * @param {boolean} isPublic
+ */
+export function setBucketPublic(name, isPublic) {
+  return request(isPublic ? "PUT" : "DELETE", apiUrl(["buckets", name, "public"]));
+}
+
+/**
+ * Whether an object holds a whole directory tree, which a browser cannot download as a file.
+ * @param {{ content_type: string }} object
+ */
+export function isTree({ content_type }) {
+  return content_type === "inode/directory";
+}
+
 /** @param {string} name */
 export function deleteBucket(name) {
   return request("DELETE", apiUrl(["buckets", name]));
@@ -170,17 +186,17 @@ export async function importHit({ cid, tags, content_type }, to, replaced, signa
   /** @type {{ upload: string }} */
   const { upload } = await request("POST", apiUrl(["uploads"]));
   try {
-    /** @type {{ size: number }} */
-    const { size } = await request("POST", apiUrl(["content", cid, "import"], { upload }), {
+    /** @type {{ size: number, content_type: string }} */
+    const imported = await request("POST", apiUrl(["content", cid, "import"], { upload }), {
       signal,
     });
     await change(to, replaced, {
       op: "name",
       cid,
       upload,
-      size,
+      size: imported.size,
       tags,
-      content_type: content_type || undefined,
+      content_type: isTree(imported) ? imported.content_type : content_type || undefined,
     });
   } finally {
     // An upload that cannot be ended now expires by itself.

@@ -45,6 +45,8 @@ export interface Bucket {
   name: string;
   owner: string;
   access: "read" | "write" | "manage";
+  public: boolean;
+  scanning: boolean;
   objects: number;
   bytes: number;
   keep_versions: number | null;

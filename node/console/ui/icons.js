@@ -45,6 +45,7 @@ export function icon(name) {
 
 /** @param {string} contentType */
 export function fileIcon(contentType) {
+  if (contentType === "inode/directory") return icon("folder");
   const [kind] = contentType.split("/");
   return icon(kind === "image" || kind === "audio" || kind === "video" ? kind : "file");
 }

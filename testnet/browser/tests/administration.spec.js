@@ -116,3 +116,26 @@ test("a user sees only the controls they may use", async ({
   await ui.link("Tokens").click();
   await expect(page.getByRole("alert")).toContainText("Your session has ended");
 });
+
+test("a bucket is published and unpublished as a whole", async ({ ui, page, cluster }) => {
+  await cluster.api("PUT", "buckets/gallery");
+  const headers = { Authorization: `Bearer ${cluster.token}` };
+  await fetch(`${cluster.url}/api/v1/objects/gallery/note`, { method: "PUT", headers, body: "x" });
+  const linkStatus = async () => (await fetch(`${cluster.url}/public/gallery/note`)).status;
+  await ui.signIn("buckets");
+  await ui.click("Publish gallery");
+  await ui.complete("Publish");
+  await expect(ui.row("gallery")).toContainText("Public");
+  expect(await linkStatus()).toBe(200);
+
+  await ui.link("gallery").click();
+  await expect(page.getByText("Public bucket")).toBeVisible();
+  await ui.link("note").click();
+  await expect(page.getByText("like every file in this bucket")).toBeVisible();
+
+  await ui.link("Buckets").click();
+  await ui.click("Unpublish gallery");
+  await ui.complete("Unpublish");
+  await expect(ui.row("gallery")).toContainText("Private");
+  expect(await linkStatus()).toBe(404);
+});

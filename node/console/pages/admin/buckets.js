@@ -1,6 +1,6 @@
 // Bucket administration: owners, access, quotas and version retention.
 
-import { deleteBucket, listBuckets, updateBucket } from "../../api/objects.js";
+import { deleteBucket, listBuckets, setBucketPublic, updateBucket } from "../../api/objects.js";
 import { isAdmin } from "../../api/session.js";
 import { BYTE_UNITS, bytes, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -11,7 +11,7 @@ import { iconButton, loaded, pageHeader, usageBar } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
-import { newBucketButton, noBuckets } from "../files/buckets.js";
+import { newBucketButton, noBuckets, publicBadge } from "../files/buckets.js";
 
 /** @import { Bucket, BucketSettings } from "../../api/types.js" */
 
@@ -26,6 +26,9 @@ export function bucketsPage(_params, signal) {
       iconButton("user", `Access to ${bucket.name}`, () =>
         location.assign(grantsLink({ bucket: bucket.name })),
       ),
+      iconButton("globe", `${bucket.public ? "Unpublish" : "Publish"} ${bucket.name}`, () =>
+        publishDialog(bucket).then(pages.reload),
+      ),
       iconButton("edit", `Edit ${bucket.name}`, () => settingsDialog(bucket).then(pages.reload)),
       iconButton("trash", `Delete ${bucket.name}`, () => deleteDialog(bucket).then(pages.reload)),
     ];
@@ -39,6 +42,7 @@ export function bucketsPage(_params, signal) {
       cell: ({ name }) =>
         html`<div class="entry">${icon("bucket")}<a href=${folderLink(name)}>${name}</a></div>`,
     },
+    { title: "Visibility", cell: (bucket) => (bucket.public ? publicBadge(bucket) : "Private") },
     { title: "Owner", cell: (bucket) => bucket.owner },
     {
       title: "Size",
@@ -55,7 +59,7 @@ export function bucketsPage(_params, signal) {
   ];
 
   return () => html`
-    ${pageHeader("Buckets", "Owners, access, quotas and version retention. Sizes include old versions.", newBucketButton(pages.reload))}
+    ${pageHeader("Buckets", "Owners, access, visibility, quotas and version retention. Sizes include old versions.", newBucketButton(pages.reload))}
     <div class="card">
       ${loaded(pages, "buckets", ({ buckets }) => (buckets.length ? table(buckets, ({ name }) => name, columns) : noBuckets()))}
       ${pager(pages)}
@@ -128,6 +132,21 @@ function settingsDialog(bucket) {
       }
       return updateBucket(bucket.name, settings);
     },
+  });
+}
+
+/** @param {Bucket} bucket */
+function publishDialog(bucket) {
+  const action = bucket.public ? "Unpublish" : "Publish";
+  const effect = bucket.public
+    ? "Its public links will stop working. Files that were published individually stay public, and copies that others have made are not affected."
+    : "Anyone who can reach this cluster will be able to download every file in it, including later uploads. Other clusters will see their names and tags.";
+  return formDialog({
+    title: `${action} bucket`,
+    action,
+    danger: true,
+    body: () => html`<p>${action} <b>${bucket.name}</b>? ${effect}</p>`,
+    submit: () => setBucketPublic(bucket.name, !bucket.public),
   });
 }
 

@@ -32,8 +32,14 @@ function tile(bucket) {
       <small>${count(bucket.objects, "file")} · ${bytes(bucket.bytes)}</small>
       <small>Owned by ${bucket.owner}</small>
     </div>
-    ${canWrite(bucket) ? nothing : badge("Read-only")}
+    ${publicBadge(bucket)} ${canWrite(bucket) ? nothing : badge("Read-only")}
   </a>`;
+}
+
+/** @param {import("../../api/types.js").Bucket} bucket */
+export function publicBadge(bucket) {
+  if (!bucket.public) return nothing;
+  return badge(bucket.scanning ? "Public, updating the catalog" : "Public", "info");
 }
 
 export function noBuckets() {

@@ -1,6 +1,6 @@
 // The table of files and subfolders.
 
-import { objectUrl } from "../../api/objects.js";
+import { isTree, objectUrl } from "../../api/objects.js";
 import { bytes, date, visible } from "../../lib/format.js";
 import { html, live, nothing } from "../../lib/lit.js";
 import { folderLink, objectLink } from "../../lib/routes.js";
@@ -77,7 +77,7 @@ export function entryTable(entries, { prefix, writable, selection, reload }) {
   function controls(entry) {
     const name = nameOf(entry);
     const buttons = [];
-    if ("key" in entry) {
+    if ("key" in entry && !isTree(entry)) {
       const save = () => download(entry.key, (download) => objectUrl(entry, { download }));
       buttons.push(iconButton("download", `Download ${name}`, save));
     }

@@ -20,7 +20,7 @@ import { enqueue, uploadEvents } from "../../uploads/queue.js";
 import { acceptDrops, pick } from "../../uploads/sources.js";
 import { deleteDialog, newFolderDialog } from "./dialogs.js";
 import { entriesOf, entryId, entryTable } from "./entries.js";
-import { breadcrumbs, isWritable } from "./location.js";
+import { breadcrumbs, bucketAccess } from "./location.js";
 
 const DROP_HINT = html`<small class="drop-hint">Drop files or folders here to upload them.</small>`;
 
@@ -35,11 +35,11 @@ export function folderPage(params, signal) {
   const pages = new PagedResource(signal, async (after, signal) => {
     const owner = filters.owner.trim();
     const query = { prefix: prefix + filters.name, delimiter: "/", owner, after };
-    const [listing, writable] = await Promise.all([
+    const [listing, access] = await Promise.all([
       listObjects(bucket, query, signal),
-      isWritable(bucket, signal),
+      bucketAccess(bucket, signal),
     ]);
-    return { entries: entriesOf(listing, bucket, owner), next: listing.next, writable };
+    return { entries: entriesOf(listing, bucket, owner), next: listing.next, ...access };
   });
   reloadDuringUploads(pages, signal);
 
@@ -81,6 +81,8 @@ export function folderPage(params, signal) {
     ];
   }
 
+  const visibility = () => (pages.value?.inPublicBucket ? badge("Public bucket", "info") : nothing);
+
   function deleteSelected() {
     const selected = pages.value?.entries.filter((entry) => selection.has(entryId(entry)));
     if (!selected?.length) return nothing;
@@ -106,7 +108,7 @@ export function folderPage(params, signal) {
   }
 
   return () => html`
-    ${pageHeader(userText(baseName(prefix) || bucket), breadcrumbs(bucket, prefix, filters.owner), actions())}
+    ${pageHeader(userText(baseName(prefix) || bucket), breadcrumbs(bucket, prefix, filters.owner), [visibility(), actions()])}
     <div class="card files">
       <div class="toolbar">
         ${filter("name", "Name starts with")} ${filter("owner", "Owner")}

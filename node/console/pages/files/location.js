@@ -1,7 +1,7 @@
-// What the folder and file pages share: the path to them, and whether the user may write there.
+// What the folder and file pages share: the path to them, and who may write or read there.
 
 import { getBucket } from "../../api/objects.js";
-import { canWrite, isAdmin } from "../../api/session.js";
+import { canWrite } from "../../api/session.js";
 import { html } from "../../lib/lit.js";
 import { folderLink } from "../../lib/routes.js";
 import { userText } from "../../ui/elements.js";
@@ -29,9 +29,10 @@ export function breadcrumbs(bucket, path, owner = "") {
 }
 
 /**
- * @param {string} bucket
+ * @param {string} name
  * @param {AbortSignal} signal
  */
-export async function isWritable(bucket, signal) {
-  return isAdmin() || canWrite(await getBucket(bucket, signal));
+export async function bucketAccess(name, signal) {
+  const bucket = await getBucket(name, signal);
+  return { writable: canWrite(bucket), inPublicBucket: bucket.public };
 }

@@ -1,6 +1,13 @@
 // One file: preview, details, public link, tags and versions.
 
-import { findObject, listVersions, objectUrl, publicUrl, updateObject } from "../../api/objects.js";
+import {
+  findObject,
+  isTree,
+  listVersions,
+  objectUrl,
+  publicUrl,
+  updateObject,
+} from "../../api/objects.js";
 import { baseName, bytes, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
@@ -11,7 +18,7 @@ import { button, card, facts, loaded, notice, pageHeader, userText } from "../..
 import { copyField } from "../../ui/forms.js";
 import { pager } from "../../ui/table.js";
 import { deleteDialog, renameDialog } from "../files/dialogs.js";
-import { breadcrumbs, isWritable } from "../files/location.js";
+import { breadcrumbs, bucketAccess } from "../files/location.js";
 import { createPreview } from "./preview.js";
 import { tagsCard } from "./tags.js";
 import { versionTable } from "./versions.js";
@@ -24,23 +31,24 @@ export function objectPage(params, signal) {
   const name = { bucket: params.get("bucket") ?? "", key: params.get("key") ?? "" };
   const preview = createPreview(signal);
   const pages = new PagedResource(signal, async (after, signal) => {
-    const [page, writable] = await Promise.all([
+    const [page, access] = await Promise.all([
       listVersions(name, after, signal),
-      isWritable(name.bucket, signal),
+      bucketAccess(name.bucket, signal),
     ]);
     const current =
       page.versions.find((version) => version.current) ?? (await findObject(name, signal));
-    return { ...page, current, writable };
+    return { ...page, current, ...access };
   });
 
   /** @param {NonNullable<typeof pages.value>} file */
-  function content({ current, versions, writable }) {
+  function content({ current, versions, writable, inPublicBucket }) {
     const editing = { writable, reload: pages.first };
     const overview = current
       ? html`<div class="object">
-          ${card("Preview", preview(current))}
+          ${card("Preview", isTree(current) ? treeNotice() : preview(current))}
           <div class="stack">
-            ${detailsCard(current)} ${sharingCard(current, editing)} ${tagsCard(current, editing)}
+            ${detailsCard(current)} ${sharingCard(current, editing, inPublicBucket)}
+            ${tagsCard(current, editing)}
           </div>
         </div>`
       : notice(
@@ -68,10 +76,11 @@ export function objectPage(params, signal) {
 function actions(object, { writable, reload }) {
   /** @param {string} download */
   const urlFor = (download) => objectUrl(object, { download, version: object.version });
-  const downloads = [
+  const fileButtons = [
     button("Download as…", () => downloadAs(object.key, urlFor)),
     button("Download", () => download(object.key, urlFor), { icon: "download", style: "primary" }),
   ];
+  const downloads = isTree(object) ? [] : fileButtons;
   if (!writable) return downloads;
   const remove = async () => {
     const parent = object.key.slice(0, object.key.lastIndexOf("/") + 1);
@@ -83,6 +92,12 @@ function actions(object, { writable, reload }) {
     button("Rename", () => renameDialog(object, (name) => location.replace(objectLink(name)))),
     ...downloads,
   ];
+}
+
+function treeNotice() {
+  return html`<p class="padded muted">
+    This object is a directory tree. Download it with <code>shoal download</code>.
+  </p>`;
 }
 
 /** @param {StoredObject} object */
@@ -102,8 +117,9 @@ function detailsCard(object) {
 /**
  * @param {StoredObject} object
  * @param {Editing} editing
+ * @param {boolean} inPublicBucket
  */
-function sharingCard(object, { writable, reload }) {
+function sharingCard(object, { writable, reload }, inPublicBucket) {
   const action = object.public ? "Unpublish" : "Publish";
   const effect = object.public
     ? "The public link will stop working. Copies that others have made are not affected."
@@ -116,13 +132,18 @@ function sharingCard(object, { writable, reload }) {
       body: () => html`<p>${effect}</p>`,
       submit: () => updateObject(object, { public: !object.public }),
     }).then(reload);
-  const state = object.public
-    ? html`<p class="muted">Public. This link works without signing in.</p>
-        ${copyField("Public link", publicUrl(object))}`
-    : html`<p class="muted">Private. Only users of this cluster can read it.</p>`;
+  const reason = inPublicBucket ? "Public, like every file in this bucket." : "Public.";
+  const shared = isTree(object)
+    ? html`<p class="muted">${reason} Other clusters can find and import it.</p>`
+    : html`<p class="muted">${reason} This link works without signing in.</p>
+        ${copyField("Public link", publicUrl(object))}`;
+  const state =
+    object.public || inPublicBucket
+      ? shared
+      : html`<p class="muted">Private. Only users of this cluster can read it.</p>`;
   return card(
     "Sharing",
     html`<div class="padded stack">${state}</div>`,
-    writable ? button(action, toggle, { style: "small" }) : nothing,
+    writable && !inPublicBucket ? button(action, toggle, { style: "small" }) : nothing,
   );
 }

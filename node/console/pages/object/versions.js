@@ -65,7 +65,7 @@ function restoreDialog(old, current) {
     body: () =>
       html`<p>
         The content and tags from ${date(old.modified)} become the current version.
-        ${current?.public ? "The file will be private until you publish it again." : nothing}
+        ${current?.public ? "The file will be private until you publish it again, unless its bucket is public." : nothing}
       </p>`,
     submit: () => restoreVersion(old, current),
   });

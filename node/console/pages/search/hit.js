@@ -1,7 +1,7 @@
 // One search result, with its download and import actions.
 
 import { apiUrl } from "../../api/client.js";
-import { importHit, listBuckets, objectUrl } from "../../api/objects.js";
+import { importHit, isTree, listBuckets, objectUrl } from "../../api/objects.js";
 import { canWrite, currentSession } from "../../api/session.js";
 import { bytes, date, duration, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -59,6 +59,10 @@ export function hitView(hit) {
   const source = isLocal
     ? badge("This cluster", "good")
     : badge(["Cluster ", userText(hit.cluster), ` · ${age}`], "info");
+  const downloads = [
+    button("Download as…", () => downloadAs(hit.key, urlFor), { style: "small" }),
+    iconButton("download", `Download ${hit.key}`, () => download(hit.key, urlFor)),
+  ];
   return html`<li>
     ${fileIcon(hit.content_type)}
     <div class="grow">
@@ -71,8 +75,7 @@ export function hitView(hit) {
     </div>
     <div class="actions">
       ${isLocal ? nothing : button("Import", () => importDialog(hit), { style: "small" })}
-      ${button("Download as…", () => downloadAs(hit.key, urlFor), { style: "small" })}
-      ${iconButton("download", `Download ${hit.key}`, () => download(hit.key, urlFor))}
+      ${isTree(hit) ? nothing : downloads}
     </div>
   </li>`;
 }
@@ -85,10 +88,13 @@ async function importDialog(hit) {
     return buckets.filter(canWrite).map(({ name }) => name);
   });
   await formDialog({
-    title: "Import file",
+    title: isTree(hit) ? "Import directory" : "Import file",
     action: "Import",
     body: () =>
-      html`<p>Store a private copy (${bytes(hit.size)}) in this cluster.</p>
+      html`<p>
+          Store a copy (${bytes(hit.size)}) in this cluster. It is private unless the bucket is
+          public.
+        </p>
         ${field("Bucket", "bucket", { list: "buckets", hint: "An existing bucket that you can write to." })}
         <datalist id="buckets">
           ${suggestions.value?.map((name) => html`<option>${name}</option>`)}
