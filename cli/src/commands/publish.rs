@@ -80,7 +80,9 @@ fn show_bucket(details: &BucketDetails, is_public: bool) -> Result<(), Failure> 
     let what = if is_public { "published" } else { "withdrawn" };
     output::line(&output::plain(&format!("{what} bucket {name}")))?;
     if is_public && details.scanning {
-        output::warning("the objects are joining the catalog in the background; see `shoal bucket ls`");
+        output::warning(
+            "the objects are joining the catalog in the background; see `shoal bucket ls`",
+        );
     } else if !is_public && details.bucket.objects > 0 {
         output::warning(&format!(
             "any objects that were published individually stay public; withdraw them with `shoal unpublish --recursive {name}`"

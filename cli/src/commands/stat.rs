@@ -46,7 +46,8 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
 }
 
 async fn is_bucket_public(endpoints: &Endpoints, bucket: &str) -> Result<bool, Fault> {
-    let request = Question::get(format!("buckets/{}", segment(bucket)), format!("read bucket {bucket}"));
+    let request =
+        Question::get(format!("buckets/{}", segment(bucket)), format!("read bucket {bucket}"));
     match request.ask::<BucketDetails>(endpoints).await {
         Err(fault) if fault.kind == Kind::NotFound => Ok(false),
         details => Ok(details?.public),

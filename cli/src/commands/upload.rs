@@ -243,8 +243,11 @@ pub(crate) async fn update(
     let mut attempt = 1;
     loop {
         let (before, version) = object::look_to_change(endpoints, name, if_match.as_ref()).await?;
-        if before.content_type == DIRECTORY_TYPE && object::cid_of(name, &before)?.codec() == Codec::DagPb {
-            let detail = format!("cannot update {name}: it is a directory; use `shoal upload --tree`");
+        if before.content_type == DIRECTORY_TYPE
+            && object::cid_of(name, &before)?.codec() == Codec::DagPb
+        {
+            let detail =
+                format!("cannot update {name}: it is a directory; use `shoal upload --tree`");
             return Err(Fault::new(Kind::Invalid, detail).into());
         }
         let conditions = Preconditions { if_match: Some(version), if_none_match: None };

@@ -53,8 +53,9 @@ pub(crate) async fn upload(
     object: Option<TreeObject<'_>>,
 ) -> Result<Option<StoredTree>, Fault> {
     let doing = &format!("upload {}", path.display());
-    check_limits(scan)
-        .map_err(|why| Fault::new(Kind::Invalid, format!("cannot {doing}: {why}; use --to without --tree")))?;
+    check_limits(scan).map_err(|why| {
+        Fault::new(Kind::Invalid, format!("cannot {doing}: {why}; use --to without --tree"))
+    })?;
     scan.report_omissions(path, true, report);
     if report.is_stopped() {
         return Ok(None);
@@ -167,7 +168,8 @@ impl TreeUpload<'_> {
             content_type: Some(DIRECTORY_TYPE.to_owned()),
             public: labels.public,
         };
-        let commit = Question::on_object(name, &op, self.doing).conditions(conditions).within(timeout);
+        let commit =
+            Question::on_object(name, &op, self.doing).conditions(conditions).within(timeout);
         let object: Object = commit.ask(self.uploader.endpoints).await?;
         Ok(Some((root, Some(object))))
     }

@@ -231,6 +231,15 @@ fn ids_come_in_the_order_of_names_and_only_of_what_is_there() {
 }
 
 #[test]
+fn ids_report_which_documents_are_public() {
+    let documents = [("d", true), ("b", false), ("c", true), ("a", false), ("e", false)];
+    let index = index_of(documents.map(|(key, public)| Document { public, ..document(key, &[]) }));
+    let found = index.ids_with_visibility(None, None, 10).expect("it reads");
+    let public: Vec<bool> = found.into_iter().map(|(.., public)| public).collect();
+    assert_eq!(public, [false, false, true, true, false]);
+}
+
+#[test]
 fn who_may_know_of_what_is_public_learns_nothing_of_the_rest() {
     let public = |key: &str| Document { public: true, ..document(key, &[]) };
     let search = |index: &Index, query: &str| -> Vec<(String, u64)> {

@@ -13,7 +13,8 @@ use futures::{Stream, StreamExt};
 use lru::LruCache;
 use protocol::dag::Content;
 use protocol::metadata::{
-    Actor, Asked, FeatureLevel, Op, Outcome, Principal, Reference, RequestId, Source, UserName, query, recall,
+    Actor, Asked, FeatureLevel, Op, Outcome, Principal, Reference, RequestId, Source, UserName,
+    query, recall,
 };
 use protocol::{Cid, Fault, Instant, Kind, OwnerId};
 

@@ -256,8 +256,9 @@ impl<E: Env> IndexUpdater<E> {
         let mut touched = 0;
         loop {
             let (from, until) = (after.clone(), last.clone());
-            let held =
-                self.on_index(move |index| index.ids_with_visibility(from.as_ref(), until.as_ref(), LIST_ROWS_MAX));
+            let held = self.on_index(move |index| {
+                index.ids_with_visibility(from.as_ref(), until.as_ref(), LIST_ROWS_MAX)
+            });
             let held = held.await?;
             let is_last = held.len() < LIST_ROWS_MAX;
             after = held.last().map(|(id, ..)| id.clone());

@@ -43,9 +43,9 @@ pub use object::{
     UploadBegun, Versions,
 };
 pub use permissions::{
-    AuditLog, AuditRecord, BucketDetails, BucketList, Grant, GrantAccess, GrantDetails, Grants, NewToken,
-    NewUser, OBJECT_HEADER, SecretDetails, SessionDetails, SetGrant, SetUser, TokenDetails,
-    TokenList, UserDetails, UserList, VERSION_HEADER,
+    AuditLog, AuditRecord, BucketDetails, BucketList, Grant, GrantAccess, GrantDetails, Grants,
+    NewToken, NewUser, OBJECT_HEADER, SecretDetails, SessionDetails, SetGrant, SetUser,
+    TokenDetails, TokenList, UserDetails, UserList, VERSION_HEADER,
 };
 pub use queue::{DeadLetter, Moved, Queue};
 pub use range::{Asked, Part};

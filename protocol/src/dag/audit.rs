@@ -262,7 +262,9 @@ impl Audit {
     pub fn path_to(&self, step: AuditStep) -> Vec<Cid> {
         let (AuditStep::Read(cid) | AuditStep::Measure(cid)) = step;
         let parent = match step {
-            AuditStep::Measure(_) => self.measuring.get(&cid).and_then(|places| places.first()).map(|place| place.depth),
+            AuditStep::Measure(_) => {
+                self.measuring.get(&cid).and_then(|places| places.first()).map(|place| place.depth)
+            }
             AuditStep::Read(_) => self.path.iter().position(|open| {
                 open.nodes.iter().rev().take(LOOK_AHEAD_LINKS + 1).any(|edge| edge.cid == cid)
             }),

@@ -37,7 +37,9 @@ pub enum Misfit {
         size: u64,
     },
     /// It is no file.
-    #[error("{root} is a directory and cannot be the content of a file object; pin it instead, or name it with the content type {DIRECTORY_TYPE}")]
+    #[error(
+        "{root} is a directory and cannot be the content of a file object; pin it instead, or name it with the content type {DIRECTORY_TYPE}"
+    )]
     Directory {
         /// Its root.
         root: Cid,

@@ -367,7 +367,9 @@ pub enum Refusal {
     #[error("{0}")]
     S3(S3Refusal),
     /// An object cannot be unpublished while its bucket is public.
-    #[error("every object in bucket {bucket} is public; move the object to another bucket, or run `shoal unpublish --bucket {bucket}` first")]
+    #[error(
+        "every object in bucket {bucket} is public; move the object to another bucket, or run `shoal unpublish --bucket {bucket}` first"
+    )]
     BucketIsPublic {
         /// The bucket.
         bucket: BucketName,
@@ -392,7 +394,9 @@ const fn bounded(what: Bounded) -> &'static str {
         Bounded::Users => "too many users; remove some first",
         Bounded::Tokens => "too many tokens for this user; revoke some first",
         Bounded::Grants => "too many grants on this bucket or for this user; revoke some first",
-        Bounded::CatalogEntries => "too many public objects for the catalog; unpublish or delete some first",
+        Bounded::CatalogEntries => {
+            "too many public objects for the catalog; unpublish or delete some first"
+        }
         Bounded::Buckets => "too many buckets; remove some first",
         Bounded::Members => "too many members; remove some first",
         Bounded::Tickets => {

@@ -41,7 +41,14 @@ fn put(number: u64) -> Op {
 
 fn set_object(number: u64, public: bool) -> Op {
     let (ObjectName { bucket, key }, precondition) = (doc(number), Precondition::default());
-    Op::SetObject { bucket, key, tags: None, content_type: None, public: Some(public), precondition }
+    Op::SetObject {
+        bucket,
+        key,
+        tags: None,
+        content_type: None,
+        public: Some(public),
+        precondition,
+    }
 }
 
 fn delete(number: u64) -> Op {
@@ -242,7 +249,9 @@ fn a_full_catalog_refuses_new_keys_and_pauses_the_scan() {
 #[test]
 fn encodings_are_unchanged() {
     let (request, at) = (RequestId([3; 16]), WallTime::from_unix_millis(1));
-    for (op, end) in [(set_public(true), &b"\x2d\x05\x04docs\x01"[..]), (scan(), &b"\x30\x04docs"[..])] {
+    for (op, end) in
+        [(set_public(true), &b"\x2d\x05\x04docs\x01"[..]), (scan(), &b"\x30\x04docs"[..])]
+    {
         let bytes = Command { request, at, actor: Actor::System, op }.encode().unwrap();
         assert_eq!(&bytes[19..], end);
     }
@@ -251,7 +260,8 @@ fn encodings_are_unchanged() {
     assert_eq!(&FULL.unwrap_err().encode().unwrap()[..], b"\x01\x05\x08\x80\x80\x80\x02");
 
     let mut cluster = Cluster::with_objects(STEP + 1);
-    let version = query::object(&cluster.state, &name("docs"), &name("0000")).unwrap().unwrap().version;
+    let version =
+        query::object(&cluster.state, &name("docs"), &name("0000")).unwrap().unwrap().version;
     cluster.owner(set_public(true));
     let row = |key: &[u8]| cluster.state[key].to_vec();
     assert_eq!(row(b"hdocs"), b"\x01\x00\x80\x02");

@@ -44,7 +44,11 @@ async fn command(stage: &Stage, peer: &str, line: &str) -> anyhow::Result<Ended>
     exits(stage, peer, 0, line).await
 }
 
-async fn get<T: serde::de::DeserializeOwned>(ctx: &Ctx, url: &str, path: &str) -> anyhow::Result<T> {
+async fn get<T: serde::de::DeserializeOwned>(
+    ctx: &Ctx,
+    url: &str,
+    path: &str,
+) -> anyhow::Result<T> {
     ask(ctx.http.request(Method::GET, &format!("{url}/api/v1/{path}"))).await.done()?.document()
 }
 
@@ -59,7 +63,7 @@ async fn bucket(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     command(stage, "a0", "publish atlas/chart-0000").await?;
 
     let cluster: Cluster = get(ctx, &a0, "cluster").await?;
-    let leader = cluster.peers.iter().find(|peer| Some(&peer.id) == cluster.leader.as_ref());
+    let leader = cluster.peers.iter().find(|peer| Some(&peer.peer_id) == cluster.leader.as_ref());
     let leader = leader.context("there is no leader")?.name.clone();
     let survivor = if leader == "a0" { "a1" } else { "a0" };
     command(stage, survivor, "publish --bucket atlas").await?;
@@ -136,7 +140,10 @@ async fn directory(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let hit = found_one(ctx, &b0, "survey type:inode/directory", "survey").await?;
     ensure!(hit.cid == root, "{hit:?}");
     let below = format!("{b0}/api/v1/blocks/{}?below={root}", secret.cid()?);
-    ask(ctx.http.request(Method::GET, &below)).await.answered()?.expect_problem(404, "not_found")?;
+    ask(ctx.http.request(Method::GET, &below))
+        .await
+        .answered()?
+        .expect_problem(404, "not_found")?;
     command(stage, "b0", &format!("download {root} --import kept/survey")).await?;
     stage.net().kill_all(&["a0", "a1", "a2"])?;
 
@@ -146,7 +153,10 @@ async fn directory(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     // Equal CIDs mean equal names, contents, symlinks and empty directories.
     let copy = command(stage, "b1", "upload copy").await?;
     ensure!(copy.cid()? == root, "the downloaded tree differs");
-    ensure!(fs::read_link(files.join("copy/link"))? == Path::new("nested/deeper/large"), "bad link");
+    ensure!(
+        fs::read_link(files.join("copy/link"))? == Path::new("nested/deeper/large"),
+        "bad link"
+    );
 
     command(stage, "b1", "user create ann").await?;
     let granted = command(stage, "b1", "grant kept --user ann --read").await?;

@@ -13,8 +13,8 @@ use super::wait::Watch;
 use super::{
     appends, asked, backlog, cached, catalogs, crash, crowd, drops, edit, folders, full, heal,
     histories, hostile, joins, leader, letters, liars, locks, members, paused, permissions,
-    privacy, publishing, rot, scrub, search, settings, silent, space, steal, stress, tickets, twenty, unlisted,
-    unread, users, vectors, winners,
+    privacy, publishing, rot, scrub, search, settings, silent, space, steal, stress, tickets,
+    twenty, unlisted, unread, users, vectors, winners,
 };
 
 /// One scenario.

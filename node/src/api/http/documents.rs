@@ -3,8 +3,8 @@
 use protocol::api;
 use protocol::metadata::query::NamedObject;
 use protocol::metadata::{
-    Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Source, SourceError, Ticket, Token,
-    User, Written, query,
+    Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Source,
+    SourceError, Ticket, Token, User, Written, query,
 };
 use protocol::{Fault, Kind, WallTime};
 use time::OffsetDateTime;

@@ -44,7 +44,9 @@ async fn find(api: &Api, bucket: &str, key: &str) -> Result<Entity, Failure> {
     let name = objects::name_of(bucket, key).map_err(|_| not_found())?;
     let wanted = name.clone();
     let read = move |state: &dyn Source| match query::object(state, &wanted.bucket, &wanted.key)? {
-        Some(object) if query::is_object_public(state, &wanted.bucket, &object)? => Ok(Some(object)),
+        Some(object) if query::is_object_public(state, &wanted.bucket, &object)? => {
+            Ok(Some(object))
+        }
         Some(_) | None => Ok(None),
     };
     // A stale read could serve an object that is no longer published.

@@ -74,7 +74,8 @@ impl Step<'_> {
             return Ok(());
         }
         let after = scan.after.as_ref().map(|key| key.as_str().to_owned());
-        let page = query::list(&self.draft, name, &ListQuery { after, limit, ..ListQuery::default() })?;
+        let page =
+            query::list(&self.draft, name, &ListQuery { after, limit, ..ListQuery::default() })?;
         let record: Option<PublicBucket> = self.get(&keys::public_bucket(name))?;
         for NamedObject { name, object } in page.objects {
             scan.after = Some(name.key.clone());
