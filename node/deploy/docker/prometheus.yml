@@ -1,0 +1,14 @@
+# Prometheus for compose.yaml. The alerts and the dashboard rely on the job name and the `cluster` label.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - shoal/*.yml
+
+scrape_configs:
+  - job_name: shoal
+    static_configs:
+      - targets: ["a:4780", "b:4780", "c:4780"]
+        labels:
+          cluster: compose
