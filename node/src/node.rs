@@ -17,7 +17,6 @@ use prometheus_client::registry::Registry;
 use protocol::api;
 use protocol::dag::ByteRange;
 use protocol::invite::Ticket;
-use protocol::limits::TICKET_ADDRESSES_MAX;
 use protocol::metadata::{Actor, Op, Outcome, RequestId, Written, query};
 use protocol::repair::RepairStatus;
 use protocol::search::Query;
@@ -201,14 +200,10 @@ impl<E: Env> Node<E> {
     pub fn new_ticket(&self, expires: WallTime) -> Result<([u8; 32], Ticket), Fault> {
         let view = self.objects().peers.view();
         let own = view.own();
-        // This peer first: it is there.
         let mut infos: Vec<_> = view.peers().values().collect();
-        infos.sort_by_key(|info| info.id != own);
-        let addresses = infos.into_iter().filter_map(|info| {
-            let address = info.addresses.first()?;
-            Some(format!("{address}/p2p/{}", info.id))
-        });
-        let addresses: Vec<String> = addresses.take(TICKET_ADDRESSES_MAX).collect();
+        infos.sort_by_key(|info| (info.id != own, !view.is_there(info.id)));
+        let peers: Vec<_> = infos.iter().map(|info| (info.id, info.addresses.as_slice())).collect();
+        let addresses = protocol::address::for_ticket(&peers);
         if addresses.is_empty() {
             let detail = "cannot create a ticket: no peer address is known yet; try again shortly";
             return Err(Fault::new(Kind::Unavailable, detail));

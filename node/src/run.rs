@@ -13,7 +13,7 @@ use node::disk::RealDisk;
 use node::env::Disk;
 use node::env::real::RealEnv;
 use node::index::Index;
-use node::net::{NetSettings, RealNet};
+use node::net::{NetOptions, NetSettings, RealNet};
 use node::peers::Placements;
 use node::store::StoreSettings;
 use node::{
@@ -39,7 +39,7 @@ use crate::file_budget::FileBudget;
 /// Other clusters that are known at a time: some 2 KiB each.
 const CLUSTERS_MAX: usize = 10_000;
 
-/// Memory of the process, its memory budget aside, above which it makes and takes no new connection.
+/// Anonymous memory, beyond the memory budget, above which connections to non-members are refused.
 const MEMORY_BYTES_MAX: usize = 1 << 30;
 
 /// How long a clean end may take before the process goes anyway. What is acknowledged is durable already.
@@ -85,7 +85,9 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     let capacity_bytes = capacity_of(&settings, &disk).await?;
     let memory_bytes = (config.memory.total_bytes - config.memory.block_cache_bytes)
         .saturating_add(settings.cache_bytes);
-    let net = RealNet::start(&NetSettings {
+    let mut net_options = NetOptions::default();
+    net_options.announce.clone_from(&config.announce);
+    let net_settings = NetSettings {
         key,
         listen: settings.listen.clone(),
         bootstrap: settings.bootstrap.clone(),
@@ -95,8 +97,9 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
             .map_or(usize::MAX, |bytes| MEMORY_BYTES_MAX.saturating_add(bytes)),
         guest_rate: settings.guest_rate,
         agent_version: concat!("shoal/", env!("CARGO_PKG_VERSION")).to_owned(),
-    })
-    .context("cannot listen for peers (set by --listen)")?;
+    };
+    let net = RealNet::start_with_options(&net_settings, &net_options)
+        .context("cannot listen for peers (set by --listen)")?;
     // Last, so that the default S3 port cannot take one that was configured for something else.
     let s3_listener = s3_port::bind(config.s3.address).await?;
 

@@ -9,6 +9,7 @@ use protocol::invite::{
     JoinOptions, JoinRequest, Ticket, WELCOME_PEERS_MAX, Welcome, decode_answer, encode_answer,
     secret_hash,
 };
+use protocol::limits::SUPPORTED_PEERS_MAX;
 use protocol::metadata::{
     Actor, DisplayName, FeatureLevel, Member, MemberState, Op, Outcome, Source, TicketState, query,
 };
@@ -125,6 +126,7 @@ async fn admit<E: Env>(
     };
     check_level(meta, options.level).await?;
     let (secret_hash, raft_id) = (secret_hash(&request.secret), member.raft_id);
+    check_room(meta, from, secret_hash).await?;
     if options.rejoin {
         remove_predecessor(meta, secret_hash, &mut member).await?;
     }
@@ -140,16 +142,52 @@ async fn admit<E: Env>(
         }
         return Err(fault);
     }
-    let (settings, members) = meta
-        .read(Freshness::Local, |state| {
-            Ok((query::settings(state)?, query::members(state, None, WELCOME_PEERS_MAX + 1)?))
+    let own = meta.env().net().local_peer();
+    let (settings, responder, members) = meta
+        .read(Freshness::Local, move |state| {
+            let members = query::members(state, None, WELCOME_PEERS_MAX + 1)?;
+            Ok((query::settings(state)?, query::member_of(state, own)?, members))
         })
         .await?;
-    let peers = members.into_iter().filter(|member| member.peer != from);
+    // This peer may be the only one that the new member can reach.
+    let others = members.into_iter().filter(|member| member.peer != from && member.peer != own);
+    let peers = responder.into_iter().chain(others);
     let peers =
         peers.map(|member| (member.peer, member.addresses)).take(WELCOME_PEERS_MAX).collect();
     let cluster_name = settings.map(|settings| settings.name.to_string()).unwrap_or_default();
     Ok(Welcome { cluster_name, peers })
+}
+
+/// Rejects a new peer if the cluster is full.
+///
+/// This check is outside the state machine, because existing logs must replay unchanged. Concurrent
+/// joins through different peers can therefore exceed the limit slightly.
+async fn check_room<E: Env>(
+    meta: &Meta<E>,
+    peer: PeerId,
+    secret_hash: [u8; 32],
+) -> Result<(), Fault> {
+    if check_size(meta.read(Freshness::Local, query::totals).await?.members).is_ok() {
+        return Ok(());
+    }
+    let read = move |state: &dyn Source| {
+        // A rejoin or a retry adds no member. Without a ticket, the join itself fails.
+        let adds_member = query::member_of(state, peer)?.is_none()
+            && query::ticket(state, &secret_hash)?.is_some();
+        Ok((adds_member, query::totals(state)?.members))
+    };
+    let (adds_member, members) = meta.read(Freshness::Latest, read).await?;
+    if adds_member { check_size(members) } else { Ok(()) }
+}
+
+fn check_size(members: u64) -> Result<(), Fault> {
+    if members < SUPPORTED_PEERS_MAX as u64 {
+        return Ok(());
+    }
+    let detail = format!(
+        "the cluster has {members} peers, and Shoal supports at most {SUPPORTED_PEERS_MAX}; remove one with `shoal cluster remove`, or start another cluster"
+    );
+    Err(Fault::new(Kind::Denied, detail))
 }
 
 /// Rejects a peer that could not apply the cluster's log.
@@ -190,4 +228,17 @@ async fn remove_predecessor<E: Env>(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Kind, check_size};
+
+    #[test]
+    fn a_full_cluster_refuses_a_join_and_states_the_limit() {
+        assert!(check_size(255).is_ok());
+        let fault = check_size(256).unwrap_err();
+        assert_eq!(fault.kind, Kind::Denied);
+        assert!(fault.detail.contains("at most 256"), "{fault}");
+    }
 }

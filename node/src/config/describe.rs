@@ -25,6 +25,7 @@ impl Config {
                 "tls-cert" => self.tls.as_ref().map(|tls| quoted(&tls.cert.to_string_lossy())),
                 "tls-key" => self.tls.as_ref().map(|tls| quoted(&tls.key.to_string_lossy())),
                 "s3" => self.s3.address.setting().as_deref().map(quoted),
+                "announce" => Some(list(&self.announce)),
                 "s3-domain" => Some(list(&self.s3.domains)),
                 "print-admin-token" => Some(self.print_admin_token.to_string()),
                 "timeouts" => Some(quoted(&self.timeouts.to_string())),

@@ -33,6 +33,8 @@ pub struct Config {
     pub tls: Option<TlsFiles>,
     /// `s3` and `s3-domain`
     pub s3: S3Settings,
+    /// `announce`
+    pub announce: Vec<String>,
     /// `print-admin-token`
     pub print_admin_token: bool,
     /// `timeouts`
@@ -154,6 +156,7 @@ impl Config {
         let tls = reader.take("tls-cert", value::path).zip(reader.take("tls-key", value::path));
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
         let s3 = S3Settings::parse(&mut reader);
+        let announce = reader.take("announce", announced).unwrap_or_default();
         let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(true);
         let timeouts = reader.take("timeouts", timeout_preset).unwrap_or_default();
         let stale_reads = reader.take("stale-reads", value::boolean).unwrap_or(false);
@@ -166,6 +169,7 @@ impl Config {
             settings,
             tls,
             s3,
+            announce,
             print_admin_token,
             timeouts,
             stale_reads,
@@ -337,6 +341,22 @@ fn addresses(value: &Value) -> Result<Vec<String>, String> {
         if address.contains("/udp/") && !address.contains("/quic-v1") {
             return Err(format!("{address:?} needs /quic-v1 after the UDP port"));
         }
+    }
+    Ok(addresses)
+}
+
+/// Leaves room for two more among the addresses that a peer advertises.
+const ANNOUNCED_MAX: usize = 4;
+
+fn announced(value: &Value) -> Result<Vec<String>, String> {
+    let addresses = addresses(value)?;
+    if addresses.len() > ANNOUNCED_MAX {
+        let count = addresses.len();
+        return Err(format!("{count} addresses were given, but the limit is {ANNOUNCED_MAX}"));
+    }
+    for address in &addresses {
+        crate::net::check_announced(address)
+            .map_err(|why| format!("cannot announce {address:?}: {why}"))?;
     }
     Ok(addresses)
 }

@@ -214,6 +214,11 @@ pub const SETTINGS: &[SettingInfo] = &[
         value_name: "DIR",
         help: "Directory for blocks of 64 KiB or more, usually on another disk. For a new peer it must exist and be empty. For an existing peer, first run `shoald move-blocks`. Default: the data directory.",
     },
+    SettingInfo {
+        name: "announce",
+        value_name: "MULTIADDR",
+        help: "Up to four addresses at which other peers can reach this one, such as /dns4/office.example.net/tcp/4779 for a forwarded port. They are advertised ahead of the listening addresses. Default: none.",
+    },
 ];
 
 /// The name and help of a setting in [`KEYS`].

@@ -7,13 +7,14 @@ use std::time::Duration;
 use libp2p::identity::Keypair;
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{
-    PeerId, StreamProtocol, connection_limits, identify, kad, mdns, memory_connection_limits, ping,
-};
+use libp2p::{PeerId, StreamProtocol, autonat, dcutr, identify, kad, mdns, ping, relay};
 use protocol::limits::PROVIDER_KEPT;
 
+use super::connection_limits::ConnectionLimits;
 use super::gossip;
 use super::guests::{Guests, Limits, guests};
+use super::members::MemberSet;
+use super::nat::{self, MembersOnly};
 use super::records::Records;
 use super::sessions::Sessions;
 use super::settings::{NetSettings, StartError};
@@ -25,12 +26,10 @@ pub(super) const KAD_PROTOCOL: StreamProtocol = StreamProtocol::new("/shoal/kad/
 /// Identify's protocol version: what a peer says it is.
 const IDENTIFY_PROTOCOL: &str = "/shoal/id/1";
 
-/// Connections with one peer: two for members, and as many again while they take the place of broken ones, or
-/// when two peers dial each other at once.
-const CONNECTIONS_PER_PEER_MAX: u32 = 4;
-
-/// Connections that are being made, in each direction. They cost a handshake each.
-const CONNECTIONS_PENDING_MAX: u32 = 64;
+/// libp2p reports only the second failure in a row, so a dead connection is detected after about
+/// twice the sum of these.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long Kademlia looks for peers before it settles for what it found. Where a quarter of those it knows are gone, silent ones hold all
 /// places for a while: simulated, only 70 to 92 % of the queries ended within 10 s. Whoever cannot wait takes what is
@@ -43,9 +42,12 @@ const REFRESH_PERIOD: Duration = Duration::from_secs(300);
 /// See the module. The limits stand first, so that they refuse before anything else is asked.
 #[derive(NetworkBehaviour)]
 pub(super) struct Composition {
-    pub(super) limits: connection_limits::Behaviour,
-    pub(super) memory: memory_connection_limits::Behaviour,
+    pub(super) limits: ConnectionLimits,
     pub(super) sessions: Sessions,
+    pub(super) relay_server: relay::Behaviour,
+    pub(super) relay_client: relay::client::Behaviour,
+    pub(super) autonat: MembersOnly<autonat::Behaviour>,
+    pub(super) dcutr: MembersOnly<dcutr::Behaviour>,
     pub(super) identify: identify::Behaviour,
     pub(super) kad: kad::Behaviour<Records>,
     pub(super) ping: ping::Behaviour,
@@ -64,27 +66,36 @@ impl Composition {
         settings: &NetSettings,
         key: &Keypair,
         with_mdns: bool,
+        members: &MemberSet,
+        relay_client: relay::client::Behaviour,
     ) -> Result<Self, StartError> {
         let local = key.public().to_peer_id();
-        let limits = connection_limits::ConnectionLimits::default()
-            .with_max_established(Some(settings.connections_max))
-            .with_max_established_per_peer(Some(CONNECTIONS_PER_PEER_MAX))
-            .with_max_pending_incoming(Some(CONNECTIONS_PENDING_MAX))
-            .with_max_pending_outgoing(Some(CONNECTIONS_PENDING_MAX));
+        let connections_max = settings.connections_max as usize;
         let mdns = with_mdns
             .then(|| mdns::tokio::Behaviour::new(mdns::Config::default(), local))
             .transpose()
             .map_err(|source| StartError::Setup { source: source.into() })?;
         let identify = identify::Config::new(IDENTIFY_PROTOCOL.to_owned(), key.public())
             .with_agent_version(settings.agent_version.clone())
-            .with_push_listen_addr_updates(true);
+            // The swarm task chooses and pushes this peer's addresses, and `Sessions` stores the others'.
+            .with_hide_listen_addrs(true)
+            .with_cache_size(0);
         Ok(Self {
-            limits: connection_limits::Behaviour::new(limits),
-            memory: memory_connection_limits::Behaviour::with_max_bytes(settings.memory_bytes_max),
-            sessions: Sessions::new(local, settings.connections_max as usize / 4 * 3),
+            limits: ConnectionLimits::new(
+                members.clone(),
+                connections_max,
+                settings.memory_bytes_max,
+            ),
+            sessions: Sessions::new(local, connections_max / 4 * 3),
+            relay_server: nat::relay_server(local, members),
+            relay_client,
+            autonat: MembersOnly::new(nat::autonat(local), members),
+            dcutr: MembersOnly::new(dcutr::Behaviour::new(local), members),
             identify: identify::Behaviour::new(identify),
             kad: kademlia(local),
-            ping: ping::Behaviour::default(),
+            ping: ping::Behaviour::new(
+                ping::Config::new().with_interval(PING_INTERVAL).with_timeout(PING_TIMEOUT),
+            ),
             mdns: mdns.into(),
             guests: guests(&Limits::of(GuestProtocol::Join, settings.guest_rate)),
             overlay: guests(&Limits::of(GuestProtocol::Overlay, settings.guest_rate)),

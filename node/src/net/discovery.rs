@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use lru::LruCache;
+use protocol::address::is_public_ip;
 use protocol::limits::{ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX};
 
 /// Peers that wait to be met. Kademlia tells of the rest again.
@@ -80,8 +81,8 @@ impl Strangers {
     }
 }
 
-/// Returns those of the addresses that may be dialled, without the peer's own id: other machines' before
-/// this one's, TCP before QUIC, at most [`PEER_ADDRESSES_MAX`].
+/// Returns those of the addresses that may be dialled, without the peer's own id: TCP before QUIC,
+/// public before private, no relay addresses, at most [`PEER_ADDRESSES_MAX`].
 pub(super) fn usable(addresses: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
     // A hostile peer may send thousands; sixteen times what is kept is plenty to choose from.
     let mut kept: Vec<Multiaddr> = Vec::new();
@@ -94,9 +95,43 @@ pub(super) fn usable(addresses: impl IntoIterator<Item = Multiaddr>) -> Vec<Mult
     if kept.iter().any(|address| !is_loopback(address)) {
         kept.retain(|address| !is_loopback(address));
     }
-    kept.sort_by_key(is_quic);
+    kept.sort_by_key(|address| (is_quic(address), scope_rank(address)));
     kept.truncate(PEER_ADDRESSES_MAX);
     kept
+}
+
+/// Like [`usable`], but keeps relay addresses, which only lead to members.
+pub(super) fn usable_for_member(addresses: Vec<Multiaddr>) -> Vec<Multiaddr> {
+    let is_circuit = |address: &Multiaddr| {
+        let mut relay = address.clone();
+        relay.pop() == Some(Protocol::P2pCircuit)
+            && matches!(relay.pop(), Some(Protocol::P2p(_)))
+            && is_usable(&relay)
+    };
+    let mut relayed: Vec<Multiaddr> = Vec::new();
+    for address in addresses.iter().cloned().map(without_peer).filter(is_circuit) {
+        if relayed.len() < PEER_ADDRESSES_MAX / 2 && !relayed.contains(&address) {
+            relayed.push(address);
+        }
+    }
+    let mut kept = usable(addresses);
+    kept.truncate(PEER_ADDRESSES_MAX - relayed.len());
+    kept.extend(relayed);
+    kept
+}
+
+/// Ranks an address by how likely other machines are to reach it. Lower is better.
+fn scope_rank(address: &Multiaddr) -> u8 {
+    match ip_of(address) {
+        // Container bridges use this range by default.
+        Some(IpAddr::V4(ip)) if matches!(ip.octets(), [172, 16..=31, ..]) => 2,
+        Some(ip) if !is_public_ip(ip) => 1,
+        Some(_) | None => 0,
+    }
+}
+
+pub(super) fn is_relayed(address: &Multiaddr) -> bool {
+    address.iter().any(|part| part == Protocol::P2pCircuit)
 }
 
 /// Returns the address without `/p2p/…` at its end.
@@ -127,11 +162,11 @@ pub(super) fn is_loopback(address: &Multiaddr) -> bool {
     ip_of(address).is_some_and(|ip| ip.is_loopback())
 }
 
-fn is_quic(address: &Multiaddr) -> bool {
+pub(super) fn is_quic(address: &Multiaddr) -> bool {
     address.iter().any(|part| matches!(part, Protocol::QuicV1))
 }
 
-fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
+pub(super) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     match address.iter().next() {
         Some(Protocol::Ip4(ip)) => Some(ip.into()),
         Some(Protocol::Ip6(ip)) => Some(ip.into()),
@@ -140,7 +175,7 @@ fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
 }
 
 /// Returns whether an address is of a kind that the transports dial, and may reach somebody.
-fn is_usable(address: &Multiaddr) -> bool {
+pub(super) fn is_usable(address: &Multiaddr) -> bool {
     let mut parts = address.iter();
     let host = match parts.next() {
         Some(Protocol::Ip4(ip)) => !ip.is_unspecified() && !ip.is_multicast(),

@@ -9,6 +9,8 @@
 
 mod bootstrap;
 mod composition;
+mod connection_limits;
+mod connections;
 mod discovery;
 mod gossip;
 mod guests;
@@ -16,7 +18,9 @@ pub mod identity;
 mod latest;
 mod lines;
 mod links;
+mod members;
 mod metrics;
+mod nat;
 mod provisions;
 mod real;
 mod records;
@@ -38,6 +42,8 @@ mod guests_test;
 #[cfg(test)]
 mod members_test;
 #[cfg(test)]
+mod nat_test;
+#[cfg(test)]
 mod provisions_test;
 #[cfg(test)]
 mod real_test;
@@ -49,4 +55,5 @@ mod test_proxy;
 pub use gossip::{GossipHabits, gossip_habits};
 pub use metrics::NetMetrics;
 pub use real::RealNet;
-pub use settings::{NetSettings, StartError, check_address};
+pub(crate) use settings::check_announced;
+pub use settings::{NetOptions, NetSettings, StartError, check_address};

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::PeerId;
+use protocol::api::Link;
 use protocol::catalog::ProviderKey;
 use protocol::limits::{CONTENT_SOURCES_MAX, GUEST_PATIENCE, INBOX_FRAMES_MAX};
 use protocol::wire::{Class, Frame};
@@ -18,13 +19,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::connections::Connections;
 use super::discovery::{Strangers, named_address};
 use super::identity::{peer_from_libp2p, peer_id_of};
 use super::latest::Latest;
 use super::links::{Links, PerClass};
+use super::members::MemberSet;
 use super::metrics::NetMetrics;
 use super::sessions::Admission;
-use super::settings::{NetSettings, StartError};
+use super::settings::{NetOptions, NetSettings, StartError};
 use super::swarm::{Command, Parts, SwarmTask};
 use super::transport::Stack;
 use crate::env::{
@@ -58,6 +61,8 @@ pub struct RealNet(Arc<Inner>);
 struct Inner {
     local: PeerId,
     links: Arc<Links>,
+    connections: Connections,
+    members: MemberSet,
     metrics: NetMetrics,
     commands: mpsc::Sender<Command>,
     inboxes: Mutex<PerClass<Option<mpsc::Receiver<Inbound>>>>,
@@ -91,14 +96,29 @@ impl RealNet {
     /// # Errors
     /// Any [`StartError`].
     pub fn start(settings: &NetSettings) -> Result<Self, StartError> {
-        Self::start_with(settings, Stack::fastest())
+        Self::start_with_options(settings, &NetOptions::default())
+    }
+
+    /// Like [`Self::start`], with optional settings.
+    ///
+    /// # Errors
+    /// Any [`StartError`].
+    pub fn start_with_options(
+        settings: &NetSettings,
+        options: &NetOptions,
+    ) -> Result<Self, StartError> {
+        Self::start_with(settings, options, Stack::fastest())
     }
 
     /// As [`Self::start`], with a transport of the caller's choice.
     ///
     /// # Errors
     /// Any [`StartError`].
-    pub(super) fn start_with(settings: &NetSettings, stack: Stack) -> Result<Self, StartError> {
+    pub(super) fn start_with(
+        settings: &NetSettings,
+        options: &NetOptions,
+        stack: Stack,
+    ) -> Result<Self, StartError> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(THREADS)
             .thread_name("shoal-net")
@@ -116,7 +136,10 @@ impl RealNet {
         let (gossip_in, gossip) = mpsc::channel(GOSSIP_WAITING_MAX);
         let strangers = Arc::new(Mutex::new(Strangers::new()));
         let admission = Arc::new(Latest::default());
+        let (connections, members) = (Connections::default(), MemberSet::default());
         let parts = Parts {
+            connections: connections.clone(),
+            members: members.clone(),
             links: Arc::clone(&links),
             metrics: metrics.clone(),
             inboxes: inboxes_in,
@@ -134,12 +157,14 @@ impl RealNet {
         {
             // The transports register with the runtime that is entered when they are made.
             let _entered = handle.enter();
-            let task = SwarmTask::new(settings, stack, parts)?;
+            let task = SwarmTask::new(settings, options, stack, parts)?;
             handle.spawn(task.run());
         }
         Ok(Self(Arc::new(Inner {
             local: peer_id_of(&settings.key),
             links,
+            connections,
+            members,
             metrics,
             commands,
             inboxes: Mutex::new(inboxes.map(|_, inbox| Some(inbox))),
@@ -158,6 +183,11 @@ impl RealNet {
     #[must_use]
     pub fn metrics(&self) -> &NetMetrics {
         &self.0.metrics
+    }
+
+    /// Returns the links to connected members: relayed ones first, then the slowest.
+    pub(crate) fn member_links(&self) -> Vec<Link> {
+        self.0.connections.links(&self.0.members)
     }
 
     /// Closes every connection and stops listening. Frames in outboxes are lost. Cancel-safe.

@@ -4,7 +4,12 @@
 
 use libp2p::multiaddr::Protocol;
 
+use super::discovery::is_usable;
 use super::identity::SecretKey;
+
+/// Longest announced address. It leaves room for a peer id and `/p2p-circuit` within
+/// [`protocol::limits::ADDRESS_BYTES_MAX`].
+const ANNOUNCED_BYTES_MAX: usize = 128;
 
 /// Everything the network must know before it starts.
 #[derive(Clone, Debug)]
@@ -19,12 +24,49 @@ pub struct NetSettings {
     pub mdns: bool,
     /// Bytes per second that peers of other clusters may take of what is public, all together; one of them half of it.
     pub guest_rate: u64,
-    /// Connections at one time, over all peers.
+    /// Connections above which non-members are refused.
     pub connections_max: u32,
-    /// Memory of the process, in bytes, above which no new connection is made or taken.
+    /// Anonymous memory of the process, in bytes, above which non-members are refused.
     pub memory_bytes_max: usize,
     /// What this peer calls itself to others, for people: `shoal/0.1.0`.
     pub agent_version: String,
+}
+
+/// Optional network settings.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct NetOptions {
+    /// Multiaddresses to advertise ahead of the listening addresses.
+    pub announce: Vec<String>,
+}
+
+/// Checks that other peers could dial `text`, and otherwise returns the reason.
+pub(crate) fn check_announced(text: &str) -> Result<(), String> {
+    let address: libp2p::Multiaddr =
+        text.parse().map_err(|error: libp2p::multiaddr::Error| error.to_string())?;
+    if text.len() > ANNOUNCED_BYTES_MAX {
+        return Err(format!("it is longer than {ANNOUNCED_BYTES_MAX} bytes"));
+    }
+    if address.iter().any(|part| matches!(part, Protocol::P2p(_) | Protocol::P2pCircuit)) {
+        return Err("omit the /p2p part, which is added automatically".to_owned());
+    }
+    if let Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name)) =
+        address.iter().next()
+    {
+        let is_label = |label: &str| {
+            (1..=63).contains(&label.len())
+                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+        };
+        if !name.strip_suffix('.').unwrap_or(&name).split('.').all(is_label) {
+            return Err(format!("{name:?} is not a valid host name"));
+        }
+    }
+    if !is_usable(&address) {
+        return Err("other peers cannot dial it; give a specific host, followed by /tcp/PORT or \
+                    /udp/PORT/quic-v1 with a port other than 0"
+            .to_owned());
+    }
+    Ok(())
 }
 
 /// Says why a text is no multiaddress that can be listened on or dialled.

@@ -18,7 +18,7 @@ use super::identity::{SecretKey, generate};
 use super::links::PerClass;
 use super::sessions::{Admission, SessionEvent, Sessions};
 use super::transport::{self, Stack};
-use super::{NetSettings, RealNet};
+use super::{NetOptions, NetSettings, RealNet};
 use crate::env::{Inbound, Membership, Net, NetEvent};
 
 /// Nothing in these tests takes a tenth of this, unless the machine is very busy.
@@ -50,6 +50,7 @@ pub(super) struct Plan {
     pub(super) bootstrap: Vec<String>,
     pub(super) stack: Stack,
     pub(super) connections_max: u32,
+    pub(super) memory_bytes_max: usize,
 }
 
 impl Default for Plan {
@@ -62,6 +63,7 @@ impl Default for Plan {
             bootstrap: Vec::new(),
             stack: Stack::fastest(),
             connections_max: 100,
+            memory_bytes_max: usize::MAX,
         }
     }
 }
@@ -87,11 +89,11 @@ impl TestPeer {
             bootstrap: plan.bootstrap,
             mdns: false,
             connections_max: plan.connections_max,
-            memory_bytes_max: usize::MAX,
+            memory_bytes_max: plan.memory_bytes_max,
             guest_rate: 1 << 30,
             agent_version: "test".to_owned(),
         };
-        let net = RealNet::start_with(&settings, plan.stack).unwrap();
+        let net = RealNet::start_with(&settings, &NetOptions::default(), plan.stack).unwrap();
         let cluster = cluster(plan.cluster);
         net.set_membership(Some(Membership { cluster, members: plan.members.clone() }));
         let inboxes = PerClass::from_fn(|class| net.take_inbox(class).unwrap());

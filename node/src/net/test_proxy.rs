@@ -2,6 +2,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -22,6 +23,7 @@ const LAG: Duration = Duration::from_millis(5);
 pub(super) struct Proxy {
     pub(super) address: String,
     connections: Arc<Mutex<Vec<AbortHandle>>>,
+    is_frozen: Arc<AtomicBool>,
 }
 
 impl Proxy {
@@ -34,22 +36,30 @@ impl Proxy {
         let address = format!("/ip4/127.0.0.1/tcp/{}", listener.local_addr().unwrap().port());
         let connections = Arc::new(Mutex::new(Vec::new()));
         let made = Arc::clone(&connections);
+        let is_frozen = Arc::new(AtomicBool::new(false));
+        let frozen = Arc::clone(&is_frozen);
         tokio::spawn(async move {
             loop {
                 let (here, _) = listener.accept().await.unwrap();
                 let there = TcpStream::connect(&target).await.unwrap();
                 let ((from_here, to_here), (from_there, to_there)) =
                     (here.into_split(), there.into_split());
+                let frozen = Arc::clone(&frozen);
                 let task = tokio::spawn(async move {
                     tokio::join!(
-                        pass(from_here, to_there, bytes_per_second),
-                        pass(from_there, to_here, bytes_per_second)
+                        pass(from_here, to_there, bytes_per_second, &frozen),
+                        pass(from_there, to_here, bytes_per_second, &frozen)
                     );
                 });
                 made.lock().unwrap().push(task.abort_handle());
             }
         });
-        Self { address, connections }
+        Self { address, connections, is_frozen }
+    }
+
+    /// Stops forwarding, but keeps the connections open.
+    pub(super) fn freeze(&self) {
+        self.is_frozen.store(true, Ordering::Relaxed);
     }
 
     /// Returns when so many connections were made.
@@ -68,10 +78,18 @@ impl Proxy {
     }
 }
 
-async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, bytes_per_second: f64) {
+async fn pass(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    bytes_per_second: f64,
+    is_frozen: &AtomicBool,
+) {
     let mut bytes = vec![0; PIECE_BYTES];
     let mut free_at = Instant::now();
     while let Ok(count @ 1..) = from.read(&mut bytes).await {
+        if is_frozen.load(Ordering::Relaxed) {
+            std::future::pending::<()>().await;
+        }
         let now = Instant::now();
         let earliest = now.checked_sub(LAG).unwrap_or(now);
         free_at = free_at.max(earliest) + Duration::from_secs_f64(count as f64 / bytes_per_second);

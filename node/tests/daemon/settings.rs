@@ -145,3 +145,32 @@ fn the_configuration_reference_is_current() {
         "docs/configuration.md is out of date; rerun this test with SHOAL_UPDATE_DOCS=1"
     );
 }
+
+#[test]
+fn announced_addresses_are_validated() {
+    let (name, ip) = ("/dns4/a.example.net/tcp/4779", "/ip6/2001:db8::1/udp/1/quic-v1");
+    for (setup, file, flags) in [
+        ("true".to_owned(), String::new(), vec!["--announce", name, "--announce", ip]),
+        ("true".to_owned(), format!("announce = ['{name}', '{ip}']"), vec![]),
+        (format!("export SHOAL_ANNOUNCE={name},{ip}"), String::new(), vec![]),
+    ] {
+        let (out, _) = config(&setup, &file, &flags).unwrap();
+        assert!(out.contains(&format!("announce = [\"{name}\", \"{ip}\"]")), "{out}");
+    }
+    let long = format!("/dns4/{}net/tcp/1", "a.".repeat(60));
+    for (address, reason) in [
+        ("a.example.net:4779", "not a multiaddress"),
+        ("/dns4/a.example.net", "no port"),
+        ("/dns4/a..example.net/tcp/1", "not a valid host name"),
+        ("/ip4/0.0.0.0/tcp/4779", "specific host"),
+        ("/ip4/192.0.2.1/tcp/0", "other than 0"),
+        ("/ip4/192.0.2.1/udp/1", "/quic-v1"),
+        ("/ip4/192.0.2.1/tcp/1/p2p-circuit", "omit the /p2p part"),
+        (long.as_str(), "longer than 128"),
+    ] {
+        let error = config("true", "", &["--announce", address]).unwrap_err();
+        assert!(error.starts_with("shoald: --announce: ") && error.contains(reason), "{error}");
+    }
+    let error = config("true", "", &["--announce", name].repeat(5)).unwrap_err();
+    assert!(error.contains("the limit is 4"), "{error}");
+}

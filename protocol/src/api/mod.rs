@@ -52,7 +52,7 @@ pub use range::{Asked, Part};
 pub use s3_key::{S3_REGION, S3KeySecret};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
-pub use status::{PeerStats, PeerStatus, Status};
+pub use status::{Link, PeerStats, PeerStatus, Status};
 pub use user_metadata::{ObjectDetails, ObjectList, ObjectRequest};
 
 /// An error, as a problem document (RFC 9457).

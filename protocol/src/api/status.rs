@@ -99,4 +99,20 @@ pub struct PeerStats {
     pub memory_bytes: Option<u64>,
     /// Ids of up to 64 members that the peer cannot reach.
     pub unreachable_peers: Vec<String>,
+    /// Links to up to 32 members: relayed ones first, then the slowest.
+    pub links: Vec<Link>,
+}
+
+/// A peer's link to another member.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct Link {
+    /// Id of the other member.
+    pub peer_id: String,
+    /// Whether traffic passes through a relay.
+    pub relayed: bool,
+    /// Id of the relay; null for a direct link, or if it is not known.
+    pub relay: Option<String>,
+    /// Round-trip time of the latest ping, in milliseconds; null before the first.
+    pub rtt_ms: Option<f64>,
 }

@@ -94,6 +94,8 @@ impl Head {
         let each = (0..longest).flat_map(|at| {
             peers.iter().filter_map(move |(peer, addresses)| Some((*peer, addresses.get(at)?)))
         });
+        // Relays serve only their own cluster.
+        let each = each.filter(|(_, address)| !crate::address::is_relayed(address));
         let mut named = BTreeSet::new();
         let hosts = each.filter(|(peer, address)| named.insert((*peer, address.split('/').nth(2))));
         let contacts = hosts.map(|(peer, address)| format!("{address}/p2p/{peer}"));

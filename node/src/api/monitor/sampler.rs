@@ -17,6 +17,9 @@ const SAMPLES: usize = 5;
 /// Unreachable peers listed, which keeps a snapshot linear in the size of the cluster.
 const UNREACHABLE_MAX: usize = 64;
 
+/// Links listed, for the same reason.
+const LINKS_MAX: usize = 32;
+
 /// Counter values at one instant.
 #[derive(Clone, Copy)]
 struct Sample {
@@ -103,6 +106,7 @@ async fn measure(node: &Node<RealEnv>, old: Sample, new: Sample) -> PeerStats {
         open_files: process.open_files,
         max_open_files: process.max_open_files,
         memory_bytes: process.resident_bytes,
+        links: env.net().member_links().into_iter().take(LINKS_MAX).collect(),
         unreachable_peers: unreachable.take(UNREACHABLE_MAX).map(ToString::to_string).collect(),
     }
 }

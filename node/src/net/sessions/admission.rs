@@ -2,11 +2,13 @@
 //!
 //! Never: knows who is connected.
 
+use std::collections::BTreeSet;
+
 use libp2p::PeerId;
 
 use super::offer::Protocols;
 use crate::env::Membership;
-use crate::net::identity::peer_from_libp2p;
+use crate::net::identity::{peer_from_libp2p, peer_to_libp2p};
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +26,15 @@ impl Admission {
         match membership {
             Some(membership) => Self::Members(Protocols::of(membership.cluster), membership),
             None => Self::Nobody,
+        }
+    }
+
+    pub(in crate::net) fn members(&self) -> BTreeSet<PeerId> {
+        match self {
+            Self::Members(_, membership) => {
+                membership.members.iter().copied().filter_map(peer_to_libp2p).collect()
+            }
+            Self::Nobody => BTreeSet::new(),
         }
     }
 

@@ -57,7 +57,7 @@ struct UnsupportedKey(PeerId);
 pub(in crate::net) struct Sessions {
     local: PeerId,
     admission: Admission,
-    /// Connections above which no second one is dialled: they are for peers that have none.
+    /// Connections to members above which no second one is dialled: they are for peers that have none.
     spare_from: usize,
     peers: BTreeMap<PeerId, Remote>,
     book: LruCache<PeerId, Vec<Multiaddr>>,
@@ -93,6 +93,21 @@ impl Sessions {
         addresses.truncate(PEER_ADDRESSES_MAX);
         self.book.put(peer, addresses);
         is_news
+    }
+
+    /// Returns the known addresses of a peer.
+    pub(in crate::net) fn addresses(&self, peer: &PeerId) -> Vec<Multiaddr> {
+        self.book.peek(peer).cloned().unwrap_or_default()
+    }
+
+    /// Forgets an address of a peer unless it is the only one. Returns whether it did.
+    pub(in crate::net) fn forget_address(&mut self, peer: &PeerId, address: &Multiaddr) -> bool {
+        let Some(known) = self.book.peek_mut(peer) else { return false };
+        let can_forget = known.len() > 1 && known.contains(address);
+        if can_forget {
+            known.retain(|other| other != address);
+        }
+        can_forget
     }
 
     /// Says who may take part from now on. Returns the connected peers that took part and may not any more:
@@ -159,7 +174,8 @@ impl Sessions {
     }
 
     fn dial_second(&mut self, peer: PeerId, now: Instant) {
-        let connections: usize = self.peers.values().map(|remote| remote.links().len()).sum();
+        let members = self.peers.values().filter(|remote| remote.is_open());
+        let connections: usize = members.map(|remote| remote.links().len()).sum();
         let Some(remote) = self.peers.get_mut(&peer) else { return };
         if connections >= self.spare_from {
             return;

@@ -5,6 +5,7 @@
 use std::sync::PoisonError;
 use std::time::Instant;
 
+use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, identify, kad, mdns, ping, request_response};
 use tracing::{debug, info, warn};
@@ -12,7 +13,7 @@ use tracing::{debug, info, warn};
 use super::SwarmTask;
 use crate::env::{GuestProtocol, NetEvent};
 use crate::net::composition::{CompositionEvent, KAD_PROTOCOL};
-use crate::net::discovery::usable;
+use crate::net::discovery::{is_relayed, usable, usable_for_member, without_peer};
 use crate::net::gossip;
 use crate::net::guests::GuestEvent;
 use crate::net::identity::peer_from_libp2p;
@@ -22,19 +23,30 @@ impl SwarmTask {
     pub(super) fn on_swarm(&mut self, event: SwarmEvent<CompositionEvent>) {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour(event),
-            SwarmEvent::ConnectionEstablished { peer_id, connection_id, .. } => {
+            SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
+                self.parts.connections.insert(connection_id, peer_id, endpoint);
                 self.bootstrap.reached(connection_id, peer_id);
                 self.count_connections();
                 if gossip::is_unheard(&self.swarm.behaviour().gossip, &peer_id) {
                     self.hang_up(peer_id);
                 }
             }
-            SwarmEvent::ConnectionClosed { peer_id, num_established, cause, .. } => {
+            SwarmEvent::ConnectionClosed {
+                peer_id, connection_id, num_established, cause, ..
+            } => {
                 debug!(peer = %peer_id, ?cause, num_established, "connection closed");
                 self.count_connections();
+                self.parts.connections.remove(connection_id);
+                self.reachability.observations.remove(&connection_id);
+                self.unverified.remove(&connection_id);
+                let was_dead = self.dead.remove(&connection_id);
                 if num_established == 0 {
+                    self.relay_peers.remove(&peer_id);
                     self.lines.end_readers(peer_id);
                     self.give_up(peer_id);
+                    if was_dead && self.parts.members.contains(&peer_id) {
+                        self.dial(peer_id, false);
+                    }
                 }
             }
             SwarmEvent::OutgoingConnectionError { connection_id, peer_id, error } => {
@@ -44,28 +56,31 @@ impl SwarmTask {
                 self.parts.metrics.handshake_failed();
                 debug!(err = %error, "incoming connection failed");
             }
-            SwarmEvent::NewListenAddr { address, .. } => {
+            // A reservation is advertised at the address by which this peer reached the relay.
+            SwarmEvent::NewListenAddr { address, .. } if !is_relayed(&address) => {
                 info!(%address, "listening");
-                self.listening.insert(address);
-                self.tell_listening();
+                self.reachability.listening.insert(address);
+                self.advertise();
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
-                self.listening.remove(&address);
-                self.tell_listening();
+                self.reachability.listening.remove(&address);
+                self.advertise();
             }
-            SwarmEvent::ListenerClosed { addresses, reason, .. } => {
-                if let Err(err) = reason {
+            SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
+                if let Some(relay) = self.reachability.closed(listener_id, Instant::now()) {
+                    debug!(%relay, ?reason, "relay reservation ended");
+                } else if let Err(err) = reason {
                     warn!(%err, "listener closed");
                 }
                 for address in addresses {
-                    self.listening.remove(&address);
+                    self.reachability.listening.remove(&address);
                 }
-                self.tell_listening();
+                self.advertise();
             }
             SwarmEvent::ListenerError { error, .. } => {
                 debug!(err = %error, "listener reported a non-fatal error")
             }
-            // Dials under way and external addresses, which nobody acts upon yet.
+            // Dials in progress, and external addresses, which `advertise` manages.
             SwarmEvent::IncomingConnection { .. }
             | SwarmEvent::Dialing { .. }
             | SwarmEvent::NewExternalAddrCandidate { .. }
@@ -98,6 +113,11 @@ impl SwarmTask {
         } else {
             self.bootstrap.failed(dial, matches!(error, DialError::WrongPeerId { .. }));
         }
+        if let DialError::WrongPeerId { address, .. } | DialError::LocalPeerId { address } = error
+            && peer.is_some_and(|peer| self.dial_elsewhere(peer, address))
+        {
+            return;
+        }
         match peer {
             // The peer may have connected to us meanwhile.
             Some(peer) if self.swarm.is_connected(&peer) => {}
@@ -111,7 +131,12 @@ impl SwarmTask {
     fn on_behaviour(&mut self, event: CompositionEvent) {
         match event {
             CompositionEvent::Sessions(event) => self.on_session(event),
-            CompositionEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
+            CompositionEvent::Identify(identify::Event::Received {
+                connection_id,
+                peer_id,
+                info,
+            }) => {
+                self.observe(connection_id, peer_id, &info);
                 self.on_identified(peer_id, info);
             }
             CompositionEvent::Kad(
@@ -130,36 +155,60 @@ impl SwarmTask {
                     self.to_meet.add(peer, Instant::now());
                 }
             }
-            CompositionEvent::Ping(ping::Event {
-                peer,
-                connection,
-                result: Err(ping::Failure::Timeout),
-            }) => {
-                // A peer that stands still holds its connection open; another connection, or another peer,
-                // serves better.
-                debug!(%peer, "connection closed: ping timed out");
-                let _was_open = self.swarm.close_connection(connection);
-            }
+            CompositionEvent::Ping(event) => self.on_ping(event),
+            CompositionEvent::RelayServer(event) => self.on_relay_server(&event),
+            CompositionEvent::RelayClient(event) => self.on_relay_client(&event),
+            CompositionEvent::Autonat(event) => debug!(?event, "AutoNAT event"),
+            CompositionEvent::Dcutr(event) => debug!(?event, "hole punching finished"),
             CompositionEvent::Guests(event) => self.on_guest(GuestProtocol::Join, event),
             CompositionEvent::Overlay(event) => self.on_guest(GuestProtocol::Overlay, event),
             CompositionEvent::Gossip(event) => {
                 self.gossips.on_event(&mut self.swarm.behaviour_mut().gossip, event);
             }
             CompositionEvent::Limits(never) => match never {},
-            CompositionEvent::Memory(never) => match never {},
             CompositionEvent::Kad(event) => {
                 let own = *self.swarm.local_peer_id();
                 self.provisions.on_event(&mut self.swarm.behaviour_mut().kad, own, event);
             }
-            // Round trips, and what identify sent.
-            CompositionEvent::Identify(_)
-            | CompositionEvent::Mdns(_)
-            | CompositionEvent::Ping(_) => {}
+            CompositionEvent::Identify(_) | CompositionEvent::Mdns(_) => {}
         }
     }
 
+    fn on_ping(&mut self, ping::Event { peer, connection, result }: ping::Event) {
+        match result {
+            Ok(rtt) => {
+                for relayed in self.parts.connections.record_ping(connection, rtt) {
+                    debug!(%peer, "closing relayed connection: a direct one works");
+                    self.swarm.close_connection(relayed);
+                }
+            }
+            Err(ping::Failure::Unsupported) => {}
+            // A stopped peer causes `Other`, because the second ping cannot open its stream.
+            Err(err @ (ping::Failure::Timeout | ping::Failure::Other { .. })) => {
+                debug!(%peer, %err, "closing connection: ping failed");
+                if self.swarm.close_connection(connection) {
+                    self.dead.insert(connection);
+                }
+            }
+        }
+    }
+
+    /// Dials a peer at its other addresses, after a different peer responded at `address`.
+    ///
+    /// Sites reuse private ranges, so such an address would otherwise win against a relay every time.
+    fn dial_elsewhere(&mut self, peer: PeerId, address: &Multiaddr) -> bool {
+        let sessions = &mut self.swarm.behaviour_mut().sessions;
+        if !sessions.admits(&peer)
+            || !sessions.forget_address(&peer, &without_peer(address.clone()))
+        {
+            return false;
+        }
+        let options = DialOpts::peer_id(peer).addresses(sessions.addresses(&peer)).build();
+        self.swarm.dial(options).is_ok()
+    }
+
     fn on_identified(&mut self, peer: PeerId, info: identify::Info) {
-        let addresses = usable(info.listen_addrs);
+        let addresses = usable(info.listen_addrs.iter().cloned());
         let behaviour = self.swarm.behaviour_mut();
         behaviour.sessions.add_addresses(peer, addresses.clone());
         if info.protocols.contains(&KAD_PROTOCOL) {
@@ -176,6 +225,7 @@ impl SwarmTask {
         }
         drop(strangers);
         if is_member && let Some(peer) = peer_from_libp2p(&peer) {
+            let addresses = usable_for_member(info.listen_addrs);
             let addresses = addresses.iter().map(Multiaddr::to_string).collect();
             self.backlog.push_back(NetEvent::Discovered { peer, addresses });
         }
@@ -226,21 +276,6 @@ impl SwarmTask {
             }
             SessionEvent::Lost { peer } => self.end_session(peer),
         }
-    }
-
-    fn tell_listening(&mut self) {
-        // Those that others can use go with what this peer says that it gives.
-        let reached = usable(self.listening.iter().cloned());
-        // The best one first: some are told by that one alone.
-        let addresses = reached.iter().map(Multiaddr::to_string).collect();
-        let before: Vec<Multiaddr> = self.swarm.external_addresses().cloned().collect();
-        for gone in before.iter().filter(|address| !reached.contains(address)) {
-            self.swarm.remove_external_address(gone);
-        }
-        for new in reached.into_iter().filter(|address| !before.contains(address)) {
-            self.swarm.add_external_address(new);
-        }
-        self.backlog.push_back(NetEvent::Listening(addresses));
     }
 
     fn count_connections(&mut self) {

@@ -6,16 +6,17 @@
 #![expect(clippy::disallowed_methods, reason = "a driver takes the real clock")]
 
 mod events;
+mod traversal;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt as _;
-use libp2p::swarm::DialError;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
-use libp2p::{Multiaddr, PeerId, Swarm};
+use libp2p::swarm::{ConnectionId, DialError};
+use libp2p::{Multiaddr, PeerId, Swarm, relay};
 use protocol::catalog::ProviderKey;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -23,17 +24,20 @@ use tracing::{debug, warn};
 
 use super::bootstrap::Bootstrap;
 use super::composition::Composition;
-use super::discovery::{Strangers, ToMeet, is_loopback, usable};
+use super::connections::Connections;
+use super::discovery::{Strangers, ToMeet, is_loopback, is_relayed, usable_for_member};
 use super::gossip::{self, Gossips};
 use super::guests::{self, Answers, Asks, Guests, Limits, Reply};
 use super::identity::{peer_from_libp2p, peer_to_libp2p};
 use super::latest::Latest;
 use super::lines::{Lines, Note};
 use super::links::{Links, PerClass};
+use super::members::MemberSet;
 use super::metrics::NetMetrics;
+use super::nat::{Observation, Reachability};
 use super::provisions::Provisions;
 use super::sessions::Admission;
-use super::settings::{NetSettings, StartError};
+use super::settings::{NetOptions, NetSettings, StartError};
 use super::transport::{self, Stack};
 use super::wanted::{Wanted, answer};
 use crate::env::{Gossip, GuestProtocol, GuestQuestion, Inbound, NetEvent};
@@ -71,6 +75,8 @@ pub(super) enum Command {
 /// What the task shares with the handles.
 pub(super) struct Parts {
     pub(super) links: Arc<Links>,
+    pub(super) connections: Connections,
+    pub(super) members: MemberSet,
     pub(super) metrics: NetMetrics,
     pub(super) inboxes: PerClass<mpsc::Sender<Inbound>>,
     pub(super) events: mpsc::Sender<NetEvent>,
@@ -91,7 +97,16 @@ pub(super) struct SwarmTask {
     to_meet: ToMeet,
     limiter: LogLimiter,
     started: Instant,
-    listening: BTreeSet<Multiaddr>,
+    reachability: Reachability,
+    /// Observations by non-members, which count only if those peers become members.
+    unverified: BTreeMap<ConnectionId, Observation>,
+    advertised: Vec<Multiaddr>,
+    autonat_servers: BTreeSet<PeerId>,
+    /// Connected peers that have relayed for this one or used it as a relay.
+    relay_peers: BTreeSet<PeerId>,
+    next_direct_dial: Instant,
+    /// Connections that are closing because a ping failed.
+    dead: BTreeSet<ConnectionId>,
     backlog: VecDeque<NetEvent>,
     wanted: Wanted,
     lines: Lines,
@@ -122,6 +137,7 @@ impl SwarmTask {
     /// Any [`StartError`].
     pub(super) fn new(
         settings: &NetSettings,
+        options: &NetOptions,
         stack: Stack,
         parts: Parts,
     ) -> Result<Self, StartError> {
@@ -129,8 +145,10 @@ impl SwarmTask {
         let listen = parse(&settings.listen)?;
         let bootstrap = parse(&settings.bootstrap)?;
         let with_mdns = settings.mdns && !listen.iter().all(is_loopback);
-        let transport = transport::build(&key, stack)?;
-        let behaviour = Composition::new(settings, &key, with_mdns)?;
+        let announced = parse(&options.announce)?;
+        let (circuits, relay_client) = relay::client::new(key.public().to_peer_id());
+        let transport = transport::with_relay(&key, stack, circuits)?;
+        let behaviour = Composition::new(settings, &key, with_mdns, &parts.members, relay_client)?;
         let config =
             libp2p::swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_MAX);
         let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), config);
@@ -160,14 +178,20 @@ impl SwarmTask {
         let guests = Questions::new(limits(GuestProtocol::Join), parts.guests.clone());
         let overlay = Questions::new(limits(GuestProtocol::Overlay), parts.overlay.clone());
         let gossips = Gossips::new(parts.gossip.clone());
-        Ok(Self {
+        let mut task = Self {
             parts,
             swarm,
             bootstrap: Bootstrap::new(bootstrap, Instant::now()),
             to_meet: ToMeet::new(),
             limiter: LogLimiter::new(),
             started: Instant::now(),
-            listening: BTreeSet::new(),
+            reachability: Reachability::new(announced.clone()),
+            unverified: BTreeMap::new(),
+            advertised: Vec::new(),
+            autonat_servers: BTreeSet::new(),
+            relay_peers: BTreeSet::new(),
+            next_direct_dial: Instant::now(),
+            dead: BTreeSet::new(),
             backlog: VecDeque::new(),
             wanted: Wanted::new(),
             lines,
@@ -176,7 +200,12 @@ impl SwarmTask {
             overlay,
             gossips,
             provisions: Provisions::default(),
-        })
+        };
+        for address in &announced {
+            task.test_announced(address);
+        }
+        task.advertise();
+        Ok(task)
     }
 
     /// Runs until it is told to stop, or the last handle has gone.
@@ -239,6 +268,7 @@ impl SwarmTask {
         self.provisions.tidy(&mut self.swarm.behaviour_mut().kad);
         self.swarm.behaviour_mut().sessions.dial_due(now);
         self.meet(now);
+        self.traverse(now);
         for liar in gossip::unheard(&self.swarm.behaviour().gossip) {
             self.hang_up(liar);
         }
@@ -246,7 +276,13 @@ impl SwarmTask {
 
     /// Changes who may take part, and cuts off who may not any more.
     fn admit(&mut self, admission: Admission) {
+        self.parts.members.replace(admission.members());
+        self.review_observations();
         for peer in self.swarm.behaviour_mut().sessions.admit(admission) {
+            if self.relay_peers.contains(&peer) {
+                // Reservations and circuits end only with their connection.
+                let _was_connected = self.swarm.disconnect_peer_id(peer);
+            }
             self.lines.end_readers(peer);
             self.end_session(peer);
             self.give_up(peer);
@@ -275,7 +311,9 @@ impl SwarmTask {
             Command::Dial { peer, addresses } => {
                 let Some(id) = peer_to_libp2p(peer) else { return };
                 // Texts that are no addresses were written by another peer, and are its fault alone.
-                let addresses = usable(addresses.iter().filter_map(|text| text.parse().ok()));
+                let addresses = usable_for_member(
+                    addresses.iter().filter_map(|text| text.parse().ok()).collect(),
+                );
                 let is_news = !addresses.is_empty()
                     && self.swarm.behaviour_mut().sessions.add_addresses(id, addresses);
                 self.want(id, None, is_news);
@@ -319,9 +357,15 @@ impl SwarmTask {
     }
 
     fn dial(&mut self, peer: PeerId, is_news: bool) {
-        let options =
-            DialOpts::peer_id(peer).condition(PeerCondition::DisconnectedAndNotDialing).build();
-        match self.swarm.dial(options) {
+        // A new relay address must not wait for a dial to private addresses to time out.
+        let is_urgent =
+            is_news && self.swarm.behaviour().sessions.addresses(&peer).iter().any(is_relayed);
+        let condition = if is_urgent {
+            PeerCondition::Disconnected
+        } else {
+            PeerCondition::DisconnectedAndNotDialing
+        };
+        match self.swarm.dial(DialOpts::peer_id(peer).condition(condition).build()) {
             Ok(()) => {}
             // Connected and being asked for a session, or dialled already: the outcome is an event.
             Err(DialError::DialPeerConditionFalse(_)) => {

@@ -21,6 +21,7 @@ pub(super) struct Dialling<T> {
     pub(super) delay: Duration,
     /// How long after the first time whoever refused at once is dialled again, once.
     pub(super) again_after: Option<Duration>,
+    /// With `Reuse`, a caller can still ask for a new port. AutoNAT does, to avoid open NAT mappings.
     pub(super) port: PortUse,
 }
 
@@ -53,7 +54,8 @@ where
         address: Multiaddr,
         options: DialOpts,
     ) -> Result<Self::Dial, TransportError<T::Error>> {
-        let options = DialOpts { port_use: self.port, ..options };
+        let port_use = if self.port == PortUse::New { PortUse::New } else { options.port_use };
+        let options = DialOpts { port_use, ..options };
         let dial = self.inner.dial(address.clone(), options)?;
         let Some(again_after) = self.again_after else {
             if self.delay.is_zero() {

@@ -5,6 +5,7 @@
 //! processor time per byte.
 //! Never: decides whether a peer may connect.
 
+mod close;
 mod dialling;
 mod gather;
 mod muxer;
@@ -12,4 +13,4 @@ mod security;
 mod stack;
 mod tls;
 
-pub(super) use stack::{Stack, build, check_is_free, is_absent_ipv6};
+pub(super) use stack::{Stack, build, check_is_free, is_absent_ipv6, with_relay};

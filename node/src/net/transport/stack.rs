@@ -11,9 +11,10 @@ use libp2p::core::transport::{Boxed, PortUse, Transport};
 use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
-use libp2p::{Multiaddr, PeerId, dns, noise, quic, tcp};
+use libp2p::{Multiaddr, PeerId, dns, noise, quic, relay, tcp};
 use tracing::warn;
 
+use super::close::with_close_timeout;
 use super::dialling::Dialling;
 use super::muxer::Muxing;
 use super::security::{Security, processor_has_aes};
@@ -26,6 +27,9 @@ const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);
 /// How much later than TCP a peer is dialled over QUIC, which costs half as much processor time again per
 /// byte. Three round trips of 80 ms, so that TCP wins wherever it passes at all.
 const TCP_HEAD_START: Duration = Duration::from_millis(250);
+
+/// How much later than its direct addresses a peer is dialled through a relay.
+const DIRECT_HEAD_START: Duration = Duration::from_millis(500);
 
 /// When whoever refused a TCP connection is asked for one again: shortly before it is asked over QUIC, since it may have started meanwhile.
 const TCP_AGAIN_AFTER: Duration = Duration::from_millis(200);
@@ -79,6 +83,38 @@ pub(in crate::net) fn build(
             Ok(by_number(key, stack)?)
         }
     }
+}
+
+/// Like [`build`], but also dials and listens through relays.
+///
+/// # Errors
+/// [`StartError::Setup`]
+pub(in crate::net) fn with_relay(
+    key: &Keypair,
+    stack: Stack,
+    circuits: relay::client::Transport,
+) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
+    let noise = noise::Config::new(key).map_err(setup)?;
+    let tls = stack.tls.then(|| Tls::new(key)).transpose().map_err(setup)?;
+    let relayed = circuits
+        .upgrade(Version::V1Lazy)
+        .authenticate(Security::new(tls, noise))
+        .multiplex(Muxing::new(stack.split_bytes))
+        .timeout(HANDSHAKE_PATIENCE)
+        .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
+        .boxed();
+    let relayed = Dialling {
+        inner: relayed,
+        delay: DIRECT_HEAD_START,
+        again_after: None,
+        port: PortUse::New,
+    };
+    // The relay comes first, because the DNS transport accepts every address.
+    let either = relayed.or_transport(build(key, stack)?).map(|output, _| {
+        let (peer, muxer) = output.into_inner();
+        (peer, with_close_timeout(muxer))
+    });
+    Ok(either.boxed())
 }
 
 /// Returns the transport without names.
