@@ -169,6 +169,14 @@ export interface PeerStats {
   jobs_failed: number;
   jobs_stolen: number;
   cache_hit_rate: number | null;
+  links: Link[];
+}
+
+export interface Link {
+  peer_id: string;
+  relayed: boolean;
+  relay: string | null;
+  rtt_ms: number | null;
 }
 
 export interface Repair {

@@ -8,7 +8,7 @@ use protocol::metadata::FeatureLevel;
 use protocol::timeouts::{LAN_ROUND_TRIP_MAX, TimeoutPreset};
 
 use super::Severity::{self, Failure, Unknown, Warning};
-use super::{Check, Finding};
+use super::{Check, Finding, links};
 use crate::client::status::Snapshot;
 use crate::output::status::name;
 
@@ -20,7 +20,16 @@ const OPEN_FILES_PERCENT: [u64; 2] = [80, 95];
 const FILE_LIMIT_MIN: u64 = 4096;
 
 pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
-    let checks = [quorum, reachability, replication, zones, clock_skew, disk_space, file_limits];
+    let checks = [
+        quorum,
+        reachability,
+        links::check,
+        replication,
+        zones,
+        clock_skew,
+        disk_space,
+        file_limits,
+    ];
     let findings = checks.iter().flat_map(|check| check(&snapshot.status));
     findings
         .chain(versions(snapshot))

@@ -1,6 +1,7 @@
 //! `shoal doctor`: queries every endpoint, runs the checks and prints the findings.
 
 mod checks;
+mod links;
 #[cfg(test)]
 mod tests;
 

@@ -1,6 +1,6 @@
 //! Each check against a healthy cluster with one defect.
 
-use protocol::api::{Health, HealthState, Peer, PeerStats, PeerStatus, Status};
+use protocol::api::{Health, HealthState, Link, Peer, PeerStats, PeerStatus, Status};
 
 use super::Severity::{self, Failure, Unknown, Warning};
 use super::{Finding, Snapshot, checks};
@@ -114,4 +114,27 @@ fn disk_space_and_file_limits() {
 fn mixed_versions() {
     finds(|s| stats(s).version = "99".into(), Warning, "99 on b");
     finds(|s| s.peers[1].stats = None, Warning, "an older version on b");
+}
+
+#[test]
+fn each_link_is_listed_once_with_relayed_links_first() {
+    let link = |to: &str, relay: Option<&str>, rtt_ms| Link {
+        peer_id: to.into(),
+        relayed: relay.is_some(),
+        relay: relay.map(Into::into),
+        rtt_ms: Some(rtt_ms),
+    };
+    let member = |name: &str, links| PeerStatus {
+        peer: Peer { peer_id: name.to_uppercase(), name: name.into(), ..Peer::default() },
+        stats: Some(PeerStats { links, ..PeerStats::default() }),
+        ..PeerStatus::default()
+    };
+    let peers = vec![
+        member("a", vec![link("B", None, 80.0)]),
+        member("b", vec![link("A", None, 81.0), link("C", Some("A"), 40.0)]),
+        member("c", Vec::new()),
+    ];
+    let findings = super::links::check(&Status { peers, ..Status::default() });
+    let messages: Vec<_> = findings.iter().map(|finding| finding.message.as_str()).collect();
+    assert_eq!(messages, ["b to c: relayed by a, 40.0 ms", "a to b: direct, 80.0 ms"]);
 }

@@ -8,7 +8,7 @@ import { formDialog } from "../../ui/dialog.js";
 import { badge, button, usageBar } from "../../ui/elements.js";
 import { METRICS, chart } from "./charts.js";
 
-/** @import { Peer, Status } from "../../api/types.js" */
+/** @import { Link, Peer, Status } from "../../api/types.js" */
 
 /** @param {Peer} peer */
 export function peerName(peer) {
@@ -62,6 +62,7 @@ export function peerCard(peer, status, history) {
         >${usageBar("Capacity used", peer.used, peer.capacity)}
       </div>
       <div class="figures">${charts}</div>
+      ${links(stats?.links ?? [], status)}
       <div class="actions">
         <small class="grow"
           >${stats ? `Version ${stats.version} · up ${duration(stats.uptime_s * 1000)}` : "No statistics"}</small
@@ -70,6 +71,34 @@ export function peerCard(peer, status, history) {
       </div>
     </div>
   </section>`;
+}
+
+/**
+ * @param {Link[]} list
+ * @param {Status} status
+ */
+function links(list, status) {
+  if (list.length === 0) return nothing;
+  /** @param {string} id */
+  const nameOf = (id) => {
+    const peer = status.peers.find((other) => other.peer_id === id);
+    return peer ? peerName(peer) : id.slice(-8);
+  };
+  // Sorted by name, so that rows stay in place as the times change.
+  const rows = list
+    .map((link) => ({ ...link, name: nameOf(link.peer_id) }))
+    .sort((a, b) => a.name.localeCompare(b.name))
+    .map(({ name, relayed, relay, rtt_ms: rtt }) => {
+      const via = relay ? `Relayed by ${nameOf(relay)}` : "Relayed";
+      return html`<li>
+        <span class="grow">Link to ${name}</span>
+        <span>${relayed ? badge(via, "info") : "Direct"}</span>
+        <span class="rtt">${rtt === null ? "–" : `${rtt.toFixed(1)} ms`}</span>
+      </li>`;
+    });
+  return html`<ul class="peer-links" aria-label="Links" tabindex="0">
+    ${rows}
+  </ul>`;
 }
 
 /**
