@@ -31,6 +31,7 @@ mod liars;
 mod locks;
 mod members;
 mod monitoring;
+mod nat;
 mod outsider;
 mod paused;
 mod permissions;

@@ -278,6 +278,11 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| folders::run(ctx).boxed_local(),
     },
     Scenario {
+        name: "nat",
+        shows: "peers behind NAT join, repair and lead through a relay, punch holes, and survive an address change",
+        run: |ctx| super::nat::run(ctx).boxed_local(),
+    },
+    Scenario {
         name: "monitoring",
         shows: "every dashboard query returns data from a real Prometheus, and failures raise alerts",
         run: |ctx| super::monitoring::run(ctx).boxed_local(),

@@ -5,6 +5,8 @@
 //! outside sees any of it; all of it goes with the processes. Never: changes the network of the machine itself.
 
 use std::fs::File;
+mod sites;
+
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
@@ -16,7 +18,9 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde::{Deserialize, Serialize};
 
 use super::line::Line;
+
 use super::wan::{Emulator, WanLink};
+pub use sites::{Nat, Site};
 
 /// Says that this process is in a namespace that [`enter`] made.
 const ENTERED: &str = "TESTNET_OWN_NETWORK";

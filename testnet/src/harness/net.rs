@@ -1,6 +1,7 @@
 //! A whole local network, and what can be done to it.
 
 mod s3;
+mod sites;
 mod start;
 
 use std::fs::File;

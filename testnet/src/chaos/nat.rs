@@ -1,0 +1,145 @@
+//! A cluster across three sites, two of which accept no incoming connections.
+//!
+//! | Site | Peer | Router |
+//! |---|---|---|
+//! | A | `a0`, which stores no blocks | Forwards the peer port |
+//! | B | `a1` | Keeps source ports |
+//! | C | `a2` | Keeps source ports, so `a1` and `a2` can punch a hole |
+//! | C | `a3` | Randomises source ports, so `a1` and `a3` need the relay |
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use protocol::api::{Link, Status};
+
+use super::heal::HEAL_PATIENCE;
+use super::requests::{get, put};
+use super::stage::{Ctx, Stage};
+use super::views::leader;
+use super::wait::{PATIENCE, until, within};
+use crate::content::Content;
+use crate::harness::UpOptions;
+use crate::harness::cables::{Nat, has_entered};
+
+/// Public addresses, from a range reserved for documentation.
+const SITE_A: &str = "203.0.113.1";
+const SITE_B: &str = "203.0.113.2";
+const SITE_C: &str = "203.0.113.3";
+const SITE_B_MOVED: &str = "203.0.113.22";
+
+/// The promise for a peer whose address changes.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Eight chunks and a root for each of three files.
+const FILE_BYTES: u64 = 8 << 20;
+const BLOCKS: u64 = 3 * 9;
+
+/// Restarts of `a0` allowed until another peer wins the election.
+const RESTARTS_MAX: usize = 10;
+
+pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
+    if !has_entered() {
+        ctx.note("skipped: network namespaces are not available");
+        return Ok(());
+    }
+    let announce = format!("/ip4/{SITE_A}/tcp/4779");
+    let flags = ["--away", "10s", "--capacity", "0", "--announce", &announce].map(str::to_owned);
+    let options = UpOptions {
+        nodes: vec![1],
+        replicas: 2,
+        cables: true,
+        flags: flags.to_vec(),
+        ..UpOptions::default()
+    };
+    let mut stage = ctx.stage(&options).await?;
+    let net = stage.net();
+    let (a, b, c) = (net.add_site(SITE_A)?, net.add_site(SITE_B)?, net.add_site(SITE_C)?);
+    net.move_to_site("a0", a, Nat::Forwarded)?;
+    for (site, nat) in [(b, Nat::PortPreserving), (c, Nat::PortPreserving), (c, Nat::Symmetric)] {
+        let name = net.begin_add(None, &flags[..2]).await?;
+        net.move_to_site(&name, site, nat)?;
+        net.finish_add(&name).await.with_context(|| format!("joining {name}"))?;
+    }
+    until(PATIENCE, async || {
+        for (from, to) in [("a0", "a1"), ("a0", "a3"), ("a2", "a3"), ("a1", "a2")] {
+            ensure!(!link(ctx, &stage, from, to).await?.relayed, "{from} to {to} is relayed");
+        }
+        ensure_relayed(ctx, &stage).await
+    })
+    .await?;
+    ctx.note("a1 and a2 punched a hole; a1 and a3 use the relay on a0");
+
+    let mut files = Vec::new();
+    for (seed, name) in (0..).zip(["a1", "a2", "a3"]) {
+        let content = Content { seed, size: FILE_BYTES };
+        let stored = ctx.http.upload(&stage.url(name)?, content).await;
+        files.push((stored.with_context(|| format!("uploading through {name}"))?.cid, content));
+    }
+    let lost = ctx.http.metric(&stage.url("a2")?, "shoal_store_blocks").await?;
+    ensure!(lost > 0, "a2 holds no blocks");
+    stage.net().kill("a2")?;
+    // The two remaining storage peers can exchange blocks only through the relay.
+    let took = until(HEAL_PATIENCE, async || {
+        for name in ["a1", "a3"] {
+            let held = ctx.http.metric(&stage.url(name)?, "shoal_store_blocks").await?;
+            ensure!(held >= BLOCKS, "{name} holds {held} of {BLOCKS} blocks");
+        }
+        Ok(())
+    });
+    let took = took.await.context("repairing through the relay")?;
+    ctx.note(format!("{lost} lost replicas were repaired in {:.1} s", took.as_secs_f64()));
+    for name in ["a0", "a1", "a3"] {
+        for (cid, content) in &files {
+            let checked = ctx.http.check(&stage.url(name)?, cid, *content).await;
+            checked.with_context(|| format!("downloading through {name}"))?;
+        }
+    }
+
+    b.set_address(SITE_B_MOVED)?;
+    let returned = until(RETURN_TIMEOUT, async || exchange(ctx, &stage, "moved").await);
+    let took = within(RETURN_TIMEOUT, "the return of a1", returned).await??;
+    ctx.note(format!("a1 was back {:.1} s after its address changed", took.as_secs_f64()));
+
+    // With a leader behind NAT, Raft must cross the relay too.
+    let mut restarts = 0;
+    while leader(stage.net()).await? == "a0" {
+        ensure!(restarts < RESTARTS_MAX, "a0 won {restarts} elections in a row");
+        stage.net().restart("a0").await?;
+        restarts += 1;
+    }
+    until(PATIENCE, async || exchange(ctx, &stage, "led").await).await?;
+    ctx.note(format!("writes cross the relay with {} as leader", leader(stage.net()).await?));
+    Ok(())
+}
+
+/// Writes an object through each end of the relayed link, and reads it through the other.
+async fn exchange(ctx: &Ctx, stage: &Stage, key: &str) -> anyhow::Result<()> {
+    for (seed, (writer, reader)) in (100..).zip([("a1", "a3"), ("a3", "a1")]) {
+        let (content, name) = (Content { seed, size: 100_000 }, format!("sites/{key}-{writer}"));
+        let written = put(&ctx.http, &stage.url(writer)?, &name, content, &[]).await?;
+        ensure!(written.status / 100 == 2, "{writer} responded with {}", written.status);
+        let read = get(&ctx.http, &stage.url(reader)?, &name).await?.expect(200)?;
+        ensure!(read.body == content.slice(0, content.size), "{reader} returned other bytes");
+    }
+    ensure_relayed(ctx, stage).await
+}
+
+async fn ensure_relayed(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
+    let relay = &stage.node("a0")?.peer_id;
+    for (from, to) in [("a1", "a3"), ("a3", "a1")] {
+        let link = link(ctx, stage, from, to).await?;
+        ensure!(link.relayed && link.relay.as_ref() == Some(relay), "{from} reports {link:?}");
+    }
+    Ok(())
+}
+
+/// Returns a link that has a round-trip time, as `from` reports it.
+async fn link(ctx: &Ctx, stage: &Stage, from: &str, to: &str) -> anyhow::Result<Link> {
+    let status = ctx.http.get(&format!("{}/api/v1/status", stage.url(from)?)).await?;
+    let Status { peers, peer_id, .. } = serde_json::from_str(&status)?;
+    let own = peers.into_iter().find(|member| member.peer.peer_id == peer_id);
+    let links = own.and_then(|own| own.stats).map(|stats| stats.links).unwrap_or_default();
+    let other = &stage.node(to)?.peer_id;
+    let link = links.into_iter().find(|link| link.peer_id == *other && link.rtt_ms.is_some());
+    link.with_context(|| format!("{from} has no link to {to}"))
+}
