@@ -183,6 +183,72 @@ impl FromStr for Cid {
     }
 }
 
+/// A [`Cid`] that remembers whether it was written as version 0 (`Qm…`). Other IPFS tools treat the
+/// two versions as different CIDs, so CAR files must preserve them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VersionedCid {
+    cid: Cid,
+    is_v0: bool,
+}
+
+impl VersionedCid {
+    /// Bytes of a binary CIDv0, which is a bare multihash.
+    pub(crate) const V0_BYTES: usize = 34;
+
+    /// Only dag-pb CIDs have a version 0.
+    pub(crate) fn new(cid: Cid, is_v0: bool) -> Self {
+        Self { cid, is_v0: is_v0 && cid.codec == Codec::DagPb }
+    }
+
+    /// Returns the block's CID as Shoal stores it.
+    #[must_use]
+    pub const fn cid(&self) -> Cid {
+        self.cid
+    }
+
+    pub(crate) const fn is_v0(&self) -> bool {
+        self.is_v0
+    }
+
+    /// Returns the binary form in its original version.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        self.cid.to_bytes()[if self.is_v0 { Cid::BYTES - Self::V0_BYTES } else { 0 }..].to_vec()
+    }
+
+    /// Parses the binary CID at the start of `bytes`, and returns the rest.
+    pub(crate) fn split_prefix(bytes: &[u8]) -> Result<(Self, &[u8]), CidError> {
+        let mut rest = bytes;
+        let parsed = cid::Cid::read_bytes(&mut rest)
+            .map_err(|_| CidError::Malformed { text: format!("{} bytes", bytes.len()) })?;
+        Ok((Self::new(Cid::from_general(&parsed)?, parsed.version() == cid::Version::V0), rest))
+    }
+}
+
+impl From<Cid> for VersionedCid {
+    fn from(cid: Cid) -> Self {
+        Self { cid, is_v0: false }
+    }
+}
+
+impl fmt::Display for VersionedCid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_v0 {
+            return f.write_str(&bs58::encode(self.to_bytes()).into_string());
+        }
+        fmt::Display::fmt(&self.cid, f)
+    }
+}
+
+impl FromStr for VersionedCid {
+    type Err = CidError;
+
+    fn from_str(text: &str) -> Result<Self, CidError> {
+        let encoded = text.split_once("/ipfs/").map_or(text, |(_, encoded)| encoded);
+        Ok(Self::new(text.parse()?, cid::Version::is_v0_str(encoded)))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{Cid, CidError, Codec};

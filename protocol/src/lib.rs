@@ -8,6 +8,7 @@ pub mod address;
 pub mod api;
 pub mod backup;
 pub mod byte_count;
+pub mod car;
 pub mod catalog;
 pub mod cid;
 mod compat;

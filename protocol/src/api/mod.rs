@@ -8,6 +8,7 @@ mod cluster;
 mod digest;
 mod file_attributes;
 mod fsck;
+pub mod gateway;
 mod health;
 mod lock;
 mod object;

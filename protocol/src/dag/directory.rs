@@ -12,9 +12,9 @@ use bytes::Bytes;
 use super::error::{DagError, malformed};
 use super::file::{Block, Root};
 use super::hamt::{self, Path, Shard};
-use super::pb::{Link, Node};
+use super::pb::{Link, Node, versioned_links};
 use super::unixfs::{NodeKind, UnixFs};
-use crate::cid::{Cid, Codec};
+use crate::cid::{Cid, Codec, VersionedCid};
 use crate::limits::DIRECTORY_BYTES_MAX;
 
 /// Characters of a wrong name that an error repeats.
@@ -174,6 +174,60 @@ impl Listing {
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.missing.is_empty()
+    }
+}
+
+/// The result of searching one block of a directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LookupStep {
+    /// The entry's CID.
+    Found(VersionedCid),
+    /// The shard to search next.
+    Shard(VersionedCid),
+    /// The directory has no such entry.
+    Missing,
+}
+
+/// Finds one name in a directory. In a HAMT, it needs only the shards on the path to that name.
+#[derive(Debug)]
+pub struct Lookup<'a> {
+    name: &'a str,
+    path: Path,
+}
+
+impl<'a> Lookup<'a> {
+    /// Returns a lookup that expects the directory's root block first.
+    #[must_use]
+    pub fn new(name: &'a str) -> Self {
+        Self { name, path: Path::default() }
+    }
+
+    /// Searches the verified root block, or the shard that the previous step returned.
+    ///
+    /// # Errors
+    /// As [`Listing::supply`].
+    pub fn step(&mut self, cid: Cid, block: &Bytes) -> Result<LookupStep, DagError> {
+        if cid.codec() == Codec::Raw {
+            return Err(DagError::NotADirectory);
+        }
+        let (entries, shard) = match Parsed::of(block)? {
+            Parsed::Flat(entries) if self.path == Path::default() => (entries, None),
+            Parsed::Flat(_) => {
+                return Err(malformed("expected a directory shard, found a directory"));
+            }
+            Parsed::Shard(shard) => {
+                self.path.check(&shard)?;
+                let slot = self.path.slot_for(&shard, self.name);
+                self.path = self.path.below(&shard, slot);
+                let next = shard.shards.iter().find(|(at, _)| *at == slot).map(|(_, cid)| *cid);
+                (shard.entries.into_iter().map(|(_, entry)| entry).collect(), next)
+            }
+        };
+        let links = versioned_links(cid, block)?;
+        let link_to = |cid: Cid| links.iter().copied().find(|link| link.cid() == cid);
+        let entry = entries.iter().find(|entry| entry.name == self.name);
+        let found = entry.and_then(|entry| link_to(entry.cid)).map(LookupStep::Found);
+        Ok(found.or(shard.and_then(link_to).map(LookupStep::Shard)).unwrap_or(LookupStep::Missing))
     }
 }
 

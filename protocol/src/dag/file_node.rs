@@ -27,7 +27,7 @@ pub(super) struct Child {
     /// Bytes of the file below the link.
     pub(super) file_bytes: u64,
     /// Bytes of the blocks below the link, as the node says.
-    dag_bytes: u64,
+    pub(super) dag_bytes: u64,
 }
 
 impl Child {

@@ -146,6 +146,11 @@ impl Path {
         Self { bits, prefix: self.prefix << shard.slot_bits | slot }
     }
 
+    /// Returns the slot for `name` in a node at this path that passed [`Path::check`].
+    pub(super) fn slot_for(self, shard: &Shard, name: &str) -> u64 {
+        slot_of(hash(name), self.bits, shard.slot_bits)
+    }
+
     /// Checks that the hash has bits for the node at this path, that the node is not empty unless it is
     /// the root, and that its entries belong there.
     pub(super) fn check(self, shard: &Shard) -> Result<(), DagError> {

@@ -21,6 +21,7 @@ mod reader;
 #[cfg(test)]
 mod reader_test;
 pub mod symlink;
+mod traversal;
 mod unixfs;
 mod way;
 
@@ -31,4 +32,5 @@ pub use error::DagError;
 pub use file::{Block, FileBuilder, Root};
 pub use leaves::{Leaf, LeafStep, Leaves};
 pub use reader::{ByteRange, Reader, Wanted};
+pub use traversal::{Selection, Traversal, child_blocks};
 pub use way::Ways;

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use unsigned_varint::{decode, encode};
 
 use super::error::{DagError, malformed};
-use crate::cid::Cid;
-use crate::limits::BLOCK_BYTES_MAX;
+use crate::cid::{Cid, Codec, VersionedCid};
+use crate::limits::{BLOCK_BYTES_MAX, READ_LINKS_MAX};
 
 const NODE_DATA: u64 = 1;
 const NODE_LINKS: u64 = 2;
@@ -123,6 +123,31 @@ impl Link {
         let cid = cid.ok_or(malformed("a link has no CID"))?;
         Ok(Self { cid, name: name.unwrap_or_default(), dag_bytes: dag_bytes.unwrap_or(0) })
     }
+}
+
+/// Returns the targets of a block's links, in the CID versions that the block uses. A raw block has
+/// none.
+///
+/// # Errors
+/// As [`Node::decode`].
+pub fn versioned_links(cid: Cid, block: &Bytes) -> Result<Vec<VersionedCid>, DagError> {
+    if cid.codec() == Codec::Raw {
+        return Ok(Vec::new());
+    }
+    // Decoding guarantees one hash field per link.
+    let links = Node::decode(block, READ_LINKS_MAX)?.links;
+    let mut is_v0 = Vec::with_capacity(links.len());
+    let mut fields = Fields::new(block);
+    while let Some(field) = fields.next()? {
+        let (NODE_LINKS, Value::Bytes(link)) = field else { continue };
+        let mut link_fields = Fields::new(link);
+        while let Some(field) = link_fields.next()? {
+            if let (LINK_HASH, Value::Bytes(hash)) = field {
+                is_v0.push(hash.len() == VersionedCid::V0_BYTES);
+            }
+        }
+    }
+    Ok(links.iter().zip(is_v0).map(|(link, is_v0)| VersionedCid::new(link.cid, is_v0)).collect())
 }
 
 pub(super) fn set_once<T>(place: &mut Option<T>, value: T) -> Result<(), DagError> {

@@ -6,6 +6,7 @@
 mod content;
 mod disk;
 mod federation;
+mod ipfs;
 mod metadata;
 mod placement;
 mod raft;
@@ -20,6 +21,7 @@ mod work;
 pub use content::*;
 pub use disk::*;
 pub use federation::*;
+pub use ipfs::*;
 pub use metadata::*;
 pub use placement::*;
 pub use raft::*;
