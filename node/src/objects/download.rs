@@ -90,7 +90,7 @@ pub async fn block<E: Env>(context: &ObjectContext<E>, block: Root) -> Result<By
 }
 
 /// Reads and verifies a block below a root that committed metadata references.
-pub(super) async fn block_of<E: Env>(
+pub(crate) async fn block_of<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,
     block: Cid,

@@ -34,6 +34,7 @@ pub use upload::{UploadOptions, Uploaded};
 pub use write::{Change, Description, pin_content, put_object, put_object_with_metadata};
 
 pub(crate) use context::TransferState;
+pub(crate) use download::block_of;
 pub(crate) use path::block_at_path;
 pub(crate) use propose::{new_request, propose};
 pub(crate) use upload::{ClaimOutcome, ReplicaWrite};

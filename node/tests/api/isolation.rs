@@ -48,11 +48,17 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "size" => vec!["$size"],
         "id" | "number" | "limit" | "offset" | "replicas" | "X-Shoal-CSRF" => vec!["1"],
         "meta" | "metadata" | "append" | "local" | "own" | "force" | "public" => vec!["true"],
+        "path" => vec!["$key"],
+        "format" => vec!["raw", "car"],
         "delimiter" => vec!["/"],
         "download" => vec![""],
         // These cannot select another user's data.
         "after"
+        | "car-dups"
         | "chunker"
+        | "dag-scope"
+        | "entity-bytes"
+        | "filename"
         | "cluster"
         | "tag"
         | "ttl_ms"

@@ -4,6 +4,7 @@
 
 mod daemon;
 mod fsck;
+mod gateway;
 mod headers;
 mod isolation;
 mod monitoring;

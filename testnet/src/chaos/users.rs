@@ -29,8 +29,9 @@ use crate::harness::UpOptions;
 /// For whoever watches the daemon, without a token.
 const WATCHED: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 
-/// Sign-in and public links, which need no bearer token. The daemon's `api` tests cover them.
-const ANONYMOUS: [&str; 2] = ["/api/v1/session", "/public/{bucket}/{key}"];
+/// Sign-in, public links and the gateway, which need no bearer token. The daemon's `api` tests cover them.
+const ANONYMOUS: [&str; 4] =
+    ["/api/v1/session", "/public/{bucket}/{key}", "/ipfs/{cid}", "/ipfs/{cid}/{path}"];
 
 /// How long a peer that goes on alone has requests, before those do that could tell it what it missed.
 const UNDER_WAY: Duration = Duration::from_millis(500);

@@ -69,7 +69,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 
 /// The hashed secret that a request presents.
 #[derive(Clone, Copy)]
-pub(super) enum Credential {
+pub(in crate::api) enum Credential {
     Token(SecretHash),
     Session(SecretHash),
 }
@@ -81,15 +81,27 @@ impl Credential {
         method: &Method,
         headers: &HeaderMap,
     ) -> Result<Option<Self>, Fault> {
-        let value = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-        if let Some((scheme, token)) = value.and_then(|value| value.split_once(' '))
-            && scheme.eq_ignore_ascii_case("bearer")
-        {
-            return Ok(Some(Self::Token(access::hash_of(token.trim()))));
+        if let Some(token) = Self::bearer(headers) {
+            return Ok(Some(token));
         }
         let Some(session) = session::from_cookie(services, headers) else { return Ok(None) };
         session::check_csrf(method, headers)?;
         Ok(Some(Self::Session(session)))
+    }
+
+    /// Extracts a bearer token, and ignores cookies.
+    pub(in crate::api) fn bearer(headers: &HeaderMap) -> Option<Self> {
+        let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+        scheme.eq_ignore_ascii_case("bearer").then(|| Self::Token(access::hash_of(token.trim())))
+    }
+
+    /// Looks the user up after catching up with every acknowledged write.
+    pub(in crate::api) async fn latest_principal(
+        self,
+        api: &Api,
+        services: &Services,
+    ) -> Result<Option<Principal>, Fault> {
+        Ok(self.caller(api, services, &[Freshness::Latest]).await?.map(|caller| caller.principal))
     }
 
     /// Looks the user up with each freshness in turn, until one finds the token. An expired token
@@ -198,9 +210,9 @@ async fn authenticate(
     Ok(response)
 }
 
-pub(super) const INVALID_TOKEN: &str = "a valid token is required: this one is mistyped, expired, revoked or belongs to another cluster";
+pub(in crate::api) const INVALID_TOKEN: &str = "a valid token is required: this one is mistyped, expired, revoked or belongs to another cluster";
 
-pub(super) fn unauthorized(detail: &str) -> Response {
+pub(in crate::api) fn unauthorized(detail: &str) -> Response {
     let mut response =
         problem::at_status(StatusCode::UNAUTHORIZED, &Fault::new(Kind::Denied, detail));
     response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));

@@ -29,7 +29,7 @@ const MEDIA_SANDBOX: &str =
 const FILE_NAME_BYTES_MAX: usize = 255;
 
 /// Where the bytes of a response come from.
-pub(super) enum Payload {
+pub(in crate::api) enum Payload {
     File(Root),
     /// A file that only other clusters are asked for.
     Remote(Cid),
@@ -62,7 +62,7 @@ impl Payload {
 }
 
 /// Stored bytes and the metadata to serve them with.
-pub(super) struct Entity {
+pub(in crate::api) struct Entity {
     payload: Payload,
     /// `BUCKET/KEY` or a CID.
     name: String,
@@ -74,7 +74,7 @@ pub(super) struct Entity {
 
 impl Entity {
     /// Returns an entity that is addressed by its CID.
-    pub(super) fn immutable(cid: Cid, payload: Payload, content_type: &str) -> Self {
+    pub(in crate::api) fn immutable(cid: Cid, payload: Payload, content_type: &str) -> Self {
         Self {
             payload,
             name: cid.to_string(),
@@ -104,19 +104,11 @@ impl Entity {
     /// Applies the `download` query parameter.
     pub(super) fn with_download_name(mut self, params: &mut Params) -> Result<Self, Failure> {
         let Some(name) = params.take("download")? else { return Ok(self) };
-        if name.len() > FILE_NAME_BYTES_MAX
-            || name.contains(['/', '\\'])
-            || name.contains(char::is_control)
-        {
-            return Err(Failure::invalid(format!(
-                "download must be a file name of at most {FILE_NAME_BYTES_MAX} bytes, without slashes or control characters"
-            )));
-        }
         let default = self.name.rsplit('/').find(|segment| !segment.is_empty());
-        let name = if name.is_empty() { default.unwrap_or_default() } else { &name };
-        let ascii = name.replace(|c: char| !(' '..='~').contains(&c) || "\"\\%;".contains(c), "_");
-        let encoded = utf8_percent_encode(name, NON_ALPHANUMERIC);
-        let value = format!("attachment; filename=\"{ascii}\"; filename*=UTF-8''{encoded}");
+        let value = match name.as_str() {
+            "" => disposition(default.unwrap_or_default()),
+            name => attachment("download", name)?,
+        };
         self.headers.push((header::CONTENT_DISPOSITION, value));
         Ok(self)
     }
@@ -141,7 +133,7 @@ impl Entity {
     }
 
     /// Responds to a `GET` or `HEAD` request.
-    pub(super) async fn serve(
+    pub(in crate::api) async fn serve(
         self,
         api: &Api,
         method: &Method,
@@ -210,6 +202,25 @@ impl Entity {
         }
         response
     }
+}
+
+/// Returns the `Content-Disposition` for a file name from the query parameter `parameter`.
+pub(in crate::api) fn attachment(parameter: &str, name: &str) -> Result<String, Failure> {
+    if name.len() > FILE_NAME_BYTES_MAX
+        || name.contains(['/', '\\'])
+        || name.contains(char::is_control)
+    {
+        return Err(Failure::invalid(format!(
+            "{parameter} must be a file name of at most {FILE_NAME_BYTES_MAX} bytes, without slashes or control characters"
+        )));
+    }
+    Ok(disposition(name))
+}
+
+fn disposition(name: &str) -> String {
+    let ascii = name.replace(|c: char| !(' '..='~').contains(&c) || "\"\\%;".contains(c), "_");
+    let encoded = utf8_percent_encode(name, NON_ALPHANUMERIC);
+    format!("attachment; filename=\"{ascii}\"; filename*=UTF-8''{encoded}")
 }
 
 /// Uploads share the console's origin, so its `script-src 'self'` would otherwise cover them.

@@ -1,13 +1,14 @@
 //! Limits on public links: request rate, concurrent downloads and bandwidth, for all guests together.
 
+use std::future::ready;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use protocol::{Fault, Instant};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use protocol::{Fault, Instant, Kind};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::env::Env;
 use crate::env::real::RealEnv;
@@ -52,7 +53,7 @@ impl RateLimiter {
     }
 }
 
-pub(super) struct GuestLimits {
+pub(in crate::api) struct GuestLimits {
     requests: RateLimiter,
     bytes: Arc<RateLimiter>,
     slots: Arc<Semaphore>,
@@ -68,7 +69,7 @@ impl GuestLimits {
     }
 
     /// Returns a download slot, or `busy`.
-    pub(super) async fn admit(&self, env: &RealEnv) -> Result<OwnedSemaphorePermit, Fault> {
+    pub(in crate::api) async fn admit(&self, env: &RealEnv) -> Result<OwnedSemaphorePermit, Fault> {
         let busy = || Fault::busy("too many requests for public links; try again later", BURST);
         self.requests.reserve(1, Duration::ZERO, env.now()).ok_or_else(busy)?;
         let slot = env.within(QUEUE_TIMEOUT, Arc::clone(&self.slots).acquire_owned()).await;
@@ -77,24 +78,34 @@ impl GuestLimits {
 
     /// Slows a body down to the guest rate. A separate task holds the slot, because the server stops
     /// polling the body of a stalled client.
-    pub(super) fn pace(&self, env: &RealEnv, body: Body, slot: OwnedSemaphorePermit) -> Body {
+    pub(in crate::api) fn pace(
+        &self,
+        env: &RealEnv,
+        body: Body,
+        slot: OwnedSemaphorePermit,
+    ) -> Body {
         if body.is_end_stream() {
             return body;
         }
         let (sender, mut receiver) = mpsc::channel(1);
         let forwarding = forward(env.clone(), Arc::clone(&self.bytes), body, sender);
+        let (finished, outcome) = oneshot::channel();
         env.spawn("http.public", async move {
-            forwarding.await;
+            // The guest may have disconnected.
+            finished.send(forwarding.await.is_some()).ok();
             drop(slot);
         });
-        Body::from_stream(
-            stream::poll_fn(move |context| receiver.poll_recv(context)).map(Ok::<_, Fault>),
-        )
+        // Without an error, a body of unknown length would look complete.
+        let failure = stream::once(outcome).filter_map(|is_complete| {
+            let fault = Fault::new(Kind::Unavailable, "the response ended early");
+            ready((is_complete != Ok(true)).then_some(Err(fault)))
+        });
+        let slices = stream::poll_fn(move |context| receiver.poll_recv(context));
+        Body::from_stream(slices.map(Ok).chain(failure))
     }
 }
 
-/// Stops early on any failure. The response then falls short of its `Content-Length`, which closes the
-/// connection.
+/// Returns `None` if the body fails, or the guest stalls or disconnects.
 async fn forward(
     env: RealEnv,
     limiter: Arc<RateLimiter>,
@@ -105,8 +116,8 @@ async fn forward(
     let share = usize::try_from(limiter.per_second).unwrap_or(usize::MAX) / DOWNLOADS_MAX;
     let slice_bytes = share.clamp(1, SLICE_BYTES_MAX);
     let mut data = body.into_data_stream();
-    loop {
-        let mut bytes = data.next().await?.ok()?;
+    while let Some(bytes) = data.next().await {
+        let mut bytes = bytes.ok()?;
         while !bytes.is_empty() {
             let slice = bytes.split_to(slice_bytes.min(bytes.len()));
             let room = env.within(STALL_TIMEOUT, out.reserve()).await?.ok()?;
@@ -117,6 +128,7 @@ async fn forward(
             room.send(slice);
         }
     }
+    Some(())
 }
 
 #[cfg(test)]

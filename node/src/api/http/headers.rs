@@ -13,13 +13,21 @@ use protocol::{Fault, Kind};
 use super::digest::Verifier;
 use super::problem::{self, Failure};
 use super::{Api, body};
+use crate::api::gateway;
 
 /// The only route whose writes take preconditions.
 const OBJECT_ROUTE: &str = "/api/v1/objects/{bucket}/{*key}";
 
 /// Routes that serve stored bytes, with preconditions and ranges.
-pub(super) const ENTITY_ROUTES: [&str; 4] =
-    [OBJECT_ROUTE, "/api/v1/content/{cid}", "/api/v1/blocks/{cid}", "/public/{bucket}/{*key}"];
+pub(super) const ENTITY_ROUTES: [&str; 7] = [
+    OBJECT_ROUTE,
+    "/api/v1/content/{cid}",
+    "/api/v1/blocks/{cid}",
+    "/public/{bucket}/{*key}",
+    gateway::ROUTES[0],
+    gateway::ROUTES[1],
+    gateway::ROUTES[2],
+];
 
 /// Rejects headers that the route cannot honour, and verifies the body against its digest headers.
 pub(super) async fn enforce(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
@@ -96,7 +104,7 @@ fn unsupported_encoding(headers: &HeaderMap) -> Option<Response> {
 
 /// Returns the comma-separated items on all lines of a header. A line that is not ASCII yields one
 /// item that matches nothing.
-pub(super) fn list<'a>(
+pub(in crate::api) fn list<'a>(
     headers: &'a HeaderMap,
     name: &'static str,
 ) -> impl Iterator<Item = &'a str> {
@@ -125,7 +133,7 @@ pub(super) fn make_inert(response: &mut Response) {
     }
 }
 
-pub(super) fn insert(response: &mut Response, name: HeaderName, value: &str) {
+pub(in crate::api) fn insert(response: &mut Response, name: HeaderName, value: &str) {
     if let Ok(value) = HeaderValue::from_str(value) {
         response.headers_mut().insert(name, value);
     }

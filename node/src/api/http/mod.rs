@@ -1,7 +1,7 @@
 //! The HTTP API: its router and shared state. `protocol::api` defines the JSON types.
 
 mod audit;
-mod auth;
+pub(super) mod auth;
 mod backup;
 mod blocks;
 pub(super) mod body;
@@ -12,11 +12,11 @@ mod conditions;
 mod content;
 mod digest;
 mod documents;
-mod entity;
+pub(super) mod entity;
 mod fsck;
 mod grants;
 mod guests;
-mod headers;
+pub(super) mod headers;
 mod health;
 mod locks;
 mod missing;
@@ -24,8 +24,8 @@ mod objects;
 mod observe;
 mod openapi;
 mod params;
-mod problem;
-mod public;
+pub(super) mod problem;
+pub(super) mod public;
 mod queue;
 mod repair;
 mod s3_keys;
@@ -94,9 +94,9 @@ impl Api {
 }
 
 /// State that a router owns. Handlers receive it as a request extension.
-struct Services {
+pub(super) struct Services {
     monitor: Monitor,
-    guests: GuestLimits,
+    pub(super) guests: GuestLimits,
     sessions: Mutex<SessionStore>,
     cookie_name: String,
     event_streams: Arc<Semaphore>,
@@ -227,6 +227,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, options: RouterOptions)
         .merge(described(without_quorum).route_layer(local.clone()))
         .merge(described(session))
         .routes(routes!(public::read))
+        .merge(super::gateway::router(&api))
         .split_for_parts();
     let description = openapi::document(description);
     let described = move || {

@@ -14,10 +14,10 @@ const REFUSAL_BYTES_MAX: usize = 4096;
 
 /// A failure on its way to an HTTP client.
 #[derive(Debug)]
-pub(super) struct Failure(pub(super) Fault);
+pub(in crate::api) struct Failure(pub(super) Fault);
 
 impl Failure {
-    pub(super) fn invalid(detail: impl Into<String>) -> Self {
+    pub(in crate::api) fn invalid(detail: impl Into<String>) -> Self {
         Self(Fault::new(Kind::Invalid, detail))
     }
 }
@@ -80,7 +80,7 @@ pub(super) async fn no_such_method(method: Method, uri: Uri) -> Response {
 }
 
 /// Returns a failure for which HTTP has a status that says more than the one of its kind.
-pub(super) fn at_status(status: StatusCode, fault: &Fault) -> Response {
+pub(in crate::api) fn at_status(status: StatusCode, fault: &Fault) -> Response {
     let problem = Problem { status: status.as_u16(), ..Problem::from(fault) };
     respond(status, &problem, None)
 }

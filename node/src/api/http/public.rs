@@ -58,7 +58,7 @@ async fn find(api: &Api, bucket: &str, key: &str) -> Result<Entity, Failure> {
 }
 
 /// Server errors can name peers and paths, which guests must not see.
-fn redact(Failure(mut fault): Failure) -> Failure {
+pub(in crate::api) fn redact(Failure(mut fault): Failure) -> Failure {
     if fault.kind.http_status() >= 500 {
         debug!(err = %fault, "cannot serve a public link");
         fault.detail = "the cluster cannot serve this link now; try again later".to_owned();
