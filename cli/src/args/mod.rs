@@ -2,6 +2,7 @@
 
 mod access;
 mod admin;
+mod car;
 mod object;
 pub(crate) mod parse;
 #[cfg(test)]
@@ -17,6 +18,7 @@ pub(crate) use admin::{
     BucketCommand, BucketSettings, CatalogCommand, ClusterCommand, Invite, JobSelection,
     KeyCommand, Lock, PeerChange, QueueCommand, RepairCommand, ScrubCommand, Top, UserCommand,
 };
+pub(crate) use car::CarCommand;
 pub(crate) use object::{
     Append, Cat, ChunkerName, Copy, Download, Labels, List, Move, Preconditions, Publish, Remove,
     Restore, Search, Stat, Storage, Tags, Update, Upload, Versions, Write,
@@ -234,6 +236,9 @@ pub(crate) enum Command {
                       Copies that were already downloaded are unaffected."
     )]
     Unpublish(Publish),
+    /// Exchange content with IPFS tools as CAR files
+    #[command(subcommand, after_help = "Example: shoal car export photos/oslo.jpg -o oslo.car")]
+    Car(CarCommand),
     /// Inspect the catalogs that other clusters publish
     #[command(subcommand, after_help = "Example: shoal catalog clusters")]
     Catalog(CatalogCommand),

@@ -136,7 +136,7 @@ pub(crate) async fn cat(endpoints: &Endpoints, args: &Cat, json: bool) -> Result
 ///
 /// # Errors
 /// [`Kind::NotFound`] if there is no such object or it was deleted; [`Kind::Invalid`] for a version of a CID.
-async fn subject(
+pub(super) async fn subject(
     endpoints: &Endpoints,
     target: &Target,
     version: Option<&str>,
@@ -153,7 +153,7 @@ async fn subject(
     }
 }
 
-const fn origin<'a>(target: &'a Target, version: Option<&'a str>) -> Origin<'a> {
+pub(super) const fn origin<'a>(target: &'a Target, version: Option<&'a str>) -> Origin<'a> {
     match target {
         Target::Name(name) => Origin::Object(name, version),
         Target::Content(_) => Origin::Cid,
@@ -258,7 +258,7 @@ async fn folder(
     sync.report.summarize(json)
 }
 
-fn is_stdout(path: &Path) -> bool {
+pub(super) fn is_stdout(path: &Path) -> bool {
     matches!(path.to_str(), Some("-" | "/dev/stdout" | "/dev/fd/1" | "/proc/self/fd/1"))
 }
 

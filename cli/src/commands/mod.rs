@@ -4,6 +4,7 @@ pub(crate) mod access;
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod bucket;
+mod car;
 pub(crate) mod catalog;
 pub(crate) mod cluster;
 pub(crate) mod copy;
@@ -79,6 +80,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Tag(args) => object::tag(endpoints, args, json).await,
         Command::Publish(args) => publish::run(endpoints, args, true, json).await,
         Command::Unpublish(args) => publish::run(endpoints, args, false, json).await,
+        Command::Car(what) => car::run(endpoints, what, json).await,
         Command::Catalog(what) => catalog::run(endpoints, what, json).await,
         Command::Lock(args) => lock::run(endpoints, args, json).await,
         Command::Bucket(what) => bucket::run(endpoints, what, json).await,

@@ -1,5 +1,7 @@
 //! Streams files and directory trees to and from the cluster, and verifies them.
 
+pub(crate) mod car_export;
+pub(crate) mod car_import;
 pub(crate) mod compare;
 pub(crate) mod fetch;
 pub(crate) mod filter;

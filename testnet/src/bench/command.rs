@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::backup::{self, Backup};
 use super::cache::{self, Rates};
+use super::car::{self, Car};
 use super::catalogs::{self, Catalogs};
 use super::compare::{self, CompareArgs, Comparison};
 use super::idle::{self, Idle, IdleArgs};
@@ -55,6 +56,8 @@ enum Bench {
     Idle,
     /// Time and memory to restore and back up the metadata.
     Backup,
+    /// Time and client memory to export and import a CAR file.
+    Car,
     /// Metadata commit rate, compared with synced appends, and operations on a large bucket.
     Meta,
     /// Small-read throughput of a restricted user, compared with an unrestricted one.
@@ -82,7 +85,7 @@ pub struct BenchArgs {
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..))]
     names: Option<u64>,
-    /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for survival, repair and repair-rate; 256 MiB for slow; 320 MiB for wan).
+    /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for car, survival, repair and repair-rate; 256 MiB for slow; 320 MiB for wan).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
     /// Number of runs for throughput, meta and compare; the report shows medians.
@@ -139,6 +142,8 @@ struct Results {
     #[serde(skip_serializing_if = "Option::is_none")]
     idle: Option<Idle>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    car: Option<Car>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     cache: Option<Rates>,
     #[serde(skip_serializing_if = "Option::is_none")]
     search: Option<Searches>,
@@ -174,6 +179,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         metadata: None,
         backup: None,
         idle: None,
+        car: None,
         cache: None,
         search: None,
         catalogs: None,
@@ -243,6 +249,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.backup = Some(measured);
     }
+    if wants(Bench::Car) {
+        let measured = car::run(&scratch, args.size.unwrap_or(car::SIZE_DEFAULT)).await?;
+        show(args, out, &measured.tables())?;
+        results.car = Some(measured);
+    }
     if wants(Bench::Permissions) {
         let measured = permissions::run(&scratch).await?;
         show(args, out, &measured.tables())?;
@@ -280,6 +291,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         && results.repair.is_none_or(|repair| repair.holds())
         && results.slow.is_none_or(|slow| slow.holds())
         && results.wan.is_none_or(|wan| wan.holds())
+        && results.car.is_none_or(|car| car.holds())
         && results.cache.is_none_or(|cache| cache.holds())
         && results.compare.is_none_or(|compare| compare.holds())
         && results.moves.is_none_or(|moves| moves.holds()))

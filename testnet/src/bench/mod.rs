@@ -5,6 +5,7 @@
 
 mod backup;
 mod cache;
+mod car;
 mod catalogs;
 mod client;
 mod command;

@@ -1,0 +1,87 @@
+//! `shoal car export` and `shoal car import`.
+
+use std::path::Path;
+
+use protocol::cid::VersionedCid;
+use protocol::dag::Content;
+use protocol::{Fault, Kind};
+use serde_json::json;
+
+use super::download::{is_stdout, origin, subject};
+use crate::args::CarCommand;
+use crate::args::target::Target;
+use crate::client::endpoint::Endpoints;
+use crate::failure::Failure;
+use crate::output::{self, ObjectRow};
+use crate::transfer::car_export::CarExport;
+use crate::transfer::car_import;
+use crate::transfer::target::FileTarget;
+
+pub(crate) async fn run(
+    endpoints: &Endpoints,
+    command: &CarCommand,
+    json: bool,
+) -> Result<(), Failure> {
+    match command {
+        CarCommand::Export { target, output, version, force } => {
+            export(endpoints, (target, version.as_deref()), output, *force, json).await
+        }
+        CarCommand::Import { path } => import(endpoints, path, json).await,
+    }
+}
+
+async fn export(
+    endpoints: &Endpoints,
+    (text, version): (&str, Option<&str>),
+    path: &Path,
+    force: bool,
+    json: bool,
+) -> Result<(), Failure> {
+    let invalid = |why: &str| Fault::new(Kind::Invalid, format!("cannot export {text:?}: {why}"));
+    let target: Target = text.parse().map_err(|why: String| invalid(&why))?;
+    let file = if !is_stdout(path) {
+        Some(FileTarget::at(path, true, force)?)
+    } else if json {
+        return Err(invalid("--json needs an output file; name one with -o").into());
+    } else if output::is_terminal() {
+        return Err(invalid("a CAR is binary; redirect the output or name a file with -o").into());
+    } else {
+        None
+    };
+    let (cid, object) = subject(endpoints, &target, version).await?;
+    let origin = origin(&target, object.as_ref().and_then(|object| object.version.as_deref()));
+    let root: VersionedCid = text.parse().unwrap_or(cid.into());
+    let export = CarExport { endpoints, origin, root };
+    let Some(file) = file else { return export.write_to_stdout().await };
+    let bytes = export.save(path, file, force).await?;
+    let (cid, path) = (root.to_string(), path.display().to_string());
+    if json {
+        return output::json(&json!({ "cid": cid, "path": path, "bytes_written": bytes }));
+    }
+    output::line(&output::plain(&format!("{cid}  {path}")))
+}
+
+/// Prints every root that was pinned, even if a later one fails.
+async fn import(endpoints: &Endpoints, path: &Path, json: bool) -> Result<(), Failure> {
+    let mut pinned = Vec::new();
+    let imported = car_import::run(endpoints, path, &mut pinned).await;
+    let rows = pinned.iter().map(|root| {
+        let (kind, size) = match root.content {
+            Content::File { size } => ("file", size),
+            Content::Directory => ("directory", root.dag_bytes),
+        };
+        ObjectRow {
+            cid: Some(root.cid.to_string()),
+            path: Some(path.display().to_string()),
+            dag_bytes: Some(root.dag_bytes),
+            ..ObjectRow::new(root.cid.cid(), kind, size)
+        }
+    });
+    let printed = if json && !pinned.is_empty() {
+        output::json(&rows.collect::<Vec<_>>())
+    } else {
+        let path = output::plain(&path.display().to_string());
+        pinned.iter().try_for_each(|root| output::line(&format!("{}  {path}", root.cid)))
+    };
+    imported.map_err(Failure::from).and(printed)
+}
