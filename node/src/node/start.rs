@@ -193,7 +193,7 @@ impl<E: Env> Node<E> {
         &self,
         settings: WorkSettings,
         inbox: work::Inbox,
-        tasks: mpsc::Receiver<work::Task>,
+        tasks: mpsc::Receiver<Vec<work::Task>>,
     ) {
         let (context, copied) = (&self.subsystems.repair, self.heal.metrics().clone());
         context.env.spawn("work", repair::run_queue(context.clone(), inbox, settings.steals));
