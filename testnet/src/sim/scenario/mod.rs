@@ -1,6 +1,8 @@
 //! The default scenario of the simulation: uploads, downloads and requests about names while everything below them fails.
 
 #[cfg(test)]
+mod batch_test;
+#[cfg(test)]
 mod cache_test;
 pub mod catalogs;
 mod clients;
