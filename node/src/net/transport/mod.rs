@@ -13,4 +13,6 @@ mod security;
 mod stack;
 mod tls;
 
-pub(super) use stack::{Stack, build, check_is_free, is_absent_ipv6, with_relay};
+#[cfg(test)]
+pub(super) use stack::build;
+pub(super) use stack::{Stack, check_is_free, is_absent_ipv6, with_relay};
