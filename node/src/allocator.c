@@ -8,5 +8,7 @@
 const char *malloc_conf =
     /* One arena per CPU instead of four: memory that is free in one arena cannot serve another. */
     "narenas_ratio:1,"
+    /* Zero reused buffers with memset. By default their pages are unmapped and fault in again. */
+    "calloc_madvise_threshold:4194304,"
     /* No page of padding for each large allocation. The caches do not count it. */
     "cache_oblivious:false";

@@ -8,7 +8,8 @@
 use core::fmt;
 use core::str::FromStr;
 
-use multihash_codetable::{Code, MultihashDigest};
+use aws_lc_rs::digest::{self, SHA256};
+use multihash_codetable::Code;
 use serde::{Deserialize, Serialize};
 
 /// Multicodec of SHA-256.
@@ -67,7 +68,7 @@ impl Cid {
     #[must_use]
     pub fn of(codec: Codec, bytes: &[u8]) -> Self {
         let mut digest = [0; 32];
-        digest.copy_from_slice(Code::Sha2_256.digest(bytes).digest());
+        digest.copy_from_slice(digest::digest(&SHA256, bytes).as_ref());
         Self { digest, codec }
     }
 
@@ -149,8 +150,8 @@ impl Cid {
 
 impl fmt::Display for Cid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hash =
-            multihash::Multihash::<64>::wrap(SHA2_256, &self.digest).map_err(|_| fmt::Error)?;
+        let hash = multihash::Multihash::<64>::wrap(Code::Sha2_256.into(), &self.digest)
+            .map_err(|_| fmt::Error)?;
         fmt::Display::fmt(&cid::Cid::new_v1(self.codec.code(), hash), f)
     }
 }
