@@ -135,7 +135,7 @@ impl<E: Env> CheckIn<E> {
         self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn takes_part(&self) -> bool {
+    pub(super) fn takes_part(&self) -> bool {
         *self.inner.watch.value()
     }
 

@@ -5,23 +5,25 @@
 //! time share one. Never: answers from a leader's belief in itself.
 //! Source: Ongaro, "Consensus: bridging theory and practice", 2014, section 6.4.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::{ReadPolicy, ServerState};
 use protocol::fault_injection::Bug;
-use protocol::metadata::{Source, SourceError};
-use protocol::raft::{Answer, Ask};
+use protocol::metadata::{FeatureLevel, Source, SourceError, query};
+use protocol::raft::{Answer, Ask, Ballot};
 use protocol::{Fault, Instant, Kind, PeerId};
 use tokio::sync::oneshot;
 use tracing::error;
 
+use super::convert;
 use super::handle::Meta;
 use super::propose::{leader_of, watch_leader, watch_successor};
 use super::serve::failed;
 use super::source::Generation;
-use crate::env::{Disk, DiskError, Env, Home};
+use crate::env::{Disk, DiskError, Env, Home, MapReader};
 
 /// How long a read of the latest state looks for a leader: over one election, and what comes of it.
 const READ_PATIENCE: Duration = Duration::from_secs(10);
@@ -213,10 +215,50 @@ impl<E: Env> Meta<E> {
             Some((raft_id, _)) if raft_id == self.raft_id().0 => self.read_index_here().await,
             Some((raft_id, peer)) => {
                 let patience = self.settings().election.1.min(end.since(self.env().now()));
-                let answer = self.post().ask(raft_id, peer, Ask::ReadIndex, patience).await;
+                let request = self.own_vote().await.map_or(Ask::ReadIndex, Ask::ReadIndexAt);
+                let answer = self.post().ask(raft_id, peer, request, patience).await;
                 answer.unwrap_or(Answer::NotLeader(None))
             }
             None => Answer::NotLeader(None),
+        }
+    }
+
+    /// Returns this peer's current vote, if the leader may rely on it and can decode it. Before the
+    /// rollback check, a later vote could have been forgotten.
+    async fn own_vote(&self) -> Option<Ballot> {
+        if !self.check_in().takes_part() {
+            return None;
+        }
+        let read_level = |reader: &dyn MapReader| Ok(query::level(&Generation::current(reader)?));
+        let level = self.env().disk().query(Home::Metadata, read_level).await.ok()?.ok()?;
+        if level < FeatureLevel::ACCESS_CONTROL {
+            return None;
+        }
+        let vote = self.raft().with_raft_state(|state| *state.vote_ref());
+        self.on_host(vote).await.ok().map(convert::ballot)
+    }
+
+    /// Returns the read index for a follower that held `ballot` after its read began.
+    ///
+    /// If this leader holds the same vote now and the two form a quorum, then no later leader was
+    /// elected before the read began. A round of heartbeats would prove no more, so it is skipped.
+    pub(super) async fn read_index_for(&self, follower: u64, ballot: Ballot) -> Answer {
+        let (own, vote) = (self.raft_id().0, convert::vote(ballot));
+        let confirmed = self.raft().with_raft_state(move |state| {
+            let is_quorum = |voters: &BTreeSet<u64>| {
+                let present = voters.iter().filter(|id| [own, follower].contains(id)).count();
+                2 * present > voters.len()
+            };
+            let is_confirmed = state.server_state == ServerState::Leader
+                && *state.vote_ref() == vote
+                && state.membership_state.effective().get_joint_config().iter().all(is_quorum);
+            let committed = state.local_committed().max(state.cluster_committed())?;
+            // A leader knows the commit index only after committing an entry of its own term.
+            (is_confirmed && committed.leader_id == vote.leader_id).then_some(committed.index)
+        });
+        match self.on_host(confirmed).await {
+            Ok(Some(index)) => Answer::ReadIndex(index),
+            Ok(None) | Err(_) => self.read_index_here().await,
         }
     }
 

@@ -58,7 +58,12 @@ impl<E: Env> Meta<E> {
                 self.ready_for(from, peer, false).await?;
             }
             // These take no word from this peer that it might have forgotten.
-            Ask::Propose(_) | Ask::ReadIndex | Ask::Seats | Ask::CheckIn(_) | Ask::Version => {}
+            Ask::Propose(_)
+            | Ask::ReadIndex
+            | Ask::ReadIndexAt(_)
+            | Ask::Seats
+            | Ask::CheckIn(_)
+            | Ask::Version => {}
         }
         match ask {
             Ask::Append { ballot, previous, entries, committed } => {
@@ -122,6 +127,7 @@ impl<E: Env> Meta<E> {
             }
             Ask::Propose(command) => Ok(self.propose_here(&command).await),
             Ask::ReadIndex => Ok(self.read_index_here().await),
+            Ask::ReadIndexAt(ballot) => Ok(self.read_index_for(from, ballot).await),
             Ask::Seats => {
                 let seats = self.status().members.into_iter();
                 let seats = seats.map(|seat| (seat.raft_id.0, *seat.peer.public_key()));

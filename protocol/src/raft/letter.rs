@@ -128,6 +128,9 @@ pub enum Ask {
     CheckIn(Marks),
     /// Requests the member's build. Version 0.1 cannot decode this and replies `invalid`.
     Version,
+    /// Like [`Ask::ReadIndex`], with the vote that the sender held after its read began. If the two
+    /// members form a quorum, that vote confirms the leadership. Needs feature level 2.
+    ReadIndexAt(Ballot),
 }
 
 /// What became of entries that were to be appended.

@@ -81,6 +81,7 @@ fn questions_travel_as_they_always_did() {
     lies(Ask::ReadIndex, "07");
     lies(Ask::Seats, "08");
     lies(Ask::Version, "0a");
+    lies(Ask::ReadIndexAt(ballot), "0b 03ac0201");
     let marks = Marks { latest: Mark { number: 2, nonce: 300 }, earlier: vec![5, 300] };
     lies(Ask::CheckIn(marks), "09 02 ac02 02 05 ac02");
 }
