@@ -1,6 +1,6 @@
 //! A block together with the fact that its bytes hash to its name.
 //!
-//! Never: exists for other bytes; there is one way to make it, and that hashes.
+//! It is made by hashing the bytes, or from a block that the local store has verified.
 
 use bytes::Bytes;
 use protocol::Cid;
@@ -17,6 +17,11 @@ impl VerifiedBlock {
     #[must_use]
     pub fn check(cid: Cid, bytes: Bytes) -> Option<Self> {
         cid.matches(&bytes).then_some(Self { cid, bytes })
+    }
+
+    /// Wraps bytes returned by `Store::get_verified`.
+    pub(crate) const fn from_store(cid: Cid, bytes: Bytes) -> Self {
+        Self { cid, bytes }
     }
 
     /// Returns the block's name.

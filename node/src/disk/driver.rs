@@ -242,6 +242,11 @@ impl Opened {
         reads.run(move || health.check().and_then(|()| call(&index))).await
     }
 
+    /// Reads a few keys on the caller's thread if they are in memory, which saves a thread handoff.
+    fn cached(&self, map: Map, keys: &[Bytes]) -> Result<Option<Vec<Option<Bytes>>>, DiskError> {
+        self.senders()?.database(map.home()).index.get_cached(map, keys)
+    }
+
     fn senders(&self) -> Result<Senders, DiskError> {
         self.inner.health.check()?;
         let lanes = self.inner.lanes.read().unwrap_or_else(PoisonError::into_inner);
@@ -295,10 +300,16 @@ impl Disk for RealDisk {
     type View = RealView;
 
     async fn get(&self, map: Map, key: Bytes) -> Result<Option<Bytes>, DiskError> {
+        if let Some(mut values) = self.opened.cached(map, std::slice::from_ref(&key))? {
+            return Ok(values.pop().flatten());
+        }
         self.opened.look(map.home(), move |index| index.get(map, &key)).await
     }
 
     async fn get_many(&self, map: Map, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, DiskError> {
+        if let Some(values) = self.opened.cached(map, &keys)? {
+            return Ok(values);
+        }
         self.opened.look(map.home(), move |index| index.get_many(map, &keys)).await
     }
 

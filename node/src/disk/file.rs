@@ -3,13 +3,14 @@
 use std::fs::File;
 use std::io::{self, IoSlice};
 use std::num::NonZeroU64;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rustix::buffer::spare_capacity;
 use rustix::fs::Advice;
 
+use super::direct::{DirectFile, aligned_middle};
 use super::driver::Opened;
 use super::lane::Health;
 use crate::env::{DiskError, DiskFile, Space};
@@ -38,7 +39,7 @@ impl DiskFile for RealFile {
         let file = Arc::clone(&self.file);
         self.opened
             .change(move |health| {
-                write_parts(&file, offset, &parts)
+                write_parts(&file, offset, &parts, DirectFile::reopen)
                     .map_err(|e| health.of_write("write a segment file", &e))
             })
             .await
@@ -49,6 +50,14 @@ impl DiskFile for RealFile {
         self.opened
             .read(move |health| read_part(&file, offset, len).map_err(|e| of_read(health, &e)))
             .await
+    }
+
+    async fn read_uncached_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
+        let file = Arc::clone(&self.file);
+        let read = move |health: &Health| {
+            read_uncached(&file, offset, len, DirectFile::reopen).map_err(|e| of_read(health, &e))
+        };
+        self.opened.read(read).await
     }
 
     async fn sync(&self) -> Result<(), DiskError> {
@@ -103,8 +112,47 @@ fn of_read(health: &Health, error: &io::Error) -> DiskError {
     health.fail(format!("cannot read a segment file: {error}"))
 }
 
-/// Writes all parts without joining them first.
-fn write_parts(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<()> {
+/// Opens a file for direct I/O, if possible.
+type OpenDirect = fn(&File) -> Option<DirectFile>;
+
+/// Writes all parts, bypassing the page cache where possible.
+pub(super) fn write_parts(
+    file: &File,
+    offset: u64,
+    parts: &[Bytes],
+    open_direct: OpenDirect,
+) -> io::Result<()> {
+    let end = offset + parts.iter().map(|part| part.len() as u64).sum::<u64>();
+    let Some((middle, direct)) =
+        aligned_middle(&(offset..end)).and_then(|middle| Some((middle, open_direct(file)?)))
+    else {
+        return write_buffered(file, offset, parts);
+    };
+    let (head, rest) = split(parts, middle.start - offset);
+    let (body, tail) = split(&rest, middle.end - middle.start);
+    write_buffered(file, offset, &head)?;
+    if direct.write(middle.start, &body)? {
+        write_buffered(file, middle.end, &tail)
+    } else {
+        write_buffered(file, middle.start, &rest)
+    }
+}
+
+/// Splits parts after `bytes` bytes, without copying.
+fn split(parts: &[Bytes], bytes: u64) -> (Vec<Bytes>, Vec<Bytes>) {
+    let mut left = usize::try_from(bytes).unwrap_or(usize::MAX);
+    let cut = |part: &Bytes| {
+        let at = left.min(part.len());
+        left -= at;
+        (part.slice(..at), part.slice(at..))
+    };
+    let (mut before, mut after): (Vec<_>, Vec<_>) = parts.iter().map(cut).unzip();
+    before.retain(|part| !part.is_empty());
+    after.retain(|part| !part.is_empty());
+    (before, after)
+}
+
+fn write_buffered(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<()> {
     let (mut at, mut rest) = (offset, parts);
     while !rest.is_empty() {
         let (run, others) = rest.split_at(run_of(rest));
@@ -156,18 +204,37 @@ fn begin_to_store(file: &File, offset: u64, bytes: u64) {
     rustix::fs::fadvise(file, offset, NonZeroU64::new(bytes), Advice::DontNeed).ok();
 }
 
-/// Reads `len` bytes, fewer where the file ends.
-fn read_part(file: &File, offset: u64, len: usize) -> io::Result<Bytes> {
-    let mut bytes = vec![0; len];
-    let mut done = 0;
-    while done < len {
-        match file.read_at(&mut bytes[done..], offset + done as u64) {
+/// Reads `len` bytes, or fewer at the end of the file, into memory that is not zeroed first.
+pub(super) fn read_part(file: &File, offset: u64, len: usize) -> io::Result<Bytes> {
+    let mut bytes = Vec::with_capacity(len);
+    while bytes.len() < len {
+        let at = offset + bytes.len() as u64;
+        match rustix::io::pread(file, spare_capacity(&mut bytes), at) {
             Ok(0) => break,
-            Ok(read) => done += read,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
+            Ok(_) | Err(rustix::io::Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
         }
     }
-    bytes.truncate(done);
+    bytes.truncate(len);
     Ok(bytes.into())
+}
+
+/// Like [`read_part`], but reads the device and leaves nothing in the page cache.
+pub(super) fn read_uncached(
+    file: &File,
+    offset: u64,
+    len: usize,
+    open_direct: OpenDirect,
+) -> io::Result<Bytes> {
+    if let Some(direct) = open_direct(file)
+        && let Some(bytes) = direct.read(offset, len)?
+    {
+        return Ok(bytes);
+    }
+    let Some(span) = NonZeroU64::new(len as u64) else { return Ok(Bytes::new()) };
+    let evict = || rustix::fs::fadvise(file, offset, Some(span), Advice::DontNeed).ok();
+    evict();
+    let bytes = read_part(file, offset, len);
+    evict();
+    bytes
 }

@@ -132,6 +132,19 @@ impl Index {
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
+    /// Returns the values of a few keys, or `None` if that would read a file.
+    pub(super) fn get_cached(
+        &self,
+        map: Map,
+        keys: &[Bytes],
+    ) -> Result<Option<Vec<Option<Bytes>>>, DiskError> {
+        if keys.len() > GLANCE_ROWS_MAX {
+            return Ok(None);
+        }
+        let read = |reader: &dyn MapReader| keys.iter().map(|key| reader.get(map, key)).collect();
+        self.glance(read).transpose()
+    }
+
     pub(super) fn get_many(
         &self,
         map: Map,

@@ -5,8 +5,11 @@
 //! sync; one writes files; a few read. What indexes take of memory is looked up where it is asked for.
 //! Never: retries a failed sync. From the first failure on every call fails.
 
+mod direct;
 mod driver;
 mod file;
+#[cfg(test)]
+mod file_test;
 mod index;
 mod lane;
 mod metrics;

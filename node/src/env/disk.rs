@@ -408,6 +408,18 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
         len: usize,
     ) -> impl Future<Output = Result<Bytes, DiskError>> + Send;
 
+    /// Like [`DiskFile::read_at`], but bypasses the operating system's cache.
+    ///
+    /// # Errors
+    /// [`DiskError`]
+    fn read_uncached_at(
+        &self,
+        offset: u64,
+        len: usize,
+    ) -> impl Future<Output = Result<Bytes, DiskError>> + Send {
+        self.read_at(offset, len)
+    }
+
     /// Makes everything written so far durable.
     ///
     /// # Errors

@@ -21,6 +21,9 @@ pub use net::{
     Gossip, GuestProtocol, GuestQuestion, Inbound, Membership, Net, NetError, NetEvent, Verdict,
 };
 
+/// The most bytes that are hashed on an async thread.
+const INLINE_HASH_BYTES_MAX: usize = 32 << 10;
+
 /// The machine below a peer, real or simulated. Clones are handles to the same one.
 pub trait Env: Clone + Send + Sync + 'static {
     /// Its network.
@@ -83,6 +86,16 @@ pub trait Env: Clone + Send + Sync + 'static {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = T> + Send;
+
+    /// Runs `work`, which hashes `bytes` bytes: in place if that costs less than a thread handoff,
+    /// and otherwise like [`Self::compute`].
+    fn hash<T: Send + 'static>(
+        &self,
+        bytes: usize,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> impl Future<Output = T> + Send {
+        async move { if bytes <= INLINE_HASH_BYTES_MAX { work() } else { self.compute(work).await } }
+    }
 
     /// Returns the network.
     fn net(&self) -> &Self::Net;

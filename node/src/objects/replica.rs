@@ -29,7 +29,12 @@ pub(super) async fn read_verified<E: Env>(
     peer: PeerId,
 ) -> DownloadInput {
     let started = context.env.now();
-    let found = get(&context, stored, peer).await;
+    let is_local = peer == context.peers.view().own();
+    let found = if is_local {
+        context.store.get_verified(stored).await.map_err(Fault::from)
+    } else {
+        get(&context, stored, peer).await
+    };
     if matches!(found, Ok(Some(_))) {
         context.metrics.block_responses.note(context.env.now().since(started));
     }
@@ -46,15 +51,16 @@ pub(super) async fn read_verified<E: Env>(
             DownloadInput::Got { cid, peer, bytes }
         }
         Ok(Some(bytes)) => {
-            let checked = context.env.compute(move || VerifiedBlock::check(stored, bytes)).await;
+            let checked = if is_local {
+                Some(VerifiedBlock::from_store(stored, bytes))
+            } else {
+                context.env.hash(bytes.len(), move || VerifiedBlock::check(stored, bytes)).await
+            };
             if let Some(block) = checked {
                 context.cache.put(&block);
                 return DownloadInput::Got { cid, peer, bytes: block.into_bytes() };
             }
             context.metrics.corrupt_blocks.inc();
-            if peer == context.peers.view().own() {
-                context.store.mark_corrupt(stored).await;
-            }
             DownloadInput::Corrupt { cid, peer }
         }
     }
@@ -67,7 +73,7 @@ pub(crate) async fn read_uncached<E: Env>(
     peer: PeerId,
 ) -> Option<Bytes> {
     let bytes = get(context, cid, peer).await.ok()??;
-    let block = context.env.compute(move || VerifiedBlock::check(cid, bytes)).await;
+    let block = context.env.hash(bytes.len(), move || VerifiedBlock::check(cid, bytes)).await;
     if block.is_none() && peer == context.peers.view().own() {
         context.store.mark_corrupt(cid).await;
     }

@@ -55,7 +55,7 @@ impl<E: Env> Handler for PeerHandler<E> {
             Request::PutBlock { cid, owner, root, bytes } => {
                 // Checked before it is kept: later uploads of the same content rely on this copy.
                 let checked = bytes.clone();
-                if !self.env.compute(move || cid.matches(&checked)).await {
+                if !self.env.hash(bytes.len(), move || cid.matches(&checked)).await {
                     let limiter = self.limiter.lock();
                     let mut limiter = limiter.unwrap_or_else(PoisonError::into_inner);
                     if limiter.may_log(from, self.env.now()) {

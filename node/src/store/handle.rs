@@ -21,6 +21,7 @@ use super::command::{Claim, Command, Put};
 use super::error::StoreError;
 use super::metrics::StoreMetrics;
 use super::pulse::Pulse;
+use super::recent::RecentBlocks;
 use super::settings::{StoreSettings, Usage};
 use super::task::Writer;
 use crate::env::{Disk, DiskError, Env, Map};
@@ -39,6 +40,7 @@ pub(super) struct Shared<E: Env> {
     pub(super) files: Mutex<LruCache<u32, <E::Disk as Disk>::File>>,
     pub(super) metrics: StoreMetrics,
     pub(super) pulse: Pulse,
+    pub(super) recent: Mutex<RecentBlocks>,
     pub(super) changes: ChangeTracker,
     /// Where blocks that were found corrupt are told.
     found: mpsc::Sender<Cid>,
@@ -138,6 +140,7 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
         files: Mutex::new(LruCache::new(FILES_OPEN_MAX)),
         metrics,
         pulse: Pulse::default(),
+        recent: Mutex::default(),
         changes: ChangeTracker::new(),
         found,
         corrupt: Mutex::new(Some(corrupt)),

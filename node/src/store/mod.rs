@@ -28,6 +28,7 @@ mod pulse;
 mod read;
 #[cfg(test)]
 mod real_test;
+mod recent;
 mod reclaim;
 mod recovery;
 mod references;

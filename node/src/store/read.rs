@@ -8,11 +8,19 @@ use protocol::record::{RECORD_HEADER_BYTES, RecordHeader, checksum};
 use super::command::Command;
 use super::error::StoreError;
 use super::handle::{Shared, Store};
+use super::recent::RecentBlocks;
 use super::segment;
 use crate::env::{Disk, DiskError, DiskFile, Env, Map};
 
 /// How often a block may move under a reader before it is taken for damaged.
 const MOVES_MAX: usize = 8;
+
+/// How a segment is read.
+#[derive(Clone, Copy, Debug)]
+enum PageCache {
+    Use,
+    Bypass,
+}
 
 /// What was found at a place.
 #[derive(Debug)]
@@ -31,6 +39,48 @@ impl<E: Env> Store<E> {
     /// [`StoreError::Corrupt`], until the block is written anew: it counts as not held; [`StoreError::Disk`];
     /// [`StoreError::Stopped`].
     pub async fn get(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
+        Ok(self.load(cid, PageCache::Use).await?.map(|(_, bytes)| bytes))
+    }
+
+    /// Like [`Self::get`], but reads a segment from the device instead of the page cache.
+    pub(crate) async fn get_uncached(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
+        Ok(self.load(cid, PageCache::Bypass).await?.map(|(_, bytes)| bytes))
+    }
+
+    /// Like [`Self::get`], but returns a block that was just written from memory.
+    pub(crate) async fn get_recent(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
+        let written = self.shared.recent().written(&cid);
+        if written.is_some() && self.has(vec![cid]).await? == [true] {
+            return Ok(written);
+        }
+        self.get(cid).await
+    }
+
+    /// Like [`Self::get`], but the bytes are known to match `cid`. A block that does not match is
+    /// marked corrupt.
+    pub(crate) async fn get_verified(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
+        let Some((header, bytes)) = self.load(cid, PageCache::Use).await? else { return Ok(None) };
+        let checksum = header.map(|header| header.payload_checksum);
+        if checksum.is_some_and(|checksum| self.shared.recent().is_verified(&cid, checksum)) {
+            return Ok(Some(bytes));
+        }
+        let hashed = bytes.clone();
+        if !self.shared.env.hash(bytes.len(), move || cid.matches(&hashed)).await {
+            self.mark_corrupt(cid).await;
+            return Err(StoreError::Corrupt { cid });
+        }
+        if let Some(checksum) = checksum {
+            self.shared.recent().note_verified(cid, checksum);
+        }
+        Ok(Some(bytes))
+    }
+
+    /// Returns a block whose checksum is intact, with its record header unless it is small.
+    async fn load(
+        &self,
+        cid: Cid,
+        cache: PageCache,
+    ) -> Result<Option<(Option<RecordHeader>, Bytes)>, StoreError> {
         self.shared.check()?;
         let mut seen = None;
         for _ in 0..MOVES_MAX {
@@ -38,9 +88,9 @@ impl<E: Env> Store<E> {
             if !place.is_held() {
                 return Err(StoreError::Corrupt { cid });
             }
-            if let Found::Whole(_, bytes) = self.shared.read(&cid, place).await? {
+            if let Found::Whole(header, bytes) = self.shared.read(&cid, place, cache).await? {
                 self.shared.metrics.read_bytes.inc_by(bytes.len() as u64);
-                return Ok(Some(bytes));
+                return Ok(Some((header, bytes)));
             }
             // The block may have been moved or freed since it was looked up, and its file be gone; or one read failed by chance, which must
             // not cost a good copy. Look again.
@@ -65,11 +115,11 @@ impl<E: Env> Shared<E> {
     }
 
     /// Returns what lies at a place.
-    pub(super) async fn read(&self, cid: &Cid, place: Place) -> Result<Found, StoreError> {
+    async fn read(&self, cid: &Cid, place: Place, cache: PageCache) -> Result<Found, StoreError> {
         let read = match place {
             Place::Small { bytes, checksum } => self.read_small(cid, bytes, checksum).await,
             Place::Segment { number, offset, bytes } => {
-                self.read_record(cid, number, offset, bytes).await
+                self.read_record(cid, number, offset, bytes, cache).await
             }
             Place::Corrupt => Ok(Found::Damaged),
         };
@@ -84,8 +134,8 @@ impl<E: Env> Shared<E> {
 
     /// The same, and once more where it finds damage: one read that fails by chance must not cost a good copy.
     pub(super) async fn read_twice(&self, cid: &Cid, place: Place) -> Result<Found, StoreError> {
-        match self.read(cid, place).await? {
-            Found::Damaged => self.read(cid, place).await,
+        match self.read(cid, place, PageCache::Use).await? {
+            Found::Damaged => self.read(cid, place, PageCache::Use).await,
             whole @ Found::Whole(..) => Ok(whole),
         }
     }
@@ -103,9 +153,14 @@ impl<E: Env> Shared<E> {
         number: u32,
         offset: u64,
         bytes: u32,
+        cache: PageCache,
     ) -> Result<Found, DiskError> {
         let file = self.segment_file(number).await?;
-        let record = file.read_at(offset, RECORD_HEADER_BYTES + bytes as usize).await?;
+        let len = RECORD_HEADER_BYTES + bytes as usize;
+        let record = match cache {
+            PageCache::Use => file.read_at(offset, len).await?,
+            PageCache::Bypass => file.read_uncached_at(offset, len).await?,
+        };
         let Ok(header) = RecordHeader::decode(&record) else { return Ok(Found::Damaged) };
         let payload = record.slice(RECORD_HEADER_BYTES..);
         if header.cid != *cid || header.payload_bytes != bytes || !header.fits(&payload) {
@@ -125,6 +180,10 @@ impl<E: Env> Shared<E> {
         let file = self.env.disk().open(&segment::name_of(number), false).await?;
         self.open_files().put(number, file.clone());
         Ok(file)
+    }
+
+    pub(super) fn recent(&self) -> std::sync::MutexGuard<'_, RecentBlocks> {
+        self.recent.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
     /// Returns the files open for reading. Held for a few lines only.

@@ -276,3 +276,20 @@ async fn a_disk_is_opened_once_and_refuses_calls_when_closed() {
     // The lock is gone with it.
     RealDisk::open(dir.path()).unwrap().close().await;
 }
+
+#[tokio::test]
+async fn a_record_rewritten_with_a_fitting_checksum_is_not_returned_as_verified() {
+    let bench = Bench::new(1 << 30);
+    let running = bench.start().await;
+    let ((cid, bytes), (_, other)) = (block(1, 1 << 20), block(2, 1 << 20));
+    running.store.put(cid, bytes.clone(), A, true).await.unwrap();
+    assert_eq!(running.store.get_verified(cid).await.unwrap().as_ref(), Some(&bytes));
+    assert_eq!(running.store.get_uncached(cid).await.unwrap(), Some(bytes));
+    let header = protocol::record::RecordHeader::of(cid, A, true, &other).unwrap();
+    let path = bench.dir.path().join("segments").join(super::segment::name_of(1));
+    let mut file = OpenOptions::new().write(true).open(path).unwrap();
+    file.write_all(&[&header.encode()[..], &other].concat()).unwrap();
+    assert!(matches!(running.store.get_verified(cid).await, Err(StoreError::Corrupt { .. })));
+    assert_eq!(running.store.has(vec![cid]).await.unwrap(), [false]);
+    running.stop().await;
+}

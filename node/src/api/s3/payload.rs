@@ -22,9 +22,6 @@ use crate::env::real::RealEnv;
 use crate::objects::Root;
 use crate::objects::s3::{self, Staged};
 
-/// Smaller pieces are hashed in place, which costs less than a thread handoff.
-const INLINE_HASH_BYTES_MAX: usize = 64 << 10;
-
 /// Bytes to store, and what they are expected to be.
 pub(super) struct Payload {
     pieces: BoxStream<'static, Result<Bytes>>,
@@ -141,16 +138,12 @@ impl Reader {
         };
         self.read += bytes.len() as u64;
         check_size(self.read)?;
-        if bytes.len() <= INLINE_HASH_BYTES_MAX {
-            self.hasher.update(&bytes);
-        } else {
-            let (mut hasher, bytes) = (self.hasher, bytes.clone());
-            let hash = move || {
-                hasher.update(&bytes);
-                hasher
-            };
-            self.hasher = self.env.compute(hash).await;
-        }
+        let (mut hasher, piece) = (self.hasher, bytes.clone());
+        let update = move || {
+            hasher.update(&piece);
+            hasher
+        };
+        self.hasher = self.env.hash(bytes.len(), update).await;
         Ok(Progress::Piece(bytes, Box::new(self)))
     }
 }

@@ -159,13 +159,13 @@ impl<E: Env> Scrubber<E> {
             store.tell_corrupt(cid).await?;
             return Ok(true);
         }
-        let bytes = match store.get(cid).await {
+        let bytes = match store.get_uncached(cid).await {
             Ok(Some(bytes)) => bytes,
             Ok(None) => return Ok(true),
             Err(StoreError::Corrupt { .. }) => return Ok(false),
             Err(error) => return Err(error),
         };
-        let is_intact = self.context.env.compute(move || cid.matches(&bytes)).await;
+        let is_intact = self.context.env.hash(bytes.len(), move || cid.matches(&bytes)).await;
         if !is_intact {
             store.mark_corrupt(cid).await;
         }
