@@ -15,6 +15,7 @@ use super::edit::EditQueues;
 use super::loss::LostContent;
 use super::multipart::RenewalCache;
 use super::propose::COMMIT_TIMEOUT;
+use super::upload::ReplicaLag;
 use super::{LockWaits, ObjectMetrics};
 use crate::cache::BlockCache;
 use crate::env::Env;
@@ -73,6 +74,7 @@ pub(crate) struct TransferState {
     pub(super) transfers: Arc<Semaphore>,
     /// Slots for acknowledged uploads that wait for late replicas.
     pub(super) late: Arc<Semaphore>,
+    pub(super) lag: ReplicaLag,
 }
 
 impl Default for TransferState {
@@ -93,7 +95,14 @@ impl TransferState {
             memory: Arc::new(Semaphore::new(memory_bytes as usize)),
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX as usize)),
             late: Arc::new(Semaphore::new(TRANSFERS_LATE_MAX as usize)),
+            lag: ReplicaLag::default(),
         }
+    }
+
+    /// Returns whether less than a quarter of the upload memory or the transfer slots is free.
+    pub(super) fn is_nearly_full(&self) -> bool {
+        self.memory.available_permits() < self.memory_bytes as usize / 4
+            || self.transfers.available_permits() < TRANSFERS_MAX as usize / 4
     }
 }
 
@@ -139,6 +148,12 @@ impl<E: Env> ObjectContext<E> {
             freshness = Freshness::Local;
             self.env.sleep_until(self.env.now().after(CATCH_UP_PAUSE)).await;
         }
+    }
+
+    /// Returns whether uploads have stopped waiting for some peer's replicas.
+    #[must_use]
+    pub fn has_slow_replica(&self) -> bool {
+        self.state.lag.has_slow_peer()
     }
 
     /// Returns the latency estimates.

@@ -32,8 +32,12 @@ pub const UNREAD_MAX: Duration = Duration::from_secs(300);
 /// MiB at 1 MB/s plus queueing.
 pub const BLOCK_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long an upload waits for replicas beyond the write quorum before it is acknowledged. The
-/// remaining writes continue in the background.
+/// How long a small upload waits for replicas beyond the write quorum, unless their peers have been
+/// slow. The remaining writes continue in the background.
+pub const LATE_REPLICA_WAIT_MIN: Duration = Duration::from_millis(100);
+
+/// The upper limit of that wait, which grows with the upload's duration. Also how long late
+/// replicas may keep an upload's window full.
 pub const LATE_COPY_GRACE: Duration = Duration::from_secs(2);
 
 /// Blocks per upload that may be below write quorum. As many again may be waiting for their

@@ -257,6 +257,17 @@ impl Upload {
         self.conclude(now, out);
     }
 
+    /// Ends a durable upload without its remaining replicas, which are reported as
+    /// [`UploadOutput::CopiesLack`]. Does nothing before [`UploadOutput::Durable`].
+    pub fn give_up_late_replicas(&mut self, now: Instant, out: &mut Vec<UploadOutput>) {
+        if matches!(self.phase, Phase::Durable { .. } | Phase::Acknowledged) {
+            while let Some(cid) = self.blocks.keys().next().copied() {
+                self.finish(cid, out);
+            }
+            self.conclude(now, out);
+        }
+    }
+
     fn accept(
         &mut self,
         now: Instant,

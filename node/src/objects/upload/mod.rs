@@ -1,11 +1,13 @@
 //! Splits a byte stream into blocks and replicates them.
 //!
-//! [`protocol::transfer::Upload`] chooses the targets and decides when to acknowledge. Late
+//! [`protocol::transfer::Upload`] chooses the targets and reports the write quorum. Late
 //! replicas continue afterwards. A failed upload releases its blocks. Memory is bounded by the
 //! upload window.
 
 mod adopt;
 mod copy;
+mod finish;
+mod lag;
 mod relay;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,14 +21,13 @@ use futures::stream::{FuturesOrdered, FuturesUnordered};
 use futures::{Stream, StreamExt};
 use protocol::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol::fault_injection::Bug;
-use protocol::limits::TRANSFER_LATE_BYTES_MAX;
 use protocol::placement::Partition;
 use protocol::repair::Restore;
 use protocol::topology::ReplicaCount;
 use protocol::transfer::{Upload, UploadConfig, UploadInput, UploadOutput};
 use protocol::wire::Class;
 use protocol::work::JobKind;
-use protocol::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
+use protocol::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tracing::{Instrument, debug, info};
 
@@ -34,6 +35,7 @@ use super::ObjectContext;
 use crate::env::Env;
 pub(super) use adopt::adopt;
 pub(crate) use copy::{ClaimOutcome, ReplicaWrite, StoredReplica};
+pub(super) use lag::ReplicaLag;
 use relay::{RelayPlan, Route};
 
 /// Chunks hashed concurrently per upload: enough to keep the cores busy.
@@ -141,7 +143,7 @@ pub(super) async fn upload_block<E: Env>(
     let permit = context.admit()?;
     context.catch_up(owner).await?;
     let checked = bytes.clone();
-    if !context.env.compute(move || cid.matches(&checked)).await {
+    if !context.env.hash(bytes.len(), move || cid.matches(&checked)).await {
         return Err(Fault::new(Kind::Invalid, format!("the bytes do not hash to {cid}")));
     }
     let mut flow = UploadTask::new(context.clone(), permit, owner, options, OnFailure::Keep);
@@ -173,7 +175,9 @@ struct UploadTask<E: Env> {
     touched: BTreeSet<PeerId>,
     spread: RelayPlan,
     blocks: u64,
-    acknowledge_now: bool,
+    started: Instant,
+    /// When every block had its write quorum.
+    durable_at: Option<Instant>,
     complete: bool,
     failed: Option<Fault>,
 }
@@ -196,6 +200,7 @@ impl<E: Env> UploadTask<E> {
         let machine = Upload::new(config).with_bugs(context.bugs);
         Self {
             spread: RelayPlan::new(context.spread.scaled(preset)),
+            started: context.env.now(),
             context,
             slot,
             owner,
@@ -207,7 +212,7 @@ impl<E: Env> UploadTask<E> {
             aborts: BTreeMap::new(),
             touched: BTreeSet::new(),
             blocks: 0,
-            acknowledge_now: false,
+            durable_at: None,
             complete: false,
             failed: None,
         }
@@ -275,61 +280,7 @@ impl<E: Env> UploadTask<E> {
         self.run_to_end(root, acknowledge).await;
     }
 
-    /// Acknowledges the upload when it is durable, then runs until every replica write has ended.
-    async fn run_to_end(
-        mut self,
-        root: Root,
-        acknowledge: oneshot::Sender<Result<Uploaded, Fault>>,
-    ) {
-        self.step(UploadInput::End);
-        let mut acknowledge = Some(acknowledge);
-        loop {
-            if let Some(fault) = self.failed.take()
-                && let Some(acknowledge) = acknowledge.take()
-            {
-                self.abandon(fault, acknowledge).await;
-                return;
-            }
-            if self.acknowledge_now
-                && let Some(acknowledge) = acknowledge.take()
-            {
-                let metrics = &self.context.metrics;
-                metrics.uploads.inc();
-                metrics.upload_bytes.inc_by(root.size);
-                debug!(cid = %root.cid, bytes = root.size, blocks = self.blocks, "upload acknowledged");
-                // The blocks stay even if the client has disconnected.
-                drop(acknowledge.send(Ok(Uploaded { root, blocks: self.blocks })));
-                self.release_slot();
-            }
-            if self.complete {
-                return;
-            }
-            let deadline = self.deadline();
-            tokio::select! {
-                biased; // finished writes, then deadlines
-                Some(put) = self.puts.next(), if !self.puts.is_empty() => self.placed(put),
-                () = self.context.env.sleep_until(deadline.unwrap_or_default()), if deadline.is_some() => {
-                    self.step(UploadInput::Tick);
-                }
-                else => {
-                    // No writes and no deadline remain, so the state machine is done.
-                    return;
-                }
-            }
-        }
-    }
-
-    /// Frees the transfer slot if the late replicas need only a little memory.
-    fn release_slot(&mut self) {
-        let bytes = self.held.values().filter_map(|held| Some(held.bytes.as_ref()?.len()));
-        if bytes.sum::<usize>() <= TRANSFER_LATE_BYTES_MAX
-            && let Ok(slot) = Arc::clone(&self.context.state.late).try_acquire_owned()
-        {
-            self.slot = slot;
-        }
-    }
-
-    fn deadline(&self) -> Option<protocol::Instant> {
+    fn deadline(&self) -> Option<Instant> {
         self.machine.next_deadline()
     }
 
@@ -342,7 +293,7 @@ impl<E: Env> UploadTask<E> {
             let permit =
                 memory.acquire_many_owned(size).await.expect("the semaphore is never closed");
             let data = bytes.clone();
-            let cid = env.compute(move || Cid::of(Codec::Raw, &data)).await;
+            let cid = env.hash(bytes.len(), move || Cid::of(Codec::Raw, &data)).await;
             HashedLeaf { cid, bytes_len: size, bytes: Some((bytes, permit)) }
         })
     }
@@ -404,6 +355,10 @@ impl<E: Env> UploadTask<E> {
     fn step(&mut self, input: UploadInput) {
         let mut outputs = Vec::new();
         self.machine.handle(self.context.env.now(), input, &mut outputs);
+        self.perform(outputs);
+    }
+
+    fn perform(&mut self, outputs: Vec<UploadOutput>) {
         for output in outputs {
             match output {
                 UploadOutput::Put { cid, peer } => self.put(cid, peer),
@@ -419,8 +374,9 @@ impl<E: Env> UploadTask<E> {
                         abort.abort();
                     }
                 }
-                UploadOutput::Durable => {}
-                UploadOutput::Acknowledge => self.acknowledge_now = true,
+                UploadOutput::Durable => self.durable_at = Some(self.context.env.now()),
+                // `ReplicaLag` decides, and never waits longer than the state machine would.
+                UploadOutput::Acknowledge => {}
                 UploadOutput::Complete => self.complete = true,
                 UploadOutput::FailedUpload { fault } => self.failed = Some(fault),
             }

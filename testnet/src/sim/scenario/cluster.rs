@@ -11,7 +11,7 @@ use node::index::Index;
 use node::meta::{Observed, Observer};
 use node::peers::Placements;
 use node::{CatalogQuota, Entry, Federation, MetaProbe, NodeSettings, Planted, WorkSettings};
-use protocol::limits::LATE_COPY_GRACE;
+use protocol::limits::LATE_REPLICA_WAIT_MIN;
 use protocol::metadata::DisplayName;
 use protocol::topology::Zone;
 
@@ -162,8 +162,10 @@ impl Cluster {
             self.blackout();
         }
         let due = self.plan.disk_loss_from.is_some_and(|from| count >= from);
-        // An upload that waited out its grace has fewer copies than it wanted.
-        if due && elapsed >= LATE_COPY_GRACE && !self.ambushed.swap(true, Ordering::Relaxed) {
+        // An upload that gave up waiting for a replica has fewer copies than it wanted.
+        let is_short = elapsed >= LATE_REPLICA_WAIT_MIN
+            && gateway.node().is_some_and(|node| node.objects().has_slow_replica());
+        if due && is_short && !self.ambushed.swap(true, Ordering::Relaxed) {
             self.lose(gateway);
         }
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use protocol::limits::{LATE_COPY_GRACE, LATE_REPLICA_WAIT_MIN};
 use protocol::topology::ReplicaCount;
 
 use super::formed::{leads, on_cluster, until};
@@ -14,6 +15,8 @@ use crate::sim::{DiskHabits, Loss};
 const UPLOADS: usize = 100;
 /// See [`UPLOADS`].
 const TIMES: usize = 4;
+
+const LARGE_WRITES: u32 = 70;
 
 /// A write that is waited for in vain.
 const HANGS: Duration = Duration::from_secs(300);
@@ -33,6 +36,34 @@ fn late_copies_of_small_uploads_take_no_place_of_others() {
             // Each is stored, or this fails.
             join_all((0..UPLOADS).map(|_| store(&gateway, 4_000))).await;
         }
+    });
+}
+
+#[test]
+fn a_hung_replica_delays_one_write_briefly_and_later_writes_not_at_all() {
+    let three = |plan: &mut Plan| plan.replicas = ReplicaCount::new(3).expect("three are few");
+    on_cluster(8, 3, three, async |cluster| {
+        let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
+        clock.sleep(Duration::from_secs(10)).await;
+        let gateway = hosts[0].node().expect("it runs");
+        let timed = async |bytes| {
+            let began = clock.nanos();
+            store(&gateway, bytes).await;
+            Duration::from_nanos(clock.nanos() - began)
+        };
+        let healthy = timed(100_000).await;
+        let hung = hosts[1..].iter().find(|host| !leads(host)).expect("one leads");
+        let habits = DiskHabits { write: (HANGS, HANGS), ..DiskHabits::default() };
+        hung.machine.device().set_habits(habits);
+        assert!(timed(4_000).await < healthy + 2 * LATE_REPLICA_WAIT_MIN);
+        // Together these exceed the gateway's upload memory.
+        let mut total = Duration::ZERO;
+        for _ in 0..LARGE_WRITES {
+            let took = timed(1 << 20).await;
+            assert!(took < LATE_COPY_GRACE / 2, "a write took {took:?}");
+            total += timed(4_000).await;
+        }
+        assert!(total / LARGE_WRITES < healthy + LATE_REPLICA_WAIT_MIN / 2, "{total:?}");
     });
 }
 
