@@ -178,6 +178,8 @@ struct UploadTask<E: Env> {
     started: Instant,
     /// When every block had its write quorum.
     durable_at: Option<Instant>,
+    /// Whether the state machine has ended its own wait for replicas. Adoption waits for this.
+    acknowledge_now: bool,
     complete: bool,
     failed: Option<Fault>,
 }
@@ -213,6 +215,7 @@ impl<E: Env> UploadTask<E> {
             touched: BTreeSet::new(),
             blocks: 0,
             durable_at: None,
+            acknowledge_now: false,
             complete: false,
             failed: None,
         }
@@ -375,8 +378,8 @@ impl<E: Env> UploadTask<E> {
                     }
                 }
                 UploadOutput::Durable => self.durable_at = Some(self.context.env.now()),
-                // `ReplicaLag` decides, and never waits longer than the state machine would.
-                UploadOutput::Acknowledge => {}
+                // For an upload `ReplicaLag` decides, and never waits longer than this.
+                UploadOutput::Acknowledge => self.acknowledge_now = true,
                 UploadOutput::Complete => self.complete = true,
                 UploadOutput::FailedUpload { fault } => self.failed = Some(fault),
             }
