@@ -18,8 +18,12 @@ use super::results::Sample;
 use super::systems::retry;
 use crate::process;
 
-/// Clients that prepare a working set.
+/// Clients for requests that are not timed.
 const SETUP_CLIENTS: u16 = 8;
+
+/// The size of the objects written before the first cell. No cell has this size, so the keys do not collide.
+const WARM_UP_BYTES: usize = 5_000;
+const WARM_UP_OBJECTS: usize = 48;
 
 /// Servers are idle when they use less than `IDLE_CPU_S` during `IDLE_WINDOW`.
 const IDLE_WINDOW: Duration = Duration::from_millis(200);
@@ -55,18 +59,22 @@ pub(super) struct Load<'a> {
 }
 
 impl<'a> Load<'a> {
-    /// Creates the bucket and waits until every endpoint serves writes and reads.
+    /// Creates the bucket, waits until every endpoint serves writes and reads, and warms the servers up.
     pub(super) async fn new(cluster: &'a Cluster, payloads: &'a Payloads) -> anyhow::Result<Self> {
         let client = Client::new(&cluster.credentials, payloads)?;
         retry(cluster, || client.create_bucket(&cluster.endpoints[0])).await?;
         for (id, endpoint) in cluster.endpoints.iter().enumerate() {
             for operation in [Operation::Put, Operation::Get] {
-                // No cell has this size, so the keys do not collide.
-                let probe = Object { size: 5_000, id };
+                let probe = Object { size: WARM_UP_BYTES, id };
                 retry(cluster, || client.perform(operation, endpoint, probe)).await?;
             }
         }
         let load = Self { cluster, payloads, by_size: BTreeMap::new() };
+        for operation in [Operation::Put, Operation::Get] {
+            let cell = Cell { size: WARM_UP_BYTES, operation, clients: SETUP_CLIENTS };
+            let ids = (cluster.endpoints.len()..).take(WARM_UP_OBJECTS).collect();
+            load.run_untimed(cell, &cluster.endpoints, ids).await?;
+        }
         load.wait_until_idle().await;
         Ok(load)
     }
@@ -141,7 +149,7 @@ impl<'a> Load<'a> {
         let next = move |sequence: usize, _: Duration| ids.get(sequence).copied();
         let batch = self.run(Cell { clients: SETUP_CLIENTS, ..cell }, endpoints, next).await?;
         if let Some(error) = batch.first_error {
-            bail!("{} requests failed while preparing the working set: {error}", batch.failed);
+            bail!("{} requests failed during setup: {error}", batch.failed);
         }
         Ok(())
     }

@@ -17,6 +17,9 @@ use crate::harness::{self, find_on_path, free_ports};
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
 
+/// For 15 s after it starts, a SeaweedFS master waits for volume servers and stalls all but the first write.
+const SEAWEEDFS_WARM_UP: Duration = Duration::from_secs(16);
+
 impl System {
     pub(super) const fn program_name(self) -> &'static str {
         match self {
@@ -119,6 +122,7 @@ async fn start_seaweedfs(cluster: &mut Cluster, weed: &Path) -> anyhow::Result<(
     // The others back off for seconds if their first connection fails.
     let connect = || async { Ok(tokio::net::TcpStream::connect(("127.0.0.1", ports.1)).await?) };
     retry(cluster, connect).await?;
+    let warm_up = tokio::time::sleep(SEAWEEDFS_WARM_UP);
 
     for node in 0..NODES {
         let name = format!("volume{node}");
@@ -135,7 +139,9 @@ async fn start_seaweedfs(cluster: &mut Cluster, weed: &Path) -> anyhow::Result<(
     command.env("AWS_ACCESS_KEY_ID", &cluster.credentials.access_key);
     command.env("AWS_SECRET_ACCESS_KEY", &cluster.credentials.secret_key);
     cluster.endpoints.push(format!("127.0.0.1:{s3}"));
-    cluster.spawn("filer", &mut command)
+    cluster.spawn("filer", &mut command)?;
+    warm_up.await;
+    Ok(())
 }
 
 /// Returns free HTTP and gRPC ports. The S3 gateway assumes that they are 10,000 apart.
