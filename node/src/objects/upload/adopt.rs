@@ -12,6 +12,8 @@ use protocol::dag::{Audit, AuditError, AuditStep, Audited};
 use protocol::limits::CHUNK_BYTES;
 use protocol::transfer::UploadInput;
 use protocol::{Cid, Codec, Fault, Kind, OwnerId};
+use tokio::sync::oneshot;
+use tracing::Instrument as _;
 
 use super::{BoxFuture, OnFailure, PendingBlock, PutResult, UploadOptions, UploadTask};
 use crate::env::Env;
@@ -48,8 +50,13 @@ impl<E: Env> UploadTask<E> {
                 return Err(fault);
             }
             if let Some(audited) = audit.found() {
-                if self.acknowledge_now {
-                    return Ok(audited);
+                if self.durable_at.is_some() {
+                    let (acknowledge, acknowledged) = oneshot::channel();
+                    let env = self.context.env.clone();
+                    let reply = move |result: Result<u64, Fault>| drop(acknowledge.send(result));
+                    env.spawn("upload.adopt", self.finish(reply).in_current_span());
+                    let stopping = |_| Fault::new(Kind::Unavailable, "this peer is shutting down");
+                    return acknowledged.await.map_err(stopping)?.map(|_| audited);
                 }
                 if !is_ended {
                     is_ended = true;

@@ -23,23 +23,34 @@ impl<E: Env> UploadTask<E> {
         acknowledge: oneshot::Sender<Result<Uploaded, Fault>>,
     ) {
         self.step(UploadInput::End);
+        let metrics = self.context.metrics.clone();
+        let reply = move |result: Result<u64, Fault>| {
+            if let Ok(blocks) = result {
+                metrics.uploads.inc();
+                metrics.upload_bytes.inc_by(root.size);
+                debug!(cid = %root.cid, bytes = root.size, blocks, "upload acknowledged");
+            }
+            // The blocks stay even if the client has disconnected.
+            drop(acknowledge.send(result.map(|blocks| Uploaded { root, blocks })));
+        };
+        self.finish(reply).await;
+    }
+
+    /// Completes an upload whose input has ended. `acknowledge` receives the number of blocks.
+    pub(super) async fn finish(mut self, acknowledge: impl FnOnce(Result<u64, Fault>) + Send) {
         let mut acknowledge = Some(acknowledge);
         let mut pending = self.touched.clone();
         loop {
             if let Some(fault) = self.failed.take()
                 && let Some(acknowledge) = acknowledge.take()
             {
-                self.abandon(fault, acknowledge).await;
+                self.abandon(&fault).await;
+                acknowledge(Err(fault));
                 return;
             }
             self.record_lag(&mut pending);
             if let Some(acknowledge) = acknowledge.take_if(|_| self.may_acknowledge(&pending)) {
-                let metrics = &self.context.metrics;
-                metrics.uploads.inc();
-                metrics.upload_bytes.inc_by(root.size);
-                debug!(cid = %root.cid, bytes = root.size, blocks = self.blocks, "upload acknowledged");
-                // The blocks stay even if the client has disconnected.
-                drop(acknowledge.send(Ok(Uploaded { root, blocks: self.blocks })));
+                acknowledge(Ok(self.blocks));
                 self.make_room();
             }
             if self.complete {

@@ -178,8 +178,6 @@ struct UploadTask<E: Env> {
     started: Instant,
     /// When every block had its write quorum.
     durable_at: Option<Instant>,
-    /// Whether the state machine has ended its own wait for replicas. Adoption waits for this.
-    acknowledge_now: bool,
     complete: bool,
     failed: Option<Fault>,
 }
@@ -215,7 +213,6 @@ impl<E: Env> UploadTask<E> {
             touched: BTreeSet::new(),
             blocks: 0,
             durable_at: None,
-            acknowledge_now: false,
             complete: false,
             failed: None,
         }
@@ -274,7 +271,8 @@ impl<E: Env> UploadTask<E> {
         }
         drop(source);
         if let Some(fault) = self.failed.take() {
-            self.abandon(fault, acknowledge).await;
+            self.abandon(&fault).await;
+            drop(acknowledge.send(Err(fault)));
             return;
         }
         let mut blocks = Vec::new();
@@ -378,8 +376,8 @@ impl<E: Env> UploadTask<E> {
                     }
                 }
                 UploadOutput::Durable => self.durable_at = Some(self.context.env.now()),
-                // For an upload `ReplicaLag` decides, and never waits longer than this.
-                UploadOutput::Acknowledge => self.acknowledge_now = true,
+                // `ReplicaLag` decides, and never waits longer than the state machine would.
+                UploadOutput::Acknowledge => {}
                 UploadOutput::Complete => self.complete = true,
                 UploadOutput::FailedUpload { fault } => self.failed = Some(fault),
             }
@@ -441,7 +439,7 @@ impl<E: Env> UploadTask<E> {
     }
 
     /// Fails the upload and applies its [`OnFailure`] policy.
-    async fn abandon(self, fault: Fault, acknowledge: oneshot::Sender<Result<Uploaded, Fault>>) {
+    async fn abandon(self, fault: &Fault) {
         if fault.kind == Kind::Invalid {
             // Bad client input must not flood the log.
             debug!(owner = %self.owner, err = %fault, "upload failed");
@@ -455,6 +453,5 @@ impl<E: Env> UploadTask<E> {
         if self.on_failure == OnFailure::Release {
             super::release::release(&self.context, self.owner, &self.touched).await;
         }
-        drop(acknowledge.send(Err(fault)));
     }
 }
