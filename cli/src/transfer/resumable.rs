@@ -13,12 +13,18 @@ use super::lease::Lease;
 use super::source::{Reading, Source};
 use super::store::Uploader;
 use super::{is_transient, thread_fault};
+use crate::client::endpoint::BLOCK_REQUESTS_MAX;
 use crate::client::request::Question;
 
 /// Smaller files are sent in one request, which takes fewer metadata commits.
 const RESUMABLE_BYTES_MIN: u64 = 32 << 20;
-/// Unacknowledged blocks per file, and so the most that a resumed upload sends twice.
-const BLOCKS_IN_FLIGHT: usize = 8;
+
+/// Returns how many blocks of a file may be unacknowledged. Each spends several round trips between
+/// peers, so more of them fill a distant link better. A resumed upload sends them twice, so only
+/// large files get the maximum.
+fn blocks_in_flight(file_bytes: u64) -> usize {
+    usize::try_from(file_bytes / (16 << 20)).unwrap_or(usize::MAX).clamp(8, BLOCK_REQUESTS_MAX)
+}
 
 /// A file whose blocks are stored but not committed.
 #[derive(Debug)]
@@ -102,7 +108,8 @@ async fn send(
             Ok(())
         }
     });
-    let sent = puts.try_buffer_unordered(BLOCKS_IN_FLIGHT).boxed_local().try_collect::<()>().await;
+    let in_flight = blocks_in_flight(source.bytes().unwrap_or(0));
+    let sent = puts.try_buffer_unordered(in_flight).boxed_local().try_collect::<()>().await;
     sent.inspect_err(|_| uploader.progress.take_back(counted.get()))?;
     Ok(root.await.map_err(thread_fault)?.expect("every block was received"))
 }
