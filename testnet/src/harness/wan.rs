@@ -12,10 +12,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use rustix::net::{
-    AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, eth, ipproto, recv, sendto,
-    socket_with, sockopt,
+    AddressFamily, SendFlags, SocketFlags, SocketType, eth, ipproto, sendto, socket_with, sockopt,
 };
-use tokio::io::unix::AsyncFd;
+use tokio::net::UdpSocket;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
@@ -62,7 +61,8 @@ impl Emulator {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let input = {
             let _context = runtime.enter();
-            AsyncFd::new(input)?
+            // Tokio only waits for and receives datagrams, which works on a packet socket too.
+            UdpSocket::from_std(input.into())?
         };
         let (stop, stopped) = oneshot::channel();
         std::thread::spawn(move || runtime.block_on(forward(link, input, output, stopped)));
@@ -72,7 +72,7 @@ impl Emulator {
 
 async fn forward(
     link: WanLink,
-    input: AsyncFd<OwnedFd>,
+    input: UdpSocket,
     output: OwnedFd,
     mut stopped: oneshot::Receiver<()>,
 ) {
@@ -80,14 +80,15 @@ async fn forward(
     let mut buffer = [0; MTU];
     loop {
         let next = links.next_due();
+        // A busy emulator wakes on its timer only, and so works in batches.
+        let is_idle = next.is_none_or(|at| at > Instant::now() + Duration::from_millis(1));
         tokio::select! {
             biased; // stop first; the rest is handled together below
             _ = &mut stopped => return,
             () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
-            // Only an idle emulator wakes for a packet, so a busy one works in batches.
-            Ok(mut ready) = input.readable(), if next.is_none_or(|at| at > Instant::now() + Duration::from_millis(1)) => ready.clear_ready(),
+            _ = input.readable(), if is_idle => {}
         }
-        while let Ok((bytes, _)) = recv(input.get_ref(), &mut buffer[..], RecvFlags::empty()) {
+        while let Ok(bytes) = input.try_recv(&mut buffer) {
             links.send(Instant::now(), buffer[..bytes].to_vec());
         }
         while let Some(mut packet) = links.deliver(Instant::now()) {
