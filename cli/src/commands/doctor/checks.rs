@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::api::{HealthState, Peer, PeerStatus, Status};
 use protocol::byte_count::format as bytes;
 use protocol::metadata::FeatureLevel;
-use protocol::timeouts::{LAN_ROUND_TRIP_MAX, TimeoutPreset};
 
 use super::Severity::{self, Failure, Unknown, Warning};
-use super::{Check, Finding, links};
+use super::{Check, Finding, links, timeouts};
 use crate::client::status::Snapshot;
 use crate::output::status::name;
 
@@ -24,6 +23,7 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
         quorum,
         reachability,
         links::check,
+        timeouts::check,
         replication,
         zones,
         clock_skew,
@@ -31,11 +31,7 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
         file_limits,
     ];
     let findings = checks.iter().flat_map(|check| check(&snapshot.status));
-    findings
-        .chain(versions(snapshot))
-        .chain(paused_gc(&snapshot.status))
-        .chain(timeouts(&snapshot.status))
-        .collect()
+    findings.chain(versions(snapshot)).chain(paused_gc(&snapshot.status)).collect()
 }
 
 fn paused_gc(status: &Status) -> Vec<Finding> {
@@ -43,20 +39,6 @@ fn paused_gc(status: &Status) -> Vec<Finding> {
     if status.gc_paused {
         let message = "garbage collection is paused, so deleted data keeps its space";
         check.report(Warning, message, "Check `shoal fsck`, then run `shoal gc --resume`.");
-    }
-    check.findings
-}
-
-fn timeouts(status: &Status) -> Vec<Finding> {
-    let mut check = Check::new("timeouts");
-    let limit = LAN_ROUND_TRIP_MAX.as_millis();
-    let is_distant = |member: &PeerStatus| member.rtt_ms.is_some_and(|rtt| u128::from(rtt) > limit);
-    if status.timeouts == TimeoutPreset::Lan
-        && let Some(distant) = names(status, is_distant)
-    {
-        let message =
-            format!("the timeout preset is lan, but round trips to {distant} exceed {limit} ms");
-        check.report(Warning, message, "Run `shoal cluster config --timeouts wan`.");
     }
     check.findings
 }

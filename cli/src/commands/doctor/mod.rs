@@ -4,6 +4,7 @@ mod checks;
 mod links;
 #[cfg(test)]
 mod tests;
+mod timeouts;
 
 use futures::future::join_all;
 use protocol::{Fault, Kind};

@@ -90,15 +90,26 @@ fn clock_skew_excludes_network_delay() {
     finds(|s| s.peers[1].clock_offset_ms = Some(-60_000), Failure, "60 s ahead of b");
     let slow_link =
         problems(|s| (s.peers[1].clock_offset_ms, s.peers[1].rtt_ms) = (Some(2_000), Some(900)));
-    assert!(slow_link.iter().all(|finding| finding.check == "timeouts"));
+    assert!(slow_link.is_empty());
 }
 
 #[test]
 fn distant_peers_need_the_wan_preset() {
     use protocol::timeouts::TimeoutPreset::Wan;
-    finds(|s| s.peers[1].rtt_ms = Some(101), Warning, "round trips to b exceed 100 ms");
-    assert!(problems(|s| s.peers[1].rtt_ms = Some(100)).is_empty());
-    assert!(problems(|s| (s.peers[1].rtt_ms, s.timeouts) = (Some(300), Wan)).is_empty());
+    fn measure(status: &mut Status, from_b_ms: f64, from_a_ms: f64) {
+        for (from, to, rtt_ms) in [(1, "id-a", from_b_ms), (0, "id-b", from_a_ms)] {
+            let link =
+                Link { peer_id: to.into(), relayed: false, relay: None, rtt_ms: Some(rtt_ms) };
+            status.peers[from].stats.as_mut().unwrap().links = vec![link];
+        }
+    }
+    finds(|s| measure(s, 130.0, 120.0), Warning, "the slowest round trip is 120 ms");
+    assert!(problems(|s| measure(s, 900.0, 2.0)).is_empty());
+    let on_wan = problems(|s| {
+        measure(s, 300.0, 300.0);
+        s.timeouts = Wan;
+    });
+    assert!(on_wan.is_empty());
 }
 
 #[test]

@@ -1,0 +1,31 @@
+//! The `timeouts` check: whether the cluster's timeout preset suits its round-trip times.
+
+use std::collections::BTreeMap;
+
+use protocol::api::Status;
+use protocol::timeouts::{LAN_ROUND_TRIP_MAX, TimeoutPreset};
+
+use super::{Check, Finding, Severity};
+
+pub(super) fn check(status: &Status) -> Vec<Finding> {
+    // Both ends measure a link. The lower result is less likely to include a passing stall.
+    let mut round_trips: BTreeMap<(&str, &str), f64> = BTreeMap::new();
+    for member in &status.peers {
+        for link in member.stats.iter().flat_map(|stats| &stats.links) {
+            let Some(rtt_ms) = link.rtt_ms else { continue };
+            let (from, to) = (member.peer.peer_id.as_str(), link.peer_id.as_str());
+            let lowest = round_trips.entry((from.min(to), from.max(to))).or_insert(rtt_ms);
+            *lowest = lowest.min(rtt_ms);
+        }
+    }
+    let slowest_ms = round_trips.into_values().fold(0.0, f64::max);
+    let limit_ms = LAN_ROUND_TRIP_MAX.as_secs_f64() * 1_000.0;
+    let mut check = Check::new("timeouts");
+    if status.timeouts == TimeoutPreset::Lan && slowest_ms > limit_ms {
+        let message = format!(
+            "the slowest round trip is {slowest_ms:.0} ms, but the lan preset is meant for up to {limit_ms:.0} ms"
+        );
+        check.report(Severity::Warning, message, "Run `shoal cluster config --timeouts wan`.");
+    }
+    check.findings
+}
