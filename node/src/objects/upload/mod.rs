@@ -238,7 +238,7 @@ impl<E: Env> UploadTask<E> {
                 Some(leaf) = hashing.next(), if takes && !hashing.is_empty() => {
                     self.leaf(leaf, &mut builder);
                 }
-                piece = source.next(), if splitter.is_some() && takes && hashing.len() < HASHING_MAX => {
+                piece = source.next(), if splitter.is_some() && takes && self.may_read_ahead(hashing.len()) => {
                     let mut chunks = Vec::new();
                     let mut kept = None;
                     match piece {
@@ -283,6 +283,12 @@ impl<E: Env> UploadTask<E> {
 
     fn deadline(&self) -> Option<Instant> {
         self.machine.next_deadline()
+    }
+
+    /// Whether to read more input while `hashing` chunks are pending. Chunks that wait for memory
+    /// are outside the budget, so an upload holds only one while the budget is used up.
+    fn may_read_ahead(&self, hashing: usize) -> bool {
+        hashing == 0 || (hashing < HASHING_MAX && self.context.state.memory.available_permits() > 0)
     }
 
     /// Hashes a chunk once memory is available for it.
