@@ -110,12 +110,12 @@ END
     return $status
 }
 
-install_rocksdb() { # PREFIX VERSION
+install_conda() { # PREFIX PACKAGE...
     local installer
     for installer in micromamba mamba conda; do
         have $installer || continue
-        say "Installing RocksDB $2 from conda-forge into $1"
-        $installer create -y -p "$1" --override-channels -c conda-forge "rocksdb=$2" >/dev/null && return
+        say "Installing ${*:2} from conda-forge into $1"
+        $installer create -y -p "$1" --override-channels -c conda-forge "${@:2}" >/dev/null && return
         rm -rf "$1"
     done
     return 1
@@ -138,7 +138,7 @@ select_rocksdb() {
     version=$(sed -n '/^name = "librocksdb-sys"$/ { n; s/^version = ".*+\(.*\)"$/\1/p }' Cargo.lock)
     [ -n "$version" ] || fail "cannot find the RocksDB version in Cargo.lock"
     prefix=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/rocksdb-$version
-    if { [ -e "$prefix/lib/librocksdb.so" ] || install_rocksdb "$prefix" "$version"; } && rocksdb_works "$prefix/lib"; then
+    if { [ -e "$prefix/lib/librocksdb.so" ] || install_conda "$prefix" "rocksdb=$version"; } && rocksdb_works "$prefix/lib"; then
         export ROCKSDB_LIB_DIR=$prefix/lib
         echo "Using a prebuilt RocksDB: ROCKSDB_LIB_DIR=$ROCKSDB_LIB_DIR"
     else
