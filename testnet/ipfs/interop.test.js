@@ -115,35 +115,47 @@ test("the gateway's CARs let Kubo verify a path and a range", async () => {
 });
 
 for (const builder of /** @type {const} */ (["kubo", "shoal"])) {
-  test(`Helia reads files, ranges and directories that ${builder} built`, async (context) => {
-    cluster.shoal(["publish", roots[builder]]);
-    const verifiedFetch = await heliaClient(cluster.urls[1]);
-    context.after(() => verifiedFetch.stop());
-    const url = `ipfs://${roots[builder]}`;
+  test(
+    `Helia reads files, ranges and directories that ${builder} built`,
+    { timeout: 120_000 },
+    async (context) => {
+      cluster.shoal(["publish", roots[builder]]);
+      const verifiedFetch = await heliaClient(cluster.urls[1]);
+      context.after(() => verifiedFetch.stop());
+      const url = `ipfs://${roots[builder]}`;
 
-    const headers = { range: `bytes=${MIB - 5}-${MIB + 4}` };
-    const range = await verifiedFetch(`${url}/large.bin`, { headers });
-    assert.equal(range.status, 206);
-    assert.deepEqual(await bytesOf(range), LARGE.subarray(MIB - 5, MIB + 5));
-    assert.ok((await bytesOf(await verifiedFetch(`${url}/large.bin`))).equals(LARGE));
-    assert.equal(await (await verifiedFetch(`${url}/sharded/entry%207.txt`)).text(), "entry 7.txt");
-    assert.match(await (await verifiedFetch(`${url}/site/`)).text(), /<h1>Shoal/);
-    const listing = await verifiedFetch(`${url}/sharded/`);
-    assert.equal(listing.status, 200);
-    assert.match(await listing.text(), /entry 7\.txt/);
+      const headers = { range: `bytes=${MIB - 5}-${MIB + 4}` };
+      const range = await verifiedFetch(`${url}/large.bin`, { headers });
+      assert.equal(range.status, 206);
+      assert.deepEqual(await bytesOf(range), LARGE.subarray(MIB - 5, MIB + 5));
+      assert.ok((await bytesOf(await verifiedFetch(`${url}/large.bin`))).equals(LARGE));
+      assert.equal(
+        await (await verifiedFetch(`${url}/sharded/entry%207.txt`)).text(),
+        "entry 7.txt",
+      );
+      assert.match(await (await verifiedFetch(`${url}/site/`)).text(), /<h1>Shoal/);
+      const listing = await verifiedFetch(`${url}/sharded/`);
+      assert.equal(listing.status, 200);
+      assert.match(await listing.text(), /entry 7\.txt/);
 
-    cluster.shoal(["unpublish", roots[builder]]);
-    // This client has the root in its cache, so it asks for an inner block.
-    const withdrawn = await verifiedFetch(`${url}/zeros.bin`);
-    assert.equal(withdrawn.ok, false);
-  });
+      cluster.shoal(["unpublish", roots[builder]]);
+      // The client has cached the root, so it asks for an inner block. A session would retry forever.
+      const withdrawn = await verifiedFetch(`${url}/zeros.bin`, { session: false });
+      assert.equal(withdrawn.ok, false);
+    },
+  );
 }
 
 test("imported content survives garbage collection, repair and the loss of a peer", async () => {
   // The rejected imports above left dead references to the same blocks.
   cluster.shoal(["gc"]);
+  const blocks = (await cluster.blockCounts()).reduce((sum, count) => sum + count);
   cluster.shoal(["cluster", "config", "--replicas", "3"]);
-  await eventually("three replicas", () => {
+  // Until the new topology is committed, fsck expects one replica. Each peer starts with a third.
+  await eventually("repair to start", async () =>
+    (await cluster.blockCounts()).every((count) => count > blocks / 2),
+  );
+  await eventually("three replicas", async () => {
     const report = JSON.parse(cluster.shoal(["fsck", "--json"]).toString());
     return report.checked === 4 && report.problems.length === 0;
   });

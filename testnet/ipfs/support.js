@@ -47,6 +47,15 @@ export class Cluster {
     this.token = clusters[0].admin_token;
   }
 
+  /** Returns how many blocks each peer stores. */
+  blockCounts() {
+    const count = async (/** @type {string} */ url) => {
+      const metrics = await (await fetch(`${url}/metrics`)).text();
+      return Number(/^shoal_store_blocks (\d+)/m.exec(metrics)?.[1]);
+    };
+    return Promise.all(this.urls.map(count));
+  }
+
   stop() {
     this.testnet("down");
     rmSync(scratch, { recursive: true });
@@ -94,6 +103,8 @@ export async function heliaClient(gateway) {
     allowInsecure: true,
     allowLocal: true,
   });
+  // Helia 7.1 tries its gateways only after another router has finished, so it needs an empty one.
+  helia.addRouter({ name: "empty", async *findProviders() {} });
   await helia.start();
   return createVerifiedFetch(helia);
 }
@@ -108,10 +119,10 @@ export const sample = (seed, outputLength) =>
 
 /**
  * @param {string} what
- * @param {() => boolean} isDone
+ * @param {() => Promise<boolean>} isDone
  */
 export async function eventually(what, isDone) {
-  for (let attempt = 0; !isDone(); attempt++) {
+  for (let attempt = 0; !(await isDone()); attempt++) {
     if (attempt === 90) throw new Error(`timed out waiting for ${what}`);
     await setTimeout(2000);
   }
