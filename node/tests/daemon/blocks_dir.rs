@@ -162,7 +162,7 @@ fn index_rebuild_and_recovery_use_the_blocks_directory() {
     let dir = peer_with_objects(ON_HDD);
     let dir = dir.path();
     let daemon = Daemon::start(dir, "rm data/index/CURRENT", ON_HDD);
-    daemon.wait_for("block references restored");
+    daemon.wait_for("the block index is corrupt; rebuilding it");
     check_objects(&daemon, "box");
     stop(daemon);
     offline(dir, &["recover", "--yes", "--blocks-dir=hdd"]).unwrap();
