@@ -76,6 +76,10 @@ impl<E: Env> UploadTask<E> {
                 }
                 continue;
             }
+            // `next_step` itself completes the audit if the last leaves were measured before.
+            if !is_ended && audit.found().is_some() {
+                continue;
+            }
             let deadline = self.deadline();
             tokio::select! {
                 biased; // finished writes, then deadlines, then DAG reads
