@@ -368,7 +368,10 @@ impl<E: Env> DownloadTask<E> {
         let (abort, registration) = AbortHandle::new_pair();
         self.aborts.insert((cid, peer), abort);
         self.context.metrics.block_requests.inc();
-        let work = replica::read_verified(self.context.clone(), cid, self.stored_as(cid), peer);
+        // The root is all of a small object, which must not wait for large downloads.
+        let is_urgent = self.is_named && cid == self.stored.0;
+        let work =
+            replica::read_verified(self.context.clone(), cid, self.stored_as(cid), peer, is_urgent);
         self.gets.push(Box::pin(async move { Abortable::new(work, registration).await.ok() }));
     }
 

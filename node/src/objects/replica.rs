@@ -27,13 +27,14 @@ pub(super) async fn read_verified<E: Env>(
     cid: Cid,
     stored: Cid,
     peer: PeerId,
+    is_urgent: bool,
 ) -> DownloadInput {
     let started = context.env.now();
     let is_local = peer == context.peers.view().own();
     let found = if is_local {
         context.store.get_verified(stored).await.map_err(Fault::from)
     } else {
-        get(&context, stored, peer).await
+        get(&context, stored, peer, is_urgent).await
     };
     if matches!(found, Ok(Some(_))) {
         context.metrics.block_responses.note(context.env.now().since(started));
@@ -72,7 +73,7 @@ pub(crate) async fn read_uncached<E: Env>(
     cid: Cid,
     peer: PeerId,
 ) -> Option<Bytes> {
-    let bytes = get(context, cid, peer).await.ok()??;
+    let bytes = get(context, cid, peer, false).await.ok()??;
     let block = context.env.hash(bytes.len(), move || VerifiedBlock::check(cid, bytes)).await;
     if block.is_none() && peer == context.peers.view().own() {
         context.store.mark_corrupt(cid).await;
@@ -127,12 +128,17 @@ async fn get<E: Env>(
     context: &ObjectContext<E>,
     stored: Cid,
     peer: PeerId,
+    is_urgent: bool,
 ) -> Result<Option<Bytes>, Fault> {
     if peer == context.peers.view().own() {
         return context.store.get(stored).await.map_err(Fault::from);
     }
     let request = Request::GetBlock { cid: stored };
-    match context.rpc.call(peer, Class::Bulk, request, BLOCK_REQUEST_TIMEOUT).await? {
+    match context
+        .rpc
+        .call_with(peer, Class::Bulk, request, BLOCK_REQUEST_TIMEOUT, is_urgent)
+        .await?
+    {
         Reply::Block(bytes) => Ok(Some(bytes)),
         Reply::Put(_)
         | Reply::Held { .. }

@@ -13,11 +13,15 @@ use protocol::{Fault, Instant, Kind, PeerId};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::RpcMetrics;
+use super::window::Window;
 use crate::env::{Env, Net};
 
 /// What every request counts at least, in bytes, so that credit also bounds the number of requests.
 const CREDIT_BYTES_MIN: u32 = CREDIT_BYTES / 256;
 const _: () = assert!(REQUESTS_IN_FLIGHT_MAX == 256);
+
+/// Under the WAN preset, requests of at least this cost wait for a slot in their [`Window`].
+const WINDOWED_BYTES_MIN: u32 = 256 << 10;
 
 /// A request under way: to whom, in which class, under which id.
 type Key = (PeerId, Class, u64);
@@ -46,6 +50,8 @@ struct Shared {
     timeouts: Mutex<TimeoutPreset>,
     /// When each peer last responded in each class. Bounded by the size of the cluster.
     responded: Mutex<BTreeMap<(PeerId, Class), Instant>>,
+    /// Bounded by the size of the cluster.
+    windows: Mutex<BTreeMap<(PeerId, Class), Arc<Window>>>,
     metrics: RpcMetrics,
 }
 
@@ -71,6 +77,11 @@ impl Shared {
 
     fn responded(&self) -> std::sync::MutexGuard<'_, BTreeMap<(PeerId, Class), Instant>> {
         self.responded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn window(&self, peer: PeerId, class: Class) -> Arc<Window> {
+        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(windows.entry((peer, class)).or_default())
     }
 
     fn credit(&self, peer: PeerId, class: Class, purse: Purse) -> Arc<Semaphore> {
@@ -118,10 +129,24 @@ impl<E: Env> Rpc<E> {
         request: Request,
         patience: Duration,
     ) -> Result<Reply, Fault> {
+        self.call_with(to, class, request, patience, false).await
+    }
+
+    /// Like [`Self::call`]. On a slow link, an urgent request overtakes the block transfers that have
+    /// not been sent yet.
+    pub(crate) async fn call_with(
+        &self,
+        to: PeerId,
+        class: Class,
+        request: Request,
+        patience: Duration,
+        is_urgent: bool,
+    ) -> Result<Reply, Fault> {
         let preset = self.timeouts();
         let patience = preset.scale(patience);
         if preset == TimeoutPreset::Wan && class != Class::Control {
-            return self.call_while_progressing(to, class, request, patience).await;
+            return Box::pin(self.call_while_progressing(to, class, request, patience, is_urgent))
+                .await;
         }
         let deadline = self.env.now().after(patience);
         tokio::select! {
@@ -139,8 +164,10 @@ impl<E: Env> Rpc<E> {
         class: Class,
         request: Request,
         timeout: Duration,
+        is_urgent: bool,
     ) -> Result<Reply, Fault> {
-        let timeout = timeout.saturating_add(transfer_time(cost_bytes(&request).into()));
+        let bytes = cost_bytes(&request);
+        let timeout = timeout.saturating_add(transfer_time(bytes.into()));
         let (started, total) = (self.env.now(), timeout.max(QUEUED_REQUEST_TIMEOUT));
         let stalled = async {
             loop {
@@ -153,9 +180,20 @@ impl<E: Env> Rpc<E> {
                 self.env.sleep_until(deadline).await;
             }
         };
+        let exchange = async {
+            let window = self.shared.window(to, class);
+            let is_windowed = bytes >= WINDOWED_BYTES_MIN && !is_urgent;
+            let slot = if is_windowed { Some(window.enter().await) } else { None };
+            let sent = self.env.now();
+            let reply = self.call_without_deadline(to, class, request, total).await?;
+            if let Some(slot) = slot {
+                window.leave(slot, self.env.now().since(sent));
+            }
+            Ok::<_, Fault>(reply)
+        };
         tokio::select! {
             biased; // a response beats a deadline that has just passed
-            outcome = self.call_without_deadline(to, class, request, total) => outcome,
+            outcome = exchange => outcome,
             waited = stalled => Err(self.timed_out(to, waited)),
         }
     }

@@ -8,6 +8,7 @@
 mod call;
 mod metrics;
 mod serve;
+mod window;
 
 pub use call::Rpc;
 pub use metrics::RpcMetrics;

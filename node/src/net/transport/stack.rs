@@ -45,6 +45,10 @@ const QUIC_SILENCE_MAX_MS: u32 = 4_000;
 /// See [`QUIC_SILENCE_MAX_MS`].
 const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(1);
 
+/// The receive window of a QUIC stream. The two streams that carry blocks must leave room in the
+/// connection's send window of 10 MB, or they would block heartbeats on a slow link.
+const QUIC_STREAM_WINDOW_BYTES: u32 = 4 << 20;
+
 /// What of the transport differs between measurements.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::net) struct Stack {
@@ -131,6 +135,7 @@ fn by_number(key: &Keypair, stack: Stack) -> Result<Boxed<(PeerId, StreamMuxerBo
     quic.handshake_timeout = QUIC_PATIENCE;
     quic.max_idle_timeout = QUIC_SILENCE_MAX_MS;
     quic.keep_alive_interval = QUIC_KEEP_ALIVE;
+    quic.max_stream_data = QUIC_STREAM_WINDOW_BYTES;
     let quic = quic::tokio::Transport::new(quic)
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
     let either =

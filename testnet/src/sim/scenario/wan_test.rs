@@ -41,7 +41,18 @@ fn a_large_object_crosses_slow_links_without_a_timeout() {
         };
         let before = (timeouts(), nodes[0].meta().status().term);
 
-        let root = Root::Bare(store(&nodes[0], OBJECT_BYTES).await);
+        let clock = cluster.world.clock();
+        let small_writes = async {
+            for _ in 0..8 {
+                clock.sleep(Duration::from_secs(1)).await;
+                let started = clock.nanos();
+                store(&nodes[0], 4_000).await;
+                let waited = Duration::from_nanos(clock.nanos() - started);
+                assert!(waited < Duration::from_secs(15), "a small write waited {waited:?}");
+            }
+        };
+        let (root, ()) = futures::join!(store(&nodes[0], OBJECT_BYTES), small_writes);
+        let root = Root::Bare(root);
         let whole = ByteRange { start: 0, end: None };
         let mut download = nodes[1].download(root, whole).await.expect("it opens");
         let mut received = 0;
