@@ -69,12 +69,26 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .await?;
     ctx.note("a1 and a2 punched a hole; a1 and a3 use the relay on a0");
 
-    let mut files = Vec::new();
-    for (seed, name) in (0..).zip(["a1", "a2", "a3"]) {
-        let content = Content { seed, size: FILE_BYTES };
-        let stored = ctx.http.upload(&stage.url(name)?, content).await;
-        files.push((stored.with_context(|| format!("uploading through {name}"))?.cid, content));
-    }
+    // The links must outlast AutoNAT's result, which arrives after they are up.
+    until(PATIENCE, async || {
+        for name in ["a1", "a2", "a3"] {
+            let log = std::fs::read_to_string(&stage.node(name)?.log)?;
+            ensure!(
+                log.contains("cannot reach this peer directly"),
+                "{name} has no AutoNAT result"
+            );
+        }
+        Ok(())
+    })
+    .await?;
+
+    // All at once, so that the relayed link carries blocks in both directions.
+    let (one, two, three) = tokio::try_join!(
+        upload(ctx, &stage, "a1", 1),
+        upload(ctx, &stage, "a2", 2),
+        upload(ctx, &stage, "a3", 3),
+    )?;
+    let files = [one, two, three];
     let lost = ctx.http.metric(&stage.url("a2")?, "shoal_store_blocks").await?;
     ensure!(lost > 0, "a2 holds no blocks");
     stage.net().kill("a2")?;
@@ -109,7 +123,23 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
     until(PATIENCE, async || exchange(ctx, &stage, "led").await).await?;
     ctx.note(format!("writes cross the relay with {} as leader", leader(stage.net()).await?));
+    for name in stage.names() {
+        let log = std::fs::read_to_string(&stage.node(&name)?.log)?;
+        ensure!(!log.contains("panicked"), "a task of {name} panicked");
+    }
     Ok(())
+}
+
+/// Uploads a file through `name`, and returns its CID and content.
+async fn upload(
+    ctx: &Ctx,
+    stage: &Stage,
+    name: &str,
+    seed: u32,
+) -> anyhow::Result<(String, Content)> {
+    let content = Content { seed, size: FILE_BYTES };
+    let stored = ctx.http.upload(&stage.url(name)?, content).await;
+    Ok((stored.with_context(|| format!("uploading through {name}"))?.cid, content))
 }
 
 /// Writes an object through each end of the relayed link, and reads it through the other.

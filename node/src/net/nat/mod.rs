@@ -50,6 +50,7 @@ pub(super) fn relay_server(local: PeerId, members: &MemberSet) -> relay::Behavio
         circuit_src_rate_limiters: vec![Box::new(members.clone())],
     };
     let mut server = relay::Behaviour::new(local, config);
+    // The status must stay fixed: libp2p-relay 0.22 panics on relayed connections when it changes.
     server.set_status(Some(relay::Status::Enable));
     server
 }

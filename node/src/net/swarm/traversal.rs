@@ -24,18 +24,22 @@ const DIRECT_DIAL_INTERVAL: Duration = Duration::from_secs(30);
 impl SwarmTask {
     /// Records how a peer sees this one. It takes effect once the peer is known to be a member.
     pub(super) fn observe(&mut self, id: ConnectionId, member: PeerId, info: &identify::Info) {
-        let can_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME)
+        let offers_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME)
             && info.protocols.contains(&autonat::DEFAULT_PROTOCOL_NAME)
             && !info.listen_addrs.iter().any(is_relayed);
+        // A QUIC address that the member does not advertise is a punched hole, closed to others.
+        let can_relay = |dialled: &Multiaddr| {
+            offers_relay && (!is_quic(dialled) || info.listen_addrs.contains(dialled))
+        };
         // An update arrives on only one of the peer's connections.
         for seen in self.reachability.observations.values_mut().filter(|seen| seen.member == member)
         {
-            seen.can_relay = can_relay;
+            seen.can_relay = can_relay(&seen.dialled);
         }
         let Some(dialled) = self.parts.connections.dialled_directly(id) else { return };
         let Some(observed) = ip_of(&info.observed_addr) else { return };
-        let observation =
-            Observation { member, dialled: without_peer(dialled), observed, can_relay };
+        let dialled = without_peer(dialled);
+        let observation = Observation { member, can_relay: can_relay(&dialled), dialled, observed };
         if self.parts.members.contains(&member) {
             self.add_observation(id, observation);
         } else {
@@ -125,10 +129,6 @@ impl SwarmTask {
             Verdict::Unreachable => info!("other networks cannot reach this peer directly"),
             Verdict::Unknown => {}
         }
-        // A peer that is connected through a punched hole must not mistake this one for a relay.
-        let is_hidden = verdict == Verdict::Unreachable;
-        let status = if is_hidden { relay::Status::Disable } else { relay::Status::Enable };
-        self.swarm.behaviour_mut().relay_server.set_status(Some(status));
         self.reachability.verdict = verdict;
         self.advertise();
     }

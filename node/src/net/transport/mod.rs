@@ -5,10 +5,10 @@
 //! processor time per byte.
 //! Never: decides whether a peer may connect.
 
-mod close;
 mod dialling;
 mod gather;
 mod muxer;
+mod read_ahead;
 mod security;
 mod stack;
 mod tls;

@@ -121,11 +121,10 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
         self.connection.poll_new_outbound(cx)
     }
 
-    fn poll_close(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Result<(), ConnectionError>> {
-        self.connection.poll_close(cx)
+    /// Leaves closing to `Drop`. Yamux's graceful close waits for a remote that may be gone, and
+    /// never wakes writers that are waiting for credit.
+    fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {
+        Poll::Ready(Ok(()))
     }
 
     fn poll(

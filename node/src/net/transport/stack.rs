@@ -14,9 +14,9 @@ use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId, dns, noise, quic, relay, tcp};
 use tracing::warn;
 
-use super::close::with_close_timeout;
 use super::dialling::Dialling;
 use super::muxer::Muxing;
+use super::read_ahead::ReadAhead;
 use super::security::{Security, processor_has_aes};
 use super::tls::Tls;
 use crate::net::settings::StartError;
@@ -101,6 +101,7 @@ pub(in crate::net) fn with_relay(
     let noise = noise::Config::new(key).map_err(setup)?;
     let tls = stack.tls.then(|| Tls::new(key)).transpose().map_err(setup)?;
     let relayed = circuits
+        .map(|circuit, _| ReadAhead::new(circuit))
         .upgrade(Version::V1Lazy)
         .authenticate(Security::new(tls, noise))
         .multiplex(Muxing::new(stack.split_bytes))
@@ -114,10 +115,7 @@ pub(in crate::net) fn with_relay(
         port: PortUse::New,
     };
     // The relay comes first, because the DNS transport accepts every address.
-    let either = relayed.or_transport(build(key, stack)?).map(|output, _| {
-        let (peer, muxer) = output.into_inner();
-        (peer, with_close_timeout(muxer))
-    });
+    let either = relayed.or_transport(build(key, stack)?).map(|output, _| output.into_inner());
     Ok(either.boxed())
 }
 
