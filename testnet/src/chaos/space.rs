@@ -70,7 +70,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Has all peers look now, which they do by themselves every ten minutes: each gets a job, and does it.
+/// Requests a sweep, and checks that every peer runs one job for it.
 async fn on_request(ctx: &Ctx) -> anyhow::Result<()> {
     let stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
     let url = stage.url("a0")?;
