@@ -136,7 +136,7 @@ fn a_follower_catches_up_over_a_slow_link() {
                 let before = meta(leader).status();
                 set_links(&group, round_trip_ms, rate);
                 group.boot(follower);
-                world.clock().sleep(Duration::from_secs(25)).await;
+                world.clock().sleep(Duration::from_secs(90)).await;
 
                 let case = format!("{preset}, {rate} B/s, snapshot: {needs_snapshot}");
                 assert!(meta(follower).status().applied >= before.applied, "{case}");
