@@ -18,7 +18,7 @@ async fn the_preset_is_set_at_founding_learnt_by_joiners_and_changed_live() {
     applies("wan").await;
 
     let patch = |body| founder.admin("PATCH /api/v1/cluster/settings").json(&body);
-    patch(json!({ "timeouts": "slow" })).expect(400).await;
+    patch(json!({ "timeouts": "slow" })).expect(422).await;
     patch(json!({ "timeouts": "lan", "replicas": 0 })).expect(400).await;
     let unchanged = founder.admin("GET /api/v1/cluster/settings").expect(200).await;
     assert_eq!(unchanged.text("timeouts"), "wan");
