@@ -31,7 +31,7 @@ pub(super) async fn read_verified<E: Env>(
 ) -> DownloadInput {
     let started = context.env.now();
     let is_local = peer == context.peers.view().own();
-    let found = if is_local {
+    let found = if is_local && !context.bugs.has(Bug::SkipHashCheck) {
         context.store.get_verified(stored).await.map_err(Fault::from)
     } else {
         get(&context, stored, peer, is_urgent).await

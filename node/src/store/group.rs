@@ -312,8 +312,7 @@ impl<E: Env> Writer<E> {
                 plan.parts.push(Bytes::copy_from_slice(&header.encode()));
                 plan.parts.push(put.bytes.clone());
                 plan.segment_bytes += taken;
-                let (checksum, payload) = (header.payload_checksum, put.bytes.clone());
-                self.shared.recent().note_written(put.cid, checksum, payload);
+                self.shared.recent().note_written(put.cid, put.bytes.clone());
                 Place::Segment { number, offset, bytes }
             }
             Some(_) | None => {

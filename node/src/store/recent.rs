@@ -14,7 +14,7 @@ const CHECKSUMS_MAX: NonZeroUsize = NonZeroUsize::new(32_768).expect("it is not 
 const WRITTEN_BYTES_MAX: usize = 8 << 20;
 
 pub(super) struct RecentBlocks {
-    /// Record checksums of bytes that are known to match their CID. A record with the same checksum
+    /// Record checksums of bytes that a read found to match their CID. A record with the same checksum
     /// needs no SHA-256. They are kept in memory, so a record that was rewritten on disk together
     /// with its checksum is still detected.
     checksums: LruCache<Cid, u64>,
@@ -39,9 +39,7 @@ impl RecentBlocks {
         self.checksums.put(cid, checksum);
     }
 
-    /// Records a verified block that is being written.
-    pub(super) fn note_written(&mut self, cid: Cid, checksum: u64, bytes: Bytes) {
-        self.note_verified(cid, checksum);
+    pub(super) fn note_written(&mut self, cid: Cid, bytes: Bytes) {
         self.written_bytes += bytes.len();
         self.written.push_back((cid, bytes));
         while self.written_bytes > WRITTEN_BYTES_MAX
