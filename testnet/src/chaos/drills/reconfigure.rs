@@ -113,6 +113,15 @@ pub(in crate::chaos) async fn replicas(ctx: &Ctx) -> anyhow::Result<()> {
         ensure!(stored == count * u64::from(OBJECTS), "{stored} replicas of {OBJECTS} objects");
         Ok(())
     };
+    let has_dropped = async || {
+        pause(Duration::from_secs(1)).await;
+        let mut bytes = 0;
+        for peer in ALL {
+            bytes += ctx.http.metric(site.url(peer), "shoal_repair_dropped_bytes_total").await?;
+        }
+        ensure!(bytes / SIZE == u64::from(OBJECTS), "{bytes} bytes were dropped");
+        anyhow::Ok(())
+    };
     let written = under_load(site.client.clone(), &[8], async {
         for count in [3, 2] {
             let change = ["cluster", "config", "--replicas", &count.to_string(), "--grace", "2h"];
@@ -121,11 +130,16 @@ pub(in crate::chaos) async fn replicas(ctx: &Ctx) -> anyhow::Result<()> {
                 settings["replicas"] == count && settings["grace_ms"] == 7_200_000,
                 "{settings}"
             );
-            let took = until(REBALANCE_TIMEOUT, async || has_replicas(count).await).await?;
+            let took = until(REBALANCE_TIMEOUT, async || {
+                if count == 3 { has_replicas(count).await } else { has_dropped().await }
+            })
+            .await?;
             ctx.note(format!("{count} replicas after {} s", took.as_secs()));
         }
         Ok(())
     });
     let written = Box::pin(written).await?;
+    // A busy store compacts only segments that are at least half empty.
+    until(REBALANCE_TIMEOUT, async || has_replicas(2).await).await?;
     site.client.verify(&ALL, &[contents, written].concat()).await
 }

@@ -15,7 +15,7 @@ use super::client::shoal;
 use super::requests::{look, put};
 use super::scale::scaled;
 use super::stage::{Ctx, Stage};
-use super::wait::Watch;
+use super::wait::{PATIENCE, Watch, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -47,6 +47,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let first = Content { seed: 1, size: scaled(SIZES[0], SIZES[1]) };
     let urls = stage.urls();
     put(&ctx.http, &urls[0], NAME, first, &[]).await?.expect(201)?;
+    // Replicas that finish after the acknowledgement must not be counted for the first change.
+    let replicated = until(PATIENCE, async || {
+        let (stored, wanted) = (stored_bytes(ctx, &stage).await?, u64::from(REPLICAS) * first.size);
+        ensure!(stored >= wanted, "{stored} of {wanted} bytes are stored");
+        Ok(())
+    });
+    replicated.await?;
     let readers = Readers::new(&ctx.http, NAME);
     let watch = Watch::start();
     let changes = async {

@@ -11,6 +11,8 @@ use crate::sim::Loss;
 /// How long a leader stays away: others elect another one meanwhile, if they are enough.
 const AWAY: Duration = Duration::from_secs(5);
 
+const ELECTIONS_MAX: u32 = 30;
+
 #[test]
 fn a_peer_that_heard_nothing_since_it_joined_lets_in_who_leads_and_joined_later() {
     on_cluster(
@@ -28,7 +30,10 @@ fn a_peer_that_heard_nothing_since_it_joined_lets_in_who_leads_and_joined_later(
             }
             join(cluster, &later).await;
             until(cluster, "the second newcomer votes", || votes(&later)).await;
+            let mut elections = 0;
             while !leads(&later) {
+                elections += 1;
+                assert!(elections <= ELECTIONS_MAX, "the second newcomer is never elected");
                 for host in early.iter().filter(|host| leads(host)) {
                     host.end(Loss::Power);
                 }
@@ -36,6 +41,8 @@ fn a_peer_that_heard_nothing_since_it_joined_lets_in_who_leads_and_joined_later(
                 early.iter().for_each(Host::boot);
                 until(cluster, "somebody leads", || cluster.hosts().iter().any(|host| leads(host)))
                     .await;
+                // A leader that stops before replicating has the longest log, and would always win.
+                world.clock().sleep(AWAY).await;
             }
             let heard = || late.node().expect("it runs").meta().status().leader.is_some();
             assert!(!heard(), "it was cut off");
