@@ -175,7 +175,7 @@ async fn inner_blocks_are_readable_exactly_while_a_root_above_them_is_public() {
     tree.pin(&owner, &second).await;
     let block = |cid: Cid| daemon.guest(&format!("GET /ipfs/{cid}?format=raw"));
 
-    // The owner's reads must not open the blocks to anybody else.
+    // The owner's reads must not open the blocks to other users.
     block(second.cid).bearer_auth(&owner.token).expect(200).await;
     block(secret.cid).bearer_auth(&owner.token).expect(200).await;
     block(secret.cid).bearer_auth(&daemon.token).expect(200).await;
