@@ -168,6 +168,35 @@ impl<E: Env> Rpc<E> {
     ) -> Result<Reply, Fault> {
         let bytes = cost_bytes(&request);
         let timeout = timeout.saturating_add(transfer_time(bytes.into()));
+        let total = timeout.max(QUEUED_REQUEST_TIMEOUT);
+        if is_urgent || bytes < WINDOWED_BYTES_MIN {
+            let exchange = self.call_without_deadline(to, class, request, total);
+            return self.unless_stalled(to, class, timeout, exchange).await?;
+        }
+        let window = self.shared.window(to, class);
+        let slot = self.unless_stalled(to, class, timeout, window.enter()).await?;
+        // A block still crosses the link after its caller cancels, so a task holds the slot.
+        let (rpc, (done, outcome)) = (self.clone(), oneshot::channel());
+        self.env.spawn("rpc.transfer", async move {
+            let sent = rpc.env.now();
+            let exchange = rpc.call_without_deadline(to, class, request, total);
+            let reply = rpc.unless_stalled(to, class, timeout, exchange).await.flatten();
+            if reply.is_ok() {
+                window.leave(slot, rpc.env.now().since(sent));
+            }
+            drop(done.send(reply));
+        });
+        outcome.await.map_err(|_| Fault::new(Kind::Unavailable, "this peer is shutting down"))?
+    }
+
+    /// Runs `work`, and fails once the peer has sent no response in this class for `timeout`.
+    async fn unless_stalled<T>(
+        &self,
+        to: PeerId,
+        class: Class,
+        timeout: Duration,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Fault> {
         let (started, total) = (self.env.now(), timeout.max(QUEUED_REQUEST_TIMEOUT));
         let stalled = async {
             loop {
@@ -180,20 +209,9 @@ impl<E: Env> Rpc<E> {
                 self.env.sleep_until(deadline).await;
             }
         };
-        let exchange = async {
-            let window = self.shared.window(to, class);
-            let is_windowed = bytes >= WINDOWED_BYTES_MIN && !is_urgent;
-            let slot = if is_windowed { Some(window.enter().await) } else { None };
-            let sent = self.env.now();
-            let reply = self.call_without_deadline(to, class, request, total).await?;
-            if let Some(slot) = slot {
-                window.leave(slot, self.env.now().since(sent));
-            }
-            Ok::<_, Fault>(reply)
-        };
         tokio::select! {
             biased; // a response beats a deadline that has just passed
-            outcome = exchange => outcome,
+            outcome = work => Ok(outcome),
             waited = stalled => Err(self.timed_out(to, waited)),
         }
     }

@@ -3,11 +3,11 @@
 //! A stream delivers in order. Without this limit, a small request on a slow link would wait
 //! minutes behind a whole transfer window.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use protocol::limits::{CHUNK_BYTES, CREDIT_BYTES};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A faster response widens the window, and one that takes twice as long narrows it.
 const TARGET: Duration = Duration::from_secs(2);
@@ -17,25 +17,25 @@ const SLOTS_MAX: u32 = CREDIT_BYTES / CHUNK_BYTES;
 /// The transfer slots for one peer and traffic class.
 #[derive(Debug)]
 pub(super) struct Window {
-    free: Semaphore,
+    free: Arc<Semaphore>,
     /// Slots in all, free or taken.
     slots: Mutex<u32>,
 }
 
 impl Default for Window {
     fn default() -> Self {
-        Self { free: Semaphore::new(1), slots: Mutex::new(1) }
+        Self { free: Arc::new(Semaphore::new(1)), slots: Mutex::new(1) }
     }
 }
 
 impl Window {
     /// Waits for a slot. Dropping it frees it without changing the window.
-    pub(super) async fn enter(&self) -> SemaphorePermit<'_> {
-        self.free.acquire().await.expect("the semaphore is never closed")
+    pub(super) async fn enter(&self) -> OwnedSemaphorePermit {
+        Arc::clone(&self.free).acquire_owned().await.expect("the semaphore is never closed")
     }
 
     /// Frees the slot of a request that got its response after `elapsed`.
-    pub(super) fn leave(&self, slot: SemaphorePermit<'_>, elapsed: Duration) {
+    pub(super) fn leave(&self, slot: OwnedSemaphorePermit, elapsed: Duration) {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         if elapsed < TARGET && *slots < SLOTS_MAX {
             *slots += 1;

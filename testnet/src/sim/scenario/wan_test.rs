@@ -1,41 +1,55 @@
 //! Block transfers over links on which one window of blocks takes minutes.
 
+use std::pin::pin;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::future::select;
+use node::Node;
 use node::objects::Root;
 use protocol::dag::ByteRange;
+use protocol::limits::BLOCK_REQUEST_TIMEOUT;
 use protocol::metadata::{Actor, ControlOp, Op};
 use protocol::timeouts::TimeoutPreset;
 use protocol::topology::ReplicaCount;
+use protocol::wire::{Class, Request};
+use protocol::{Cid, Codec, OwnerId};
 
+use super::cluster::Cluster;
 use super::formed::{on_cluster, until};
 use super::plan::Plan;
 use super::requests::store;
-use crate::sim::LinkHabits;
+use crate::sim::{LinkHabits, SimEnv};
 
 /// More than the upload and download windows.
 const OBJECT_BYTES: usize = 40 << 20;
+
+/// Applies the WAN preset and slows every link. Returns the peers.
+async fn slow_down(cluster: &Cluster) -> Vec<Node<SimEnv>> {
+    let hosts = cluster.hosts();
+    let nodes: Vec<_> = hosts.iter().map(|host| host.node().expect("it runs")).collect();
+    let op = Op::Control(ControlOp::SetTimeouts { preset: TimeoutPreset::Wan });
+    let set = nodes[0].meta().propose(op, Actor::System, Duration::from_secs(10));
+    set.await.expect("it commits");
+    let is_wan = || nodes.iter().all(|node| node.meta().timeouts() == TimeoutPreset::Wan);
+    until(cluster, "every peer applies the preset", is_wan).await;
+    // Two such links share an uplink of 2 Mbit/s.
+    let delay = (Duration::from_millis(150), Duration::from_millis(150));
+    let habits = LinkHabits { delay, bytes_per_second: 125_000, ..LinkHabits::default() };
+    for from in &hosts {
+        for to in &hosts {
+            cluster.world.network().set_habits(from.machine.peer(), to.machine.peer(), habits);
+        }
+    }
+    cluster.world.clock().sleep(Duration::from_secs(5)).await;
+    nodes
+}
 
 #[test]
 fn a_large_object_crosses_slow_links_without_a_timeout() {
     let one_replica = |plan: &mut Plan| plan.replicas = ReplicaCount::MIN;
     on_cluster(1, 3, one_replica, async |cluster| {
-        let hosts = cluster.hosts();
-        let nodes: Vec<_> = hosts.iter().map(|host| host.node().expect("it runs")).collect();
-        let op = Op::Control(ControlOp::SetTimeouts { preset: TimeoutPreset::Wan });
-        let set = nodes[0].meta().propose(op, Actor::System, Duration::from_secs(10));
-        set.await.expect("it commits");
-        let is_wan = || nodes.iter().all(|node| node.meta().timeouts() == TimeoutPreset::Wan);
-        until(cluster, "every peer applies the preset", is_wan).await;
-        // Two such links share an uplink of 2 Mbit/s.
-        let delay = (Duration::from_millis(150), Duration::from_millis(150));
-        let habits = LinkHabits { delay, bytes_per_second: 125_000, ..LinkHabits::default() };
-        for from in &hosts {
-            for to in &hosts {
-                cluster.world.network().set_habits(from.machine.peer(), to.machine.peer(), habits);
-            }
-        }
-        cluster.world.clock().sleep(Duration::from_secs(5)).await;
+        let nodes = slow_down(cluster).await;
         let timeouts = || -> u64 {
             nodes.iter().map(|node| node.objects().rpc.metrics().requests_timed_out.get()).sum()
         };
@@ -62,4 +76,31 @@ fn a_large_object_crosses_slow_links_without_a_timeout() {
         assert_eq!(received, OBJECT_BYTES);
         assert_eq!((timeouts(), nodes[0].meta().status().term), before);
     });
+}
+
+#[test]
+fn cancelled_transfers_build_no_queue_ahead_of_a_small_request() {
+    on_cluster(
+        1,
+        2,
+        |_| {},
+        async |cluster| {
+            let nodes = slow_down(cluster).await;
+            let (rpc, clock) = (&nodes[0].objects().rpc, cluster.world.clock());
+            let peer = cluster.hosts()[1].machine.peer();
+            let call = |request| rpc.call(peer, Class::Bulk, request, BLOCK_REQUEST_TIMEOUT);
+            let bytes = Bytes::from(vec![7; 1 << 20]);
+            let cid = Cid::of(Codec::Raw, &bytes);
+            // Each block occupies the link for over eight seconds.
+            for _ in 0..12 {
+                let (owner, bytes) = (OwnerId::REPAIR, bytes.clone());
+                let put = pin!(call(Request::PutBlock { cid, owner, root: false, bytes }));
+                drop(select(put, pin!(clock.sleep(Duration::from_secs(1)))).await);
+            }
+            let started = clock.nanos();
+            call(Request::HasBlocks { cids: vec![cid] }).await.expect("the peer responds");
+            let waited = Duration::from_nanos(clock.nanos() - started);
+            assert!(waited < Duration::from_secs(15), "a small request waited {waited:?}");
+        },
+    );
 }
