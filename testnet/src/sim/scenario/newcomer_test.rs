@@ -34,6 +34,12 @@ fn a_peer_that_heard_nothing_since_it_joined_lets_in_who_leads_and_joined_later(
             while !leads(&later) {
                 elections += 1;
                 assert!(elections <= ELECTIONS_MAX, "the second newcomer is never elected");
+                // Raft redraws its election timeout only at a start or a campaign, so a peer
+                // that drew a long one would lose every election.
+                later.end(Loss::Power);
+                later.boot();
+                // Every log also catches up. A leader with the longest log would always win.
+                world.clock().sleep(AWAY).await;
                 for host in early.iter().filter(|host| leads(host)) {
                     host.end(Loss::Power);
                 }
@@ -41,8 +47,6 @@ fn a_peer_that_heard_nothing_since_it_joined_lets_in_who_leads_and_joined_later(
                 early.iter().for_each(Host::boot);
                 until(cluster, "somebody leads", || cluster.hosts().iter().any(|host| leads(host)))
                     .await;
-                // A leader that stops before replicating has the longest log, and would always win.
-                world.clock().sleep(AWAY).await;
             }
             let heard = || late.node().expect("it runs").meta().status().leader.is_some();
             assert!(!heard(), "it was cut off");
