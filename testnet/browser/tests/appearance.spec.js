@@ -83,7 +83,7 @@ test("pages are accessible and fit the screen", async ({
   await inspect("buckets", "Versions kept");
   await ui.click(`Edit ${bucket}`);
   await inspect("dialog", "Size quota");
-  expectedErrors.push(/status of 404.*objects\/missing/);
+  expectedErrors.push(/status of 404.*(objects|buckets)\/missing/);
   await ui.open("folder", { bucket: "missing" });
   await inspect("error", "Cannot load this folder");
 
