@@ -15,6 +15,9 @@ use crate::limits::{BLOCK_BYTES_MAX, CAR_HEADER_BYTES_MAX};
 /// The CBOR tag of a CID.
 const CID_TAG: u64 = 42;
 
+/// The CBOR major type of a map.
+const CBOR_MAP: u8 = 5;
+
 /// `bafkqaaa`: version 1, raw, and an identity hash of no bytes.
 const EMPTY_IDENTITY_CID: [u8; 4] = [1, 0x55, 0, 0];
 
@@ -155,6 +158,9 @@ impl CarDecoder {
         }
         if len > BLOCK_BYTES_MAX as usize + Cid::BYTES {
             return Err(CarError::Section { offset, reason: OVERSIZED });
+        }
+        if offset == 0 && rest.first().is_some_and(|first| first >> 5 != CBOR_MAP) {
+            return Err(CarError::Header("the header is not a map of roots and version"));
         }
         let Some(body) = rest.get(..len) else { return Ok(None) };
         let item = match offset {

@@ -98,6 +98,7 @@ fn a_missing_block_is_named() {
 fn unsupported_and_oversized_input_is_rejected_before_it_is_buffered() {
     assert_eq!(check(b"\x0a\xa1\x67version\x02", 64), Err(CarError::Version(2)));
     assert!(matches!(check(&header(&[]), 64), Err(CarError::Header(_))));
+    assert!(matches!(check(b"a short text file", 64), Err(CarError::Header(_))));
     assert!(matches!(check(&super::probe(), 64), Err(CarError::Cid { .. })));
     assert!(matches!(check(b"\xff\xff\x7f", 64), Err(CarError::Header(_))));
     let huge = [&archive(sample().0, &[])[..], b"\xff\xff\xff\x7f"].concat();
