@@ -96,7 +96,9 @@ fn log_by(settings: &Settings) {
     // Kademlia warns every minute while a peer is alone, which is no fault, and questions of guests beyond
     // their bound are a stranger's, who shall not fill the log. A filter that names them wins.
     // s3s logs every client error as an error, and signatures at the debug level.
-    let quiet = "s3s=off,libp2p_kad=error,libp2p_request_response=error,openraft=error";
+    // `raft_inner` logs an error for each message that arrives during a normal shutdown.
+    let quiet = "s3s=off,libp2p_kad=error,libp2p_request_response=error,openraft=error,\
+                 openraft::raft::raft_inner=off";
     let filter = format!("{quiet},{}", settings.log);
     // The filter was checked when the settings were read.
     let filter: Targets = filter.parse().unwrap_or_default();

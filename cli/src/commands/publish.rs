@@ -127,7 +127,7 @@ async fn all(
         // All are read before one is changed: a slip in the last one costs nothing.
         let targets = args.names.iter().map(|text| {
             text.parse::<Target>().map_err(|why| {
-                invalid(text, format!("{why}; use --recursive for a bucket or prefix"))
+                invalid(text, format!("{why}; use --recursive for the objects below a prefix, or --bucket for a whole bucket"))
             })
         });
         for target in targets.collect::<Result<Vec<Target>, Fault>>()? {

@@ -38,8 +38,12 @@ pub(super) fn bytes(value: &Value) -> Result<u64, String> {
     };
     let names = ["kB", "MB", "GB", "TB", "PB", "KiB", "MiB", "GiB", "TiB", "PiB"];
     let unit = names.into_iter().find(is_spelling_of).unwrap_or(unit);
-    byte_count::parse(&format!("{amount}{unit}"))
-        .ok_or_else(|| format!("{} is not a size, such as 500GB or 1.5TiB", shown(value)))
+    byte_count::parse(&format!("{amount}{unit}")).ok_or_else(|| {
+        format!(
+            "{} is not a size; give bytes or a full unit, such as 512MiB or 500GB",
+            shown(value)
+        )
+    })
 }
 
 /// Parses a duration such as `90s` or `10 minutes`.

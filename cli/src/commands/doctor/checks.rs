@@ -125,7 +125,11 @@ fn replication(status: &Status) -> Vec<Finding> {
             "Keep all peers running until `shoal repair status` shows none.",
         );
     } else if repair.peers_away > 0 || repair.is_more {
-        let remedy = "Start any offline peers, and follow `shoal repair status`.";
+        let remedy = if status.peers.iter().all(|status| status.peer.is_online()) {
+            "Run this again later: not every peer has finished comparing its blocks."
+        } else {
+            "Start the offline peers, and follow `shoal repair status`."
+        };
         check.report(Unknown, "the count of under-replicated blocks is incomplete", remedy);
     }
     check.or_pass("no under-replicated blocks")
