@@ -2,13 +2,14 @@
 #![expect(clippy::disallowed_methods, reason = "speed is measured in real time")]
 
 use std::fs::File;
+use std::hint::black_box;
 use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use md5::Md5;
-use sha2::{Digest, Sha256};
+use md5::{Digest, Md5};
+use protocol::{Cid, Codec};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -22,7 +23,7 @@ const PIECE_BYTES: usize = 1 << 20;
 pub(super) struct Raw {
     /// One TCP stream over loopback, between two tasks.
     pub(super) loopback: f64,
-    /// SHA-256 on one core.
+    /// The daemon's SHA-256 implementation on one core.
     pub(super) sha256: f64,
     /// Sequential write of a file and one sync at its end.
     pub(super) disk: f64,
@@ -39,7 +40,7 @@ pub(super) async fn measure(dir: &Path, size: u64) -> anyhow::Result<Raw> {
     let loopback = rate(loopback(&piece, pieces).await?);
     let path = dir.join("raw");
     let (sha256, disk) = tokio::task::spawn_blocking(move || {
-        let hashed = hash::<Sha256>(&piece, pieces);
+        let hashed = hash(pieces, || Cid::of(Codec::Raw, black_box(&piece)));
         let written = disk(&path, &piece, pieces)
             .with_context(|| format!("cannot write {}", path.display()))?;
         anyhow::Ok((hashed, written))
@@ -51,7 +52,8 @@ pub(super) async fn measure(dir: &Path, size: u64) -> anyhow::Result<Raw> {
 /// Returns the rate of MD5 on one core over `size` bytes, in bytes per second.
 pub(super) fn md5(size: u64) -> f64 {
     let pieces = size.div_ceil(PIECE_BYTES as u64);
-    let elapsed = hash::<Md5>(&vec![1; PIECE_BYTES], pieces);
+    let piece = vec![1; PIECE_BYTES];
+    let elapsed = hash(pieces, || Md5::digest(black_box(&piece)));
     (pieces * PIECE_BYTES as u64) as f64 / elapsed.as_secs_f64()
 }
 
@@ -77,13 +79,11 @@ async fn loopback(piece: &[u8], pieces: u64) -> anyhow::Result<Duration> {
     Ok(elapsed)
 }
 
-fn hash<D: Digest>(piece: &[u8], pieces: u64) -> Duration {
+fn hash<T>(pieces: u64, hash_piece: impl Fn() -> T) -> Duration {
     let begin = Instant::now();
-    let mut hash = D::new();
     for _ in 0..pieces {
-        hash.update(piece);
+        black_box(hash_piece());
     }
-    std::hint::black_box(hash.finalize());
     begin.elapsed()
 }
 
