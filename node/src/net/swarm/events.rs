@@ -24,7 +24,7 @@ impl SwarmTask {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour(event),
             SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
-                self.parts.connections.insert(connection_id, peer_id, endpoint);
+                self.parts.connections.insert(connection_id, peer_id, endpoint, Instant::now());
                 self.bootstrap.reached(connection_id, peer_id);
                 self.count_connections();
                 if gossip::is_unheard(&self.swarm.behaviour().gossip, &peer_id) {
@@ -177,7 +177,7 @@ impl SwarmTask {
     fn on_ping(&mut self, ping::Event { peer, connection, result }: ping::Event) {
         match result {
             Ok(rtt) => {
-                for relayed in self.parts.connections.record_ping(connection, rtt) {
+                for relayed in self.parts.connections.record_ping(connection, rtt, Instant::now()) {
                     debug!(%peer, "closing relayed connection: a direct one works");
                     self.swarm.close_connection(relayed);
                 }
@@ -185,9 +185,11 @@ impl SwarmTask {
             Err(ping::Failure::Unsupported) => {}
             // A stopped peer causes `Other`, because the second ping cannot open its stream.
             Err(err @ (ping::Failure::Timeout | ping::Failure::Other { .. })) => {
-                debug!(%peer, %err, "closing connection: ping failed");
-                if self.swarm.close_connection(connection) {
-                    self.dead.insert(connection);
+                for failed in self.parts.connections.record_ping_failure(connection) {
+                    debug!(%peer, %err, "closing connection: ping failed");
+                    if self.swarm.close_connection(failed) {
+                        self.dead.insert(failed);
+                    }
                 }
             }
         }
