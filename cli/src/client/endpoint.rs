@@ -57,9 +57,7 @@ const ENDPOINTS_MAX: usize = 64;
 /// Requests for blocks under way at a time, over all transfers of this process.
 pub(crate) const BLOCK_REQUESTS_MAX: usize = 16;
 /// How long a responsive peer may take for a block that it fetches over a slow link, behind all others.
-const QUEUED_BLOCK_TIMEOUT: Duration = protocol::timeouts::transfer_time(
-    BLOCK_REQUESTS_MAX as u64 * protocol::limits::CHUNK_BYTES as u64,
-);
+const QUEUED_BLOCK_TIMEOUT: Duration = protocol::timeouts::QUEUED_REQUEST_TIMEOUT;
 
 /// Where `localhost` is. The port is that of the address.
 const LOOPBACK: [SocketAddr; 2] = [

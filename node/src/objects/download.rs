@@ -369,7 +369,7 @@ impl<E: Env> DownloadTask<E> {
         self.aborts.insert((cid, peer), abort);
         self.context.metrics.block_requests.inc();
         // The root is all of a small object, which must not wait for large downloads.
-        let is_urgent = self.is_named && cid == self.stored.0;
+        let is_urgent = self.is_named && self.stored_as(cid) == self.dag;
         let work =
             replica::read_verified(self.context.clone(), cid, self.stored_as(cid), peer, is_urgent);
         self.gets.push(Box::pin(async move { Abortable::new(work, registration).await.ok() }));

@@ -23,6 +23,10 @@ const _: () = assert!(REQUESTS_IN_FLIGHT_MAX == 256);
 /// Under the WAN preset, requests of at least this cost wait for a slot in their [`Window`].
 const WINDOWED_BYTES_MIN: u32 = 256 << 10;
 
+/// What can share a slow link with a request that has its slot: blocks of the other traffic class,
+/// and blocks that the peer sends of its own accord.
+const QUEUE_AHEAD_BYTES: u64 = 3 << 20;
+
 /// A request under way: to whom, in which class, under which id.
 type Key = (PeerId, Class, u64);
 
@@ -171,33 +175,38 @@ impl<E: Env> Rpc<E> {
         let total = timeout.max(QUEUED_REQUEST_TIMEOUT);
         if is_urgent || bytes < WINDOWED_BYTES_MIN {
             let exchange = self.call_without_deadline(to, class, request, total);
-            return self.unless_stalled(to, class, timeout, exchange).await?;
+            return self.unless_stalled(to, class, timeout, total, exchange).await?;
         }
         let window = self.shared.window(to, class);
-        let slot = self.unless_stalled(to, class, timeout, window.enter()).await?;
+        let slot = self.unless_stalled(to, class, timeout, total, window.enter()).await?;
         // A block still crosses the link after its caller cancels, so a task holds the slot.
         let (rpc, (done, outcome)) = (self.clone(), oneshot::channel());
         self.env.spawn("rpc.transfer", async move {
             let sent = rpc.env.now();
             let exchange = rpc.call_without_deadline(to, class, request, total);
-            let reply = rpc.unless_stalled(to, class, timeout, exchange).await.flatten();
-            if reply.is_ok() {
-                window.leave(slot, rpc.env.now().since(sent));
+            // A request that was lost with a stream must not keep the slot while others succeed.
+            let limit = timeout.saturating_add(transfer_time(QUEUE_AHEAD_BYTES));
+            let reply = rpc.unless_stalled(to, class, timeout, limit, exchange).await.flatten();
+            let elapsed = rpc.env.now().since(sent);
+            if reply.is_ok() || elapsed >= timeout {
+                window.leave(slot, elapsed);
             }
             drop(done.send(reply));
         });
         outcome.await.map_err(|_| Fault::new(Kind::Unavailable, "this peer is shutting down"))?
     }
 
-    /// Runs `work`, and fails once the peer has sent no response in this class for `timeout`.
+    /// Runs `work` for at most `total`, and fails sooner once the peer has sent no response in this
+    /// class for `timeout`.
     async fn unless_stalled<T>(
         &self,
         to: PeerId,
         class: Class,
         timeout: Duration,
+        total: Duration,
         work: impl Future<Output = T>,
     ) -> Result<T, Fault> {
-        let (started, total) = (self.env.now(), timeout.max(QUEUED_REQUEST_TIMEOUT));
+        let started = self.env.now();
         let stalled = async {
             loop {
                 let responded = self.shared.responded().get(&(to, class)).copied();

@@ -117,7 +117,7 @@ pub(super) async fn round<E: Env>(
     let started = context.env.now();
     let snapshot = eviction.inventory.snapshot(scope, SummaryAge::Fresh).await?;
     let scan = context.env.now().since(started);
-    let timeout = timeout.beside(scan.max(snapshot.full_scan));
+    let timeout = context.rpc.timeouts().scale(timeout.beside(scan.max(snapshot.full_scan)));
     let mut round = RoundReport {
         desired: Arc::clone(&snapshot.desired),
         repairs: Vec::new(),
