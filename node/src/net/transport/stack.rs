@@ -12,7 +12,8 @@ use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId, dns, noise, quic, relay, tcp};
-use tracing::warn;
+use socket2::SockRef;
+use tracing::{debug, warn};
 
 use super::dialling::Dialling;
 use super::muxer::Muxing;
@@ -124,6 +125,7 @@ fn by_number(key: &Keypair, stack: Stack) -> Result<Boxed<(PeerId, StreamMuxerBo
     let noise = noise::Config::new(key).map_err(setup)?;
     let tls = stack.tls.then(|| Tls::new(key)).transpose().map_err(setup)?;
     let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
+        .map(|stream, _| with_linear_retransmission(stream))
         .upgrade(Version::V1Lazy)
         .authenticate(Security::new(tls, noise))
         .multiplex(Muxing::new(stack.split_bytes))
@@ -147,6 +149,15 @@ fn by_number(key: &Keypair, stack: Stack) -> Result<Boxed<(PeerId, StreamMuxerBo
             })
             .map(|output, _| output.into_inner());
     Ok(either.boxed())
+}
+
+/// Turns off exponential backoff while few packets are in flight. Block transfers fill a slow
+/// link's queue, and three consecutive drops would otherwise delay a heartbeat past an election.
+fn with_linear_retransmission(stream: tcp::tokio::TcpStream) -> tcp::tokio::TcpStream {
+    if let Err(err) = SockRef::from(&stream.0).set_tcp_thin_linear_timeouts(true) {
+        debug!(%err, "cannot enable linear TCP retransmission");
+    }
+    stream
 }
 
 /// Returns whether another process listens on a TCP address already.
