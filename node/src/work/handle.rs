@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::limits::WORK_SLOTS_MAX;
+use protocol::limits::{REPAIRS_UNDER_WAY_MAX, WORK_SLOTS_MAX};
 use protocol::work::{DeadLetter, Job, JobId, JobSpec, LeaseName, Outcome, Summary};
 use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{mpsc, oneshot};
 
 use super::WorkMetrics;
 
-/// Commands that wait for the task: what one upload has under way, and what comes from other peers meanwhile.
-const COMMANDS_MAX: usize = 1_024;
+/// Commands that wait for the task. Repair submits all its jobs at once and reports whole batches.
+/// That must leave room for other peers' messages, because a dropped grant stalls its jobs for a lease.
+const COMMANDS_MAX: usize = 2 * REPAIRS_UNDER_WAY_MAX + 1_024;
 
 /// What the task is told.
 #[derive(Debug)]
