@@ -2,7 +2,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,8 @@ const LAG: Duration = Duration::from_millis(5);
 pub(super) struct Proxy {
     pub(super) address: String,
     connections: Arc<Mutex<Vec<AbortHandle>>>,
-    is_frozen: Arc<AtomicBool>,
+    /// How many of the first connections are frozen.
+    frozen_count: Arc<AtomicUsize>,
 }
 
 impl Proxy {
@@ -36,30 +37,31 @@ impl Proxy {
         let address = format!("/ip4/127.0.0.1/tcp/{}", listener.local_addr().unwrap().port());
         let connections = Arc::new(Mutex::new(Vec::new()));
         let made = Arc::clone(&connections);
-        let is_frozen = Arc::new(AtomicBool::new(false));
-        let frozen = Arc::clone(&is_frozen);
+        let frozen_count = Arc::new(AtomicUsize::new(0));
+        let frozen = Arc::clone(&frozen_count);
         tokio::spawn(async move {
-            loop {
+            for number in 0..usize::MAX {
                 let (here, _) = listener.accept().await.unwrap();
                 let there = TcpStream::connect(&target).await.unwrap();
                 let ((from_here, to_here), (from_there, to_there)) =
                     (here.into_split(), there.into_split());
                 let frozen = Arc::clone(&frozen);
+                let is_frozen = move || number < frozen.load(Ordering::Relaxed);
                 let task = tokio::spawn(async move {
                     tokio::join!(
-                        pass(from_here, to_there, bytes_per_second, &frozen),
-                        pass(from_there, to_here, bytes_per_second, &frozen)
+                        pass(from_here, to_there, bytes_per_second, &is_frozen),
+                        pass(from_there, to_here, bytes_per_second, &is_frozen)
                     );
                 });
                 made.lock().unwrap().push(task.abort_handle());
             }
         });
-        Self { address, connections, is_frozen }
+        Self { address, connections, frozen_count }
     }
 
-    /// Stops forwarding, but keeps the connections open.
+    /// Stops forwarding on the current connections, but keeps them open. New ones work.
     pub(super) fn freeze(&self) {
-        self.is_frozen.store(true, Ordering::Relaxed);
+        self.frozen_count.store(self.connections.lock().unwrap().len(), Ordering::Relaxed);
     }
 
     /// Returns when so many connections were made.
@@ -82,12 +84,12 @@ async fn pass(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     bytes_per_second: f64,
-    is_frozen: &AtomicBool,
+    is_frozen: &(impl Fn() -> bool + Sync),
 ) {
     let mut bytes = vec![0; PIECE_BYTES];
     let mut free_at = Instant::now();
     while let Ok(count @ 1..) = from.read(&mut bytes).await {
-        if is_frozen.load(Ordering::Relaxed) {
+        if is_frozen() {
             std::future::pending::<()>().await;
         }
         let now = Instant::now();
