@@ -125,6 +125,12 @@ async fn a_silent_connection_is_closed_and_redialled() {
     a.net.dial(b.id, vec![proxy.address.clone()]);
     a.expect(NetEvent::Connected(b.id)).await;
     b.expect(NetEvent::Connected(a.id)).await;
+    // A stream that is still opening would end the session before any ping fails.
+    for class in Class::ALL {
+        a.send(b.id, class, frame("hello", 0)).await;
+        b.send(a.id, class, frame("hello", 0)).await;
+        assert_eq!((b.receive(class).await.from, a.receive(class).await.from), (a.id, b.id));
+    }
     proxy.freeze();
     // The peer that notices first reconnects, and the other may keep its session meanwhile.
     let (a_id, b_id) = (a.id, b.id);
