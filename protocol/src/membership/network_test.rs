@@ -212,11 +212,6 @@ const fn secs(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
-/// Full sizes take minutes without optimisation, so the tests of every day are smaller.
-const fn size(debug: u32, release: u32) -> u32 {
-    if cfg!(debug_assertions) { debug } else { release }
-}
-
 #[test]
 fn twenty_peers_that_know_one_other_each_know_all_within_ten_seconds() {
     for (seed, loss_percent) in [(1, 0), (2, 0), (3, 10), (4, 10)] {
@@ -248,7 +243,7 @@ fn convergence(seed: u64, count: u32) -> (Network, Duration) {
 
 #[test]
 fn a_large_cluster_learns_of_all_members_in_few_rounds() {
-    let (network, took) = convergence(1, size(80, 200));
+    let (network, took) = convergence(1, 200);
     assert!(took <= secs(10), "{took:?}");
     assert!((1..=FRAME_HEAD_BYTES_MAX as usize).contains(&network.largest_head));
 }
@@ -286,7 +281,7 @@ fn false_deaths(seed: u64, count: u32, duration: Duration) -> usize {
 #[test]
 fn no_live_peer_is_taken_for_dead_while_a_tenth_of_the_messages_is_lost() {
     for seed in 0..2 {
-        assert_eq!(false_deaths(seed, size(20, 50), secs(60)), 0, "seed {seed}");
+        assert_eq!(false_deaths(seed, 50, secs(60)), 0, "seed {seed}");
     }
 }
 
