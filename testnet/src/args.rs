@@ -37,7 +37,7 @@ enum Command {
     Status(Folder),
     /// Stop all daemons and remove the files that `up` created.
     Down(Folder),
-    #[cfg(feature = "suites")]
+    #[cfg(feature = "fault-tests")]
     #[command(flatten)]
     Suite(crate::suites::Suite),
 }
@@ -151,7 +151,7 @@ impl Args {
             }
             Command::Status(folder) => runtime.block_on(status(&Testnet::load(&folder.dir)?)),
             Command::Down(folder) => Testnet::load(&folder.dir)?.down()?,
-            #[cfg(feature = "suites")]
+            #[cfg(feature = "fault-tests")]
             Command::Suite(suite) => {
                 if !suite.run(runtime)? {
                     return Ok(ExitCode::FAILURE);

@@ -82,7 +82,7 @@ impl Http {
     ///
     /// # Errors
     /// [`HttpError`]
-    #[cfg_attr(not(feature = "suites"), allow(dead_code, reason = "only the suites use it"))]
+    #[cfg_attr(not(feature = "fault-tests"), allow(dead_code, reason = "only the suites use it"))]
     pub(crate) async fn put(
         &self,
         url: &str,
@@ -125,7 +125,7 @@ impl Http {
     }
 
     /// Returns a request with this token, or with none.
-    #[cfg_attr(not(feature = "suites"), allow(dead_code, reason = "only the suites use it"))]
+    #[cfg_attr(not(feature = "fault-tests"), allow(dead_code, reason = "only the suites use it"))]
     pub(crate) fn request_with(
         &self,
         method: Method,

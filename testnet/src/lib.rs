@@ -1,17 +1,17 @@
 //! Local clusters of real daemons, the simulator, fault tests and benchmarks.
 
-#[cfg(feature = "suites")]
+#[cfg(feature = "benchmarks")]
 pub mod bench;
-#[cfg(feature = "suites")]
+#[cfg(feature = "fault-tests")]
 pub mod chaos;
 pub mod content;
 pub mod harness;
 pub mod http;
-#[cfg(feature = "suites")]
+#[cfg(feature = "benchmarks")]
 pub mod plot;
-#[cfg(feature = "suites")]
+#[cfg(feature = "fault-tests")]
 mod process;
-#[cfg(feature = "suites")]
+#[cfg(feature = "fault-tests")]
 pub mod sim;
-#[cfg(feature = "suites")]
+#[cfg(feature = "fault-tests")]
 mod words;

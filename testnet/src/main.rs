@@ -1,7 +1,7 @@
 //! The `testnet` command.
 
 mod args;
-#[cfg(feature = "suites")]
+#[cfg(feature = "fault-tests")]
 mod suites;
 
 use std::process::ExitCode;

@@ -1,9 +1,11 @@
-//! The subcommands that the `suites` feature adds.
+//! The subcommands that the `fault-tests` and `benchmarks` features add.
 
 use clap::{Args, Subcommand};
+#[cfg(feature = "benchmarks")]
 use shoal_testnet::bench::{self, BenchArgs};
 use shoal_testnet::chaos;
 use shoal_testnet::harness::cables;
+#[cfg(feature = "benchmarks")]
 use shoal_testnet::plot::{self, PlotArgs};
 use shoal_testnet::sim::{self, SimArgs};
 use tokio::runtime::Runtime;
@@ -15,8 +17,10 @@ pub(super) enum Suite {
     /// Test real processes with faults and invalid input; exits with 1 on failure.
     Chaos(Chaos),
     /// Run benchmarks.
+    #[cfg(feature = "benchmarks")]
     Bench(BenchArgs),
     /// Measure and plot failover, cluster growth, repair and work stealing.
+    #[cfg(feature = "benchmarks")]
     Plot(PlotArgs),
 }
 
@@ -49,12 +53,14 @@ impl Suite {
                 cables::enter()?;
                 runtime.block_on(chaos::run(&args.only, args.share, args.operations))
             }
+            #[cfg(feature = "benchmarks")]
             Self::Bench(args) => {
                 if bench::needs_cables(&args) {
                     cables::enter()?;
                 }
                 runtime.block_on(bench::main(&args, &mut std::io::stdout()))
             }
+            #[cfg(feature = "benchmarks")]
             Self::Plot(args) => {
                 runtime.block_on(plot::main(&args, &mut std::io::stdout()))?;
                 Ok(true)

@@ -1,5 +1,4 @@
 //! Runs the `testnet` executable against real daemons. Build the workspace first, so that `shoald` is next to it.
-#![cfg(test)]
 
 use std::path::Path;
 use std::process::Command;
@@ -22,7 +21,7 @@ fn up_works_with_private_metrics() {
     assert_eq!(status.matches("sees 2 of 2 alive").count(), 2, "{status}");
 }
 
-#[cfg(feature = "suites")]
+#[cfg(feature = "benchmarks")]
 #[test]
 fn compare_measures_shoal_and_skips_missing_rivals() {
     let dir = tempfile::tempdir().unwrap();

@@ -4,7 +4,7 @@ use protocol::api::{FsckPage, FsckState};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::daemon::{Daemon, Expect, eventually};
+use super::daemon::{Daemon, Expect, eventually};
 
 async fn page(daemon: &Daemon, query: &str) -> FsckPage {
     let reply = daemon.admin(&format!("GET /api/v1/fsck?{query}")).expect(200).await;

@@ -8,7 +8,7 @@ use protocol::{Cid, Codec};
 use reqwest::RequestBuilder;
 use serde_json::json;
 
-use crate::daemon::{Daemon, Expect, User};
+use super::daemon::{Daemon, Expect, User};
 
 const MIB: usize = 1 << 20;
 

@@ -1,6 +1,6 @@
 //! Request headers are honoured or rejected, and stored bytes are private and inert.
 
-use crate::daemon::{Daemon, Expect};
+use super::daemon::{Daemon, Expect};
 
 const PAST: &str = "Sat, 01 Jan 2000 00:00:00 GMT";
 

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use protocol::{Cid, Codec};
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, Expect, User, eventually};
+use super::daemon::{Daemon, Expect, User, eventually};
 
 const MARKER: &str = "xylophone";
 

@@ -3,7 +3,7 @@
 use protocol::api::{HealthState, Status};
 use rustix::process::Signal;
 
-use crate::daemon::{Daemon, Expect, eventually};
+use super::daemon::{Daemon, Expect, eventually};
 
 async fn status_when(daemon: &Daemon, what: &str, holds: impl Fn(&Status) -> bool) -> Status {
     eventually(what, async || {

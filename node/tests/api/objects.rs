@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::daemon::{Daemon, Expect, eventually};
+use super::daemon::{Daemon, Expect, eventually};
 
 #[tokio::test]
 async fn public_links_reveal_only_what_is_published() {

@@ -4,7 +4,7 @@ use protocol::dag::FileBuilder;
 use protocol::{Cid, Codec};
 use serde_json::json;
 
-use crate::daemon::{Daemon, Expect, User, eventually};
+use super::daemon::{Daemon, Expect, User, eventually};
 
 #[tokio::test]
 async fn naming_content_requires_its_bytes() {

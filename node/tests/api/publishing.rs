@@ -6,8 +6,8 @@ use protocol::limits::BUCKET_SCAN_STEP;
 use protocol::{Cid, Codec};
 use serde_json::json;
 
-use crate::daemon::{Daemon, Expect, eventually};
-use crate::s3_client::S3;
+use super::daemon::{Daemon, Expect, eventually};
+use super::s3_client::S3;
 
 async fn catalog_entries(daemon: &Daemon) -> u64 {
     let clusters = daemon.admin("GET /api/v1/catalog/clusters").expect(200).await.json();

@@ -5,8 +5,8 @@ use reqwest::RequestBuilder;
 use serde_json::json;
 use time::Duration;
 
-use crate::daemon::{Daemon, Expect, eventually};
-use crate::s3_client::S3;
+use super::daemon::{Daemon, Expect, eventually};
+use super::s3_client::S3;
 
 const ENABLE_VERSIONING: &str =
     "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";

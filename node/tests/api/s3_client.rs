@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use time::format_description::well_known::Rfc3339;
 use time::{Duration, OffsetDateTime};
 
-use crate::daemon::{Daemon, Expect, Reply};
+use super::daemon::{Daemon, Expect, Reply};
 
 #[derive(Clone)]
 pub(crate) struct S3 {

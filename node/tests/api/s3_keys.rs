@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, Expect, eventually};
+use super::daemon::{Daemon, Expect, eventually};
 
 async fn create_key(daemon: &Daemon, body: Value) -> Value {
     daemon.admin("POST /api/v1/s3-keys").json(&body).expect(201).await.json()

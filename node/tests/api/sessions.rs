@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::daemon::{Daemon, Expect};
+use super::daemon::{Daemon, Expect};
 
 #[tokio::test]
 async fn a_session_needs_the_csrf_header_and_ends_on_sign_out() {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::daemon::{Daemon, Expect, eventually};
+use super::daemon::{Daemon, Expect, eventually};
 
 #[tokio::test]
 async fn the_preset_is_set_at_founding_learnt_by_joiners_and_changed_live() {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, Expect};
+use super::daemon::{Daemon, Expect};
 
 async fn metadata(daemon: &Daemon, name: &str) -> Value {
     let request = daemon.admin(&format!("GET /api/v1/objects/{name}?meta=true"));

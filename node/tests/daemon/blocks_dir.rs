@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::damage::{check_objects, put_objects, stop};
-use crate::process::{Daemon, shoald};
+use super::damage::{check_objects, put_objects, stop};
+use super::process::{Daemon, shoald};
 
 const ON_HDD: &[&str] = &["--blocks-dir", "hdd"];
 

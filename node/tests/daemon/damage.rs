@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::process::Daemon;
+use super::process::Daemon;
 
 const REBUILDING: &str = "the block index is corrupt; rebuilding it";
 const RESTORED: &str = "block references restored";

@@ -2,7 +2,7 @@
 
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
-use crate::process::Daemon;
+use super::process::Daemon;
 
 const PUT: &str = "PUT /api/v1/objects/box/file";
 const GET: &str = "GET /api/v1/objects/box/file";

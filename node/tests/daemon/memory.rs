@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use crate::damage::{check_objects, put_objects};
-use crate::process::{Daemon, shoald};
-use crate::settings::config;
+use super::damage::{check_objects, put_objects};
+use super::process::{Daemon, shoald};
+use super::settings::config;
 
 const MIB: u64 = 1 << 20;
 

@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
-use crate::process::Daemon;
+use super::process::Daemon;
 
 #[test]
 fn a_taken_default_port_causes_only_a_warning() {

@@ -4,7 +4,7 @@ use std::fs;
 
 use protocol::api::Invited;
 
-use crate::process::{Daemon, shoald};
+use super::process::{Daemon, shoald};
 
 #[test]
 fn tokens_and_tickets_never_reach_logs_or_errors() {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use node::config::{SETTINGS, reference};
 
-use crate::process::shoald;
+use super::process::shoald;
 
 /// Runs `shoald config`. Returns its output and warnings, or its usage error.
 pub(crate) fn config(setup: &str, file: &str, flags: &[&str]) -> Result<(String, String), String> {

@@ -10,7 +10,7 @@ use rcgen::CertifiedKey;
 use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::process::Daemon;
+use super::process::Daemon;
 
 const FLAGS: &[&str] = &["--tls-cert", "cert.pem", "--tls-key", "key.pem"];
 const HEALTH: &str = "GET /healthz";

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::process::{Daemon, shoald};
+use super::process::{Daemon, shoald};
 
 /// Returns the shell commands that install the directory written by version 0.1.
 fn released_directory() -> String {

@@ -7,8 +7,8 @@ use protocol::metadata::{
     encode_answer, upload_in,
 };
 
+use super::store::{change, configure, create, delete, key};
 use crate::cluster::{Cluster, name, root};
-use crate::store::{change, configure, create, delete, key};
 
 fn commands(cluster: &Cluster) -> Vec<S3Op> {
     let pairs = || [("k".to_owned(), "v".to_owned())].into();

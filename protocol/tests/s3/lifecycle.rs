@@ -5,8 +5,8 @@ use protocol::metadata::s3::{
 };
 use protocol::metadata::{Actor, Op};
 
+use super::store::{DAY_MS, change, configure, key};
 use crate::cluster::Cluster;
-use crate::store::{DAY_MS, change, configure, key};
 
 fn rule(prefix: &str) -> LifecycleRule {
     let filter = RuleFilter { prefix: prefix.to_owned(), ..RuleFilter::default() };

@@ -5,8 +5,8 @@ use protocol::metadata::s3::{
 };
 use protocol::metadata::{Access, Op, Precondition, Refusal};
 
+use super::store::{DAY_MS, change, configure, delete};
 use crate::cluster::{Applied, Cluster, grant, name};
-use crate::store::{DAY_MS, change, configure, delete};
 
 const LOCKED: Applied = Err(Refusal::S3(S3Refusal::Locked));
 

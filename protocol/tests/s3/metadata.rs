@@ -4,8 +4,8 @@ use protocol::format::encode;
 use protocol::metadata::s3::{S3Op, S3Refusal, UserMetadata, VersionChange};
 use protocol::metadata::{Op, Precondition, Refusal};
 
+use super::store::{change, key};
 use crate::cluster::Cluster;
-use crate::store::{change, key};
 
 fn set(value: &str) -> S3Op {
     let metadata = UserMetadata::new([("k".to_owned(), value.to_owned())].into()).unwrap();

@@ -7,8 +7,8 @@ use protocol::metadata::s3::{
 use protocol::metadata::{Op, Refusal};
 use protocol::{OwnerId, WallTime};
 
+use super::store::key;
 use crate::cluster::{Cluster, name, root};
-use crate::store::key;
 
 impl Cluster {
     pub(crate) fn start(&mut self, target: &str) -> u64 {

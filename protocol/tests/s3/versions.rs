@@ -6,8 +6,8 @@ use protocol::metadata::s3::{
 };
 use protocol::metadata::{Access, Content, ContentType, Op, Precondition, Refusal, Tags};
 
+use super::store::{DAY_MS, change, create, delete, id_of, key};
 use crate::cluster::{Cluster, grant, name, object, root};
-use crate::store::{DAY_MS, change, create, delete, id_of, key};
 
 fn native_delete(bucket: &str, key: &str) -> Op {
     Op::Delete { bucket: name(bucket), key: name(key), precondition: Precondition::default() }

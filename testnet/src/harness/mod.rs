@@ -18,9 +18,9 @@ mod wan;
 pub use connections::Connection;
 pub use daemon::{log_tail, program};
 pub use net::{Testnet, UpOptions};
-#[cfg(feature = "suites")]
+#[cfg(feature = "fault-tests")]
 pub(crate) use observe::find_on_path;
-#[cfg(feature = "suites")]
+#[cfg(feature = "fault-tests")]
 pub(crate) use ports::free_ports;
 pub use state::{ClusterState, NodeState, State};
 pub use wan::WanLink;

@@ -63,7 +63,7 @@ impl Ports {
 }
 
 /// Returns ports that are free now.
-#[cfg(feature = "suites")]
+#[cfg(feature = "fault-tests")]
 pub(crate) fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
     let mut ports = Ports::new(None);
     (0..count).map(|_| ports.take()).collect()

@@ -12,7 +12,7 @@ use protocol::placement::Partition;
 use protocol::repair::Bucket;
 use shoal_testnet::sim::{self, Machine, SimEnv, World};
 
-use crate::{block, full_scan, holds, put, start_store};
+use super::{block, full_scan, holds, put, start_store};
 
 /// References to block 0, as that many identical files would create.
 const OWNERS: u64 = STORE_DROP_ROWS_MAX as u64 + 100;

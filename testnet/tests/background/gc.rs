@@ -16,7 +16,7 @@ use protocol::topology::{ReplicaCount, Zone};
 use protocol::transfer::SpreadRule;
 use shoal_testnet::sim::{self, Loss, Machine, SimEnv, World};
 
-use crate::{block, holds, put, start_store, store_settings};
+use super::{block, holds, put, start_store, store_settings};
 
 /// Longer than the grace period and a batch of events, and shorter than a lease.
 const SETTLE: Duration = Duration::from_secs(8);

@@ -12,7 +12,7 @@ use protocol::metadata::upload_in;
 use protocol::{OwnerId, Prng};
 use shoal_testnet::sim::{self, Machine, SimEnv, World};
 
-use crate::{block, full_scan, put, start_store};
+use super::{block, full_scan, put, start_store};
 
 const SEEDS: u64 = 20;
 

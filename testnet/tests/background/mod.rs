@@ -1,5 +1,4 @@
 //! Background work on a simulated machine: it must follow changes, and miss none.
-#![cfg(feature = "suites")]
 
 mod depart;
 mod gc;

@@ -1,8 +1,6 @@
 //! Restricted users, grants, token expiry and the audit log in the metadata state machine.
-#![cfg(test)]
 
 mod audit;
-mod cluster;
 mod golden;
 mod grants;
 mod public_buckets;

@@ -1,5 +1,4 @@
 //! Tests of the HTTP API against real daemons on loopback.
-#![cfg(test)]
 #![expect(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 mod daemon;

@@ -1,5 +1,4 @@
 //! Tests of the `shoald` process as an operator runs it.
-#![cfg(test)]
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 mod blocks_dir;

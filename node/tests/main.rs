@@ -1,0 +1,7 @@
+//! The integration tests, in one binary because each binary takes long to link.
+#![cfg(test)]
+
+mod api;
+mod compat;
+mod daemon;
+mod layout;

@@ -1,0 +1,8 @@
+//! The integration tests, in one binary because each binary takes long to link.
+#![cfg(test)]
+
+mod access;
+mod cluster;
+mod decoders;
+mod s3;
+mod unixfs_vectors;
