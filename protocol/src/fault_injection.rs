@@ -45,6 +45,12 @@ pub enum Bug {
     DuplicateGrantAccepted,
     /// The work queue reuses job numbers after a crash.
     JobNumbersReused,
+    /// A peer collects garbage after a recovery without first restoring its references.
+    SkipReferenceRestore,
+    /// Reference restoration omits the part list of a multipart object.
+    SkipManifest,
+    /// The leader takes every change of its wall clock for elapsed time.
+    TrustWallClock,
 }
 
 /// A set of bugs, empty by default.

@@ -20,8 +20,10 @@ impl FeatureLevel {
     pub const RELEASED: Self = Self(1);
     /// Adds restricted users, grants, token expiry, the audit log and disaster recovery.
     pub const ACCESS_CONTROL: Self = Self(2);
+    /// Adds cluster time, moves that keep history, immutable locked versions and user quotas.
+    pub const DATA_SAFETY: Self = Self(3);
     /// The highest level that this build supports.
-    pub const LATEST: Self = Self::ACCESS_CONTROL;
+    pub const LATEST: Self = Self::DATA_SAFETY;
 
     /// Checks that a cluster at this level can use a feature of level `required`.
     ///
