@@ -1,4 +1,4 @@
-//! What strangers and members of the cluster may send without harm: anything.
+//! Checks that malformed input from a member or a non-member affects only its own connection.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
@@ -25,7 +25,7 @@ use super::sessions::{SessionEvent, Sessions};
 use super::test_peer::{Plan, TestPeer, bare_member, frame, session_event, soon};
 use crate::env::NetEvent;
 
-/// Returns once the peer is found to serve an honest other one.
+/// Checks that `victim` accepts a new member and receives its frames.
 async fn is_well(victim: &mut TestPeer) {
     let mut honest = TestPeer::start(Plan::default()).await;
     honest.meet(victim).await;
@@ -33,7 +33,7 @@ async fn is_well(victim: &mut TestPeer) {
     while victim.receive(Class::Control).await.from != honest.id {}
 }
 
-/// Returns a peer under attack, and one that was connected to it before.
+/// Returns the peer that will get bad input, and a well-behaved peer connected to it.
 async fn victim_and_bystander() -> (TestPeer, TestPeer) {
     let mut victim = TestPeer::start(Plan::default()).await;
     let mut bystander = TestPeer::start(Plan::default()).await;
@@ -41,7 +41,7 @@ async fn victim_and_bystander() -> (TestPeer, TestPeer) {
     (victim, bystander)
 }
 
-/// Returns once the peer is found to serve a new one, and never to have let go of the bystander.
+/// Checks that `victim` serves a new peer and never disconnected the bystander.
 async fn only_attackers_suffered(victim: &mut TestPeer, bystander: &mut TestPeer) {
     is_well(victim).await;
     assert!(!victim.other_events().contains(&NetEvent::Disconnected(bystander.id)));
@@ -73,7 +73,7 @@ async fn garbage_on_a_socket_ends_that_socket() {
     ];
     for handshake in &handshakes {
         let mut stream = TcpStream::connect(&socket).await.unwrap();
-        // It may be closed while it is written to: so much the better.
+        // The peer may close the socket during the write.
         let _was_taken = stream.write_all(handshake).await.is_ok();
         let _was_open = stream.shutdown().await.is_ok();
         let mut answer = Vec::new();
@@ -84,7 +84,7 @@ async fn garbage_on_a_socket_ends_that_socket() {
     assert!(victim.net.metrics().handshake_failures() > 0);
 }
 
-/// Negotiates Yamux, and then leaves the bytes to the test.
+/// Negotiates Yamux but exposes the raw socket to the test.
 #[derive(Clone)]
 struct NoYamux;
 
@@ -117,7 +117,7 @@ impl<C: Unpin> InboundConnectionUpgrade<C> for NoYamux {
     }
 }
 
-/// Has no streams, only the socket.
+/// A multiplexer that holds the socket and never opens a stream.
 struct NoMuxer<C>(C);
 
 impl<C: Unpin> StreamMuxer for NoMuxer<C> {
@@ -154,7 +154,7 @@ impl<C: Unpin> StreamMuxer for NoMuxer<C> {
 async fn garbage_inside_the_encryption_ends_that_connection() {
     let (mut victim, mut bystander) = victim_and_bystander().await;
     let frames: [&[u8]; 5] = [
-        // Data for a stream, of the length 4 GiB.
+        // A data frame of 4 GiB.
         &[0, 0, 0, 1, 0, 0, 0, 1, 0xFF, 0xFF, 0xFF, 0xFF],
         // An unknown version.
         &[9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
@@ -176,7 +176,7 @@ async fn garbage_inside_the_encryption_ends_that_connection() {
         let (_, NoMuxer(mut socket)) = soon("handshake", dial).await.unwrap();
         let _was_taken = socket.write_all(bytes).await.is_ok();
         let _was_open = socket.close().await.is_ok();
-        // The peer may ask things first; then it closes.
+        // The peer may send its own requests before it closes the connection.
         let mut answer = Vec::new();
         let _ended = soon("the end of the connection", socket.read_to_end(&mut answer)).await;
     }
@@ -194,7 +194,7 @@ async fn opened(swarm: &mut Swarm<Sessions>, class: Class) -> Stream {
     }
 }
 
-/// A member of the cluster that writes what it likes to its streams.
+/// Connects as a member and returns a raw stream of `class`.
 async fn hostile_stream(victim: &mut TestPeer, class: Class) -> (Swarm<Sessions>, Stream) {
     let mut swarm = bare_member(victim.id);
     victim.admit(peer_from_libp2p(swarm.local_peer_id()).unwrap(), true);
@@ -250,7 +250,7 @@ async fn a_member_that_opens_streams_without_end_has_two_readers_per_class() {
         stream.flush().await.unwrap();
         streams.push(stream);
     }
-    // All but the newest two are told that nobody reads them: their writes fail.
+    // The peer stops reading the oldest streams, so writes to them fail.
     let mut oldest = streams.remove(0);
     soon("the end of the oldest stream", async {
         loop {
@@ -265,7 +265,7 @@ async fn a_member_that_opens_streams_without_end_has_two_readers_per_class() {
         }
     })
     .await;
-    // By that alone: it is still connected, and nothing it sent was taken for a frame.
+    // Only the stream ended: the member is still connected, and no frame was parsed.
     assert!(swarm.is_connected(&to));
     assert_eq!(victim.net.metrics().malformed_frames(), 0);
     assert_eq!(victim.net.metrics().frames_received(Class::Bulk), 0);

@@ -1,7 +1,6 @@
-//! What a byte costs between two peers of this machine, by the layers of the connection.
+//! Loopback benchmarks: throughput and CPU cost per transport, and control latency under bulk load.
 //!
-//! And how long what is urgent takes while blocks fill the way. Not run with the other tests:
-//! `cargo test --release --workspace -- --ignored --nocapture what_a_byte_costs how_long_urgent_frames_take`.
+//! Run them with `cargo test --release --workspace -- --ignored --nocapture net::bench_test`.
 
 #![expect(clippy::disallowed_methods, reason = "a measurement takes the real clock")]
 #![expect(clippy::print_stdout, reason = "a measurement is read by a person")]
@@ -20,7 +19,7 @@ use crate::env::{Inbound, Net};
 const FRAMES: usize = 2048;
 const BODY_BYTES: usize = 1 << 20;
 
-/// Returns the processor time this process has taken, to a hundredth of a second.
+/// Returns this process's CPU time, with a resolution of 10 ms.
 fn processor_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
     let fields: Vec<_> = stat.rsplit(')').next().unwrap().split_whitespace().collect();
@@ -72,11 +71,10 @@ fn what_a_byte_costs() {
     });
 }
 
-/// Round trips that are measured.
 const ROUND_TRIPS: usize = 1000;
 
-/// Measures round trips of small control frames while blocks go one way, or both, over a link of so many bytes per
-/// second, or over the machine itself.
+/// Measures the round-trip time of small control frames. `floods` enables bulk traffic in each
+/// direction, and `link` limits the bandwidth in bytes per second.
 async fn urgent(name: &str, plan: impl Fn() -> Plan, floods: [bool; 2], link: Option<f64>) {
     let mut a = TestPeer::start(plan()).await;
     let mut b = TestPeer::start(plan()).await;
@@ -118,7 +116,7 @@ async fn urgent(name: &str, plan: impl Fn() -> Plan, floods: [bool; 2], link: Op
             b.receive(Class::Control).await;
             d_net.send(a_id, Class::Control, frame("answer", 100)).await.unwrap();
             a.receive(Class::Control).await;
-            // The first ones see the connections being made.
+            // Skip the warm-up, during which streams are still opening.
             if n >= 200 {
                 times.push(begun.elapsed());
             }
@@ -156,7 +154,7 @@ fn how_long_urgent_frames_take() {
         for link in [None, Some(10e6)] {
             let way = link.map_or("this machine".to_owned(), |rate| format!("{} MB/s", rate / 1e6));
             for floods in [[false, false], [true, false], [true, true]] {
-                // Where connections are scarce, one bears everything.
+                // This limit leaves no room for a second connection.
                 let one = || Plan { connections_max: 3, ..Plan::default() };
                 let blocks = floods.iter().filter(|flood| **flood).count();
                 let name = |count: &str| format!("{way}, {count}, blocks {blocks} ways");

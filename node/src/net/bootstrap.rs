@@ -1,7 +1,7 @@
-//! The addresses a peer starts from: when to dial which.
+//! Schedules dials to the bootstrap addresses.
 //!
-//! Each is dialled until it was reached once, and again whenever no peer of the cluster is connected.
-//! Never: dials.
+//! Each address is dialled with exponential backoff until it responds, and again whenever no member
+//! is connected. The swarm task performs the dials.
 
 use std::time::{Duration, Instant};
 
@@ -11,19 +11,18 @@ use libp2p::{Multiaddr, PeerId};
 
 use super::discovery::{peer_of, without_peer};
 
-/// Wait after the first failure. Peers that are started together find each other within a second or two.
+/// Initial backoff. It is short so that peers started together connect within a second or two.
 const RETRY_AFTER_MIN: Duration = Duration::from_millis(500);
 
-/// Longest wait between two tries.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 
-/// Addresses that are used; whoever gives more of them has an error in the settings, but a harmless one.
+/// Bootstrap addresses beyond this many are ignored.
 pub(super) const ADDRESSES_MAX: usize = 64;
 
 #[derive(Debug)]
 struct Entry {
     address: Multiaddr,
-    /// Who answers there, if that is known.
+    /// The peer at this address, if known.
     peer: Option<PeerId>,
     dial: Option<ConnectionId>,
     was_reached: bool,
@@ -31,7 +30,7 @@ struct Entry {
     due: Instant,
 }
 
-/// See the module.
+/// The dial state of each bootstrap address.
 #[derive(Debug)]
 pub(super) struct Bootstrap(Vec<Entry>);
 
@@ -48,7 +47,7 @@ impl Bootstrap {
         Self(addresses.into_iter().take(ADDRESSES_MAX).map(entry).collect())
     }
 
-    /// Returns the dials to make now. `is_alone`: no peer of the cluster is connected.
+    /// Returns the dials that are due. `is_alone` means that no member is connected.
     pub(super) fn due(&mut self, is_alone: bool, now: Instant) -> Vec<DialOpts> {
         let mut dials = Vec::new();
         for entry in &mut self.0 {
@@ -63,7 +62,7 @@ impl Bootstrap {
                 None => DialOpts::unknown_peer_id().address(entry.address.clone()).build(),
             };
             entry.dial = Some(options.connection_id());
-            // Also when the dial succeeds: a stranger who answers is not asked over and over.
+            // Back off even if the dial succeeds, so that a non-member is not redialled in a loop.
             entry.due = now + entry.retry_after;
             entry.retry_after = (entry.retry_after * 2).min(RETRY_AFTER_MAX);
             dials.push(options);
@@ -71,7 +70,7 @@ impl Bootstrap {
         dials
     }
 
-    /// Notes that a dial was answered by `peer`.
+    /// Records that a dial connected to `peer`.
     pub(super) fn reached(&mut self, dial: ConnectionId, peer: PeerId) {
         if let Some(entry) = self.of(dial) {
             entry.dial = None;
@@ -81,7 +80,7 @@ impl Bootstrap {
         }
     }
 
-    /// Notes that a dial failed. `answered`: by another peer than the one that was expected.
+    /// Records a failed dial. `answered` means that a different peer than expected responded.
     pub(super) fn failed(&mut self, dial: ConnectionId, answered: bool) {
         if let Some(entry) = self.of(dial) {
             entry.dial = None;
@@ -91,7 +90,7 @@ impl Bootstrap {
         }
     }
 
-    /// Notes that a dial reached this peer itself: the address is of no use.
+    /// Forgets the address of a dial that reached this peer itself.
     pub(super) fn is_own(&mut self, dial: ConnectionId) {
         self.0.retain(|entry| entry.dial != Some(dial));
     }

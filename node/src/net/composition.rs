@@ -1,6 +1,4 @@
-//! The protocols a peer speaks, put together.
-//!
-//! Never: reacts to what they report; the swarm's task does.
+//! Configures the libp2p protocols and combines them into one network behaviour.
 
 use std::time::Duration;
 
@@ -20,10 +18,10 @@ use super::sessions::Sessions;
 use super::settings::{NetSettings, StartError};
 use crate::env::GuestProtocol;
 
-/// Kademlia's protocol: our own, so that the public IPFS network and we leave each other alone.
+/// A private protocol name keeps this DHT separate from the public IPFS one.
 pub(super) const KAD_PROTOCOL: StreamProtocol = StreamProtocol::new("/shoal/kad/1.0.0");
 
-/// Identify's protocol version: what a peer says it is.
+/// The protocol version that this peer reports through identify.
 const IDENTIFY_PROTOCOL: &str = "/shoal/id/1";
 
 /// libp2p reports only the second failure in a row, so a dead connection is detected after about
@@ -31,15 +29,17 @@ const IDENTIFY_PROTOCOL: &str = "/shoal/id/1";
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long Kademlia looks for peers before it settles for what it found. Where a quarter of those it knows are gone, silent ones hold all
-/// places for a while: simulated, only 70 to 92 % of the queries ended within 10 s. Whoever cannot wait takes what is
-/// found first. Shorter than [`REFRESH_PERIOD`], so that one refresh ends before the next begins.
+/// Timeout of a Kademlia query. Offline peers tie up a query's parallel requests: in a simulation
+/// with a quarter of the known peers offline, only 70 to 92% of queries finished within 10 s.
+/// Callers that cannot wait use the first results. It is shorter than [`REFRESH_PERIOD`], so
+/// refreshes do not overlap.
 const QUERY_PATIENCE: Duration = Duration::from_secs(50);
 
-/// How often Kademlia refreshes its routing table: as often as the library does by itself.
+/// Interval between Kademlia routing table refreshes. This is the library's default.
 const REFRESH_PERIOD: Duration = Duration::from_secs(300);
 
-/// See the module. The limits stand first, so that they refuse before anything else is asked.
+/// All protocols of a peer. `limits` comes first so that it rejects a connection before the other
+/// behaviours see it.
 #[derive(NetworkBehaviour)]
 pub(super) struct Composition {
     pub(super) limits: ConnectionLimits,
@@ -58,7 +58,7 @@ pub(super) struct Composition {
 }
 
 impl Composition {
-    /// Puts the protocols together. Must be called within a runtime.
+    /// Must be called within a Tokio runtime.
     ///
     /// # Errors
     /// [`StartError::Setup`]
@@ -109,13 +109,14 @@ fn kademlia(local: PeerId) -> kad::Behaviour<Records> {
     config
         .set_query_timeout(QUERY_PATIENCE)
         .set_periodic_bootstrap_interval(Some(REFRESH_PERIOD))
-        // Who gives a public root is remembered for others, and nothing else: addresses are looked at first.
+        // Inspect records before storing them: only provider records are kept, and their addresses
+        // are filtered.
         .set_record_filtering(kad::StoreInserts::FilterBoth)
         .set_provider_record_ttl(Some(PROVIDER_KEPT))
-        // Flows say when.
+        // The federation subsystem decides when to republish.
         .set_provider_publication_interval(None);
     let mut kad = kad::Behaviour::with_config(local, Records::new(local), config);
-    // Otherwise a peer serves nobody until it knows an address by which the whole world reaches it.
+    // In automatic mode, a peer serves no queries until it has a confirmed external address.
     kad.set_mode(Some(kad::Mode::Server));
     kad
 }

@@ -1,6 +1,4 @@
-//! Where peers may be found: which addresses are worth a dial, and whom to meet next.
-//!
-//! Never: dials; the swarm's task does, as many at a time as it sees fit.
+//! Filters and ranks peer addresses, and tracks discovered peers for the swarm task to dial.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -13,16 +11,17 @@ use lru::LruCache;
 use protocol::address::is_public_ip;
 use protocol::limits::{ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX};
 
-/// Peers that wait to be met. Kademlia tells of the rest again.
+/// Capacity of the dial queue. Kademlia reports dropped peers again later.
 const WAITING_MAX: usize = 256;
 
-/// Peers remembered as tried or as strangers.
+/// Number of peers whose last dial time is remembered.
 const REMEMBERED_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("4096 is not zero");
 
-/// A peer that could not be met, or that is of another cluster, is left alone for this time.
+/// Minimum interval between dials to one discovered peer, which may be unreachable or in another
+/// cluster.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 
-/// Peers that were heard of and are not connected.
+/// Discovered peers that are waiting to be dialled.
 #[derive(Debug)]
 pub(super) struct ToMeet {
     waiting: VecDeque<PeerId>,
@@ -34,7 +33,7 @@ impl ToMeet {
         Self { waiting: VecDeque::new(), tried: LruCache::new(REMEMBERED_MAX) }
     }
 
-    /// Notes a peer, unless it waits already or was tried a short while ago.
+    /// Queues a peer, unless it is already queued, was dialled recently, or the queue is full.
     pub(super) fn add(&mut self, peer: PeerId, now: Instant) {
         let is_recent = self
             .tried
@@ -45,7 +44,7 @@ impl ToMeet {
         }
     }
 
-    /// Takes the peer to meet next, which counts as tried.
+    /// Returns the next peer to dial and records the attempt.
     pub(super) fn next(&mut self, now: Instant) -> Option<PeerId> {
         let peer = self.waiting.pop_front()?;
         self.tried.put(peer, now);
@@ -53,11 +52,11 @@ impl ToMeet {
     }
 }
 
-/// Peers of other clusters that were met, with an address of each. Memory: 100 KiB.
+/// Recently seen peers of other clusters, with one address each. Uses about 100 KiB.
 #[derive(Debug)]
 pub(super) struct Strangers(LruCache<PeerId, Multiaddr>);
 
-/// Strangers remembered: enough to hear of the others by.
+/// Enough contacts to discover the rest of the overlay.
 const STRANGERS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
 
 impl Strangers {
@@ -65,33 +64,32 @@ impl Strangers {
         Self(LruCache::new(STRANGERS_MAX))
     }
 
-    /// Notes where a peer is reached.
     pub(super) fn met(&mut self, peer: PeerId, address: Multiaddr) {
         self.0.put(peer, address);
     }
 
-    /// Forgets a peer: it is none, or cannot be reached.
+    /// Removes a peer that is a member, unreachable or banned.
     pub(super) fn forget(&mut self, peer: &PeerId) {
         self.0.pop(peer);
     }
 
-    /// Returns addresses with the peers at their ends, those met last first.
+    /// Returns addresses that end in `/p2p/<id>`, most recently seen first.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.0.iter().map(|(peer, address)| format!("{address}/p2p/{peer}")).collect()
     }
 }
 
-/// Returns those of the addresses that may be dialled, without the peer's own id: TCP before QUIC,
-/// public before private, no relay addresses, at most [`PEER_ADDRESSES_MAX`].
+/// Returns at most [`PEER_ADDRESSES_MAX`] diallable addresses without their `/p2p` suffix: TCP
+/// before QUIC, then public before private. Relay addresses are dropped.
 pub(super) fn usable(addresses: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
-    // A hostile peer may send thousands; sixteen times what is kept is plenty to choose from.
+    // A hostile peer may send thousands of addresses, so consider only the first ones.
     let mut kept: Vec<Multiaddr> = Vec::new();
     for address in addresses.into_iter().take(16 * PEER_ADDRESSES_MAX).map(without_peer) {
         if is_usable(&address) && !kept.contains(&address) {
             kept.push(address);
         }
     }
-    // A peer that is reachable from elsewhere need not be tried on our own loopback, where another may answer.
+    // Use loopback only as a last resort, because a different local peer may listen there.
     if kept.iter().any(|address| !is_loopback(address)) {
         kept.retain(|address| !is_loopback(address));
     }
@@ -150,14 +148,13 @@ pub(super) fn peer_of(address: &Multiaddr) -> Option<PeerId> {
     }
 }
 
-/// Returns the peer that a text's address names, and the address without it, if it may be dialled.
+/// Splits a diallable `<address>/p2p/<id>` into the peer and the address.
 pub(super) fn named_address(text: &str) -> Option<(PeerId, Multiaddr)> {
     let address: Multiaddr = text.parse().ok()?;
     let peer = peer_of(&address)?;
     Some((peer, usable([address]).pop()?))
 }
 
-/// Returns whether an address names this machine only.
 pub(super) fn is_loopback(address: &Multiaddr) -> bool {
     ip_of(address).is_some_and(|ip| ip.is_loopback())
 }
@@ -174,12 +171,12 @@ pub(super) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     }
 }
 
-/// Returns whether an address is of a kind that the transports dial, and may reach somebody.
+/// Returns whether the transports can dial this address and it could lead to a peer.
 pub(super) fn is_usable(address: &Multiaddr) -> bool {
     let mut parts = address.iter();
     let host = match parts.next() {
         Some(Protocol::Ip4(ip)) => !ip.is_unspecified() && !ip.is_multicast(),
-        // Link-local addresses mean nothing without an interface, which a multiaddress of ours does not name.
+        // A link-local address needs an interface, which these multiaddresses do not name.
         Some(Protocol::Ip6(ip)) => {
             !ip.is_unspecified() && !ip.is_multicast() && !ip.is_unicast_link_local()
         }

@@ -1,8 +1,9 @@
-//! What is told to everybody in the overlay, by gossipsub: one topic, messages of at most some KiB that say by themselves whose
-//! they are.
+//! Broadcasts catalog heads across the overlay with gossipsub.
 //!
-//! Equal bytes are one message, whoever sends them. Nothing is passed on before it was looked at; whoever sends what cannot be true
-//! is soon not listened to any more. Owns what waits for its verdict. Never: looks into a message.
+//! There is one topic. Messages are a few KiB at most, carry their own signature, and are
+//! identified by their hash. A message is forwarded only after the receiving service has validated
+//! it, and a peer that sends invalid messages is soon graylisted. This module does not parse
+//! messages.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -26,83 +27,81 @@ use super::identity::peer_from_libp2p;
 use super::settings::StartError;
 use crate::env::{Gossip, Verdict};
 
-/// The one topic.
 const TOPIC: &str = "shoal/catalogs/1";
 
-/// Bytes around a message.
+/// Allowance for gossipsub's framing around a message.
 const FRAME_BYTES: usize = 1 << 10;
 
-/// Bytes that may arrive together: the library counts all of them as one message, and ends a stream that has more. Its own value.
+/// Size limit of one gossipsub RPC, which may bundle several messages. The library closes a stream
+/// that exceeds it. This is its default.
 const ARRIVED_MAX: usize = 64 << 10;
 
-/// Messages that wait for their verdict: some 60 µs each. More are not looked at.
+/// Messages awaiting validation, which takes about 60 µs each. Further messages are ignored.
 const WAITING_MAX: usize = 256;
 
-/// Messages on their way to one peer: the library counts them, not their bytes.
+/// Length of the send queue to one peer. The library bounds it in messages, not bytes.
 const QUEUE_MAX: usize = 256;
 
-/// How long a message is remembered, so that it is one: longer than any way through the mesh.
+/// How long a message id is kept for deduplication. It exceeds any path's delay through the mesh.
 const REMEMBERED: Duration = Duration::from_secs(120);
 
-/// What a message that cannot be true costs whoever sent it: the square of their number, times this.
+/// Score penalty for invalid messages, multiplied by the square of their count.
 const BLAME: f64 = -10.0;
-/// How long until one such message is forgiven.
+/// Time for the penalty of one invalid message to decay.
 const BLAME_TIME: Duration = Duration::from_secs(1800);
-/// How long a peer that has gone is remembered, some 400 bytes each: another name costs it nothing, so that longer would serve
-/// only whoever wants this peer to run out of memory.
+/// How long a disconnected peer's score is kept, at about 400 bytes each. New identities are free,
+/// so keeping scores longer would only help an attacker exhaust memory.
 const BLAME_KEPT: Duration = Duration::from_secs(300);
-/// Below this nobody listens to a peer: seven such messages.
+/// Peers below this score are ignored. Seven invalid messages reach it.
 const UNHEARD: f64 = -400.0;
 
-/// What gossip is as libp2p drives it.
 pub(super) type Behaviour = gossipsub::Behaviour<IdentityTransform, OneTopic>;
 
-/// Nobody subscribes to anything else: what they subscribe to is remembered.
+/// Rejects subscriptions to other topics, because the library stores every subscription.
 type OneTopic = MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>;
 
-/// How what is told goes from peer to peer: the settings of the library, for whoever wants to know what they come to among
-/// thousands.
+/// The gossipsub parameters in use, exposed so that large overlays can be simulated.
 #[derive(Clone, Copy, Debug)]
 pub struct GossipHabits {
-    /// Peers that each passes everything on to: wanted, least, and most.
+    /// Target number of mesh peers, to which every message is forwarded (`D`).
     pub mesh: usize,
-    /// See [`Self::mesh`].
+    /// Minimum mesh size (`D_lo`).
     pub mesh_min: usize,
-    /// See [`Self::mesh`].
+    /// Maximum mesh size (`D_hi`).
     pub mesh_max: usize,
-    /// How many of them it dialled itself, at least.
+    /// Minimum number of outbound connections in the mesh (`D_out`).
     pub mesh_dialled_min: usize,
-    /// How many of the best stay when there are too many.
+    /// Number of top-scoring peers that are kept when the mesh is pruned (`D_score`).
     pub mesh_best: usize,
-    /// How long two that parted leave each other alone.
+    /// Backoff before a pruned peer may be grafted again.
     pub parted: Duration,
-    /// Time between two looks at the mesh.
+    /// Heartbeat interval.
     pub beat: Duration,
-    /// For how many of them a message is there for whoever asks, and others are told that it is.
+    /// Number of heartbeats for which a message stays in the cache.
     pub kept_beats: usize,
-    /// See [`Self::kept_beats`].
+    /// Number of heartbeats for which a message is advertised with `IHAVE`.
     pub told_beats: usize,
-    /// How many others are told so each time: at least so many, and this share of them.
+    /// Minimum number of peers that get `IHAVE` at each heartbeat (`D_lazy`).
     pub told: usize,
-    /// See [`Self::told`].
+    /// Fraction of the non-mesh peers that get `IHAVE`, if that exceeds [`Self::told`].
     pub told_share: f64,
-    /// How long until a message that was asked for may be asked for again.
+    /// How long to wait for a message requested with `IWANT` before requesting it again.
     pub patience: Duration,
-    /// Whether who has something to tell tells everybody it is connected to.
+    /// Whether a publisher sends to all connected peers (flood publishing).
     pub tells_all: bool,
-    /// After how many looks better peers are taken in, how many, and below which score of the middle one of the mesh.
+    /// Heartbeats between rounds of opportunistic grafting.
     pub better_beats: u64,
-    /// See [`Self::better_beats`].
+    /// Number of peers grafted in one such round.
     pub better: usize,
-    /// See [`Self::better_beats`].
+    /// Median mesh score below which opportunistic grafting starts.
     pub better_below: f64,
-    /// What it counts to be the first with a message, and what is left of that a second later.
+    /// Score gained by being the first to deliver a message.
     pub first: f64,
-    /// See [`Self::first`].
+    /// Factor by which that score decays each second.
     pub first_decay: f64,
 }
 
-/// Returns the habits of this build.
+/// Returns the gossipsub parameters of this build.
 ///
 /// # Errors
 /// [`StartError::Setup`]
@@ -139,7 +138,7 @@ fn setup(why: String) -> StartError {
 fn config() -> Result<gossipsub::Config, StartError> {
     ConfigBuilder::default()
         .protocol_id_prefix("/shoal/gossip")
-        // Messages say whose they are; who sent them first is nobody's business.
+        // Messages carry their own signature, and the publishing peer need not be revealed.
         .validation_mode(ValidationMode::Anonymous)
         .validate_messages()
         .message_id_fn(|message| {
@@ -152,14 +151,14 @@ fn config() -> Result<gossipsub::Config, StartError> {
         )
         .connection_handler_queue_len(QUEUE_MAX)
         .duplicate_cache_time(REMEMBERED)
-        // Six others are told what is there. A quarter of all, as the library has it, costs a peer of many connections more than
-        // the heads themselves.
+        // Send `IHAVE` to only six peers. With the default, a quarter of all peers, it would cost a
+        // well-connected peer more than the heads themselves.
         .gossip_factor(0.0)
         .build()
         .map_err(|error| setup(error.to_string()))
 }
 
-/// Returns the behaviour, which has subscribed.
+/// Returns a gossipsub behaviour that is subscribed to the topic.
 ///
 /// # Errors
 /// [`StartError::Setup`]
@@ -182,7 +181,8 @@ pub(super) fn behaviour() -> Result<Behaviour, StartError> {
     Ok(behaviour)
 }
 
-/// Returns how peers are judged: by what they send that cannot be true, and a little by what they were the first to send.
+/// Returns the scoring rules: a large penalty for invalid messages and a small reward for first
+/// deliveries.
 fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
     let of_topic = TopicScoreParams {
         topic_weight: 1.0,
@@ -190,7 +190,7 @@ fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
         first_message_deliveries_weight: 0.1,
         first_message_deliveries_cap: 100.0,
         first_message_deliveries_decay: 0.99,
-        // Heads are rare: to have sent few is no fault.
+        // Heads are rare, so a quiet peer is not penalised.
         mesh_message_deliveries_weight: 0.0,
         mesh_failure_penalty_weight: 0.0,
         invalid_message_deliveries_weight: BLAME,
@@ -200,12 +200,12 @@ fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
     let params = PeerScoreParams {
         topics: HashMap::from([(topic.hash(), of_topic)]),
         topic_score_cap: 10.0,
-        // Many peers of one office or one machine have one address.
+        // Peers in one office or on one machine share an IP address.
         ip_colocation_factor_weight: 0.0,
         retain_score: BLAME_KEPT,
         ..PeerScoreParams::default()
     };
-    // Three of them, and nobody gossips with it; seven, and nobody listens to it.
+    // Three invalid messages stop gossip with a peer, and seven graylist it.
     let thresholds = PeerScoreThresholds {
         gossip_threshold: -80.0,
         publish_threshold: -160.0,
@@ -216,19 +216,18 @@ fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
     (params, thresholds)
 }
 
-/// Messages that wait for their verdict.
+/// Passes received messages to the validating service and collects its verdicts.
 pub(super) struct Gossips {
     service: mpsc::Sender<Gossip>,
     waiting: FuturesUnordered<BoxFuture<'static, (PeerId, MessageId, MessageAcceptance)>>,
 }
 
 impl Gossips {
-    /// Returns what hands messages to `service`.
     pub(super) fn new(service: mpsc::Sender<Gossip>) -> Self {
         Self { service, waiting: FuturesUnordered::new() }
     }
 
-    /// Takes a message, to be looked at, or says what becomes of it at once.
+    /// Submits a received message for validation, or ignores it if the queue is full.
     pub(super) fn on_event(&mut self, behaviour: &mut Behaviour, event: gossipsub::Event) {
         let gossipsub::Event::Message { propagation_source, message_id, message } = event else {
             return;
@@ -253,18 +252,17 @@ impl Gossips {
         }));
     }
 
-    /// Returns whether something waits.
     pub(super) fn are_due(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Returns the next verdict, when there is one. Cancel-safe.
+    /// Waits for the next verdict. Cancel-safe.
     pub(super) async fn next(&mut self) -> Option<(PeerId, MessageId, MessageAcceptance)> {
         self.waiting.next().await
     }
 }
 
-/// Tells the mesh what becomes of a message.
+/// Reports a verdict to gossipsub, which forwards or drops the message.
 pub(super) fn report(
     behaviour: &mut Behaviour,
     (from, id, acceptance): (PeerId, MessageId, MessageAcceptance),
@@ -272,22 +270,21 @@ pub(super) fn report(
     let _was_remembered = behaviour.report_message_validation_result(&id, &from, acceptance);
 }
 
-/// Says whether nobody here listens to a peer any more, for what it told. That is remembered while it is away.
+/// Returns whether a peer's score is too low to accept its messages. Scores survive a reconnect.
 pub(super) fn is_unheard(behaviour: &Behaviour, peer: &PeerId) -> bool {
     behaviour.peer_score(peer).is_some_and(|score| score < UNHEARD)
 }
 
-/// Returns the peers that are connected and not listened to any more.
+/// Returns the connected peers that are graylisted.
 pub(super) fn unheard(behaviour: &Behaviour) -> Vec<PeerId> {
     let connected = behaviour.all_peers().map(|(peer, _)| *peer);
     connected.filter(|peer| is_unheard(behaviour, peer)).collect()
 }
 
-/// Tells everybody.
 pub(super) fn publish(behaviour: &mut Behaviour, bytes: &Bytes) {
     match behaviour.publish(IdentTopic::new(TOPIC), bytes.to_vec()) {
         Ok(_) | Err(PublishError::Duplicate) => {}
-        // It is told again, and can be asked for.
+        // The head is published again later, and peers can also pull it.
         Err(err) => debug!(%err, "cannot publish gossip message"),
     }
 }

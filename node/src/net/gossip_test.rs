@@ -1,5 +1,6 @@
-//! Gossip and questions of strangers on loopback, honest and hostile. Waits for events; where nothing is to happen, for what happens
-//! to somebody else instead.
+//! Tests gossip and overlay requests between clusters on loopback.
+//!
+//! To show that a message does not arrive, a test waits for a later message from another peer.
 #![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
 
 use bytes::Bytes;
@@ -9,10 +10,10 @@ use tokio::sync::mpsc;
 use super::test_peer::{Plan, TestPeer, soon};
 use crate::env::{Gossip, GuestProtocol, Net, Verdict};
 
-/// Lies until whoever tells them is not listened to.
+/// Number of invalid messages that graylist a peer.
 const BLAMED: u32 = 7;
 
-/// Returns two peers that know the address of a third, and that one; all of different clusters.
+/// Returns a host and two peers that bootstrap from it, each in a different cluster.
 async fn strangers() -> (TestPeer, TestPeer, TestPeer) {
     let host = TestPeer::start(Plan { cluster: 1, ..Plan::default() }).await;
     let guest =
@@ -21,7 +22,7 @@ async fn strangers() -> (TestPeer, TestPeer, TestPeer) {
     (host, honest, hostile)
 }
 
-/// Says things until one is heard, since nobody is told who listens yet. Returns what was heard.
+/// Publishes until a message arrives, and returns it. No event signals that the mesh has formed.
 async fn say(from: &TestPeer, what: &str, heard: &mut mpsc::Receiver<Gossip>) -> Gossip {
     let saying = async {
         for number in 0.. {
@@ -42,7 +43,7 @@ async fn what_is_judged_good_is_passed_on_and_whoever_lies_is_not_listened_to() 
     let mut at_host = host.net.take_gossip().unwrap();
     let mut at_honest = honest.net.take_gossip().unwrap();
     assert!(host.net.take_gossip().is_none());
-    // What the host passes on the honest one hears of.
+    // An accepted message is forwarded.
     let gossip = say(&hostile, "true", &mut at_host).await;
     assert_eq!(gossip.from, hostile.id);
     let said = gossip.bytes.clone();
@@ -56,7 +57,7 @@ async fn what_is_judged_good_is_passed_on_and_whoever_lies_is_not_listened_to() 
         }
     };
     assert_eq!(soon("what was passed on", passed).await, host.id);
-    // What it does not pass on, or blames, goes no further; and after some of that it hears no more.
+    // Rejected messages are not forwarded, and enough of them graylist the sender.
     for _ in 0..BLAMED {
         let gossip = say(&hostile, "lie", &mut at_host).await;
         if gossip.from == hostile.id {
@@ -74,7 +75,7 @@ async fn what_is_judged_good_is_passed_on_and_whoever_lies_is_not_listened_to() 
         assert!(!gossip.bytes.starts_with(b"another"), "it is listened to still");
     };
     assert_eq!(gossip.from, honest.id);
-    // It was hung up on, and is not asked for anything any more; nor when it comes back.
+    // The host disconnects and forgets the sender, and refuses it when it reconnects.
     let knows = |peer: &TestPeer| {
         host.net.strangers().iter().any(|met| met.ends_with(&peer.id.to_string()))
     };
@@ -98,7 +99,7 @@ async fn what_is_judged_good_is_passed_on_and_whoever_lies_is_not_listened_to() 
     };
     assert!(ask(&honest).await && !ask(&hostile).await);
     while let Ok(gossip) = at_honest.try_recv() {
-        // Whoever lies may have met the honest one, too.
+        // The hostile peer may also be connected directly to the honest one.
         let is_lie = gossip.bytes.starts_with(b"lie");
         assert!(!is_lie || gossip.from == hostile.id, "a lie was passed on");
     }
@@ -150,7 +151,7 @@ async fn strangers_are_met_and_answered_within_bounds() {
     assert_eq!(ask(OVERLAY_ANSWER_BYTES_MAX + 1, 10).await, None);
     assert_eq!(ask(1, OVERLAY_QUESTION_BYTES_MAX + 1).await, None);
     assert_eq!(ask(2, 10).await, Some(2), "it goes on");
-    // Each knows now where the other is.
+    // Each peer now knows the other's address.
     assert!(honest.net.strangers().contains(&host.named_address()), "{:?}", honest.net.strangers());
     let met = host.net.strangers();
     assert!(met.iter().any(|one| one.ends_with(&honest.id.to_string())), "{met:?}");

@@ -1,4 +1,4 @@
-//! Guests on loopback, honest and hostile. Waits for events, never for time.
+//! Tests the join protocol and its limits on loopback.
 #![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
 
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use protocol::wire::Class;
 use super::test_peer::{Plan, QUIC, TCP, TestPeer, frame, soon};
 use crate::env::{GuestProtocol, Net, NetError};
 
-/// Answers every guest by the number of bytes that the question's text says. Returns the count of questions.
+/// Responds to each request with as many bytes as its text specifies. Returns the request counter.
 fn serve(host: &TestPeer) -> Arc<AtomicUsize> {
     let mut guests = host.net.take_guests(GuestProtocol::Join).unwrap();
     assert!(host.net.take_guests(GuestProtocol::Join).is_none());
@@ -56,7 +56,7 @@ async fn a_guest_is_answered_by_the_peer_that_the_address_names() {
             "nonsense".to_owned(),
             host.address.clone(),
             format!("/ip4/127.0.0.1/tcp/1/p2p/{}", host.id),
-            // Another peer answers there.
+            // A different peer listens at this address.
             format!("{}/p2p/{}", other.address, host.id),
             host.named_address(),
         ];
@@ -64,7 +64,7 @@ async fn a_guest_is_answered_by_the_peer_that_the_address_names() {
             guest.net.ask_guest(GuestProtocol::Join, addresses.clone(), Bytes::from_static(b"3"));
         let answer = soon("an answer", asked).await;
         assert_eq!(answer, Ok((host.id, Bytes::from_static(&[5; 3]))));
-        // Nobody became a member by it.
+        // The request did not make either peer a member.
         for class in Class::ALL {
             assert!(guest.net.send(host.id, class, frame("hello", 0)).await.is_err());
         }

@@ -1,30 +1,27 @@
-//! The key that makes a peer who it is.
-//!
-//! Never: stores a key, prints one.
+//! A peer's Ed25519 key, and conversions between Shoal and libp2p peer ids.
 
 use std::fmt;
 
 use libp2p::identity::Keypair;
 use protocol::PeerId;
 
-/// The Ed25519 secret of a peer. Its `Debug` form shows nothing of it.
+/// A peer's Ed25519 secret key. `Debug` redacts it.
 #[derive(Clone)]
 pub struct SecretKey([u8; 32]);
 
 impl SecretKey {
-    /// Returns the key of these bytes: any 32 bytes are one.
+    /// Any 32 bytes are a valid key.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// Returns the bytes, to be kept where only the peer reads them.
+    /// Returns the secret bytes. Store them where only this peer can read them.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
 
-    /// Returns the key pair as libp2p wants it.
     pub(super) fn keypair(&self) -> Keypair {
         Keypair::ed25519_from_bytes(self.0).expect("any 32 bytes are an Ed25519 secret")
     }
@@ -36,10 +33,10 @@ impl fmt::Debug for SecretKey {
     }
 }
 
-/// Returns a new key, drawn from the operating system.
+/// Generates a key from the operating system's RNG.
 ///
 /// # Panics
-/// When the operating system has no randomness to give.
+/// If the operating system provides no randomness.
 #[must_use]
 pub fn generate() -> SecretKey {
     let pair = Keypair::generate_ed25519();
@@ -49,25 +46,23 @@ pub fn generate() -> SecretKey {
     SecretKey(bytes)
 }
 
-/// Returns the peer that holds `key`.
+/// Returns the peer id of `key`.
 ///
 /// # Panics
-/// Never: an Ed25519 key always has a peer id that holds it.
+/// Never, because an Ed25519 peer id always embeds its public key.
 #[must_use]
 pub fn peer_id_of(key: &SecretKey) -> PeerId {
     peer_from_libp2p(&key.keypair().public().to_peer_id())
         .expect("the peer id of an Ed25519 key holds the key")
 }
 
-/// Returns the peer of a libp2p id, or `None` when its key is not an Ed25519 key.
+/// Converts a libp2p peer id. Returns `None` if its key is not Ed25519.
 pub(super) fn peer_from_libp2p(id: &libp2p::PeerId) -> Option<PeerId> {
     PeerId::from_libp2p_bytes(&id.to_bytes())
 }
 
-/// Returns the libp2p id of a peer.
-///
-/// `None` never happens for an id made from bytes of the right shape, which all are; the callers treat it as
-/// a peer that cannot be reached.
+/// Converts to a libp2p peer id. This cannot fail for a well-formed id; callers treat `None` as an
+/// unreachable peer.
 pub(super) fn peer_to_libp2p(peer: PeerId) -> Option<libp2p::PeerId> {
     libp2p::PeerId::from_bytes(&peer.to_libp2p_bytes()).ok()
 }

@@ -1,12 +1,11 @@
-//! A value that one task must learn of whenever it changes: the latest one only, and never too late.
+//! A single-slot mailbox that delivers the latest value to one task.
 //!
-//! Unlike a queue it is never full, so whoever changes it need not wait.
+//! A new value overwrites an unread one, so the sender never waits.
 
 use std::sync::{Mutex, PoisonError};
 
 use tokio::sync::Notify;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Latest<T> {
     value: Mutex<Option<T>>,
@@ -20,13 +19,12 @@ impl<T> Default for Latest<T> {
 }
 
 impl<T> Latest<T> {
-    /// Changes the value.
     pub(super) fn put(&self, value: T) {
         *self.value.lock().unwrap_or_else(PoisonError::into_inner) = Some(value);
         self.changed.notify_one();
     }
 
-    /// Returns the value when it has changed. For one task. Cancel-safe.
+    /// Waits for an unread value. Supports one receiver. Cancel-safe.
     pub(super) async fn take(&self) -> T {
         loop {
             if let Some(value) = self.value.lock().unwrap_or_else(PoisonError::into_inner).take() {

@@ -1,8 +1,7 @@
-//! The tasks that read and write the streams of connected peers.
+//! Starts and stops the tasks that read and write members' streams.
 //!
-//! Owns: one writer per member and class, for as long as there is a session with it, and for as long as its
-//! streams last, one reader per member and class, and a few more that read earlier streams to their end.
-//! Never: waits.
+//! Each member and traffic class has one writer task for the duration of the session. Each inbound
+//! stream has a reader task, which keeps draining the stream after a newer one replaces it.
 
 #![expect(clippy::disallowed_methods, reason = "a driver spawns its tasks on its own runtime")]
 
@@ -22,25 +21,25 @@ use super::metrics::NetMetrics;
 use super::streams::{ReadEnd, read_frames, write_frames};
 use crate::env::Inbound;
 
-/// Reports that wait to be handled; the tasks that make them wait with them.
+/// Capacity of the report channel. A task blocks while it is full.
 const NOTES_MAX: usize = 64;
 
-/// Streams that a writer may be given before it looks: the one it should use, and a newer one.
+/// Streams queued for a writer: the one it should use next, and a newer one.
 const STREAMS_WAITING_MAX: usize = 2;
 
-/// Streams of one peer and class that are read at a time.
+/// Concurrent readers per peer and class.
 const READERS_MAX: usize = 8;
 
-/// What a stream's task reports.
+/// A failure that a reader or writer reports to the swarm task.
 #[derive(Debug)]
 pub(super) enum Note {
-    /// A stream cannot be written to; the writer waits for another one.
+    /// A write failed, and the writer needs a new stream.
     WriteFailed { peer: PeerId, class: Class },
-    /// A peer broke the framing.
+    /// The peer sent an invalid frame header.
     Malformed { peer: PeerId, class: Class, err: FrameError },
 }
 
-/// See the module.
+/// The reader and writer tasks of all connected members.
 #[derive(Debug)]
 pub(super) struct Lines {
     links: Arc<Links>,
@@ -51,28 +50,28 @@ pub(super) struct Lines {
     readers: BTreeMap<PeerId, PerClass<Readers>>,
 }
 
-/// A task that writes.
+/// Handle to a writer task.
 #[derive(Debug)]
 struct Writer {
-    /// Where it takes its streams from.
+    /// Passes replacement streams to the task.
     streams: mpsc::Sender<Stream>,
     task: AbortHandle,
 }
 
 impl Drop for Writer {
-    /// Ends the task with its frames and its streams, also where it waits for a peer that reads nothing.
+    /// Aborts the task, even if it is blocked on a stalled peer. Queued frames are dropped.
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-/// The tasks that read a class of one peer's, oldest first.
+/// The reader tasks of one peer and class, oldest first.
 #[derive(Debug, Default)]
 struct Readers(VecDeque<AbortHandle>);
 
 impl Readers {
-    /// Adds a reader. Streams that another one replaces are read to their end, since the last frames on them may be
-    /// under way. While two peers find out which of their connections bears a class, several replace each other.
+    /// Adds a reader and keeps the older ones, because frames may still be in flight on their
+    /// streams. Several streams can replace each other while two peers settle on a connection.
     fn add(&mut self, reader: AbortHandle) {
         self.0.retain(|reader| !reader.is_finished());
         self.0.push_back(reader);
@@ -91,7 +90,7 @@ impl Drop for Readers {
 }
 
 impl Lines {
-    /// Returns no lines yet, and where their tasks report.
+    /// Also returns the channel on which the tasks report failures.
     pub(super) fn new(
         links: Arc<Links>,
         metrics: NetMetrics,
@@ -107,12 +106,12 @@ impl Lines {
         self.writers.contains_key(peer)
     }
 
-    /// Returns whether frames can be sent to nobody.
+    /// Returns whether no member has a session.
     pub(super) fn are_none(&self) -> bool {
         self.writers.is_empty()
     }
 
-    /// Writes a peer's frames of a class to this stream from now on.
+    /// Switches the writer of `peer` and `class` to `stream`.
     pub(super) fn write(&mut self, peer: PeerId, class: Class, stream: Stream) {
         if !self.serve(&peer) {
             self.start_writers(peer);
@@ -120,12 +119,13 @@ impl Lines {
         if let Some(writers) = self.writers.get(&peer)
             && writers.get(class).streams.try_send(stream).is_err()
         {
-            // It has two that it did not look at yet, or it has ended: it asks again when a write fails.
+            // The writer already has two streams queued, or has ended. It requests another one if a
+            // write fails.
             debug!(%peer, class = class.name(), "dropping an unneeded stream");
         }
     }
 
-    /// Reads frames from a stream a peer opened, instead of from its earlier ones of this class.
+    /// Starts a reader for a stream that `peer` opened.
     pub(super) fn read(&mut self, peer: PeerId, class: Class, stream: Stream) {
         let Some(name) = peer_from_libp2p(&peer) else { return };
         let inbox = self.inboxes.get(class).clone();
@@ -133,7 +133,7 @@ impl Lines {
         let notes = self.notes.clone();
         let task = tokio::spawn(async move {
             if let ReadEnd::Malformed(err) = read_frames(stream, name, inbox, tally).await {
-                // Nobody takes it only when the network stops.
+                // The send fails only during shutdown.
                 let _has_stopped = notes.send(Note::Malformed { peer, class, err }).await.is_err();
             }
         });
@@ -142,7 +142,7 @@ impl Lines {
         readers.get_mut(class).add(task.abort_handle());
     }
 
-    /// Ends the writers to a peer with which there is no session any more; who waits to send is told.
+    /// Stops the writers of a peer whose session has ended. Blocked senders get an error.
     pub(super) fn end_writers(&mut self, peer: PeerId) {
         self.writers.remove(&peer);
         self.metrics.set_peers(self.writers.len());
@@ -151,7 +151,7 @@ impl Lines {
         }
     }
 
-    /// Ends the readers of a peer that is not connected any more, or may say nothing any more.
+    /// Stops the readers of a peer that has disconnected or is no longer a member.
     pub(super) fn end_readers(&mut self, peer: PeerId) {
         self.readers.remove(&peer);
     }
@@ -164,7 +164,7 @@ impl Lines {
             let notes = self.notes.clone();
             let tally = self.metrics.sent(class);
             let task = tokio::spawn(write_frames(frames, streams_out, tally, async move || {
-                // Nobody takes it only when the network stops.
+                // The send fails only during shutdown.
                 let _has_stopped = notes.send(Note::WriteFailed { peer, class }).await.is_err();
             }));
             Writer { streams, task: task.abort_handle() }

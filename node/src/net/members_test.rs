@@ -1,4 +1,5 @@
-//! Who gets the cluster's protocols, and over which connections. Waits for events, never for time.
+//! Tests that only members get the cluster's protocols, and that sessions survive connection
+//! changes.
 #![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
 
 use std::collections::BTreeSet;
@@ -16,11 +17,11 @@ use super::test_proxy::Proxy;
 use super::transport::{self, Stack};
 use crate::env::{Net, NetError, NetEvent};
 
-/// Runs `work` while a connection moves its bytes.
+/// Runs `work` while polling the connection.
 async fn driven<T>(muxer: &mut StreamMuxerBox, work: impl Future<Output = T>) -> T {
     let mut work = Box::pin(work);
     poll_fn(|cx| {
-        // Streams that the other side opens are of no interest.
+        // Discard inbound streams.
         while muxer.poll_inbound_unpin(cx).is_ready() {}
         let _moved = muxer.poll_unpin(cx).is_ready();
         work.as_mut().poll(cx)
@@ -28,7 +29,7 @@ async fn driven<T>(muxer: &mut StreamMuxerBox, work: impl Future<Output = T>) ->
     .await
 }
 
-/// Asks for a protocol on a new stream. Returns whether it was agreed to.
+/// Proposes a protocol on a new stream, and returns whether the remote accepted it.
 async fn is_offered(muxer: &mut StreamMuxerBox, name: &str) -> bool {
     let mut stream: SubstreamBox =
         soon("a stream", poll_fn(|cx| muxer.poll_outbound_unpin(cx))).await.unwrap();
@@ -62,7 +63,7 @@ async fn a_client_that_is_no_member_gets_nothing_in_a_thousand_tries() {
         soon("a connection", dial).await.unwrap().1
     };
     let mut connection = connect(&stranger).await;
-    // What is open to everybody is.
+    // The public protocols are available.
     for name in ["/ipfs/id/1.0.0", "/shoal/kad/1.0.0", "/shoal/guest/1"] {
         assert!(is_offered(&mut connection, name).await, "{name}");
     }
@@ -70,7 +71,7 @@ async fn a_client_that_is_no_member_gets_nothing_in_a_thousand_tries() {
         let name = protocol_name(cluster(1), Class::ALL[n % 3]);
         assert!(!is_offered(&mut connection, &name).await, "try {n}");
     }
-    // While another one is let in, and out again, the stranger's lot does not change; the member's does.
+    // Adding and removing a member changes its access, but not the non-member's.
     drop(connection);
     let name = protocol_name(cluster(1), Class::Control);
     let mut connections = [connect(&stranger).await, connect(&member).await];
@@ -86,7 +87,7 @@ async fn a_member_that_is_removed_is_cut_off() {
     let (mut a, mut b) =
         (TestPeer::start(Plan::default()).await, TestPeer::start(Plan::default()).await);
     a.meet(&mut b).await;
-    // Given that more is sent than it reads.
+    // Send more than the receiver reads.
     let flood = {
         let (net, to) = (a.net.clone(), b.id);
         tokio::spawn(async move {
@@ -102,7 +103,7 @@ async fn a_member_that_is_removed_is_cut_off() {
     a.expect(NetEvent::Disconnected(b.id)).await;
     let ended = soon("the end of the flood", flood).await.unwrap();
     assert_eq!(ended, Err(NetError::Unreachable { peer: b.id }));
-    // Whatever it sends, nothing arrives, and it learns that it is alone.
+    // None of its frames arrive, and its sends start to fail.
     for class in Class::ALL {
         soon("an error", async {
             while b.net.send(a.id, class, frame("let me in", 10)).await.is_ok() {
@@ -113,7 +114,7 @@ async fn a_member_that_is_removed_is_cut_off() {
         assert_eq!(a.waiting(class), 0);
     }
     b.expect(NetEvent::Disconnected(a.id)).await;
-    // When it is a member again, all is well without a dial.
+    // Readmitting it restores the session without a dial.
     a.admit(b.id, true);
     a.expect(NetEvent::Connected(b.id)).await;
     b.expect(NetEvent::Connected(a.id)).await;
@@ -135,7 +136,7 @@ async fn peers_that_are_connected_already_need_no_dial_when_they_become_members(
         .await;
         let (first, second) = if a_is_first { (&mut a, &mut b) } else { (&mut b, &mut a) };
         first.admit(second.id, true);
-        // Refused, since the other one does not admit it yet.
+        // The other peer does not admit this one yet.
         let sent = soon("send", first.net.send(second.id, Class::Control, frame("early", 0))).await;
         assert_eq!(sent, Err(NetError::Unreachable { peer: second.id }));
         second.admit(first.id, true);
@@ -155,7 +156,7 @@ async fn a_peer_in_no_cluster_has_nobody_to_talk_to() {
     assert_eq!(sent, Err(NetError::Unreachable { peer: b.id }));
 }
 
-/// Sends frames of every class both ways until one of each class has arrived: some may be lost.
+/// Sends in every class and both directions until a frame arrives. Earlier frames may be lost.
 async fn frames_pass(a: &mut TestPeer, b: &mut TestPeer, mark: &str) {
     for class in Class::ALL {
         for _ in 0..2 {
@@ -173,7 +174,7 @@ async fn frames_pass(a: &mut TestPeer, b: &mut TestPeer, mark: &str) {
     }
 }
 
-/// Returns when a second connection stands at both ends.
+/// Waits until both peers have two connections.
 async fn both_have_two(a: &TestPeer, b: &TestPeer) {
     soon("a second connection", async {
         while [a, b].iter().any(|peer| peer.net.metrics().connections() < 2) {
@@ -203,11 +204,13 @@ async fn the_session_survives_the_loss_of_either_connection() {
         b.expect(NetEvent::Connected(a.id)).await;
         both_have_two(&a, &b).await;
         frames_pass(&mut a, &mut b, "two").await;
-        // The first one bears what is urgent. When it is lost the second one does, and a third one the blocks.
+        // The first connection carries control traffic. After it is cut, the second takes that over
+        // and a third carries blocks.
         for (round, number) in [0, 2].into_iter().enumerate() {
             proxy.cut(number);
             if round == 0 {
-                // Whoever waits for an urgent answer is told at once. The blocks may not have moved to the third yet.
+                // Control traffic is reported as interrupted at once. Blocks may not have moved to
+                // the third connection yet.
                 let class = Class::Control;
                 a.expect(NetEvent::Interrupted { peer: b.id, class }).await;
                 b.expect(NetEvent::Interrupted { peer: a.id, class }).await;
@@ -230,7 +233,7 @@ async fn no_frame_is_lost_when_blocks_move_to_the_second_connection() {
         let (mut a, mut b) =
             (TestPeer::start(Plan::default()).await, TestPeer::start(Plan::default()).await);
         a.meet(&mut b).await;
-        // The second connection is being made meanwhile.
+        // The second connection opens during the transfer.
         for class in [Class::Bulk, Class::Background] {
             let (a_net, b_net, a_id, b_id) = (a.net.clone(), b.net.clone(), a.id, b.id);
             let senders = async {

@@ -1,6 +1,4 @@
-//! What the network counts.
-//!
-//! Labels are classes of traffic, never peers. Never: decides by a count.
+//! Prometheus metrics of the network. They are labelled by traffic class, never by peer.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -9,13 +7,12 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use protocol::wire::Class;
 
-/// The class of traffic of a count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ClassLabel {
     class: &'static str,
 }
 
-/// The network's counters. Clones count into the same ones.
+/// The network's metrics. Clones share the counters.
 #[derive(Clone, Debug, Default)]
 pub struct NetMetrics {
     connections: Gauge,
@@ -72,19 +69,19 @@ impl NetMetrics {
         );
     }
 
-    /// Returns how many connections there are.
+    /// Returns the number of open connections.
     #[must_use]
     pub fn connections(&self) -> i64 {
         self.connections.get()
     }
 
-    /// Returns how many frames were malformed.
+    /// Returns the number of malformed frames received.
     #[must_use]
     pub fn malformed_frames(&self) -> u64 {
         self.malformed_frames.get()
     }
 
-    /// Returns how many incoming connections ended before the peer was known.
+    /// Returns the number of incoming connections that failed before the peer was identified.
     #[must_use]
     pub fn handshake_failures(&self) -> u64 {
         self.handshake_failures.get()
@@ -146,7 +143,7 @@ impl NetMetrics {
     }
 }
 
-/// The two counters that one stream adds to, looked up once.
+/// The frame and byte counters of one stream, cached to avoid a label lookup per frame.
 #[derive(Clone, Debug)]
 pub(super) struct Tally {
     frames: Counter,
@@ -154,7 +151,6 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// Counts one frame of this many bytes.
     pub(super) fn count(&self, bytes: usize) {
         self.frames.inc();
         self.bytes.inc_by(bytes as u64);

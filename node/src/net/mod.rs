@@ -1,11 +1,12 @@
-//! The real network: libp2p below, [`Net`](crate::env::Net) above.
+//! The production implementation of [`Net`](crate::env::Net), and the only module that uses libp2p.
 //!
-//! One task owns the swarm, on a runtime of its own, so that neither bulk work elsewhere nor a slow service
-//! delays a heartbeat. Frames cross streams that live as long as their connection, one per peer, class and
-//! direction; each has a task that reads or writes it, and back-pressure ends at that stream. Members of the
-//! cluster have a connection for what is urgent and one for blocks; everybody else may ask a question as a guest,
-//! and take part in the overlay.
-//! The only place that names libp2p. Never: decides whom to talk to, beyond finding the cluster.
+//! One task owns the swarm. It has its own runtime, so that bulk work or a slow service cannot
+//! delay a heartbeat. Members exchange frames over long-lived streams, one per peer, traffic class
+//! and direction. Each stream has its own task, so backpressure affects only that stream. A pair of
+//! members uses one connection for control traffic and another for blocks.
+//!
+//! Peers outside the cluster (*guests*) can only send rate-limited requests and take part in the
+//! overlay. Apart from discovery, the layers above decide which peers to contact.
 
 mod bootstrap;
 mod composition;

@@ -1,7 +1,7 @@
-//! Telling the overlay what this peer gives, and looking for peers that give something.
+//! Announces this peer as a content provider in Kademlia, and looks up other providers.
 //!
-//! Both are queries of Kademlia, a bounded number at a time. Whoever looks is told of each peer as soon as it is found. Owns who waits for
-//! which query. Never: asks a peer whether it has what it says.
+//! Both kinds of query are limited in number. A lookup reports each provider as soon as it is
+//! found, without checking that the provider has the content.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use super::records::Records;
 
 type Kademlia = kad::Behaviour<Records>;
 
-/// See the module.
+/// The running provider queries and their callers.
 #[derive(Debug, Default)]
 pub(super) struct Provisions {
     told: Vec<(QueryId, oneshot::Sender<bool>)>,
@@ -28,14 +28,14 @@ pub(super) struct Provisions {
 }
 
 impl Provisions {
-    /// Tells the overlay that this peer gives something. `done`: whether others were told.
+    /// Announces this peer as a provider of `name`. `done` receives whether that succeeded.
     pub(super) fn tell(
         &mut self,
         kad: &mut Kademlia,
         name: ProviderKey,
         done: oneshot::Sender<bool>,
     ) {
-        // Whoever waits for a dropped sender is told no.
+        // Otherwise `done` is dropped, which the caller treats as failure.
         if self.told.len() < PROVIDING_MAX
             && let Ok(query) = kad.start_providing(RecordKey::new(&name.0))
         {
@@ -43,7 +43,7 @@ impl Provisions {
         }
     }
 
-    /// Looks for peers that give something.
+    /// Starts a lookup that sends the addresses of providers to `found`.
     pub(super) fn seek(
         &mut self,
         kad: &mut Kademlia,
@@ -57,7 +57,7 @@ impl Provisions {
         }
     }
 
-    /// Ends searches that nobody waits for any more.
+    /// Cancels lookups whose callers have gone.
     pub(super) fn tidy(&mut self, kad: &mut Kademlia) {
         self.sought.retain(|(query, found)| {
             if found.is_closed()
@@ -69,7 +69,7 @@ impl Provisions {
         });
     }
 
-    /// Remembers what others give, and tells whoever waits for a query what came of it.
+    /// Stores inbound provider records, and passes query results to their callers.
     pub(super) fn on_event(&mut self, kad: &mut Kademlia, own: PeerId, event: kad::Event) {
         if let kad::Event::InboundRequest {
             request: InboundRequest::AddProvider { record: Some(mut record) },
@@ -89,7 +89,7 @@ impl Provisions {
             for peer in providers.iter().filter(|peer| **peer != own).collect::<BTreeSet<_>>() {
                 let address = addresses_of(kad, *peer).into_iter().next();
                 let address = address.map(|address| format!("{address}/p2p/{peer}"));
-                // Whoever has enough takes no more.
+                // A full channel means that the caller has enough providers.
                 address.into_iter().for_each(|address| drop(found.try_send(address)));
             }
         }
@@ -97,7 +97,7 @@ impl Provisions {
             self.sought.retain(|(query, _)| *query != id);
             if let Some(at) = self.told.iter().position(|(query, _)| *query == id) {
                 let (_, done) = self.told.swap_remove(at);
-                // Whoever asked may have gone.
+                // The caller may have stopped waiting.
                 let _has_gone =
                     done.send(matches!(result, QueryResult::StartProviding(Ok(_)))).is_err();
             }
@@ -105,9 +105,10 @@ impl Provisions {
     }
 }
 
-/// Returns where a peer may be reached that an answer named.
+/// Returns the addresses of a peer that a Kademlia response named.
 fn addresses_of(kad: &mut Kademlia, peer: PeerId) -> Vec<Multiaddr> {
-    // The library gives the addresses that came with an answer to whoever dials, and in no other way. It looks at the peer alone.
+    // The library exposes these addresses only through its dial hook, which ignores every argument
+    // but the peer.
     let dial = ConnectionId::new_unchecked(0);
     let told = kad.handle_pending_outbound_connection(dial, Some(peer), &[], Endpoint::Dialer);
     usable(told.unwrap_or_default())

@@ -1,4 +1,4 @@
-//! Peers that say what they give, and others that look for it, on loopback.
+//! Tests provider announcements and lookups on loopback.
 
 use protocol::catalog::ProviderKey;
 
@@ -13,7 +13,7 @@ async fn who_gives_something_is_found_by_those_who_know_its_name() {
     let (name, other) = (ProviderKey([1; 32]), ProviderKey([2; 32]));
     let found = async {
         loop {
-            // Until they have met others.
+            // Retry until the peers have discovered each other.
             giver.net.provide(name).await;
             if let Some(found) = seeker.net.providers(name).recv().await {
                 return found;
@@ -23,7 +23,7 @@ async fn who_gives_something_is_found_by_those_who_know_its_name() {
     assert_eq!(soon("a peer that gives it", found).await, giver.named_address());
     let nobody = async { seeker.net.providers(other).recv().await };
     assert_eq!(soon("the end of a search", nobody).await, None);
-    // It does not find itself.
+    // A lookup omits the local peer.
     let own = async { giver.net.providers(name).recv().await };
     assert_eq!(soon("the end of a search", own).await, None);
 }

@@ -1,7 +1,6 @@
-//! The handle to the network: the real implementation of the seam's [`Net`].
+//! [`RealNet`], the handle that implements [`Net`] by sending commands to the swarm task.
 //!
-//! Owns: the runtime the swarm and its connections run on, which ends with the last handle.
-//! Never: touches the swarm; that is its task's.
+//! It owns the network's runtime, which shuts down when the last handle is dropped.
 
 #![expect(clippy::disallowed_methods, reason = "a driver waits by the real clock")]
 
@@ -34,26 +33,27 @@ use crate::env::{
     Gossip, GuestProtocol, GuestQuestion, Inbound, Membership, Net, NetError, NetEvent,
 };
 
-/// Threads for the swarm and its connections: encryption of one busy stream takes one, so that another
-/// remains for heartbeats.
+/// Worker threads of the network runtime. Encrypting a busy stream can occupy one, which leaves the
+/// other for heartbeats.
 const THREADS: usize = 2;
 
-/// How long a frame waits for a connection before its peer is called unreachable.
+/// How long a send waits for a connection before it reports the peer as unreachable.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Orders to the swarm's task that wait: one per frame that needs a connection first.
+/// Capacity of the swarm task's command queue. Each send that needs a connection uses one slot.
 const COMMANDS_MAX: usize = 1024;
 
-/// Events that wait to be taken. The task keeps as many again, and then takes no more from the swarm.
+/// Capacity of the event channel. The swarm task buffers as many again, then stops polling the
+/// swarm.
 const EVENTS_MAX: usize = 1024;
 
-/// Questions of guests that wait to be taken in one protocol; more are refused.
+/// Guest requests queued for the service, per protocol. Further requests are rejected.
 const GUESTS_WAITING_MAX: usize = 32;
 
-/// Gossip that waits to be taken; more is not looked at.
+/// Gossip messages queued for validation. Further messages are ignored.
 const GOSSIP_WAITING_MAX: usize = 256;
 
-/// The real network. Clones are handles to the same one; it ends with the last.
+/// A handle to the libp2p network. The network stops when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct RealNet(Arc<Inner>);
 
@@ -76,7 +76,7 @@ struct Inner {
     _runtime: NetRuntime,
 }
 
-/// A runtime that may be dropped inside another one, where waiting for its tasks is forbidden.
+/// A runtime that shuts down without blocking, so that it can be dropped in async code.
 #[derive(Debug)]
 struct NetRuntime(Option<Runtime>);
 
@@ -89,9 +89,10 @@ impl Drop for NetRuntime {
 }
 
 impl RealNet {
-    /// Starts the network: binds the addresses, and begins to look for the cluster.
+    /// Binds the listen addresses and starts discovering peers.
     ///
-    /// Whoever starts it takes the events: when more than some thousand wait, no new connection is handled.
+    /// The caller must consume the events. No new connections are handled while about 2,000 are
+    /// queued.
     ///
     /// # Errors
     /// Any [`StartError`].
@@ -110,7 +111,7 @@ impl RealNet {
         Self::start_with(settings, options, Stack::fastest())
     }
 
-    /// As [`Self::start`], with a transport of the caller's choice.
+    /// Like [`Self::start_with_options`], with explicit transport parameters.
     ///
     /// # Errors
     /// Any [`StartError`].
@@ -155,7 +156,7 @@ impl RealNet {
         let handle = runtime.handle().clone();
         let runtime = NetRuntime(Some(runtime));
         {
-            // The transports register with the runtime that is entered when they are made.
+            // Transports register with the runtime that is current when they are created.
             let _entered = handle.enter();
             let task = SwarmTask::new(settings, options, stack, parts)?;
             handle.spawn(task.run());
@@ -196,7 +197,7 @@ impl RealNet {
         self.0.commands.closed().await;
     }
 
-    /// Returns when a peer is connected, or known not to be reachable.
+    /// Waits until `peer` is connected or found to be unreachable.
     async fn connect(&self, peer: PeerId) -> Result<(), NetError> {
         let (done, is_connected) = oneshot::channel();
         let command = Command::Connect { peer, done };
@@ -211,7 +212,7 @@ impl RealNet {
         timeout(CONNECT_PATIENCE, asked).await.unwrap_or(Err(NetError::Unreachable { peer }))
     }
 
-    /// Asks the peer at one address. Returns `None` when there is no answer.
+    /// Sends a guest request to one address. Returns `None` if there is no response.
     async fn ask_at(
         &self,
         protocol: GuestProtocol,
@@ -236,7 +237,7 @@ impl Net for RealNet {
         if to == self.0.local {
             return Err(NetError::Unreachable { peer: to });
         }
-        // A second try, because the connection may end between being made and being used.
+        // Retry, because the connection may close before it is used.
         for _ in 0..2 {
             if let Some(outbox) = self.0.links.outbox(to, class)
                 && outbox.send(frame.clone()).await.is_ok()

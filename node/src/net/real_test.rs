@@ -1,4 +1,4 @@
-//! Peers on loopback, with real sockets. Waits for events, never for time.
+//! Tests connecting, discovery, framing and backpressure with real sockets on loopback.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,6 @@ use super::transport::Stack;
 use super::{NetSettings, RealNet, StartError};
 use crate::env::{Net, NetError, NetEvent};
 
-/// Returns a port of this machine that nobody listens on.
 fn free_port() -> u16 {
     std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
@@ -58,7 +57,7 @@ async fn a_peer_without_aes_and_one_with_it_agree_on_noise() {
 
 #[tokio::test]
 async fn a_frame_to_a_peer_whose_address_is_known_connects_first() {
-    // Given a peer that starts after it was sought at its address.
+    // The peer starts only after the first dial to its address has failed.
     let mut a = TestPeer::start(Plan::default()).await;
     let (key, listen) = (generate(), format!("/ip4/127.0.0.1/tcp/{}", free_port()));
     a.admit(peer_id_of(&key), true);
@@ -66,14 +65,14 @@ async fn a_frame_to_a_peer_whose_address_is_known_connects_first() {
     a.expect(NetEvent::Unreachable(peer_id_of(&key))).await;
     let members = BTreeSet::from([a.id]);
     let mut b = TestPeer::start(Plan { key, listen, members, ..Plan::default() }).await;
-    // When a frame is sent to it, without an order to connect, then it arrives.
+    // Sending connects without an explicit dial.
     a.send(b.id, Class::Control, frame("hello", 0)).await;
     assert_eq!(b.receive(Class::Control).await.from, a.id);
 }
 
 #[tokio::test]
 async fn a_peer_is_met_at_the_address_that_another_one_tells_of() {
-    // Given a peer that was connected once, restarted, and is not connected now.
+    // `b` restarts at a new address and reconnects to `a`.
     let mut a = TestPeer::start(Plan::default()).await;
     let (key, mut b) = (generate(), None);
     for n in 0..2 {
@@ -86,7 +85,7 @@ async fn a_peer_is_met_at_the_address_that_another_one_tells_of() {
         b = Some(restarted);
     }
     let mut b = b.unwrap();
-    // When a third peer, told of its address by nobody but the first, sends it a frame.
+    // `c` can learn that address only from `a`.
     let mut c = TestPeer::start(Plan::default()).await;
     a.admit(c.id, true);
     b.admit(c.id, true);
@@ -96,13 +95,12 @@ async fn a_peer_is_met_at_the_address_that_another_one_tells_of() {
     c.expect(NetEvent::Connected(a.id)).await;
     c.event(|e| matches!(e, NetEvent::Connected(peer) if *peer == b.id)).await;
     c.send(b.id, Class::Control, frame("hello", 0)).await;
-    // Then it arrives.
     assert_eq!(b.receive(Class::Control).await.from, c.id);
 }
 
 #[tokio::test]
 async fn an_address_that_is_told_while_another_one_is_tried_is_tried_too() {
-    // Given a peer that is dialled where nobody answers any more.
+    // The first dial hangs at an address that never responds.
     let mut a = TestPeer::start(Plan::default()).await;
     let mut b = TestPeer::start(Plan::default()).await;
     a.admit(b.id, true);
@@ -110,13 +108,14 @@ async fn an_address_that_is_told_while_another_one_is_tried_is_tried_too() {
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     a.net.dial(b.id, vec![format!("/ip4/127.0.0.1/tcp/{}", silent.local_addr().unwrap().port())]);
     let (dial, _) = soon("dial", silent.accept()).await.unwrap();
-    // When its present address is told, which has happened when a later order is answered, and the dial fails.
+    // Supply the correct address. Commands run in order, so it has been recorded once the send
+    // returns. Then make the first dial fail.
     a.net.dial(b.id, vec![b.address.clone()]);
     let stranger = peer_id_of(&generate());
     let sent = soon("send", a.net.send(stranger, Class::Control, frame("", 0))).await;
     assert_eq!(sent, Err(NetError::Unreachable { peer: stranger }));
     drop((dial, silent));
-    // Then the peer is reached, and was never given up.
+    // The peer connects and is never reported as unreachable.
     a.expect(NetEvent::Connected(b.id)).await;
     assert!(!a.other_events().contains(&NetEvent::Unreachable(b.id)));
 }
@@ -150,12 +149,11 @@ async fn a_chain_of_peers_that_know_one_other_each_becomes_a_mesh() {
 
 #[tokio::test]
 async fn a_slow_service_holds_back_its_class_and_no_other() {
-    // Given a peer that takes nothing from its bulk inbox.
+    // Nothing reads `b`'s bulk inbox.
     let mut a = TestPeer::start(Plan::default()).await;
     let mut b = TestPeer::start(Plan::default()).await;
     a.meet(&mut b).await;
-    // When the other sends until its outbox is full, which needs more than the streams and sockets between
-    // them hold.
+    // Send more than the outbox, the streams and the sockets can buffer.
     let sender = {
         let (net, to) = (a.net.clone(), b.id);
         async move {
@@ -165,7 +163,7 @@ async fn a_slow_service_holds_back_its_class_and_no_other() {
         }
     };
     let mut sender = Box::pin(sender);
-    // Then frames of the control class pass meanwhile, long after the last of the bulk class was read.
+    // Control frames keep flowing long after the bulk stream has stalled.
     let (mut n, mut still) = (0, 0);
     while still < 100 {
         let received = b.net.metrics().frames_received(Class::Bulk);
@@ -182,9 +180,9 @@ async fn a_slow_service_holds_back_its_class_and_no_other() {
             && b.net.metrics().frames_received(Class::Bulk) == received;
         still = if is_held_back { still + 1 } else { 0 };
     }
-    // And no more than the inbox holds was read, and a window more written.
+    // The reader holds at most one frame beyond the full inbox.
     assert!(b.net.metrics().frames_received(Class::Bulk) <= INBOX_FRAMES_MAX as u64 + 1);
-    // When the service takes frames again, then every one arrives in order.
+    // Once the inbox is drained, every frame arrives in order.
     let receiver = async {
         for n in 0..400 {
             assert_eq!(b.receive(Class::Bulk).await.frame.head, n.to_string());
@@ -212,7 +210,7 @@ async fn a_restarted_peer_is_found_at_its_new_address() {
 
 #[tokio::test]
 async fn frames_flow_after_both_dialled_at_once() {
-    // Which of the two connections stands first on which side is chance: each order comes in some of these.
+    // Repeat to cover each order in which the two connections can be established.
     for _ in 0..40 {
         both_dial_at_once().await;
     }
@@ -245,7 +243,7 @@ async fn peers_of_different_clusters_exchange_nothing() {
         ..Plan::default()
     })
     .await;
-    // Although each takes the other one for a member.
+    // Each lists the other as a member, but their cluster ids differ.
     ours.admit(theirs.id, true);
     theirs.admit(ours.id, true);
     ours.net.dial(theirs.id, vec![theirs.address.clone()]);

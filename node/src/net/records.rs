@@ -1,7 +1,8 @@
-//! What this peer remembers for the overlay: who says that he gives what.
+//! The Kademlia record store. It holds only provider records with 32-byte keys.
 //!
-//! Names are of 32 bytes, and nothing else is kept for anybody. Bounded in all, for each peer and for each name; what is there stays until it
-//! ends, so that nobody pushes it out with new names. Never: checks whether it is true; whoever asks a peer for content does.
+//! Records are limited in total, per provider and per key. They stay until they expire, so a flood
+//! of new keys cannot evict them. Claims are not verified here; a client verifies the content when
+//! it fetches it.
 
 #![expect(clippy::disallowed_methods, reason = "a driver takes the real clock")]
 
@@ -17,16 +18,15 @@ use protocol::limits::{
     PROVIDER_KEPT, PROVIDER_RECORDS_MAX, PROVIDER_RECORDS_OF_NAME_MAX, PROVIDER_RECORDS_OF_PEER_MAX,
 };
 
-/// How often what ended is looked for, when there is no room.
+/// Minimum interval between scans for expired records. A scan runs only when a record does not fit.
 const TIDY_EVERY: Duration = Duration::from_secs(60);
 
 type Name = [u8; 32];
 
-/// See the module.
 pub(super) struct Records {
     own: PeerId,
     names: BTreeMap<Name, Vec<ProviderRecord>>,
-    /// How many there are of each peer.
+    /// Number of records per provider.
     peers: BTreeMap<PeerId, usize>,
     count: usize,
     tidied: Option<Instant>,
@@ -37,7 +37,7 @@ impl Records {
         Self { own, names: BTreeMap::new(), peers: BTreeMap::new(), count: 0, tidied: None }
     }
 
-    /// Keeps a record, if there is room.
+    /// Inserts or replaces a record. Fails if a limit is reached.
     fn keep(&mut self, record: ProviderRecord, now: Instant) -> Result<()> {
         let name = name_of(&record.key).ok_or(Error::ValueTooLarge)?;
         if let Some(known) = self.names.get_mut(&name).and_then(|all| of(all, &record.provider)) {
@@ -62,7 +62,7 @@ impl Records {
             && self.names.get(name).is_none_or(|all| all.len() < PROVIDER_RECORDS_OF_NAME_MAX)
     }
 
-    /// Forgets what has ended, unless it did so a short while ago.
+    /// Removes expired records, at most once per [`TIDY_EVERY`].
     fn tidy(&mut self, now: Instant) {
         if self.tidied.is_some_and(|at| now.saturating_duration_since(at) < TIDY_EVERY) {
             return;
@@ -123,7 +123,7 @@ impl RecordStore for Records {
         record.expires = record.expires.or_else(|| now.checked_add(PROVIDER_KEPT));
         let is_own = record.provider == self.own;
         let kept = self.keep(record, now);
-        // Others are told by this peer whether it remembers that itself or not.
+        // This peer's own announcement must go out even if the local store is full.
         if is_own { Ok(()) } else { kept }
     }
 
@@ -132,7 +132,7 @@ impl RecordStore for Records {
     }
 
     fn provided(&self) -> Self::ProvidedIter<'_> {
-        // The library would announce all of them at once.
+        // Otherwise the library would republish all of them at once.
         std::iter::empty()
     }
 
@@ -193,7 +193,7 @@ mod tests {
         assert!(records.add_provider(record(0, greedy)).is_ok(), "said again");
         assert!(records.add_provider(record(number + 1, own)).is_ok(), "its own, if not kept");
         assert_eq!(records.providers(&key(0)).len(), 1);
-        // All have ended but the one that was said again just now.
+        // Every record has expired by then, except the one that is renewed.
         let end = Instant::now() + PROVIDER_KEPT + TIDY_EVERY;
         let again = ProviderRecord { expires: Some(end + TIDY_EVERY), ..record(0, greedy) };
         records.keep(again, end).unwrap();

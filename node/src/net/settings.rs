@@ -1,6 +1,4 @@
-//! What the network is started with.
-//!
-//! Never: reads environment or files.
+//! The network's settings, address validation and startup errors.
 
 use libp2p::multiaddr::Protocol;
 
@@ -11,24 +9,25 @@ use super::identity::SecretKey;
 /// [`protocol::limits::ADDRESS_BYTES_MAX`].
 const ANNOUNCED_BYTES_MAX: usize = 128;
 
-/// Everything the network must know before it starts.
+/// Required network settings.
 #[derive(Clone, Debug)]
 pub struct NetSettings {
-    /// Who this peer is.
+    /// This peer's identity.
     pub key: SecretKey,
     /// Multiaddresses to listen on: TCP or QUIC (`/ip4/0.0.0.0/tcp/4101`, `/ip4/0.0.0.0/udp/4101/quic-v1`).
     pub listen: Vec<String>,
-    /// Multiaddresses of peers to start from, with or without `/p2p/<id>` at their end.
+    /// Multiaddresses of bootstrap peers, with or without a `/p2p/<id>` suffix.
     pub bootstrap: Vec<String>,
     /// Whether to find peers on the local network by multicast; ignored when every listen address is loopback.
     pub mdns: bool,
-    /// Bytes per second that peers of other clusters may take of what is public, all together; one of them half of it.
+    /// Total bandwidth for serving public content to other clusters, in bytes per second. One peer
+    /// may use half of it.
     pub guest_rate: u64,
     /// Connections above which non-members are refused.
     pub connections_max: u32,
     /// Anonymous memory of the process, in bytes, above which non-members are refused.
     pub memory_bytes_max: usize,
-    /// What this peer calls itself to others, for people: `shoal/0.1.0`.
+    /// The human-readable version reported to other peers, such as `shoal/0.1.0`.
     pub agent_version: String,
 }
 
@@ -69,10 +68,10 @@ pub(crate) fn check_announced(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Says why a text is no multiaddress that can be listened on or dialled.
+/// Checks that `text` is a multiaddress with a TCP or UDP port.
 ///
 /// # Errors
-/// A few words for a message.
+/// A short reason, for use in an error message.
 pub fn check_address(text: &str) -> Result<(), String> {
     let address: libp2p::Multiaddr =
         text.parse().map_err(|error: libp2p::multiaddr::Error| error.to_string())?;
@@ -83,24 +82,24 @@ pub fn check_address(text: &str) -> Result<(), String> {
 /// Why the network did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// A setting holds no multiaddress.
+    /// A setting is not a valid multiaddress.
     #[error("{address:?} is not a multiaddress")]
     Address {
-        /// The text.
+        /// The invalid value.
         address: String,
     },
-    /// An address cannot be listened on: in use, not of this machine, or of an unknown kind.
+    /// A listen address is in use, not local, or of an unsupported kind.
     #[error("cannot listen on {address}")]
     Listen {
         /// The address.
         address: String,
-        /// What the machine says.
+        /// The underlying error.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// The machine gives no threads, resolver or sockets, or the identity cannot be used.
+    /// Threads, a resolver or sockets could not be created, or the key is unusable.
     #[error("cannot initialize the network")]
     Setup {
-        /// What the machine says.
+        /// The underlying error.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
 }

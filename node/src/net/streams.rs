@@ -1,9 +1,9 @@
-//! Frames in and out of one stream.
+//! The loops that read frames from a stream and write frames to one.
 //!
-//! A writer serves one peer and class for as long as the peer is connected, over one stream after another; a
-//! reader serves one stream. A body goes from the block's memory into the stream and from the stream into
-//! memory of exactly its size, which is allocated only after the header was found valid.
-//! Never: looks into a head.
+//! A reader serves one stream. A writer serves one peer and class for the whole session, and
+//! switches streams as they are replaced. Large bodies are written without a copy. A frame's buffer
+//! has its exact size, and is allocated only after the header is validated. Message heads are not
+//! decoded here.
 
 use std::io;
 
@@ -18,24 +18,24 @@ use tracing::{debug, error};
 use super::metrics::Tally;
 use crate::env::Inbound;
 
-/// Frames up to this body are gathered, so that many small ones cost one record of the layers below; larger
-/// bodies are handed down as they are. 16 KiB is one record of Noise and of TLS.
+/// Bodies up to this size are coalesced, so that many small frames share one encrypted record.
+/// Larger ones are written directly. 16 KiB is one record of Noise and of TLS.
 const GATHER_BYTES_MAX: usize = 16 << 10;
 
-/// Frames written before a newer stream is looked for: an outbox full. A sender that never ceases would keep the
-/// writer on the old one for ever.
+/// Frames written before checking for a newer stream. Without this limit, a busy sender would keep
+/// the writer on the old stream forever.
 const BATCH_FRAMES_MAX: usize = OUTBOX_FRAMES_MAX;
 
-/// Why a stream is read no further.
+/// Why a reader stopped.
 #[derive(Debug)]
 pub(super) enum ReadEnd {
-    /// It ended, or nobody takes frames any more.
+    /// The stream or the inbox closed.
     Closed,
-    /// The peer broke the framing.
+    /// The peer sent an invalid frame header.
     Malformed(FrameError),
 }
 
-/// Reads frames into an inbox, whose fullness holds back this stream and no other, until either ends.
+/// Reads frames into `inbox` until either closes. A full inbox blocks only this stream.
 pub(super) async fn read_frames(
     mut stream: impl AsyncRead + Unpin,
     from: PeerId,
@@ -72,8 +72,8 @@ async fn read_frame(
     Ok(Ok(Frame { head, body }))
 }
 
-/// Writes the frames of an outbox to the newest of `streams`, until either channel is closed. `on_failure`
-/// asks for another stream.
+/// Writes frames from `outbox` to the newest stream from `streams`, until either channel closes.
+/// Calls `on_failure` to request a new stream after a write error.
 pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
     mut outbox: mpsc::Receiver<Frame>,
     mut streams: mpsc::Receiver<S>,
@@ -84,9 +84,9 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
     let mut gathered = Vec::with_capacity(2 * GATHER_BYTES_MAX);
     loop {
         tokio::select! {
-            biased; // A newer stream first: the present one is about to fail.
+            biased; // Prefer a newer stream, because the current one may be about to fail.
             stream = streams.recv() => match stream {
-                // What was written to the one before is to arrive, which ends only after it.
+                // Close the old stream gracefully, so that the frames written to it arrive.
                 Some(stream) => retiring = current.replace(stream),
                 None => return,
             },
@@ -95,7 +95,7 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
                 let (Some(frame), Some(stream)) = (frame, current.as_mut()) else { return };
                 gathered.clear();
                 if write_batch(stream, frame, &mut outbox, &mut gathered, &tally).await.is_err() {
-                    // Whether the frames of the batch arrived is unknown: the senders ask again.
+                    // The batch may or may not have arrived. Senders retry.
                     current = None;
                     on_failure().await;
                 }
@@ -104,7 +104,7 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
     }
 }
 
-/// Closes a stream after what was written to it. Cancel-safe.
+/// Flushes and closes a stream. Cancel-safe.
 async fn close(stream: &mut Option<impl AsyncWrite + Unpin>) {
     if let Some(stream) = stream
         && let Err(err) = stream.close().await
@@ -113,7 +113,7 @@ async fn close(stream: &mut Option<impl AsyncWrite + Unpin>) {
     }
 }
 
-/// Writes `first` and what follows it in the outbox without a wait, up to a bound, then flushes.
+/// Writes `first` and the frames already queued, up to [`BATCH_FRAMES_MAX`] in all, then flushes.
 async fn write_batch(
     stream: &mut (impl AsyncWrite + Unpin),
     first: Frame,
@@ -129,7 +129,7 @@ async fn write_batch(
         match FrameHeader::of(&frame) {
             Ok(header) => gathered.extend_from_slice(&header.encode()),
             Err(err) => {
-                // Messages are encoded within the limits; a frame beyond them is a fault of this program.
+                // Messages are encoded within the limits, so an oversized frame is a bug.
                 error!(%err, "frame is too large to send");
                 continue;
             }
@@ -200,7 +200,7 @@ mod tests {
         bytes
     }
 
-    /// Returns the frames a reader takes from these bytes, and how it ended.
+    /// Returns the frames parsed from `bytes`, and why the reader stopped.
     fn read(bytes: &[u8]) -> (Vec<Frame>, ReadEnd) {
         let (inbox, mut frames) = mpsc::channel(1000);
         let from = PeerId::from_public_key([1; 32]);
@@ -221,12 +221,12 @@ mod tests {
         }
     }
 
-    /// A stream at each of whose writes another frame is waiting already, for a long time.
+    /// A stream that queues another frame on each of the first 10,000 writes.
     struct Flooded {
         name: char,
         used: Arc<Mutex<String>>,
         frames: mpsc::Sender<Frame>,
-        /// A newer stream, and whom it is given to at the first write.
+        /// A replacement stream, and the channel to send it to on the first write.
         newer: Option<(Box<Flooded>, mpsc::Sender<Flooded>)>,
     }
 

@@ -1,4 +1,4 @@
-//! A peer on loopback, for tests: the real network with its ends taken.
+//! A test fixture that runs a `RealNet` on loopback and holds its inboxes and events.
 
 #![expect(clippy::disallowed_methods, reason = "tests of a driver wait by the real clock")]
 
@@ -21,13 +21,13 @@ use super::transport::{self, Stack};
 use super::{NetOptions, NetSettings, RealNet};
 use crate::env::{Inbound, Membership, Net, NetEvent};
 
-/// Nothing in these tests takes a tenth of this, unless the machine is very busy.
+/// At least ten times what any step needs, unless the machine is very busy.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(super) const TCP: &str = "/ip4/127.0.0.1/tcp/0";
 pub(super) const QUIC: &str = "/ip4/127.0.0.1/udp/0/quic-v1";
 
-/// Returns what `wanted` returns, which must be soon.
+/// Awaits `wanted`, and panics if it exceeds the deadline.
 pub(super) async fn soon<T>(what: &str, wanted: impl Future<Output = T>) -> T {
     timeout(DEADLINE, wanted).await.unwrap_or_else(|_| panic!("{what}: took too long"))
 }
@@ -40,11 +40,10 @@ pub(super) fn frame(head: &str, body_bytes: usize) -> Frame {
     Frame { head: Bytes::copy_from_slice(head.as_bytes()), body: Bytes::from(vec![7; body_bytes]) }
 }
 
-/// How a test peer is to be.
 pub(super) struct Plan {
     pub(super) key: SecretKey,
     pub(super) cluster: u8,
-    /// Who is a member from the start.
+    /// The initial members.
     pub(super) members: BTreeSet<PeerId>,
     pub(super) listen: String,
     pub(super) bootstrap: Vec<String>,
@@ -71,13 +70,13 @@ impl Default for Plan {
 pub(super) struct TestPeer {
     pub(super) net: RealNet,
     pub(super) id: PeerId,
-    /// Where it listens, without its id.
+    /// The listen address, without the peer id.
     pub(super) address: String,
     cluster: ClusterId,
     members: BTreeSet<PeerId>,
     inboxes: PerClass<mpsc::Receiver<Inbound>>,
     events: mpsc::Receiver<NetEvent>,
-    /// Events that came while another one was awaited.
+    /// Events received while waiting for a different one.
     seen: Vec<NetEvent>,
 }
 
@@ -116,7 +115,7 @@ impl TestPeer {
         peer
     }
 
-    /// Returns the first event, seen or to come, that is the wanted one; others are kept.
+    /// Returns the first matching event, waiting if necessary. Other events are kept.
     pub(super) async fn event(&mut self, is_wanted: impl Fn(&NetEvent) -> bool) -> NetEvent {
         if let Some(at) = self.seen.iter().position(&is_wanted) {
             return self.seen.remove(at);
@@ -134,7 +133,7 @@ impl TestPeer {
         self.event(|event| *event == wanted).await;
     }
 
-    /// Returns the events that came and were not awaited.
+    /// Returns the received events that no call has consumed.
     pub(super) fn other_events(&mut self) -> &[NetEvent] {
         while let Ok(event) = self.events.try_recv() {
             self.seen.push(event);
@@ -146,12 +145,12 @@ impl TestPeer {
         soon("frame", self.inboxes.get_mut(class).recv()).await.expect("the network runs")
     }
 
-    /// Takes the inbox of a class, so that it can be read beside the others.
+    /// Takes the inbox of a class, so that it can be read concurrently with the others.
     pub(super) fn take(&mut self, class: Class) -> mpsc::Receiver<Inbound> {
         std::mem::replace(self.inboxes.get_mut(class), mpsc::channel(1).1)
     }
 
-    /// Returns how many frames of a class wait.
+    /// Returns the number of frames in an inbox.
     pub(super) fn waiting(&self, class: Class) -> usize {
         self.inboxes.get(class).len()
     }
@@ -160,7 +159,7 @@ impl TestPeer {
         soon("send", self.net.send(to, class, frame)).await.unwrap();
     }
 
-    /// Takes a peer for a member from now on, or for none.
+    /// Adds or removes a member.
     pub(super) fn admit(&mut self, peer: PeerId, is_member: bool) {
         if is_member {
             self.members.insert(peer);
@@ -171,12 +170,12 @@ impl TestPeer {
         self.net.set_membership(Some(Membership { cluster, members }));
     }
 
-    /// Returns where it listens, with its id.
+    /// Returns the listen address with the peer id.
     pub(super) fn named_address(&self) -> String {
         format!("{}/p2p/{}", self.address, self.id)
     }
 
-    /// Connects with another peer as members of one cluster, and waits until both know.
+    /// Makes both peers members, connects them and waits until both report the connection.
     pub(super) async fn meet(&mut self, other: &mut Self) {
         self.admit(other.id, true);
         other.admit(self.id, true);
@@ -186,8 +185,8 @@ impl TestPeer {
     }
 }
 
-/// Returns a peer of the cluster, which admits `other`, and whose streams and connections are the test's to use; it dials
-/// no second connection by itself.
+/// Returns a swarm that runs only `Sessions` and admits `other`, so that a test can use its streams
+/// directly. It never dials a second connection.
 pub(super) fn bare_member(other: PeerId) -> Swarm<Sessions> {
     let key = generate().keypair();
     let config =
@@ -199,7 +198,7 @@ pub(super) fn bare_member(other: PeerId) -> Swarm<Sessions> {
     Swarm::new(transport, sessions, key.public().to_peer_id(), config)
 }
 
-/// Returns the next event of a bare member's sessions.
+/// Returns the next session event of a [`bare_member`].
 pub(super) async fn session_event(swarm: &mut Swarm<Sessions>) -> SessionEvent {
     let event = async {
         loop {

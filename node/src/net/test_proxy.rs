@@ -1,4 +1,4 @@
-//! A way between two test peers that can be cut, and be narrow.
+//! A TCP proxy for tests that can throttle, freeze and cut connections.
 
 #![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
 
@@ -13,13 +13,13 @@ use tokio::task::AbortHandle;
 
 use super::test_peer::{TestPeer, soon};
 
-/// Bytes that are passed on at a time.
+/// Bytes forwarded at a time.
 const PIECE_BYTES: usize = 4 << 10;
 
-/// How far a connection may lag behind its rate and catch up: a timer is no finer than a millisecond.
+/// How far a connection may fall behind its rate and still catch up. Timers have a resolution of
+/// only 1 ms.
 const LAG: Duration = Duration::from_millis(5);
 
-/// Passes TCP connections on, until they are cut.
 pub(super) struct Proxy {
     pub(super) address: String,
     connections: Arc<Mutex<Vec<AbortHandle>>>,
@@ -28,8 +28,8 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    /// Returns the way to a peer: for each connection, so many bytes per second in each direction, as on a link
-    /// that serves them in turn.
+    /// Starts a proxy to `peer`. The rate applies to each connection and direction separately, as
+    /// on a link with fair queueing.
     pub(super) async fn to(peer: &TestPeer, bytes_per_second: f64) -> Self {
         let parts: Vec<_> = peer.address.split('/').collect();
         let target = format!("{}:{}", parts[2], parts[4]);
@@ -64,7 +64,7 @@ impl Proxy {
         self.frozen_count.store(self.connections.lock().unwrap().len(), Ordering::Relaxed);
     }
 
-    /// Returns when so many connections were made.
+    /// Waits until `count` connections have been opened.
     pub(super) async fn reaches(&self, count: usize) {
         soon("another connection", async {
             while self.connections.lock().unwrap().len() < count {
@@ -74,7 +74,7 @@ impl Proxy {
         .await;
     }
 
-    /// Ends a connection, by its number in the order of their making.
+    /// Closes a connection. Connections are numbered from 0 in the order they opened.
     pub(super) fn cut(&self, number: usize) {
         self.connections.lock().unwrap()[number].abort();
     }

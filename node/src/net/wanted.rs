@@ -1,28 +1,26 @@
-//! Who waits for which peer to be connected.
+//! Tracks the peers being connected to, and the callers waiting for each.
 //!
-//! Every entry is settled by an event of the swarm: the peer's session, the end of its connection, or a dial
-//! that failed. Never: dials.
+//! An entry is resolved when the session opens, the connection closes or the dial fails.
 
 use std::collections::BTreeMap;
 
 use libp2p::PeerId;
 use tokio::sync::oneshot;
 
-/// Peers that somebody asked to reach and that are neither connected nor given up.
+/// Peers with a connection attempt in progress.
 const PEERS_MAX: usize = 4096;
 
-/// Senders that wait for one peer.
+/// Callers waiting for one peer.
 const WAITERS_MAX: usize = 1024;
 
-/// Peers that are being connected.
 #[derive(Debug)]
 pub(super) struct Wanted(BTreeMap<PeerId, Entry>);
 
 #[derive(Debug, Default)]
 struct Entry {
-    /// Nobody waits for a peer that was asked for by somebody who watches events.
+    /// Empty after `Net::dial`, whose callers watch events instead.
     waiters: Vec<oneshot::Sender<bool>>,
-    /// Whether an address was told of since the dial began.
+    /// Whether a new address was recorded after the dial started.
     has_news: bool,
 }
 
@@ -31,12 +29,13 @@ impl Wanted {
         Self(BTreeMap::new())
     }
 
-    /// Adds a peer and who waits for it. Returns whether there was room; otherwise the waiter is told no.
+    /// Registers an attempt and an optional waiter. At a limit, it returns `false` and fails the
+    /// waiter.
     pub(super) fn add(&mut self, peer: PeerId, waiter: Option<oneshot::Sender<bool>>) -> bool {
         let has_room = self.0.len() < PEERS_MAX || self.0.contains_key(&peer);
         if has_room {
             let waiters = &mut self.0.entry(peer).or_default().waiters;
-            // Those who gave up make room for others.
+            // Drop cancelled waiters to make room.
             waiters.retain(|waiter| !waiter.is_closed());
             if waiters.len() < WAITERS_MAX {
                 waiters.extend(waiter);
@@ -49,19 +48,19 @@ impl Wanted {
         false
     }
 
-    /// Notes that the dial under way does not know every address of a peer.
+    /// Records that the current dial is missing one of the peer's addresses.
     pub(super) fn note_news(&mut self, peer: &PeerId) {
         if let Some(entry) = self.0.get_mut(peer) {
             entry.has_news = true;
         }
     }
 
-    /// Returns whether a peer whose dial failed is worth another one, once for all news of it.
+    /// Returns whether a failed dial should be retried with new addresses, and clears the flag.
     pub(super) fn take_news(&mut self, peer: &PeerId) -> bool {
         self.0.get_mut(peer).is_some_and(|entry| std::mem::take(&mut entry.has_news))
     }
 
-    /// Tells everybody who waits for a peer how it went. Returns whether anybody had asked for it.
+    /// Sends the result to all waiters. Returns whether an attempt was registered.
     pub(super) fn settle(&mut self, peer: &PeerId, is_connected: bool) -> bool {
         let Some(entry) = self.0.remove(peer) else { return false };
         for waiter in entry.waiters {
@@ -71,7 +70,7 @@ impl Wanted {
     }
 }
 
-/// Answers who may have stopped waiting.
+/// Replies to a waiter, which may have been cancelled.
 pub(super) fn answer(waiter: oneshot::Sender<bool>, is_connected: bool) {
     let _has_gone = waiter.send(is_connected).is_err();
 }

@@ -1,6 +1,5 @@
-//! The answering side: questions that were taken, until they are answered.
-//!
-//! Owns: how often who may ask, and what waits for its answer. Never: waits.
+//! The server side of a guest protocol: admits requests, passes them to the service and collects
+//! its responses without blocking the swarm task.
 
 #![expect(clippy::disallowed_methods, reason = "a driver waits by the real clock")]
 
@@ -23,29 +22,28 @@ use super::{Answer, Gate, Guests, Limits, Question};
 use crate::env::GuestQuestion;
 use crate::net::identity::peer_from_libp2p;
 
-/// An answer, and the way it goes.
+/// A response and its channel, or `None` if the request was dropped.
 type Answered = Option<(ResponseChannel<Answer>, Answer)>;
 
-/// The same, and to whom.
+/// The result of a request, with the peer that sent it.
 type Waiting = (PeerId, Answered);
 
-/// Questions that wait for their answer, over all guests: 16 MiB of memory at most.
+/// Requests awaiting a response, across all guests. They hold at most 16 MiB.
 const WAITING_MAX: usize = 256;
 
-/// See the module.
+/// The inbound requests of one guest protocol.
 pub(in crate::net) struct Answers {
     gate: Gate,
     answer_bytes_max: usize,
     open_of_one: usize,
     places: Arc<Semaphore>,
-    /// Who asked, each with as many more handles as it has questions open: until their answers are written.
+    /// A reference count per guest. Each request holds a clone until its response is written.
     open: BTreeMap<PeerId, Arc<()>>,
     service: mpsc::Sender<GuestQuestion>,
     waiting: FuturesUnordered<BoxFuture<'static, Waiting>>,
 }
 
 impl Answers {
-    /// Returns the side that hands questions to `service`.
     pub(in crate::net) fn new(limits: Limits, service: mpsc::Sender<GuestQuestion>) -> Self {
         let Limits { answer_bytes_max, open_of_one, places, .. } = limits;
         Self {
@@ -59,7 +57,7 @@ impl Answers {
         }
     }
 
-    /// Takes a question, or lets its stream end. Returns whether it was taken.
+    /// Returns whether the request was admitted. Otherwise its stream closes without a response.
     pub(in crate::net) fn take(
         &mut self,
         from: PeerId,
@@ -71,12 +69,12 @@ impl Answers {
             self.open.retain(|_, open| Arc::strong_count(open) > 1);
         }
         let open = Arc::clone(self.open.entry(from).or_default());
-        // This one, the map's, and those of the questions.
+        // The count includes the map's reference and the one just cloned.
         if Arc::strong_count(&open) >= self.open_of_one + 2 || self.waiting.len() >= WAITING_MAX {
             return false;
         }
         let Some(wait) = self.gate.admits(from, Instant::now()) else { return false };
-        // What it keeps now is the question alone.
+        // The request has been read, so release its read permit.
         let Question { bytes: question, place } = question;
         drop(place);
         let (service, places) = (self.service.clone(), Arc::clone(&self.places));
@@ -84,7 +82,7 @@ impl Answers {
             if !wait.is_zero() {
                 sleep(wait).await;
             }
-            // Whoever reads its answers slowly keeps its places, and others wait for theirs for a while.
+            // Slow readers hold their permits, so bound the wait for one.
             let place = timeout(WAIT_MAX, places.acquire_owned()).await.ok()?.ok()?;
             let (answer, answered) = oneshot::channel();
             service.try_send(GuestQuestion { from: name, question, answer }).ok()?;
@@ -95,12 +93,11 @@ impl Answers {
         true
     }
 
-    /// Returns whether a question waits.
     pub(in crate::net) fn are_due(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Returns the next answer, when there is one. Cancel-safe.
+    /// Waits for the next request to finish. Cancel-safe.
     pub(in crate::net) async fn next(&mut self) -> Answered {
         let (from, answered) = self.waiting.next().await?;
         let (channel, answer) = answered?;
@@ -116,7 +113,7 @@ impl Answers {
     }
 }
 
-/// Sends an answer on its way, if there is one.
+/// Sends the response, if the request produced one.
 pub(in crate::net) fn send(guests: &mut Guests, answered: Answered) {
     let Some((channel, answer)) = answered else { return };
     if guests.send_response(channel, answer).is_err() {

@@ -1,7 +1,7 @@
-//! The asking side: questions of ours, until they are answered or failed.
+//! The client side of a guest protocol: tracks outbound requests until they succeed or fail.
 //!
-//! One peer is asked a few at a time, since it answers no more; the others wait for their turn. Never: more than [`ASKS_MAX`] that
-//! somebody waits for; tries another address, which the handle does.
+//! Servers limit concurrent requests per guest, so further requests to the same peer are queued.
+//! Each request uses one address; `RealNet` tries the others.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,13 +12,13 @@ use tokio::sync::oneshot;
 
 use super::{Answer, Guests, Limits, Question};
 
-/// Questions of ours at a time, in one protocol.
+/// Outbound requests that callers may be waiting for at once, per protocol.
 const ASKS_MAX: usize = 64;
 
-/// What became of a question: the answer, or nothing.
+/// Delivers the response, or `None` if the request failed.
 pub(in crate::net) type Reply = oneshot::Sender<Option<Bytes>>;
 
-/// A question that waits for its turn.
+/// A request that has not been sent yet.
 #[derive(Debug)]
 struct Waiting {
     peer: PeerId,
@@ -27,23 +27,22 @@ struct Waiting {
     reply: Reply,
 }
 
-/// See the module.
+/// The outbound requests of one guest protocol.
 #[derive(Debug)]
 pub(in crate::net) struct Asks {
     asked_of_one: usize,
-    /// Also those that nobody waits for any more: they take the other side's time still.
+    /// Includes abandoned requests, because they still count against the server's limit.
     under_way: BTreeMap<OutboundRequestId, (PeerId, Reply)>,
     waiting: VecDeque<Waiting>,
 }
 
 impl Asks {
-    /// Returns the side that has asked nothing yet.
     pub(in crate::net) const fn new(limits: &Limits) -> Self {
         let asked_of_one = limits.asked_of_one;
         Self { asked_of_one, under_way: BTreeMap::new(), waiting: VecDeque::new() }
     }
 
-    /// Asks a peer, which is dialled at `address` unless it is connected.
+    /// Sends or queues a request. The peer is dialled at `address` unless it is connected.
     pub(in crate::net) fn ask(
         &mut self,
         guests: &mut Guests,
@@ -52,7 +51,7 @@ impl Asks {
         question: Bytes,
         reply: Reply,
     ) {
-        // Those who gave up make room for others.
+        // Drop abandoned requests to make room.
         self.waiting.retain(|waiting| !waiting.reply.is_closed());
         let awaited = self.under_way.values().filter(|(_, reply)| !reply.is_closed()).count();
         if awaited + self.waiting.len() >= ASKS_MAX {
@@ -63,7 +62,7 @@ impl Asks {
         self.go_on(guests);
     }
 
-    /// Asks what may be asked now.
+    /// Sends the queued requests that the per-peer limit allows.
     fn go_on(&mut self, guests: &mut Guests) {
         let Self { asked_of_one, under_way, waiting } = self;
         let mut later = VecDeque::with_capacity(waiting.len());
@@ -81,7 +80,6 @@ impl Asks {
         *waiting = later;
     }
 
-    /// Passes an answer on.
     pub(in crate::net) fn answered(
         &mut self,
         guests: &mut Guests,
@@ -94,7 +92,6 @@ impl Asks {
         self.go_on(guests);
     }
 
-    /// Notes that there will be no answer.
     pub(in crate::net) fn failed(&mut self, guests: &mut Guests, id: OutboundRequestId) {
         if let Some((_, reply)) = self.under_way.remove(&id) {
             answer(reply, None);
@@ -103,7 +100,7 @@ impl Asks {
     }
 }
 
-/// Answers who may have stopped waiting.
+/// Replies to the caller, which may have stopped waiting.
 fn answer(reply: Reply, told: Option<Bytes>) {
     let _has_gone = reply.send(told).is_err();
 }

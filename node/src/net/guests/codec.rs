@@ -1,6 +1,7 @@
-//! How a question and its answer stand on a stream, and how many of strangers are there at a time.
+//! Reads and writes length-prefixed guest requests and responses.
 //!
-//! Never: waits for whoever reads nothing; allocates what was announced before it is within bounds and, unless it is short, has a place.
+//! A buffer is allocated only after its length passes the limit, and a long request also needs a
+//! permit. Response writes time out, so a guest that stops reading cannot hold resources.
 
 #![expect(clippy::disallowed_methods, reason = "a driver waits by the real clock")]
 
@@ -17,32 +18,31 @@ use tokio::time::timeout;
 
 use super::Limits;
 
-/// A question, and if it is another's and long, its place among those that are read.
+/// A request. A long inbound one holds a read permit.
 #[derive(Debug)]
 pub(in crate::net) struct Question {
     pub(super) bytes: Bytes,
     pub(super) place: Option<OwnedSemaphorePermit>,
 }
 
-/// An answer, with its place among those that are given, which it keeps until it is written.
+/// A response. An outbound one holds its permit until it has been written.
 #[derive(Debug)]
 pub(in crate::net) struct Answer {
     pub(super) bytes: Bytes,
     pub(super) place: Option<OwnedSemaphorePermit>,
-    /// Kept as long: what its guest has open.
+    /// Counts against the guest's concurrent requests for as long as the permit is held.
     pub(super) open: Arc<()>,
 }
 
-/// Questions up to so many bytes need no place: searches and requests for blocks, which nobody who begins long ones and does not end them
-/// keeps from being read. How many there are is bounded by the streams of each connection.
+/// Requests up to this size, such as searches and block reads, need no permit, so stalled long
+/// requests cannot block them. The stream limit per connection bounds their number.
 const SHORT_BYTES: usize = 1 << 10;
 
-/// How long a part of an answer may take: whoever reads nothing holds a place that others wait for.
+/// Timeout for writing one chunk of a response. A stalled reader holds a permit that others need.
 const PART_WITHIN: Duration = Duration::from_secs(4);
-/// Bytes of such a part.
 const PART_BYTES: usize = 64 << 10;
 
-/// See the module. Clones share the places.
+/// Clones share the read permits.
 #[derive(Clone, Debug)]
 pub(in crate::net) struct GuestCodec {
     reading: Arc<Semaphore>,
@@ -66,7 +66,7 @@ impl Codec for GuestCodec {
     where
         T: AsyncRead + Unpin + Send,
     {
-        // Not before it is announced: whoever opens streams and says nothing would have all places.
+        // Read the length before taking a permit, or idle streams could hold all of them.
         let length = read_length(io, self.question_bytes_max).await?;
         let place = || Arc::clone(&self.reading).try_acquire_owned().map_err(io::Error::other);
         let place = if length > SHORT_BYTES { Some(place()?) } else { None };
@@ -127,7 +127,7 @@ async fn read_all(io: &mut (impl AsyncRead + Unpin), length: usize) -> io::Resul
     Ok(bytes.freeze())
 }
 
-/// Writes as [`write`] does, to somebody who has to read it.
+/// Like [`write`], but fails if the remote stops reading.
 async fn write_soon(io: &mut (impl AsyncWrite + Unpin), bytes: &Bytes) -> io::Result<()> {
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes();
     for part in [&length[..]].into_iter().chain(bytes.chunks(PART_BYTES)) {
@@ -173,7 +173,7 @@ mod tests {
         block_on(codec.read_request(&limits().name, &mut Cursor::new(bytes)))
     }
 
-    /// Returns what an honest guest writes.
+    /// Returns an encoded request of `length` bytes.
     fn written(length: usize) -> Vec<u8> {
         let mut codec = codec();
         let question = Question { bytes: Bytes::from(vec![7; length]), place: None };

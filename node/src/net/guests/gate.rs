@@ -1,7 +1,7 @@
-//! How often guests may ask, and how much they may take: each of them, and all together.
+//! Limits the request rate and response bandwidth of guests, per peer and in total.
 //!
-//! An identity costs nothing, so the bound of one keeps the honest from harm by accident, and the bound of all
-//! bounds the work. Never: more than [`GUESTS_MAX`] memories.
+//! Identities are free, so the per-peer limits only contain accidents. The total limits bound the
+//! load.
 
 use std::num::NonZeroUsize;
 use std::time::{Duration, Instant};
@@ -11,18 +11,18 @@ use lru::LruCache;
 
 use super::limits::{Limits, Rate, WAIT_MAX};
 
-/// Guests remembered; one that is forgotten may ask as if it were new.
+/// Number of guests tracked. An evicted guest starts again with full buckets.
 const GUESTS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("1024 is not zero");
 
-/// Counts down what may be had still.
+/// A token bucket.
 #[derive(Clone, Copy, Debug)]
 struct Meter {
-    /// When as much could be had at once as ever.
+    /// When the bucket is full again.
     full_at: Instant,
 }
 
 impl Meter {
-    /// Returns how long until one more may be had.
+    /// Returns the time until the next token is available.
     fn wait(&self, rate: Rate, now: Instant) -> Duration {
         let owed = self.full_at.saturating_duration_since(now);
         (owed + rate.pause).saturating_sub(rate.pause.saturating_mul(rate.burst))
@@ -33,7 +33,7 @@ impl Meter {
     }
 }
 
-/// What one guest asked and took.
+/// The request and bandwidth buckets of one guest, or of all guests.
 #[derive(Clone, Copy, Debug)]
 struct Meters {
     questions: Meter,
@@ -46,7 +46,6 @@ impl Meters {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Gate {
     limits: Limits,
@@ -59,8 +58,8 @@ impl Gate {
         Self { limits, all: Meters::full(now), guests: LruCache::new(GUESTS_MAX) }
     }
 
-    /// Returns how long a guest waits before it is answered, and counts its question; `None` when it is not answered at all. A
-    /// guest that asks too much takes nothing from the others.
+    /// Counts a request and returns how long to delay its response, or `None` to reject it. A
+    /// rejected request consumes no tokens, so it does not affect other guests.
     pub(super) fn admits(&mut self, guest: PeerId, now: Instant) -> Option<Duration> {
         let Limits { of_one, of_all, kib_of_one, kib_of_all, .. } = self.limits;
         let one = self.guests.get_or_insert_mut(guest, || Meters::full(now));
@@ -74,7 +73,7 @@ impl Gate {
         Some(wait)
     }
 
-    /// Counts what a guest was told.
+    /// Charges a response's size to the bandwidth buckets.
     pub(super) fn charge(&mut self, guest: PeerId, bytes: usize, now: Instant) {
         let kib = u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX);
         let one = self.guests.get_or_insert_mut(guest, || Meters::full(now));
@@ -129,7 +128,7 @@ mod tests {
     #[test]
     fn whoever_takes_much_waits_and_others_do_not() {
         let (start, mib) = (Instant::now(), 1 << 20);
-        // 8 MiB a second in all, 4 to one of them.
+        // 8 MiB/s in total, and 4 MiB/s per guest.
         let mut gate = Gate::new(Limits::of(GuestProtocol::Overlay, 8 << 20), start);
         let (greedy, modest) = (PeerId::random(), PeerId::random());
         let mut now = start;
@@ -143,7 +142,7 @@ mod tests {
         assert!((44..=52).contains(&taken), "{taken} MiB in 10 s, 4 a second and 8 at once");
         assert!(gate.admits(greedy, now).expect("it waits") > Duration::ZERO);
         assert_eq!(gate.admits(modest, now), Some(Duration::ZERO));
-        // Who owes more than it may wait for is not answered.
+        // A request whose delay would exceed the maximum is rejected.
         gate.charge(greedy, 100 * mib, now);
         assert_eq!(gate.admits(greedy, now), None);
         assert!(gate.admits(modest, now).is_none_or(|wait| wait <= WAIT_MAX));

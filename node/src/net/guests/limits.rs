@@ -1,6 +1,4 @@
-//! What guests may ask of a peer: how much, how many at a time, how often.
-//!
-//! Never: counts; [`super::Gate`] does.
+//! The size, concurrency and rate limits of each guest protocol.
 
 use std::time::Duration;
 
@@ -12,47 +10,47 @@ use protocol::limits::{
 
 use crate::env::GuestProtocol;
 
-/// Things in a time.
+/// The parameters of a token bucket.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rate {
-    /// How many at once.
+    /// Capacity, in tokens.
     pub(super) burst: u32,
-    /// How long until one more.
+    /// Time to refill one token.
     pub(super) pause: Duration,
 }
 
-/// What one protocol allows.
+/// The limits of one protocol.
 #[derive(Clone, Debug)]
 pub(in crate::net) struct Limits {
     pub(super) name: StreamProtocol,
     pub(super) question_bytes_max: usize,
     pub(super) answer_bytes_max: usize,
-    /// Long questions of others that are read at a time, over all of them: 4 MiB of memory at most. Short ones are bounded by streams: a
-    /// KiB for each.
+    /// Long requests being read at once, across all guests. They hold at most 4 MiB. Short requests
+    /// hold at most 1 KiB per stream.
     pub(super) reading: usize,
-    /// Those that are answered at a time: 32 MiB of memory or so.
+    /// Responses being produced or written at once. They hold about 32 MiB.
     pub(super) places: usize,
-    /// Those of one guest whose answer is not written yet: some more than an honest one has.
+    /// Unfinished requests from one guest. Slightly more than a well-behaved client sends.
     pub(super) open_of_one: usize,
-    /// Questions of ours that one peer is asked at a time.
+    /// Concurrent outbound requests to one peer.
     pub(super) asked_of_one: usize,
-    /// Questions at a time on one connection, in both directions together.
+    /// Concurrent requests on one connection, counting both directions.
     pub(super) streams_per_connection: usize,
-    /// Questions of one guest.
+    /// Request rate of one guest.
     pub(super) of_one: Rate,
-    /// Questions of all guests together.
+    /// Request rate of all guests together.
     pub(super) of_all: Rate,
-    /// KiB of answers to one guest. Beyond it, answers wait for their time.
+    /// Response bandwidth to one guest, in KiB. Responses beyond it are delayed.
     pub(super) kib_of_one: Rate,
-    /// The same to all guests together.
+    /// Response bandwidth to all guests together, in KiB.
     pub(super) kib_of_all: Rate,
 }
 
-/// The longest that an answer waits for its time: less than whoever asks has patience.
+/// Longest delay of a throttled response. It is shorter than the client's timeout.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl Limits {
-    /// Returns those of a protocol. `rate`: bytes per second that guests may take of what is public, all together.
+    /// `rate` is the total bandwidth for serving public content, in bytes per second.
     pub(in crate::net) fn of(protocol: GuestProtocol, rate: u64) -> Self {
         let second = Duration::from_secs(1);
         let free = Rate { burst: u32::MAX, pause: Duration::ZERO };
@@ -67,7 +65,7 @@ impl Limits {
                 asked_of_one: 2,
                 streams_per_connection: 4,
                 of_one: Rate { burst: 8, pause: second },
-                // Twenty peers that join at once are served at once.
+                // Allows twenty peers to join at the same time.
                 of_all: Rate { burst: 128, pause: second / 20 },
                 kib_of_one: free,
                 kib_of_all: free,
@@ -86,7 +84,7 @@ impl Limits {
                     streams_per_connection: 12,
                     of_one: Rate { burst: 64, pause: second / 50 },
                     of_all: Rate { burst: 512, pause: second / 500 },
-                    // Two seconds' worth at once.
+                    // Allow a burst of two seconds.
                     kib_of_one: Rate { burst: half.saturating_mul(2), pause: second / half },
                     kib_of_all: Rate { burst: kib.saturating_mul(2), pause: second / kib },
                 }

@@ -1,9 +1,10 @@
-//! Questions of guests: the protocols of ours that need no membership.
+//! Request-response protocols for guests, which are peers outside this cluster.
 //!
-//! Wire: `/shoal/guest/1` for those who want to join, `/shoal/overlay/1` for what is public. One stream per question; each way four
-//! bytes of length, big-endian, and so many bytes. Strangers may ask, so everything is bounded: how much, how many at a time, how
-//! often, how long. What exceeds a bound ends its stream, without an answer.
-//! Never: looks into a question; knows who is a member.
+//! `/shoal/guest/1` serves joining peers and `/shoal/overlay/1` serves public content. Each request
+//! uses its own stream, and each message is a four-byte big-endian length followed by the payload.
+//! Any peer may connect, so size, concurrency, rate and duration are all limited. A request that
+//! exceeds a limit has its stream closed without a response. This module neither parses payloads
+//! nor checks membership.
 
 mod answers;
 mod asks;
@@ -20,13 +21,11 @@ use codec::{Answer, GuestCodec, Question};
 use gate::Gate;
 pub(super) use limits::Limits;
 
-/// A protocol as libp2p drives it.
 pub(super) type Guests = Behaviour<GuestCodec>;
 
-/// What it reports.
 pub(super) type GuestEvent = Event<Question, Answer>;
 
-/// Returns a protocol, with nothing asked yet.
+/// Returns the libp2p behaviour of one guest protocol.
 pub(super) fn guests(limits: &Limits) -> Guests {
     let config = Config::default()
         .with_request_timeout(GUEST_PATIENCE)

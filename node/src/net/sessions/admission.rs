@@ -1,6 +1,4 @@
-//! Who may speak our cluster's protocols.
-//!
-//! Never: knows who is connected.
+//! Decides which peers may use the cluster's stream protocols.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +8,9 @@ use super::offer::Protocols;
 use crate::env::Membership;
 use crate::net::identity::{peer_from_libp2p, peer_to_libp2p};
 
-/// See the module.
 #[derive(Clone, Debug, Default)]
 pub(in crate::net) enum Admission {
-    /// Nobody: this peer is in no cluster.
+    /// This peer is not in a cluster.
     #[default]
     Nobody,
     /// The members of a cluster.
@@ -21,7 +18,6 @@ pub(in crate::net) enum Admission {
 }
 
 impl Admission {
-    /// Returns the admission of a cluster's members, or of nobody.
     pub(in crate::net) fn of(membership: Option<Membership>) -> Self {
         match membership {
             Some(membership) => Self::Members(Protocols::of(membership.cluster), membership),
@@ -38,7 +34,7 @@ impl Admission {
         }
     }
 
-    /// Returns the protocols to speak with a peer, if any.
+    /// Returns the protocols to offer `peer`, or `None` if it is not a member.
     pub(super) fn protocols_with(&self, peer: &PeerId) -> Option<&Protocols> {
         match self {
             Self::Members(protocols, membership) => {
@@ -49,7 +45,6 @@ impl Admission {
         }
     }
 
-    /// Returns whether the cluster's protocols are spoken with a peer.
     pub(super) fn admits(&self, peer: &PeerId) -> bool {
         self.protocols_with(peer).is_some()
     }
@@ -74,7 +69,7 @@ mod tests {
         let listed = Admission::of(Some(Membership { cluster, members }));
         assert!(listed.admits(&id(&member)));
         assert!(!listed.admits(&id(&stranger)));
-        // Its key is of a kind that no member has.
+        // A random id has no Ed25519 key, so it cannot be a member.
         assert!(!listed.admits(&PeerId::random()));
         for nobody in [Admission::default(), Admission::of(None)] {
             assert!(!nobody.admits(&id(&member)));

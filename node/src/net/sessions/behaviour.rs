@@ -1,7 +1,7 @@
-//! The end of sessions beside the swarm: with whom there is one, and over which connections.
+//! The libp2p behaviour that tracks each peer's session, connections and last known addresses.
 //!
-//! Owns: who is admitted, the connections of every peer, and the addresses peers were last known at.
-//! Never: more than [`BOOK_PEERS_MAX`] address entries; connections are bounded by the limits beside it.
+//! The address book holds at most [`BOOK_PEERS_MAX`] peers, and `ConnectionLimits` bounds the
+//! connections.
 
 #![expect(clippy::disallowed_methods, reason = "a driver takes the real clock")]
 
@@ -28,36 +28,37 @@ use super::remote::{Link, Opened, Opens, Remote};
 use crate::net::discovery::without_peer;
 use crate::net::identity::peer_from_libp2p;
 
-/// Peers whose addresses are remembered: every one of the largest cluster.
+/// Capacity of the address book: enough for the largest cluster.
 const BOOK_PEERS_MAX: NonZeroUsize =
     NonZeroUsize::new(CLUSTER_PEERS_MAX).expect("a cluster has peers");
 
-/// What the owner of the swarm must know.
+/// An event for the swarm task.
 #[derive(Debug)]
 pub(in crate::net) enum SessionEvent {
-    /// Frames of a class can be written to a peer: to this stream, instead of any earlier one.
+    /// An outbound stream is ready. It replaces any earlier one of its class.
     Opened { peer: PeerId, class: Class, stream: Stream },
-    /// A peer will write frames of a class to this stream, instead of any earlier one.
+    /// The peer opened a stream. It replaces any earlier one of its class.
     Accepted { peer: PeerId, class: Class, stream: Stream },
-    /// A connected peer is no member, or does not take us for one.
+    /// A connected peer is not a member, or does not consider this peer one.
     Refused { peer: PeerId },
-    /// An open session goes on, but what was under way in a class went with its connection.
+    /// The session continues, but a connection closed and frames of this class may be lost.
     Interrupted { peer: PeerId, class: Class },
     /// An open session ended.
     Lost { peer: PeerId },
 }
 
-/// A peer's key is of a kind that has no place in this protocol.
+/// Rejects a peer whose key is not Ed25519.
 #[derive(Debug, thiserror::Error)]
 #[error("peer {0} has no Ed25519 key")]
 struct UnsupportedKey(PeerId);
 
-/// See the module.
+/// The sessions with all connected peers.
 #[derive(Debug)]
 pub(in crate::net) struct Sessions {
     local: PeerId,
     admission: Admission,
-    /// Connections to members above which no second one is dialled: they are for peers that have none.
+    /// No second connections are dialled once members have this many in total. The rest are
+    /// reserved for peers that have none.
     spare_from: usize,
     peers: BTreeMap<PeerId, Remote>,
     book: LruCache<PeerId, Vec<Multiaddr>>,
@@ -66,7 +67,7 @@ pub(in crate::net) struct Sessions {
 }
 
 impl Sessions {
-    /// Returns the sessions of the peer `local`, which admits nobody yet.
+    /// No peer is admitted until [`Self::admit`] is called.
     pub(in crate::net) fn new(local: PeerId, spare_from: usize) -> Self {
         Self {
             local,
@@ -79,8 +80,7 @@ impl Sessions {
         }
     }
 
-    /// Remembers where a peer may be found, the newest addresses before the older ones. Returns whether one of them was
-    /// not known.
+    /// Records addresses ahead of the ones already known. Returns whether any of them is new.
     pub(in crate::net) fn add_addresses(
         &mut self,
         peer: PeerId,
@@ -110,8 +110,8 @@ impl Sessions {
         can_forget
     }
 
-    /// Says who may take part from now on. Returns the connected peers that took part and may not any more:
-    /// whatever is under way with them must end.
+    /// Replaces the membership. Returns the connected peers that lost their session, whose streams
+    /// the caller must close.
     pub(in crate::net) fn admit(&mut self, admission: Admission) -> Vec<PeerId> {
         let before = std::mem::replace(&mut self.admission, admission);
         let mut cut_off = Vec::new();
@@ -134,7 +134,8 @@ impl Sessions {
                 cut_off.push(peer);
             }
             if was_admitted && is_admitted {
-                // Of another cluster: a stream that is being negotiated could be of either.
+                // The cluster id changed, and a stream being negotiated could belong to either
+                // cluster.
                 let connection = CloseConnection::All;
                 self.push(ToSwarm::CloseConnection { peer_id: peer, connection });
             } else if is_admitted {
@@ -144,19 +145,18 @@ impl Sessions {
         cut_off
     }
 
-    /// Returns whether a peer may take part.
     pub(in crate::net) fn admits(&self, peer: &PeerId) -> bool {
         self.admission.admits(peer)
     }
 
-    /// Begins a session with a peer that is connected and refused it before.
+    /// Retries the session with a connected peer that refused it earlier.
     pub(in crate::net) fn begin(&mut self, peer: PeerId) {
         if self.admits(&peer) {
             self.change(peer, Remote::begin);
         }
     }
 
-    /// Opens another stream of a class to a peer, whose present one failed.
+    /// Opens a replacement for a failed outbound stream.
     pub(in crate::net) fn reopen(&mut self, peer: PeerId, class: Class) {
         let bearer = self.peers.get(&peer).and_then(|remote| remote.bearer(class));
         if let Some(bearer) = bearer {
@@ -189,7 +189,7 @@ impl Sessions {
         self.push(ToSwarm::Dial { opts });
     }
 
-    /// Changes what is known of a peer, and opens the streams that follow from it.
+    /// Updates a peer's state, then emits the resulting interruptions and stream requests.
     fn change<T>(
         &mut self,
         peer: PeerId,
@@ -257,7 +257,7 @@ impl Sessions {
     }
 
     fn accepted(&mut self, peer: PeerId, id: ConnectionId, class: Class, stream: Stream) {
-        // It may have been cut off while this was negotiated.
+        // The peer may have been removed during negotiation.
         if self.admits(&peer) {
             self.change(peer, |remote, opens| remote.accepted(id, class, opens));
             self.push(ToSwarm::GenerateEvent(SessionEvent::Accepted { peer, class, stream }));
@@ -346,8 +346,8 @@ impl NetworkBehaviour for Sessions {
                 self.accepted(peer, connection, class, stream);
             }
             HandlerEvent::Refused => self.refused(peer, connection),
-            // A connection that opens no stream is broken or far too slow: another one may do better, and
-            // whoever still wants the peer dials anew.
+            // A connection that cannot open a stream is broken or far too slow. Close it; the next
+            // send dials a new one.
             HandlerEvent::Failed => self.push(ToSwarm::CloseConnection {
                 peer_id: peer,
                 connection: CloseConnection::One(connection),

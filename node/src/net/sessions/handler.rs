@@ -1,10 +1,9 @@
-//! The end of sessions inside one connection.
+//! The per-connection handler that negotiates session streams and passes them to the behaviour.
 //!
-//! Opens a stream when the behaviour says so, and passes on every stream either side opened. What it offers is
-//! what the behaviour said last; it may have changed while a stream was negotiated. Its queue of events stays
-//! short: libp2p polls a handler before it negotiates the next stream, and stops polling a
-//! connection whose events are not taken.
-//! Never: retries; the behaviour knows whether another connection would do better.
+//! It offers the protocols that the behaviour last set, which may change during a negotiation. It
+//! does not retry, because only the behaviour knows the peer's other connections. The event queue
+//! stays short: libp2p polls a handler before negotiating another stream, and stops polling a
+//! connection whose events are not consumed.
 
 use std::collections::VecDeque;
 use std::task::{Context, Poll};
@@ -20,29 +19,28 @@ use protocol::wire::Class;
 
 use super::offer::{Offer, Protocols};
 
-/// What the behaviour orders.
+/// A command from the behaviour.
 #[derive(Clone, Debug)]
 pub(in crate::net) enum Order {
-    /// Speak these protocols from now on, or none.
+    /// Sets the protocols to offer, if any.
     Offer(Option<Protocols>),
-    /// Open a stream of this class.
+    /// Opens a stream of this class.
     Open(Class),
 }
 
-/// What happened on the connection.
+/// An event for the behaviour.
 #[derive(Debug)]
 pub(in crate::net) enum HandlerEvent {
-    /// A stream that was ordered is open.
+    /// A requested outbound stream is open.
     Opened(Class, Stream),
     /// The remote opened a stream.
     Accepted(Class, Stream),
-    /// The remote does not offer us the protocol.
+    /// The remote does not offer the protocol to this peer.
     Refused,
     /// The stream could not be opened for another reason.
     Failed,
 }
 
-/// Sessions inside one connection.
 #[derive(Debug)]
 pub(in crate::net) struct SessionHandler {
     protocols: Option<Protocols>,
@@ -72,7 +70,7 @@ impl ConnectionHandler for SessionHandler {
         &mut self,
         _: &mut Context<'_>,
     ) -> Poll<ConnectionHandlerEvent<Offer, Class, HandlerEvent>> {
-        // Both queues are filled by calls on this handler, after which libp2p polls it again: no waker needed.
+        // No waker is needed, because libp2p polls the handler after every call that fills a queue.
         if let Some(event) = self.events.pop_front() {
             return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(event));
         }
@@ -91,7 +89,7 @@ impl ConnectionHandler for SessionHandler {
                 self.protocols = protocols;
                 self.to_open.clear();
             }
-            // One order per class is enough, however often it is given.
+            // Coalesce duplicate requests.
             Order::Open(class) if self.to_open.contains(&class) => {}
             Order::Open(class) => self.to_open.push_back(class),
         }
@@ -115,8 +113,8 @@ impl ConnectionHandler for SessionHandler {
                     | StreamUpgradeError::Apply(_) => HandlerEvent::Failed,
                 });
             }
-            // Addresses and the remote's protocols are identify's business; a stream whose negotiation failed
-            // is the remote's loss.
+            // Identify tracks addresses and remote protocols. The remote handles its own failed
+            // negotiations.
             ConnectionEvent::AddressChange(_)
             | ConnectionEvent::ListenUpgradeError(_)
             | ConnectionEvent::LocalProtocolsChange(_)

@@ -1,11 +1,12 @@
-//! Streams of frames between members of one cluster, as a libp2p behaviour.
+//! A libp2p behaviour that opens and accepts the frame streams between cluster members.
 //!
-//! Towards every member one connection *bears* the urgent class and, where there are two, another one the
-//! rest, so that nothing urgent waits behind blocks. One outbound stream per class is opened on its bearer,
-//! control first; whether that can be negotiated tells whether the other side admits us, too. Inbound streams
-//! of members are taken on every connection. Streams go to the swarm's owner as events, which libp2p holds
-//! back rather than drops. Peers that are no members are offered nothing: to them, the protocols do not exist.
-//! Never: reads or writes a stream, chooses members.
+//! A session has one outbound stream per traffic class. When there are two connections, control
+//! traffic gets its own, so that it never waits behind blocks. The control stream opens first, and
+//! its negotiation shows whether the remote considers this peer a member. Inbound streams are
+//! accepted on any connection. Non-members are not offered the protocols at all.
+//!
+//! Open streams go to the swarm task as events, which libp2p never drops. This module does not read
+//! or write them.
 
 mod admission;
 mod behaviour;

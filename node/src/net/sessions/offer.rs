@@ -1,6 +1,6 @@
-//! The protocol names of a cluster, and the upgrade that negotiates one and hands the stream over.
+//! A cluster's stream protocol names, and the libp2p upgrade that negotiates one of them.
 //!
-//! Never: exchanges a byte beyond the negotiation of the name.
+//! The upgrade exchanges no data beyond the name.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
@@ -10,7 +10,7 @@ use libp2p::{Stream, StreamProtocol};
 use protocol::ClusterId;
 use protocol::wire::{Class, protocol_name};
 
-/// The name of a class's streams.
+/// The protocol name of one traffic class.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::net) struct ClassName {
     class: Class,
@@ -23,12 +23,11 @@ impl AsRef<str> for ClassName {
     }
 }
 
-/// The names of every class's streams within one cluster.
+/// The protocol names of all traffic classes in one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::net) struct Protocols([ClassName; Class::ALL.len()]);
 
 impl Protocols {
-    /// Returns the names within `cluster`.
     pub(super) fn of(cluster: ClusterId) -> Self {
         Self(Class::ALL.map(|class| {
             let name = StreamProtocol::try_from_owned(protocol_name(cluster, class))
@@ -37,7 +36,7 @@ impl Protocols {
         }))
     }
 
-    /// Returns the upgrade that takes a stream of any class.
+    /// Returns the upgrade that accepts a stream of any class.
     pub(super) fn any(&self) -> Offer {
         Offer(self.0.to_vec())
     }
@@ -48,7 +47,7 @@ impl Protocols {
     }
 }
 
-/// Negotiates one of some classes, or none at all.
+/// An upgrade that negotiates one of the listed classes. An empty list rejects every stream.
 #[derive(Clone, Debug, Default)]
 pub(in crate::net) struct Offer(Vec<ClassName>);
 

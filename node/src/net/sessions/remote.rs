@@ -1,10 +1,13 @@
-//! The connections of one peer: which of them bears the urgent class, and which one the rest.
+//! Assigns traffic classes to the connections of one peer.
 //!
-//! Both sides see the same connections, but not in the same order. So the side with the smaller id chooses, and
-//! the other one follows to where streams arrive. A connection that nobody needs is closed by idleness. A peer that
-//! was killed and came back has left connections behind that no one ended, QUIC's above all: once it opens a stream
-//! on a far newer one, they count no more.
-//! Owns no connection. Never: opens a stream or dials; says what should be.
+//! Both sides see the same connections, but not in the same order. The side with the lower peer id
+//! therefore chooses, and the other follows by using the connections on which streams arrive.
+//! Unused connections close when they go idle.
+//!
+//! A peer that was killed and restarted leaves dead connections behind, especially over QUIC. They
+//! are marked stale once it opens a stream on a much newer connection.
+//!
+//! This is a pure state machine. The behaviour opens the streams and dials.
 
 use std::collections::BTreeSet;
 use std::mem::take;
@@ -14,84 +17,82 @@ use libp2p::Multiaddr;
 use libp2p::swarm::ConnectionId;
 use protocol::wire::Class;
 
-/// The classes that the second connection bears.
+/// The classes that use the second connection.
 const BULKY: [Class; 2] = [Class::Bulk, Class::Background];
 
-/// Pause before a second connection is dialled again, after the first failure.
+/// Initial backoff for redialling the second connection.
 const SECOND_PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// Longest such pause. A peer that takes only one connection costs a dial a minute.
+/// Maximum backoff. A peer that accepts only one connection costs one dial a minute.
 const SECOND_PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// A connection that lasted so long was a good one: the pause begins anew.
+/// A connection that lasts this long resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
 
-/// How much newer the connection of a stream is than the one that bears its class, if the side that follows opened it of
-/// its own accord: when two peers meet, both of them begin, but not so far apart.
+/// A stream from the following side indicates a restart if its connection is this much newer than
+/// the current one for its class. Simultaneous dials complete closer together than this.
 const RETURNED_AFTER: Duration = Duration::from_secs(1);
 
-/// Streams to be opened: on which connection, of which class.
+/// Streams to open, as connection and class.
 pub(super) type Opens = Vec<(ConnectionId, Class)>;
 
-/// One connection.
 #[derive(Clone, Debug)]
 pub(super) struct Link {
     pub(super) id: ConnectionId,
-    /// The address that this side dialled, if it did.
+    /// The remote address, if this side dialled.
     pub(super) dialled: Option<Multiaddr>,
     pub(super) since: Instant,
 }
 
-/// How far the session is.
+/// The state of the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Not wanted, or refused.
+    /// Not started, or refused.
     Idle,
     /// The control stream is being opened.
     Opening,
-    /// The control stream was open once; streams that fail are opened again.
+    /// The control stream has opened. From now on, failed streams are reopened.
     Open,
 }
 
-/// What became of a stream that was opened.
+/// How a newly opened outbound stream is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Opened {
-    /// The session begins with it.
+    /// It is the first stream, and starts the session.
     First,
-    /// It serves.
+    /// It becomes the current stream of its class.
     Serves,
-    /// Its bearer is another one by now.
+    /// Its class has moved to another connection, or the session has ended.
     Stale,
 }
 
-/// See the module.
+/// The session state and connections of one peer.
 #[derive(Debug)]
 pub(super) struct Remote {
-    /// Whether this side chooses the bearers.
+    /// Whether this side assigns classes to connections.
     chooses: bool,
     /// Oldest first.
     links: Vec<Link>,
-    /// Those of the links that a peer left behind which came back since.
+    /// Connections that date from before the peer restarted.
     left: BTreeSet<ConnectionId>,
     state: State,
     control: Option<ConnectionId>,
     bulk: Option<ConnectionId>,
-    /// Whether the bulky classes were opened on `bulk`.
+    /// Whether streams for the bulk classes have been requested on `bulk`.
     is_spread: bool,
-    /// Connections that bore a class until the other side moved it. It may have seen their end before this side does, or been
-    /// killed and come back, and then what was under way there is lost.
+    /// Connections that carried a class until the remote moved it. The remote may have restarted or
+    /// seen the connection close first, so the class counts as interrupted when it closes here.
     moved_from: BTreeSet<(ConnectionId, Class)>,
-    /// Classes whose bearer went away since somebody asked.
+    /// Classes that lost their connection since the last [`Self::take_interrupted`].
     interrupted: BTreeSet<Class>,
-    /// The dial of a second connection that is under way.
+    /// The pending dial of a second connection.
     dialling: Option<ConnectionId>,
-    /// When the next one may begin.
+    /// Earliest time for the next such dial.
     due: Instant,
     pause: Duration,
 }
 
 impl Remote {
-    /// Returns a peer without a connection.
     pub(super) fn new(chooses: bool, now: Instant) -> Self {
         Self {
             chooses,
@@ -118,12 +119,11 @@ impl Remote {
         self.state == State::Open
     }
 
-    /// Returns the classes that lost a connection with whatever was under way on it, while the session goes on.
+    /// Returns and clears the classes whose in-flight frames may have been lost with a connection.
     pub(super) fn take_interrupted(&mut self) -> BTreeSet<Class> {
         take(&mut self.interrupted)
     }
 
-    /// Adds a connection.
     pub(super) fn add(&mut self, link: Link, opens: &mut Opens) {
         if self.dialling == Some(link.id) {
             self.dialling = None;
@@ -132,7 +132,7 @@ impl Remote {
         self.spread(opens);
     }
 
-    /// Removes a connection that ended; others take over what it bore.
+    /// Removes a closed connection and moves its classes to the remaining ones.
     pub(super) fn remove(&mut self, id: ConnectionId, now: Instant, opens: &mut Opens) {
         let Some(at) = self.links.iter().position(|link| link.id == id) else { return };
         let link = self.links.remove(at);
@@ -161,7 +161,7 @@ impl Remote {
         self.spread(opens);
     }
 
-    /// Begins the session, unless it has begun.
+    /// Starts the session if it is idle.
     pub(super) fn begin(&mut self, opens: &mut Opens) {
         if self.state == State::Idle
             && let Some(oldest) = self.links.first().map(|link| link.id)
@@ -176,7 +176,7 @@ impl Remote {
         opens.push((id, Class::Control));
     }
 
-    /// Notes that a stream was opened.
+    /// Handles a newly opened outbound stream.
     pub(super) fn opened(&mut self, id: ConnectionId, class: Class, opens: &mut Opens) -> Opened {
         if self.bearer(class) != Some(id) {
             return Opened::Stale;
@@ -192,13 +192,15 @@ impl Remote {
         }
     }
 
-    /// Notes that the other side opened a stream: it admits us, and if the choice is its own, this is it.
+    /// Handles an inbound stream. It shows that the remote admits this peer and, if the remote is
+    /// the choosing side, which connection it chose.
     pub(super) fn accepted(&mut self, id: ConnectionId, class: Class, opens: &mut Opens) {
         if self.state == State::Idle {
             self.begin_on(id, opens);
             return;
         }
-        // The side that chooses has reasons of its own to move to a newer connection.
+        // Only a stream from the following side implies a restart. The choosing side also moves to
+        // newer connections for other reasons.
         if self.chooses && self.has_returned(id, class) {
             self.leave_behind(id);
         }
@@ -221,7 +223,8 @@ impl Remote {
         self.spread(opens);
     }
 
-    /// Notes that a stream was refused. Returns whether that ended a session, or `None` when it means nothing.
+    /// Handles a refused stream. Returns whether an open session ended, or `None` if the refusal is
+    /// irrelevant.
     pub(super) fn refused(&mut self, id: ConnectionId) -> Option<bool> {
         let bears = [self.control, self.bulk].contains(&Some(id));
         (bears && self.state != State::Idle).then(|| self.end())
@@ -235,7 +238,7 @@ impl Remote {
         was_open
     }
 
-    /// Returns the connection that bears a class.
+    /// Returns the connection that carries `class`.
     pub(super) fn bearer(&self, class: Class) -> Option<ConnectionId> {
         match class {
             Class::Control => self.control,
@@ -243,7 +246,7 @@ impl Remote {
         }
     }
 
-    /// Gives the bulky classes a connection of their own where there is one.
+    /// Moves the bulk classes to their own connection if one is available.
     fn spread(&mut self, opens: &mut Opens) {
         if self.state != State::Open {
             return;
@@ -264,12 +267,13 @@ impl Remote {
         self.fresh().map(|link| link.id).find(|id| Some(*id) != other)
     }
 
-    /// Returns the connections that were not left behind.
+    /// Returns the connections that are not stale.
     fn fresh(&self) -> impl Iterator<Item = &Link> {
         self.links.iter().filter(|link| !self.left.contains(&link.id))
     }
 
-    /// Gives the urgent class a connection if it has none: this one, if none bears the bulky ones.
+    /// Assigns a connection to control traffic if it has none. It avoids the bulk connection if
+    /// possible, and uses `id` if there is no bulk connection.
     fn replace_control(&mut self, id: ConnectionId, opens: &mut Opens) {
         if self.control.is_none() && self.state != State::Idle {
             let apart = self.bulk.map(|bulk| self.apart_from(Some(bulk)).unwrap_or(bulk));
@@ -283,7 +287,7 @@ impl Remote {
         self.links.iter().find(|link| Some(link.id) == id).map(|link| link.since)
     }
 
-    /// Says whether a stream that arrives tells that its peer was away.
+    /// Returns whether an inbound stream on `id` shows that the peer restarted.
     fn has_returned(&self, id: ConnectionId, class: Class) -> bool {
         match (self.since(Some(id)), self.since(self.bearer(class))) {
             (Some(new), Some(old)) => old + RETURNED_AFTER <= new,
@@ -291,21 +295,19 @@ impl Remote {
         }
     }
 
-    /// Counts no more on connections that are far older than this one.
+    /// Marks the connections that are much older than `id` as stale.
     fn leave_behind(&mut self, id: ConnectionId) {
         let Some(new) = self.since(Some(id)) else { return };
         let old = self.links.iter().filter(|link| link.since + RETURNED_AFTER <= new);
         self.left.extend(old.map(|link| link.id));
-        // Also what a class has moved from since: nobody is there who would answer.
+        // The old process is gone, so even classes that have already moved get no more responses.
         self.interrupted.extend(Class::ALL);
         self.control = self.control.filter(|id| !self.left.contains(id));
         self.bulk = self.bulk.filter(|id| !self.left.contains(id));
     }
 
-    // ---- The second connection -----------------------------------------------------------------
-
-    /// Returns where to dial a second connection now. The side that dialled the first one does: it knows an
-    /// address that leads there.
+    /// Returns the address for a second connection if one is due. The side that dialled the first
+    /// connection dials it, because that side knows a working address.
     pub(super) fn second(&self, now: Instant) -> Option<&Multiaddr> {
         let mut fresh = self.fresh();
         match (fresh.next(), fresh.next()) {
@@ -316,12 +318,12 @@ impl Remote {
         }
     }
 
-    /// Notes that a second connection is being dialled.
+    /// Records the dial of a second connection.
     pub(super) fn dials(&mut self, id: ConnectionId) {
         self.dialling = Some(id);
     }
 
-    /// Notes that a dial failed.
+    /// Backs off if `id` was the dial of a second connection.
     pub(super) fn failed(&mut self, id: ConnectionId, now: Instant) {
         if self.dialling == Some(id) {
             self.dialling = None;

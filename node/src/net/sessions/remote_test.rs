@@ -1,4 +1,4 @@
-//! Two sides of a pair, which see the same connections in orders of their own.
+//! Tests connection assignment with two sides that see the same events in different orders.
 #![expect(clippy::disallowed_methods, reason = "an instant cannot be made otherwise")]
 
 use std::collections::VecDeque;
@@ -21,10 +21,10 @@ fn link(number: usize, is_dialled: bool, since: Instant) -> Link {
     Link { id: id(number), dialled: is_dialled.then_some(address), since }
 }
 
-/// Both sides, and what is under way between them: streams that one opens and the other accepts later.
+/// Both sides of a session, and the streams in flight between them.
 struct Pair {
     sides: [Remote; 2],
-    /// By side that opens. Streams of one connection arrive in order; those of several need not.
+    /// Indexed by the opening side. Streams arrive in order only within one connection.
     opening: [VecDeque<(ConnectionId, Class)>; 2],
     alive: Vec<usize>,
     now: Instant,
@@ -51,7 +51,7 @@ impl Pair {
         self.opening[side].extend(opens);
     }
 
-    /// Some connections are made, which the sides learn of in any order.
+    /// Adds connections, which each side sees in a random order.
     fn connect(&mut self, count: usize) {
         let new: Vec<usize> = (self.next..self.next + count).collect();
         self.next += count;
@@ -78,7 +78,7 @@ impl Pair {
         }
     }
 
-    /// Lets everything that is under way arrive, one connection or another first.
+    /// Delivers all streams in flight, interleaving connections at random.
     fn settle(&mut self) {
         for _ in 0..1000 {
             let side = usize::from(self.prng.chance(1, 2));
@@ -118,18 +118,18 @@ impl Pair {
 fn a_peer_that_was_killed_and_came_back_is_spoken_to_over_its_new_connections() {
     for seed in 0..400 {
         for returned in 0..2 {
-            // Given a pair that is at rest, one of which is killed, which nobody tells the other.
+            // One side of a settled pair is killed without the other noticing.
             let mut pair = Pair::new(seed);
             pair.connect(1 + usize::try_from(seed % 2).unwrap());
             pair.settle();
             pair.now += Duration::from_secs(1 + seed % 5);
             let left = std::mem::take(&mut pair.alive);
             pair.sides[returned] = Remote::new(returned == 0, pair.now);
-            // When it comes back, then everything runs over what it opened since,
+            // After the restart, all classes use the new connections.
             pair.connect(1 + usize::try_from(seed / 2 % 2).unwrap());
             pair.settle();
             pair.is_well();
-            // also after the machine has found out that the old connections are dead.
+            // They still do once the old connections time out.
             for number in left {
                 let now = pair.now;
                 pair.step(1 - returned, |remote, opens| remote.remove(id(number), now, opens));
@@ -155,7 +155,7 @@ fn urgent_frames_have_a_connection_of_their_own_whatever_breaks() {
                 let at = pair.prng.index(alive).unwrap();
                 pair.lose(at);
             }
-            // Sometimes the next thing happens before the last has arrived.
+            // Sometimes lose a connection before the previous change has settled.
             if pair.prng.chance(1, 3) && pair.alive.len() == 2 {
                 let at = pair.prng.index(2).unwrap();
                 pair.lose(at);
@@ -229,7 +229,7 @@ fn the_side_that_dialled_dials_a_second_connection_at_growing_distances() {
         }
         assert!(pauses.is_sorted());
         assert_eq!((pauses[0], pauses[9]), (SECOND_PAUSE_MIN, SECOND_PAUSE_MAX));
-        // When one succeeds and lasts, the pause is short again after its end.
+        // A long-lived connection resets the backoff.
         remote.dials(id(20));
         remote.add(link(20, true, now), &mut opens);
         assert!(remote.second(now + SECOND_PAUSE_MAX).is_none(), "there are two");
@@ -257,14 +257,14 @@ fn what_a_lost_connection_bore_is_interrupted_and_nothing_else() {
     assert_eq!(remote.take_interrupted(), [].into());
     remote.remove(id(1), now, &mut opens);
     assert_eq!(remote.take_interrupted(), [Class::Bulk, Class::Background].into());
-    // A peer that was killed comes back on a connection far newer than the one it left behind.
+    // The peer restarts and opens a stream on a much newer connection.
     let later = now + 2 * RETURNED_AFTER;
     remote.add(link(3, false, later), &mut opens);
     remote.accepted(id(3), Class::Control, &mut opens);
     assert_eq!(remote.take_interrupted(), Class::ALL.into());
 }
 
-/// Returns the side that follows, with connections 1 and 2, of which the first bears the urgent class.
+/// Returns a following side with connections 1 and 2, and control traffic on 1.
 fn following(now: Instant, opens: &mut Opens) -> Remote {
     let mut remote = Remote::new(false, now);
     for number in [1, 2] {
@@ -280,7 +280,7 @@ fn what_is_bulky_is_interrupted_also_where_the_other_side_moved_it_first() {
     let (now, mut opens) = (Instant::now(), Vec::new());
     let mut remote = following(now, &mut opens);
     assert_eq!(remote.bearer(Class::Bulk), Some(id(2)));
-    // The other side was killed and came back on a connection of its own.
+    // The remote restarts and opens a new connection.
     remote.add(link(3, false, now + RETURNED_AFTER), &mut opens);
     remote.accepted(id(3), Class::Background, &mut opens);
     assert_eq!((remote.bearer(Class::Bulk), remote.take_interrupted()), (Some(id(3)), [].into()));
@@ -292,7 +292,7 @@ fn what_is_bulky_is_interrupted_also_where_the_other_side_moved_it_first() {
 fn what_was_urgent_is_interrupted_also_where_the_other_side_moved_it_first() {
     let (now, mut opens) = (Instant::now(), Vec::new());
     let mut remote = following(now, &mut opens);
-    // The other side has seen the end of the first one, and goes on with the second.
+    // The remote sees the first connection close and moves to the second.
     remote.accepted(id(2), Class::Control, &mut opens);
     assert_eq!(remote.bearer(Class::Control), Some(id(2)));
     let _bulky = remote.take_interrupted();

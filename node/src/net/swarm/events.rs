@@ -1,6 +1,6 @@
-//! What the swarm tells its task: connections, what peers say of themselves, their questions and streams.
+//! Handles swarm events: connections, identify results, pings, guest requests and session streams.
 //!
-//! Never: blocks, or makes more than a few events of one.
+//! Handlers do not block, and each emits only a few `NetEvent`s.
 
 use std::sync::PoisonError;
 use std::time::Instant;
@@ -91,8 +91,8 @@ impl SwarmTask {
         }
     }
 
-    /// Closes the connections of a peer that nobody here listens to any more: reading what it sends would still cost. A member's
-    /// stay.
+    /// Disconnects a graylisted peer, because even reading its messages has a cost. Members stay
+    /// connected.
     pub(super) fn hang_up(&mut self, peer: PeerId) {
         let behaviour = self.swarm.behaviour_mut();
         if behaviour.sessions.admits(&peer) {
@@ -100,9 +100,9 @@ impl SwarmTask {
         }
         debug!(%peer, "connection closed: peer sent too many invalid messages");
         behaviour.kad.remove_peer(&peer);
-        // A panic elsewhere leaves it whole.
+        // The table stays consistent even if the lock is poisoned.
         self.parts.strangers.lock().unwrap_or_else(PoisonError::into_inner).forget(&peer);
-        // Its last connection may have ended by itself.
+        // The peer may already have disconnected.
         let _was_connected = self.swarm.disconnect_peer_id(peer);
     }
 
@@ -121,7 +121,7 @@ impl SwarmTask {
         match peer {
             // The peer may have connected to us meanwhile.
             Some(peer) if self.swarm.is_connected(&peer) => {}
-            // Where a peer was, for instance, before it started again.
+            // New addresses arrived during the dial, for example because the peer restarted.
             Some(peer) if self.wanted.take_news(&peer) => self.dial(peer, false),
             Some(peer) => self.give_up(peer),
             None => self.parts.metrics.dial_failed(),
@@ -219,7 +219,7 @@ impl SwarmTask {
             }
         }
         let is_member = behaviour.sessions.admits(&peer);
-        // A panic elsewhere leaves it whole.
+        // The table stays consistent even if the lock is poisoned.
         let mut strangers = self.parts.strangers.lock().unwrap_or_else(PoisonError::into_inner);
         match addresses.first() {
             Some(address) if !is_member => strangers.met(peer, address.clone()),
@@ -257,7 +257,7 @@ impl SwarmTask {
     }
 
     fn on_session(&mut self, event: SessionEvent) {
-        // It may have been cut off since.
+        // The peer may have been removed since the event was queued.
         let is_admitted = |peer: &PeerId| self.swarm.behaviour().sessions.admits(peer);
         match event {
             SessionEvent::Opened { peer, class, stream } if is_admitted(&peer) => {

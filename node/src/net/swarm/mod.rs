@@ -1,7 +1,6 @@
-//! The task that owns the swarm.
+//! The task that owns the libp2p swarm, runs commands from `RealNet` and emits `NetEvent`s.
 //!
-//! Owns: the swarm, and the events that wait to be taken.
-//! Never: waits for a peer, a stream or a service inside its loop; reads or writes a frame.
+//! Its loop never waits for a single peer, stream or service. Separate tasks read and write frames.
 
 #![expect(clippy::disallowed_methods, reason = "a driver takes the real clock")]
 
@@ -43,36 +42,36 @@ use super::wanted::{Wanted, answer};
 use crate::env::{Gossip, GuestProtocol, GuestQuestion, Inbound, NetEvent};
 use crate::log_limiter::LogLimiter;
 
-/// Events that wait for room in their channel. Then the swarm is not polled until there is some.
+/// Events buffered while their channel is full. At this limit the task stops polling the swarm.
 const BACKLOG_MAX: usize = 1024;
 
-/// Peers dialled at one time only because Kademlia or identify told of them.
+/// Discovered peers are dialled only while fewer than this many dials are pending.
 const MEETINGS_MAX: u32 = 8;
 
-/// A connection without any stream but the small protocols' is closed after this: strangers, mostly.
+/// Closes connections that have no session or request streams. Most of these are to non-members.
 const IDLE_MAX: Duration = Duration::from_secs(300);
 
-/// How often due dials are looked for.
+/// Interval between checks for due dials and other periodic work.
 const TICK: Duration = Duration::from_millis(200);
 
-/// An order from a handle.
+/// A command from a `RealNet` handle.
 #[derive(Debug)]
 pub(super) enum Command {
-    /// Say whether this peer could be connected.
+    /// Connects to a peer and reports whether that succeeded.
     Connect { peer: protocol::PeerId, done: oneshot::Sender<bool> },
-    /// Connect to this peer, trying these addresses too.
+    /// Records addresses of a peer and connects to it.
     Dial { peer: protocol::PeerId, addresses: Vec<String> },
-    /// Ask this peer as a guest, at this address unless it is connected.
+    /// Sends a guest request, dialling `address` unless the peer is connected.
     Ask { protocol: GuestProtocol, peer: PeerId, address: Multiaddr, question: Bytes, reply: Reply },
-    /// Tell everybody.
+    /// Publishes a gossip message.
     Gossip { bytes: Bytes },
-    /// Tell the overlay that this peer gives what goes by a name.
+    /// Announces this peer as a provider of `name`.
     Provide { name: ProviderKey, done: oneshot::Sender<bool> },
-    /// Look for peers that do.
+    /// Looks up the providers of `name`.
     Seek { name: ProviderKey, found: mpsc::Sender<String> },
 }
 
-/// What the task shares with the handles.
+/// The state and channels that the task shares with `RealNet`.
 pub(super) struct Parts {
     pub(super) links: Arc<Links>,
     pub(super) connections: Connections,
@@ -89,7 +88,6 @@ pub(super) struct Parts {
     pub(super) stop: CancellationToken,
 }
 
-/// See the module.
 pub(super) struct SwarmTask {
     parts: Parts,
     swarm: Swarm<Composition>,
@@ -117,7 +115,7 @@ pub(super) struct SwarmTask {
     provisions: Provisions,
 }
 
-/// What is asked and answered in one protocol of guests.
+/// The server and client sides of one guest protocol.
 struct Questions {
     answers: Answers,
     asks: Asks,
@@ -131,7 +129,7 @@ impl Questions {
 }
 
 impl SwarmTask {
-    /// Binds the listening addresses. Must be called within a runtime.
+    /// Binds the listen addresses. Must be called within a Tokio runtime.
     ///
     /// # Errors
     /// Any [`StartError`].
@@ -152,7 +150,8 @@ impl SwarmTask {
         let config =
             libp2p::swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_MAX);
         let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), config);
-        // All are tried before any is listened on, since `::` takes a port of `0.0.0.0` too while it is tried.
+        // Probe all addresses before listening on any, because probing `::` also binds the port on
+        // `0.0.0.0`.
         let mut free = Vec::new();
         for address in listen {
             match transport::check_is_free(&address) {
@@ -208,19 +207,20 @@ impl SwarmTask {
         Ok(task)
     }
 
-    /// Runs until it is told to stop, or the last handle has gone.
+    /// Runs until the network is stopped or the last handle is dropped.
     pub(super) async fn run(mut self) {
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let events = self.parts.events.clone();
         let admission = Arc::clone(&self.parts.admission);
         loop {
-            // Until there is room for events, nothing is done that makes more of them.
+            // While the backlog is full, skip the branches that produce most events.
             let has_room = self.backlog.len() < BACKLOG_MAX;
             tokio::select! {
-                // Stop; who is cut off, also when nobody takes events; what our own tasks report and wait with;
-                // events, which make room; the clock; answers and orders, which come from a bounded number of
-                // callers; what the outside does last, so that a flood of it cannot starve the rest.
+                // Branches are in priority order. Membership changes apply even if events are not
+                // being consumed. Stream tasks block until their reports are read, and delivering
+                // events makes room. Responses and commands come from a bounded number of callers.
+                // Remote activity is last, so that a flood cannot starve the rest.
                 biased;
                 () = self.parts.stop.cancelled() => break,
                 admission = admission.take() => self.admit(admission),
@@ -231,7 +231,7 @@ impl SwarmTask {
                             permit.send(event);
                         }
                     }
-                    // Nobody listens any more.
+                    // The receiver was dropped.
                     Err(_) => self.backlog.clear(),
                 },
                 _ = tick.tick() => self.on_tick(),
@@ -274,7 +274,7 @@ impl SwarmTask {
         }
     }
 
-    /// Changes who may take part, and cuts off who may not any more.
+    /// Applies a new membership and ends the sessions of removed members.
     fn admit(&mut self, admission: Admission) {
         self.parts.members.replace(admission.members());
         self.review_observations();
@@ -289,7 +289,7 @@ impl SwarmTask {
         }
     }
 
-    /// Dials peers that were heard of.
+    /// Dials discovered peers.
     fn meet(&mut self, now: Instant) {
         while self.swarm.network_info().connection_counters().num_pending_outgoing() < MEETINGS_MAX
         {
@@ -310,7 +310,7 @@ impl SwarmTask {
             },
             Command::Dial { peer, addresses } => {
                 let Some(id) = peer_to_libp2p(peer) else { return };
-                // Texts that are no addresses were written by another peer, and are its fault alone.
+                // These addresses come from another peer, so invalid ones are skipped.
                 let addresses = usable_for_member(
                     addresses.iter().filter_map(|text| text.parse().ok()).collect(),
                 );
@@ -334,8 +334,8 @@ impl SwarmTask {
         }
     }
 
-    /// Connects to a peer unless it is connected, and answers `waiter` when that is decided. `is_news`: an address of it was
-    /// not known until now.
+    /// Connects to a peer if necessary and sends the result to `waiter`. `is_news` means that a new
+    /// address was just recorded for it.
     fn want(&mut self, peer: PeerId, waiter: Option<oneshot::Sender<bool>>, is_news: bool) {
         let is_own = peer == *self.swarm.local_peer_id();
         if is_own || self.lines.serve(&peer) {
@@ -351,7 +351,7 @@ impl SwarmTask {
             self.emit(peer, NetEvent::Unreachable);
             return;
         }
-        // It may admit us only now.
+        // The peer may have admitted this one since it last refused.
         self.swarm.behaviour_mut().sessions.begin(peer);
         self.dial(peer, is_news);
     }
@@ -367,7 +367,7 @@ impl SwarmTask {
         };
         match self.swarm.dial(DialOpts::peer_id(peer).condition(condition).build()) {
             Ok(()) => {}
-            // Connected and being asked for a session, or dialled already: the outcome is an event.
+            // The peer is already connected or being dialled. An event will report the outcome.
             Err(DialError::DialPeerConditionFalse(_)) => {
                 if is_news {
                     self.wanted.note_news(&peer);
@@ -380,7 +380,7 @@ impl SwarmTask {
         }
     }
 
-    /// Tells everybody who waits for a peer that it cannot be reached.
+    /// Reports a peer as unreachable, if a connection to it was requested.
     fn give_up(&mut self, peer: PeerId) {
         if self.wanted.settle(&peer, false) {
             self.parts.metrics.dial_failed();
@@ -388,7 +388,7 @@ impl SwarmTask {
         }
     }
 
-    /// Returns the time since this task was made, which is as good as any for what it is used for.
+    /// Returns the time since the task started. It is used only to rate-limit logs.
     fn now(&self) -> protocol::Instant {
         let nanos = u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX);
         protocol::Instant::from_nanos(nanos)
@@ -406,7 +406,7 @@ impl SwarmTask {
                 {
                     warn!(peer = %name, class = class.name(), %err, "connection closed: malformed frame");
                 }
-                // It may have ended by itself.
+                // The peer may already have disconnected.
                 let _was_connected = self.swarm.disconnect_peer_id(peer);
             }
         }
@@ -420,7 +420,7 @@ impl SwarmTask {
         }
     }
 
-    /// Ends the writers to a peer, if there are some.
+    /// Stops a peer's writers and reports it as disconnected, if it had a session.
     fn end_session(&mut self, peer: PeerId) {
         if self.lines.serve(&peer) {
             self.lines.end_writers(peer);

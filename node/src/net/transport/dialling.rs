@@ -1,6 +1,7 @@
-//! When and from which port a transport dials.
+//! A transport wrapper that delays or retries dials and chooses their source port.
 //!
-//! Never: decides which addresses are dialled; all of a peer's are, and the first that answers wins.
+//! libp2p dials all of a peer's addresses and keeps the first connection, so the delays determine
+//! which transport wins.
 
 #![expect(clippy::disallowed_methods, reason = "a driver waits by the real clock")]
 
@@ -15,11 +16,10 @@ use libp2p::core::transport::{
 };
 use tokio::time::Instant;
 
-/// A transport that dials later, and from a port of its choice.
 pub(super) struct Dialling<T> {
     pub(super) inner: T,
     pub(super) delay: Duration,
-    /// How long after the first time whoever refused at once is dialled again, once.
+    /// If a dial fails sooner than this, it is retried once when this time has passed.
     pub(super) again_after: Option<Duration>,
     /// With `Reuse`, a caller can still ask for a new port. AutoNAT does, to avoid open NAT mappings.
     pub(super) port: PortUse,
@@ -68,7 +68,7 @@ where
             };
             return Ok(Either::Right(later.boxed()));
         };
-        // Nothing of it happens until it is awaited.
+        // The dial does not start until it is awaited.
         let second = self.inner.dial(address, options)?;
         let begun = Instant::now();
         let twice = async move {
@@ -108,7 +108,7 @@ mod tests {
 
     use super::Dialling;
 
-    /// A peer that is just starting: it refuses the first so many connections.
+    /// Simulates a starting peer, which refuses the first `refuses` connections.
     struct Starting {
         refuses: u32,
         dialled: u32,

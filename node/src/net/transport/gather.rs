@@ -1,8 +1,8 @@
-//! Writes of a few bytes held back until the next one, so that both go down as one.
+//! Coalesces a tiny write with the write that follows it.
 //!
-//! Yamux writes the header of a frame and its body one after the other. Without this, every header is a record
-//! of TLS and a system call of its own, and wakes the reader for 12 bytes.
-//! Never: holds anything back over a flush or a close.
+//! Yamux writes a frame's header and body separately. Without this, each 12-byte header would cost
+//! a TLS record, a system call and a wake-up of the reader. Flushing or closing writes any buffered
+//! bytes.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -10,10 +10,10 @@ use std::task::{Context, Poll, ready};
 
 use futures::{AsyncRead, AsyncWrite};
 
-/// Bytes that are held back at most: a few headers of Yamux.
+/// Buffer capacity: a few Yamux headers.
 const HELD_BYTES_MAX: usize = 64;
 
-/// A socket whose small writes wait for the next one.
+/// A socket that buffers tiny writes until the next write or flush.
 #[derive(Debug)]
 pub(super) struct Gather<C> {
     socket: C,
@@ -21,14 +21,13 @@ pub(super) struct Gather<C> {
 }
 
 impl<C> Gather<C> {
-    /// Returns the socket with nothing held back.
     pub(super) fn new(socket: C) -> Self {
         Self { socket, held: Vec::with_capacity(HELD_BYTES_MAX) }
     }
 }
 
 impl<C: AsyncWrite + Unpin> Gather<C> {
-    /// Writes what is held back, to its last byte.
+    /// Writes the whole buffer.
     fn poll_held(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.held.is_empty() {
             let written = ready!(Pin::new(&mut self.socket).poll_write(cx, &self.held))?;
@@ -55,7 +54,8 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Gather<C> {
         loop {
             let held_bytes = this.held.len();
             let both = [IoSlice::new(&this.held), IoSlice::new(bytes)];
-            // The first slice may be empty; a socket that takes no vectors writes the first that is not.
+            // The first slice may be empty. A socket without vectored writes uses the first
+            // non-empty one.
             let written = ready!(Pin::new(&mut this.socket).poll_write_vectored(cx, &both))?;
             this.held.drain(..written.min(held_bytes));
             if written == 0 || written > held_bytes {
@@ -97,7 +97,7 @@ mod tests {
 
     use super::{Gather, HELD_BYTES_MAX};
 
-    /// Takes up to `limit` bytes at a time, of one vector or of all, and counts the calls.
+    /// A mock socket that accepts up to `limit` bytes per call and counts the calls.
     struct Socket {
         taken: Vec<u8>,
         calls: usize,

@@ -1,9 +1,8 @@
-//! How bytes get to another peer: TCP or QUIC, encrypted and multiplexed.
+//! The encrypted, multiplexed transports: TCP, QUIC and relay circuits.
 //!
-//! The wire is plain libp2p. What is our own is the order of what is offered (TLS with AES before Noise where
-//! the processor has AES, TCP before QUIC) and the bounds of the multiplexer: measured, they halve the
-//! processor time per byte.
-//! Never: decides whether a peer may connect.
+//! The wire format is standard libp2p. Shoal changes only the preferences (TLS before Noise on CPUs
+//! with AES instructions, TCP before QUIC) and the multiplexer's limits. Together these halve the
+//! measured CPU time per byte.
 
 mod dialling;
 mod gather;

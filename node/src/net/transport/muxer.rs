@@ -1,8 +1,8 @@
-//! Yamux with bounds of our own: larger writes, smaller windows.
+//! A `/yamux/1.0.0` multiplexer with larger writes and smaller windows than libp2p's.
 //!
-//! Wire: `/yamux/1.0.0`. libp2p's wrapper fixes the split of writes at 16 KiB, which costs a third more
-//! processor time, and lets one connection buffer a gigabyte.
-//! Never: drops a stream that was opened; the number of streams is bounded instead.
+//! libp2p's wrapper splits writes at 16 KiB, which costs a third more CPU time, and lets one
+//! connection buffer a gigabyte. This one also never drops an accepted stream; it limits their
+//! number instead.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -29,12 +29,12 @@ const WINDOW_GROWTH_BYTES: usize = protocol::limits::CREDIT_BYTES as usize;
 /// possible stream, and lets windows grow only into the remainder.
 const WINDOW_BYTES_MAX: usize = STREAMS_MAX * yamux::DEFAULT_CREDIT as usize + WINDOW_GROWTH_BYTES;
 
-/// Makes a multiplexer of an encrypted socket.
+/// The upgrade that runs Yamux on an encrypted socket.
 #[derive(Clone, Debug)]
 pub(super) struct Muxing(Config);
 
 impl Muxing {
-    /// Returns the multiplexing that cuts writes into pieces of `split_bytes`.
+    /// Writes are split into frames of at most `split_bytes`.
     pub(super) fn new(split_bytes: usize) -> Self {
         let mut config = Config::default();
         config
@@ -78,8 +78,8 @@ impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Muxing 
 #[derive(Debug)]
 pub(super) struct Muxer<C> {
     connection: Connection<Gather<C>>,
-    /// Streams that arrived while the connection was driven for another reason: at most [`STREAMS_MAX`],
-    /// because Yamux counts them as open.
+    /// Inbound streams that arrived during `poll`. Yamux counts them as open, so there are at most
+    /// [`STREAMS_MAX`].
     accepted: VecDeque<Stream>,
     acceptor: Option<Waker>,
 }
@@ -89,7 +89,8 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
         Self { connection, accepted: VecDeque::new(), acceptor: None }
     }
 
-    /// Moves bytes in both directions, until a stream arrives. Yamux makes progress in no other way.
+    /// Performs I/O in both directions until an inbound stream arrives. Yamux makes progress only
+    /// through this call.
     fn drive(&mut self, cx: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
         let stream = ready_or_pending!(self.connection.poll_next_inbound(cx));
         Poll::Ready(stream.unwrap_or(Err(ConnectionError::Closed)))
@@ -136,7 +137,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
         if let Some(acceptor) = self.acceptor.take() {
             acceptor.wake();
         }
-        // There may be more to move; others on this connection come first.
+        // More I/O may be ready. Yield first, so that the connection's other work can run.
         cx.waker().wake_by_ref();
         Poll::Pending
     }

@@ -1,8 +1,7 @@
-//! The choice between TLS and Noise.
+//! Negotiates TLS or Noise for a connection. One of them is always required.
 //!
-//! The dialler offers what it likes best first; the listener takes any. Whoever has no AES in its processor
-//! neither offers nor takes TLS, so that it is never made to do it in software.
-//! Never: a connection without either.
+//! The dialler proposes them in order of preference, and the listener accepts any that it supports.
+//! A peer without AES instructions disables TLS, so that it never has to run AES in software.
 
 use std::io;
 
@@ -19,7 +18,7 @@ const TLS: &str = "/tls/1.0.0";
 /// Name of libp2p's Noise handshake. Source: libp2p specs, `noise/README.md`.
 const NOISE: &str = "/noise";
 
-/// The handshakes a peer is ready for.
+/// The handshakes that this peer supports.
 #[derive(Clone)]
 pub(super) struct Security {
     tls: Option<Tls>,
@@ -27,13 +26,13 @@ pub(super) struct Security {
 }
 
 impl Security {
-    /// Returns the choice of TLS, if given, before Noise.
+    /// TLS is preferred if it is given.
     pub(super) fn new(tls: Option<Tls>, noise: noise::Config) -> Self {
         Self { tls, noise }
     }
 }
 
-/// Returns whether the processor encrypts AES by itself.
+/// Returns whether the CPU has instructions for AES-GCM.
 pub(super) fn processor_has_aes() -> bool {
     #[cfg(target_arch = "x86_64")]
     let has_aes = std::arch::is_x86_feature_detected!("aes")
@@ -46,7 +45,7 @@ pub(super) fn processor_has_aes() -> bool {
     has_aes
 }
 
-/// A socket encrypted either way.
+/// A socket encrypted with TLS or Noise.
 pub(super) type Secured<C> = Either<TlsSocket<C>, noise::Output<C>>;
 
 impl UpgradeInfo for Security {

@@ -1,6 +1,4 @@
-//! The layers of a connection, put together: TCP, TLS or Noise, Yamux; or QUIC; by number or by name.
-//!
-//! Never: decides whether a peer may connect.
+//! Builds the transport: TCP with TLS or Noise and Yamux, QUIC, relay circuits and DNS resolution.
 
 use std::io;
 use std::net::IpAddr;
@@ -22,58 +20,60 @@ use super::security::{Security, processor_has_aes};
 use super::tls::Tls;
 use crate::net::settings::StartError;
 
-/// How long a connection may take to be encrypted and multiplexed, in both directions.
+/// Timeout for setting up encryption and multiplexing, inbound or outbound.
 const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);
 
-/// How much later than TCP a peer is dialled over QUIC, which costs half as much processor time again per
-/// byte. Three round trips of 80 ms, so that TCP wins wherever it passes at all.
+/// Delay before dialling over QUIC, which uses 50% more CPU per byte than TCP. It covers three
+/// round trips of 80 ms, so TCP wins wherever it works.
 const TCP_HEAD_START: Duration = Duration::from_millis(250);
 
-/// How much later than its direct addresses a peer is dialled through a relay.
+/// Delay before dialling through a relay.
 const DIRECT_HEAD_START: Duration = Duration::from_millis(500);
 
-/// When whoever refused a TCP connection is asked for one again: shortly before it is asked over QUIC, since it may have started meanwhile.
+/// When to retry a refused TCP dial. This is just before the QUIC dial, in case the peer has
+/// started in the meantime.
 const TCP_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
-/// How long a peer may take to answer over QUIC: a round trip around the world, and less than until a packet is repeated. A peer that is
-/// just starting would answer that, before anybody asks it over TCP anew, and keep the connection that costs more and on which nobody
-/// notices for seconds that it was killed. Where a packet is lost, the next dial makes up for it.
+/// QUIC handshake timeout: enough for a round trip around the world, but shorter than the first
+/// retransmission. A starting peer would respond to that retransmission before TCP is retried. It
+/// would then stay on QUIC, which costs more CPU and takes seconds to detect a killed process. If a
+/// packet is lost, the next dial recovers.
 const QUIC_PATIENCE: Duration = Duration::from_millis(900);
 
-/// Silence after which a QUIC connection is given up, in milliseconds, and how often it is broken. Nothing else tells
-/// that a process was killed, for which whoever waits for its answers waits.
+/// Idle timeout of a QUIC connection. It is the only way to detect a killed process, so pending
+/// requests to one wait this long.
 const QUIC_SILENCE_MAX_MS: u32 = 4_000;
-/// See [`QUIC_SILENCE_MAX_MS`].
+/// Keeps a healthy connection from reaching [`QUIC_SILENCE_MAX_MS`].
 const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(1);
 
 /// The receive window of a QUIC stream. The two streams that carry blocks must leave room in the
 /// connection's send window of 10 MB, or they would block heartbeats on a slow link.
 const QUIC_STREAM_WINDOW_BYTES: u32 = 4 << 20;
 
-/// What of the transport differs between measurements.
+/// Transport parameters that tests and benchmarks vary.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::net) struct Stack {
     /// Whether to offer TLS before Noise.
     pub(in crate::net) tls: bool,
-    /// Pieces that writes are cut into, in bytes.
+    /// Largest Yamux frame payload, in bytes.
     pub(in crate::net) split_bytes: usize,
 }
 
 impl Stack {
-    /// Returns what is fastest on this machine.
+    /// Returns the fastest parameters for this CPU.
     pub(in crate::net) fn fastest() -> Self {
         Self { tls: processor_has_aes(), split_bytes: SPLIT_BYTES }
     }
 }
 
-/// Largest piece of a write that is sent as one: with the header of its frame, four records of TLS, which is
-/// also all that the library takes at a time. More delays other streams of the connection for little.
+/// Largest Yamux frame payload. With its header it fills four TLS records, the most that the TLS
+/// library accepts in one write. Larger frames would gain little and delay other streams.
 const SPLIT_BYTES: usize = (64 << 10) - YAMUX_HEADER_BYTES;
 
-/// Bytes in front of every frame of Yamux.
 const YAMUX_HEADER_BYTES: usize = 12;
 
-/// Returns the transport of a peer with this key. Must be called within a runtime.
+/// Returns the TCP and QUIC transport, with DNS if available. Must be called within a Tokio
+/// runtime.
 ///
 /// # Errors
 /// [`StartError::Setup`]
@@ -120,7 +120,7 @@ pub(in crate::net) fn with_relay(
     Ok(either.boxed())
 }
 
-/// Returns the transport without names.
+/// Returns the TCP and QUIC transport without DNS resolution.
 fn by_number(key: &Keypair, stack: Stack) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
     let noise = noise::Config::new(key).map_err(setup)?;
     let tls = stack.tls.then(|| Tls::new(key)).transpose().map_err(setup)?;
@@ -140,7 +140,8 @@ fn by_number(key: &Keypair, stack: Stack) -> Result<Boxed<(PeerId, StreamMuxerBo
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
     let either =
         Dialling { inner: quic, delay: TCP_HEAD_START, again_after: None, port: PortUse::Reuse }
-            // Two peers that dial each other from their listening ports would meet as two clients.
+            // Dial from a new port. Simultaneous dials between listening ports would merge into one
+            // connection with two clients.
             .or_transport(Dialling {
                 inner: tcp,
                 delay: Duration::ZERO,
@@ -160,13 +161,13 @@ fn with_linear_retransmission(stream: tcp::tokio::TcpStream) -> tcp::tokio::TcpS
     stream
 }
 
-/// Returns whether another process listens on a TCP address already.
+/// Checks that no other process listens on a TCP address.
 ///
-/// libp2p lets several sockets listen on one port, so that a second peer on it would start and be reached by
-/// half of its connections.
+/// libp2p enables port reuse, so a second peer on the same port would start and receive half of the
+/// connections.
 ///
 /// # Errors
-/// What the machine says to listening there alone.
+/// The error from binding the address exclusively.
 pub(in crate::net) fn check_is_free(address: &Multiaddr) -> io::Result<()> {
     let mut parts = address.iter();
     let ip = match parts.next() {
@@ -182,7 +183,7 @@ pub(in crate::net) fn check_is_free(address: &Multiaddr) -> io::Result<()> {
     }
 }
 
-/// Says whether listening failed because the machine has no IPv6, where all its addresses were meant.
+/// Returns whether binding `::` failed because the machine has no IPv6.
 pub(in crate::net) fn is_absent_ipv6(address: &Multiaddr, error: &io::Error) -> bool {
     let any = matches!(address.iter().next(), Some(Protocol::Ip6(ip)) if ip.is_unspecified());
     let absent = [rustix::io::Errno::AFNOSUPPORT, rustix::io::Errno::ADDRNOTAVAIL];
@@ -211,7 +212,7 @@ mod tests {
         let mut transport = build(&generate().keypair(), Stack::fastest()).unwrap();
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         assert!(transport.dial(address, options).unwrap().await.is_err());
-        // Asked twice if the machine is busy, each time with two packets at most.
+        // A busy machine may send the handshake twice, with up to two packets each time.
         let asked = std::iter::from_fn(|| silent.recv(&mut [0; 2_000]).ok()).count();
         assert!((1..=3).contains(&asked), "{asked} packets");
     }

@@ -1,10 +1,9 @@
-//! TLS 1.3 as libp2p speaks it, with AES-GCM before ChaCha20.
+//! libp2p's TLS 1.3 handshake (`/tls/1.0.0`), with AES-GCM preferred over ChaCha20.
 //!
-//! Wire: `/tls/1.0.0`. Each side shows one self-signed certificate with an extension that binds it to its
-//! peer id; libp2p makes and checks those. Only the order of the cipher suites is ours: with AES in the
-//! processor a byte costs a third of what it costs with ChaCha20.
-//! Never: TLS 1.2, sessions resumed, any root of trust but the peer's own key.
-//! Source: libp2p specs, `tls/tls.md`.
+//! Each side presents one self-signed certificate whose extension binds it to the peer id. libp2p
+//! generates and verifies the certificates. Only the cipher suite order differs, because hardware
+//! AES costs a third as much per byte as ChaCha20. There is no TLS 1.2, no session resumption and
+//! no root of trust other than the peer's key. See `tls/tls.md` in the libp2p specs.
 
 use std::fmt;
 use std::io;
@@ -31,14 +30,14 @@ use libp2p::PeerId;
 use libp2p::identity::Keypair;
 use libp2p::tls::certificate;
 
-/// The protocol that both sides name in the handshake. Source: as above.
+/// The ALPN protocol that the specification requires.
 const ALPN: &[u8] = b"libp2p";
 
-/// Bytes read from a socket at a time: four records. The library itself asks for 4 KiB at a time, which makes
-/// five system calls of every record.
+/// Read buffer size: four TLS records. rustls alone reads 4 KiB at a time, which takes five system
+/// calls per record.
 const READ_BYTES: usize = 64 << 10;
 
-/// The signatures that libp2p's check understands.
+/// The signature schemes that libp2p can verify.
 const SCHEMES: [SignatureScheme; 9] = [
     SignatureScheme::ECDSA_NISTP256_SHA256,
     SignatureScheme::ECDSA_NISTP384_SHA384,
@@ -54,26 +53,25 @@ const SCHEMES: [SignatureScheme; 9] = [
 /// An encrypted socket.
 pub(super) type TlsSocket<C> = TlsStream<BufReader<C>>;
 
-/// Both roles of a handshake.
+/// The client and server sides of the handshake.
 #[derive(Clone)]
 pub(super) struct Tls {
     acceptor: TlsAcceptor,
     connector: TlsConnector,
 }
 
-/// A handshake that could not be prepared.
+/// An error in setting up TLS.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TlsError {
-    /// The certificate could not be made.
     #[error("cannot generate the peer TLS certificate")]
     Certificate(#[from] certificate::GenError),
-    /// The cryptography refused what it was given.
+    /// rustls rejected the key or the configuration.
     #[error("cannot use the peer TLS certificate")]
     Crypto(#[from] Error),
 }
 
 impl Tls {
-    /// Returns the handshakes of the peer with this key.
+    /// Generates a certificate for `key` and configures both sides.
     ///
     /// # Errors
     /// Any [`TlsError`].
@@ -95,7 +93,7 @@ impl Tls {
             .with_client_cert_verifier(Arc::new(BoundToPeer))
             .with_cert_resolver(Arc::clone(&resolver) as _);
         server.alpn_protocols = vec![ALPN.to_vec()];
-        // Tickets serve resumption, for which no connection between peers is short enough.
+        // Connections between peers are long-lived, so resumption tickets are not needed.
         server.send_tls13_tickets = 0;
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])?
@@ -103,15 +101,15 @@ impl Tls {
             .with_custom_certificate_verifier(Arc::new(BoundToPeer))
             .with_client_cert_resolver(resolver);
         client.alpn_protocols = vec![ALPN.to_vec()];
-        // There is no name to indicate: who answers is known by its key.
+        // Peers are identified by key, not by host name.
         client.enable_sni = false;
         Ok(Self { acceptor: Arc::new(server).into(), connector: Arc::new(client).into() })
     }
 
-    /// Answers a handshake. Returns who asked.
+    /// Performs the server handshake, and returns the remote peer and the encrypted socket.
     ///
     /// # Errors
-    /// When the handshake fails, or the other side shows no certificate that is bound to a peer.
+    /// If the handshake fails, or the remote's certificate is not bound to a peer id.
     pub(super) async fn accept<C>(self, socket: C) -> io::Result<(PeerId, TlsSocket<C>)>
     where
         C: AsyncRead + AsyncWrite + Unpin,
@@ -119,7 +117,7 @@ impl Tls {
         identified(self.acceptor.accept(buffered(socket)).await?.into())
     }
 
-    /// Begins a handshake. Returns who answered.
+    /// Performs the client handshake, and returns the remote peer and the encrypted socket.
     ///
     /// # Errors
     /// As for [`Self::accept`].
@@ -136,7 +134,7 @@ fn buffered<C: AsyncRead>(socket: C) -> BufReader<C> {
     BufReader::with_capacity(READ_BYTES, socket)
 }
 
-/// Returns the socket of a finished handshake with the peer at its other end.
+/// Pairs a socket with the peer that its handshake authenticated.
 fn identified<C>(stream: TlsSocket<C>) -> io::Result<(PeerId, TlsSocket<C>)> {
     let peer = peer_of(stream.get_ref().1.peer_certificates())?;
     Ok((peer, stream))
@@ -158,8 +156,8 @@ fn peer_of(certificates: Option<&[CertificateDer<'_>]>) -> io::Result<PeerId> {
     }
 }
 
-/// Accepts a certificate that is valid, signed by itself, and bound to a peer's key; which peer that is, is
-/// told after the handshake, and compared with the wanted one by libp2p.
+/// Accepts any valid self-signed certificate that is bound to a peer's key. After the handshake,
+/// libp2p compares that peer with the expected one.
 #[derive(Debug)]
 struct BoundToPeer;
 
@@ -176,10 +174,10 @@ impl BoundToPeer {
     }
 }
 
-/// The part that is the same of both roles, which are two traits.
+/// The methods that the client and server verifier traits have in common.
 macro_rules! signatures {
     () => {
-        /// Never called, because TLS 1.2 is not offered; an error all the same.
+        /// Unreachable because TLS 1.2 is disabled, but fails safely.
         fn verify_tls12_signature(
             &self,
             _: &[u8],
@@ -249,7 +247,7 @@ mod tests {
     use libp2p::core::upgrade::{InboundConnectionUpgrade as _, OutboundConnectionUpgrade as _};
     use tokio_util::compat::TokioAsyncReadCompatExt as _;
 
-    /// The implementation of others, which takes part in every network of libp2p.
+    /// The protocol name to pass to libp2p's own implementation.
     const NAME: &str = "/tls/1.0.0";
 
     #[tokio::test]
