@@ -1,4 +1,4 @@
-//! The disk: opening it, handing calls to its threads, closing it.
+//! [`RealDisk`]: opens the two databases, dispatches calls to the disk threads and shuts them down.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -25,7 +25,7 @@ use super::view::RealView;
 use super::writer::{self, Queued, Write, Writer};
 use crate::env::{Batch, Disk, DiskError, Durability, Home, Map, MapReader, Space};
 
-/// A peer's disk: a directory with an index and segment files. Clones are handles to the same one.
+/// A peer's two databases and its segment files. Clones share the same disk.
 #[derive(Clone)]
 pub struct RealDisk {
     opened: Opened,
@@ -37,7 +37,7 @@ impl std::fmt::Debug for RealDisk {
     }
 }
 
-/// The threads of an open disk. Clones are handles to the same ones.
+/// A shared handle to the threads of an open disk.
 #[derive(Clone)]
 pub(super) struct Opened {
     inner: Arc<Inner>,
@@ -54,16 +54,16 @@ pub(super) struct Inner {
     /// The data directory, unless the segments are in it.
     separate_data_dir: Option<PathBuf>,
     health: Health,
-    /// Records, at least, that were cut off with the damaged log of the index.
+    /// A lower bound on the block index WAL records lost to corruption at startup.
     cut_records: Counter,
     /// `None` once closed.
     lanes: RwLock<Option<Lanes>>,
 }
 
-/// What is let go of when the disk is closed: the threads end when their senders are gone.
+/// The resources that closing the disk releases. The threads exit once their senders are dropped.
 struct Lanes {
     senders: Senders,
-    /// The cache that both indexes share.
+    /// The block cache that both databases share.
     cache: Cache,
     threads: Vec<JoinHandle<()>>,
 }
@@ -76,7 +76,7 @@ struct Senders {
     views: Arc<Semaphore>,
 }
 
-/// The index of one home with its threads.
+/// One database with its reader and writer threads.
 #[derive(Clone)]
 struct Database {
     index: Arc<Index>,
@@ -96,7 +96,7 @@ impl Senders {
 }
 
 impl Database {
-    /// Starts the threads that write and read an index, which lies in `dir`.
+    /// Starts the reader and writer threads of the database in `dir`.
     fn start(
         home: Home,
         index: Index,
@@ -119,7 +119,7 @@ impl Database {
             queue: Mutex::new(queue),
             syncing: Mutex::new(()),
         });
-        // One writes while the other syncs.
+        // Two writer threads, so that one can write while the other syncs.
         for number in 0..2 {
             let shared = Arc::clone(&shared);
             let name = format!("{writer}-{number}");
@@ -131,10 +131,10 @@ impl Database {
 }
 
 impl RealDisk {
-    /// Opens the disk in `dir`, creating it where it is missing. Blocks: call it before anything is served.
+    /// Opens or creates the disk in `dir`. This blocks, so call it before serving requests.
     ///
     /// # Errors
-    /// [`DiskError::Full`]; [`DiskError::Failed`] also when another process has it open.
+    /// [`DiskError::Full`], or [`DiskError::Failed`], for example if another process has it open.
     pub fn open(dir: &Path) -> Result<Self, DiskError> {
         Self::open_with(dir, &DiskOptions::default())
     }
@@ -180,7 +180,7 @@ impl RealDisk {
         Ok(Self { opened: Opened { inner: Arc::new(inner) } })
     }
 
-    /// Adds what the disk counts to `registry`.
+    /// Adds the disk's metrics to `registry`.
     pub fn register_metrics(&self, registry: &mut Registry) {
         let help =
             "Lower bound on the block index WAL records lost to corruption at the last start";
@@ -194,13 +194,14 @@ impl RealDisk {
         self.opened.senders().ok()?.blocks.index.corruption().cloned()
     }
 
-    /// Finishes what was asked before and closes the index. Later calls fail with [`DiskError::Closed`].
+    /// Finishes the queued calls and closes the databases. Later calls fail with
+    /// [`DiskError::Closed`].
     pub async fn close(&self) {
         let Some(lanes) = self.opened.inner.take_lanes() else { return };
         let (reply, closed) = oneshot::channel();
         let close = move || {
             lanes.close();
-            // Whoever asked may have gone.
+            // The caller may have been cancelled.
             reply.send(()).ok();
         };
         match thread::Builder::new().name("disk-close".into()).spawn(close) {
@@ -211,7 +212,7 @@ impl RealDisk {
 }
 
 impl Opened {
-    /// Runs a call that changes files.
+    /// Runs a call on the thread that writes files.
     pub(super) async fn change<T: Send + 'static>(
         &self,
         call: impl FnOnce(&Health) -> Result<T, DiskError> + Send + 'static,
@@ -221,7 +222,7 @@ impl Opened {
         lane.run(move || health.check().and_then(|()| call(&health))).await
     }
 
-    /// Runs a call that reads.
+    /// Runs a call that reads files on a reader thread.
     pub(super) async fn read<T: Send + 'static>(
         &self,
         call: impl FnOnce(&Health) -> Result<T, DiskError> + Send + 'static,
@@ -231,7 +232,7 @@ impl Opened {
         lane.run(move || health.check().and_then(|()| call(&health))).await
     }
 
-    /// Runs a call that reads an index.
+    /// Runs a call on a reader thread of one database.
     async fn look<T: Send + 'static>(
         &self,
         home: Home,
@@ -255,7 +256,7 @@ impl Opened {
 }
 
 impl Inner {
-    /// Returns the bytes that the indexes' write buffers take, and those that their cache holds; `None` once it is closed.
+    /// Returns the bytes used by the write buffers and by the block cache, or `None` once closed.
     pub(super) fn index_memory(&self) -> Option<(u64, u64)> {
         let lanes = self.lanes.read().unwrap_or_else(PoisonError::into_inner);
         let Lanes { senders: Senders { blocks, metadata, .. }, cache, .. } = lanes.as_ref()?;
@@ -269,7 +270,7 @@ impl Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // Threads that outlive the program's end with an open index abort it.
+        // A thread that still has a database open when the process exits would abort it.
         if let Some(lanes) = self.take_lanes() {
             lanes.close();
         }
@@ -277,11 +278,11 @@ impl Drop for Inner {
 }
 
 impl Lanes {
-    /// Waits until the threads have done what was asked, then closes the index.
+    /// Waits for the threads to finish their queued calls, then closes the databases.
     fn close(self) {
         let Senders { blocks, metadata, changes, views } = self.senders;
         let indexes = [blocks, metadata].map(|database| database.index);
-        // Whoever waits for a view hears that there will be none.
+        // Fail the callers that are waiting for a snapshot.
         views.close();
         drop(changes);
         for thread in self.threads {
@@ -330,7 +331,7 @@ impl Disk for RealDisk {
         question: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let Database { index, reads, .. } = self.opened.senders()?.database(home);
-        // Most of what is asked for lies in memory, and waking a thread takes longer than reading it there.
+        // Most queries hit memory, where reading is faster than waking a thread.
         if let Some(answer) = index.glance(&question) {
             return answer;
         }
@@ -348,7 +349,7 @@ impl Disk for RealDisk {
         let changed = reads.run(move || {
             health.check()?;
             let (batch, value) = change(&index.freeze())?;
-            // Two threads less have to be woken for it.
+            // With no earlier write queued, writing here saves two thread wake-ups.
             if queued.is_empty() {
                 writer::write_now(home, &index, &health, &dir, &batch)?;
                 return Ok((None, value));

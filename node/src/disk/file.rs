@@ -1,4 +1,4 @@
-//! Files of the data directory: written at an offset, synced on request.
+//! Positional reads, writes and syncs of segment files.
 
 use std::fs::File;
 use std::io::{self, IoSlice};
@@ -15,13 +15,13 @@ use super::driver::Opened;
 use super::lane::Health;
 use crate::env::{DiskError, DiskFile, Space};
 
-/// Parts handed to one system call: what Linux takes at most.
+/// Most buffers that one vectored write accepts on Linux.
 const PARTS_MAX: usize = 1024;
 
-/// Bytes written before the device is set to work on them: two blocks, an eighth of a group.
+/// Bytes to write before starting writeback: two blocks, or an eighth of a write group.
 const RUN_BYTES: usize = 2 << 20;
 
-/// An open file.
+/// An open segment file.
 #[derive(Clone, Debug)]
 pub struct RealFile {
     file: Arc<File>,
@@ -62,7 +62,8 @@ impl DiskFile for RealFile {
 
     async fn sync(&self) -> Result<(), DiskError> {
         let file = Arc::clone(&self.file);
-        // Even a sync that fails for want of room may have dropped dirty pages: in doubt for ever.
+        // Any sync failure is fatal, even on a full disk, because dirty pages may have been
+        // dropped.
         self.opened
             .change(move |health| {
                 file.sync_data()
@@ -94,7 +95,7 @@ impl DiskFile for RealFile {
     }
 }
 
-/// Returns the room on the device of `path`.
+/// Returns the free and total space of the file system that holds `path`.
 pub(super) fn space_at(path: &Path, health: &Health) -> Result<Space, DiskError> {
     let device = rustix::fs::statvfs(path)
         .map_err(|error| health.of_write("read the free space", &error.into()))?;
@@ -104,7 +105,8 @@ pub(super) fn space_at(path: &Path, health: &Health) -> Result<Space, DiskError>
     })
 }
 
-/// Returns the error of a read: a bad spot on the device leaves the rest of it readable.
+/// Classifies a read error. A bad sector is corruption, because the rest of the disk stays
+/// readable.
 fn of_read(health: &Health, error: &io::Error) -> DiskError {
     if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) {
         return DiskError::Corrupt { detail: error.to_string() };
@@ -165,7 +167,7 @@ fn write_buffered(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns how many of the parts are written before the device is set to work.
+/// Returns how many parts to write before starting writeback.
 fn run_of(parts: &[Bytes]) -> usize {
     let mut bytes = 0;
     let fits = parts.iter().take_while(|part| {
@@ -176,7 +178,7 @@ fn run_of(parts: &[Bytes]) -> usize {
     fits.count().min(PARTS_MAX)
 }
 
-/// Writes some parts and returns where they end.
+/// Writes `parts` and returns the offset of their end.
 fn write_run(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<u64> {
     let mut at = offset;
     let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|part| IoSlice::new(part)).collect();
@@ -196,11 +198,11 @@ fn write_run(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<u64> {
     Ok(at)
 }
 
-/// Has the device begin to store a range that was written, while what follows it is copied: the sync at the
-/// end of a group then waits for its last run instead of for all of it. Pages that are stored by then leave
-/// the page cache, as cold as they were before.
+/// Starts writeback of a range while the next one is being copied, so that the group's sync waits
+/// only for the last range. Pages that are already clean leave the page cache, which they did not
+/// occupy before the write.
 fn begin_to_store(file: &File, offset: u64, bytes: u64) {
-    // A hint: what the kernel makes of it decides about speed only.
+    // This is only a hint, so a failure affects only speed.
     rustix::fs::fadvise(file, offset, NonZeroU64::new(bytes), Advice::DontNeed).ok();
 }
 

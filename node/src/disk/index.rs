@@ -1,4 +1,4 @@
-//! RocksDB as ordered maps: its options, and what its errors mean.
+//! Wraps a RocksDB database as a set of ordered maps, configures it and classifies its errors.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -19,13 +19,13 @@ use super::recovery::{self, InvalidTail, OpenError, Recovered, TRUNCATED_MARKER}
 use super::sync_mark::SyncMark;
 use crate::env::{Batch, Change, DiskError, Home, Map, MapReader};
 
-/// Entries of a table of small blocks, one after the other, of which half are deletions when it is to be merged.
+/// A table of small blocks is compacted when half of this many consecutive entries are deletions.
 const DELETIONS_WINDOW: usize = 128;
-/// Bytes of log after which the oldest buffers are flushed, so that a restart replays little.
+/// WAL size that triggers a flush of the oldest write buffers, which bounds replay after a restart.
 const LOG_BYTES_MAX: u64 = 128 << 20;
-/// Bytes of a part of a table's index or filter.
+/// Size of one partition of a table's index or filter.
 const INDEX_PART_BYTES: usize = 4 << 10;
-/// Rows that a question may read on its caller's thread: some microseconds each.
+/// Rows that a query may read on its caller's thread, at a few microseconds each.
 const GLANCE_ROWS_MAX: usize = 64;
 /// Table files that each database keeps open by default.
 pub const TABLE_FILES_MAX: usize = 256;
@@ -33,7 +33,7 @@ pub const TABLE_FILES_MAX: usize = 256;
 /// The remedy for corrupt metadata.
 const REPLACE_PEER: &str = "get a ticket with `shoal cluster invite` and start this peer with --rejoin TICKET, which keeps its blocks";
 
-/// An open index: the database of one home.
+/// One open RocksDB database.
 pub(super) struct Index {
     home: Home,
     db: DB,
@@ -44,21 +44,21 @@ pub(super) struct Index {
     corruption: OnceLock<String>,
 }
 
-/// One unchanging state of an index.
+/// A consistent snapshot of a database.
 pub(super) struct Frozen<'a> {
     index: &'a Index,
     snapshot: Snapshot<'a>,
 }
 
-/// The part of an unchanging state that lies in memory: write buffers and cached parts of tables. After it missed
-/// something, all that it says is worth nothing.
+/// A snapshot reader that uses only the write buffers and the block cache. After a miss, its
+/// results must be discarded.
 struct Glance<'a> {
     frozen: Frozen<'a>,
     rows_left: Cell<usize>,
     has_missed: Cell<bool>,
 }
 
-/// Returns the bytes of the write buffers of some indexes, and of what their cache holds.
+/// Returns the bytes used by the databases' write buffers and by their block cache.
 pub(super) fn memory(indexes: &[&Index], cache: &Cache) -> Option<(u64, u64)> {
     let dbs: Vec<&DB> = indexes.iter().map(|index| &index.db).collect();
     let memory = get_memory_usage_stats(Some(&dbs), Some(&[cache])).ok()?;
@@ -66,7 +66,7 @@ pub(super) fn memory(indexes: &[&Index], cache: &Cache) -> Option<(u64, u64)> {
 }
 
 impl Index {
-    /// Opens the index of `home` in `dir`, creating it where it is missing.
+    /// Opens or creates the database of `home` in `dir`.
     pub(super) fn open(
         home: Home,
         dir: &Path,
@@ -97,7 +97,7 @@ impl Index {
         }
     }
 
-    /// Returns how many records, at least, were cut off with the damaged part of the log when it was opened.
+    /// Returns a lower bound on the WAL records lost to corruption when the database was opened.
     pub(super) fn cut_records(&self) -> u64 {
         self.cut_records
     }
@@ -166,20 +166,20 @@ impl Index {
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         let Some(mut options) = options_of_scan(from, until) else { return Ok(Vec::new()) };
-        // All references are read now and then, and would push out what is asked for all the time.
+        // Periodic scans of all references would evict frequently read rows.
         options.fill_cache(map != Map::References);
         let mode = IteratorMode::From(from, Direction::Forward);
         let entries = self.db.iterator_cf_opt(self.family(map)?, options, mode);
         self.copy(entries, limit, usize::MAX)
     }
 
-    /// Freezes the state as it is now. RocksDB keeps what is changed since for as long as this lives.
+    /// Takes a snapshot. RocksDB retains overwritten values until it is dropped.
     pub(super) fn freeze(&self) -> Frozen<'_> {
         Frozen { index: self, snapshot: self.db.snapshot() }
     }
 
-    /// Asks what lies in memory, on the caller's thread: it reads no file. Returns nothing where that is not enough, or
-    /// where the question reads more than a few rows.
+    /// Runs a query on the caller's thread without reading any file. Returns `None` if it needs
+    /// uncached data or more than [`GLANCE_ROWS_MAX`] rows.
     pub(super) fn glance<T>(
         &self,
         question: impl Fn(&dyn MapReader) -> Result<T, DiskError>,
@@ -193,7 +193,7 @@ impl Index {
         (!glance.has_missed.get()).then_some(answer)
     }
 
-    /// Copies at most `limit` entries, and none after those that make up `bytes`.
+    /// Copies at most `limit` entries, and stops once they total `bytes` or more.
     fn copy(
         &self,
         entries: impl Iterator<Item = Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>>,
@@ -213,7 +213,7 @@ impl Index {
         Ok(copied)
     }
 
-    /// Applies batches together: all of them or none. What a crash leaves of them is up to [`Self::sync`].
+    /// Applies the batches atomically. They are not durable until [`Self::sync`].
     pub(super) fn write<'a>(
         &self,
         batches: impl Iterator<Item = &'a Batch>,
@@ -231,10 +231,10 @@ impl Index {
         self.db.write(group).map_err(|error| self.of_write("cannot be written", error))
     }
 
-    /// Makes everything durable that was written before the call. Others may write meanwhile, which a write that syncs
-    /// by itself would not let them.
+    /// Makes all earlier writes durable. Unlike a synced write, this does not block other writers.
     pub(super) fn sync(&self) -> Result<(), DiskError> {
-        // Also on a full device: what a sync that failed left out is not told by the next one that succeeds.
+        // Any failure is fatal, even on a full disk: a later successful sync would not reveal what
+        // was lost.
         let mut mark = self.sync_mark.lock().unwrap_or_else(PoisonError::into_inner);
         let synced = mark
             .advance(|| self.db.flush_wal(true))
@@ -242,8 +242,8 @@ impl Index {
         synced.map_err(|error| self.health.fail(told(self.home, "cannot be synced", error)))
     }
 
-    /// Writes what is in memory to tables, whose log goes then, and of which those that tell mostly of deletions are
-    /// merged with others in the background.
+    /// Flushes the write buffers to tables, which frees their WAL. Tables that hold mostly
+    /// deletions are then compacted in the background.
     pub(super) fn settle(&self) -> Result<(), DiskError> {
         let maps = Map::ALL.into_iter().filter(|map| map.home() == self.home);
         let families = maps.map(|map| self.family(map)).collect::<Result<Vec<_>, _>>()?;
@@ -252,7 +252,7 @@ impl Index {
         flushed.map_err(|error| self.of_write("cannot be flushed", error))
     }
 
-    /// Ends background work. The index is closed when it is dropped.
+    /// Stops background work. The database closes when it is dropped.
     pub(super) fn wind_down(&self) {
         self.db.cancel_all_background_work(true);
     }
@@ -263,7 +263,7 @@ impl Index {
         family.ok_or_else(|| DiskError::Failed { detail: detail() })
     }
 
-    /// Returns the error of a change: a full device is no failure.
+    /// Classifies a write error. A full disk is not fatal.
     fn of_write(&self, what: &str, error: rocksdb::Error) -> DiskError {
         self.note_corruption(&error);
         if is_full(&error) {
@@ -273,7 +273,7 @@ impl Index {
         }
     }
 
-    /// Returns the error of a read: damage in one place leaves the others readable.
+    /// Classifies a read error. Corruption is not fatal, because other rows stay readable.
     fn of_read(&self, error: rocksdb::Error) -> DiskError {
         if error.as_ref().contains("Too many open files") {
             return DiskError::Closed;
@@ -286,7 +286,7 @@ impl Index {
     }
 }
 
-/// Returns what to say of a failed database, and what to do where it is damaged.
+/// Describes a database error, with the remedy if it is corruption.
 fn told(home: Home, what: &str, error: rocksdb::Error) -> String {
     let (folder, remedy) = match home {
         Home::Blocks => ("index", "the next start rebuilds it"),
@@ -310,7 +310,8 @@ fn corrupt_raft_log(InvalidTail { path, offset, later, .. }: &InvalidTail) -> St
 }
 
 impl Frozen<'_> {
-    /// Returns at most `limit` entries with `from <= key < until`, and none after those that make up `bytes`.
+    /// Returns at most `limit` entries with `from <= key < until`, and stops once they total
+    /// `bytes` or more.
     pub(super) fn page(
         &self,
         map: Map,
@@ -345,7 +346,7 @@ impl MapReader for Frozen<'_> {
 }
 
 impl Glance<'_> {
-    /// Counts rows that are about to be read, and refuses those beyond the bound.
+    /// Charges `rows` to the row budget. Exceeding it counts as a miss.
     fn take(&self, rows: usize) -> Result<(), DiskError> {
         match self.rows_left.get().checked_sub(rows) {
             Some(left) => {
@@ -361,7 +362,7 @@ impl Glance<'_> {
         DiskError::Failed { detail: "the data is not cached".to_owned() }
     }
 
-    /// Returns the error of a read; one that only a file could answer is a miss.
+    /// Classifies a read error. `Incomplete` means that the data is not cached.
     fn of_read(&self, error: rocksdb::Error) -> DiskError {
         if error.kind() == ErrorKind::Incomplete {
             self.miss()
@@ -389,7 +390,7 @@ impl MapReader for Glance<'_> {
         until: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        // As many as may come: whoever wants a long list reads files.
+        // Charge the whole limit, so that long scans go to a reader thread.
         self.take(limit)?;
         let Frozen { index, snapshot } = &self.frozen;
         let Some(mut options) = options_of_scan(from, until) else { return Ok(Vec::new()) };
@@ -404,7 +405,7 @@ impl MapReader for Glance<'_> {
     }
 }
 
-/// Returns the options of a scan, or `None` when nothing can lie between its ends.
+/// Returns the options of a scan, or `None` if its range is empty.
 fn options_of_scan(from: &[u8], until: Option<&[u8]>) -> Option<ReadOptions> {
     let mut options = ReadOptions::default();
     if let Some(until) = until {
@@ -416,20 +417,21 @@ fn options_of_scan(from: &[u8], until: Option<&[u8]>) -> Option<ReadOptions> {
     Some(options)
 }
 
-/// Says whether an error of RocksDB comes from a full device. The binding gives the text only.
+/// Returns whether an error means that the disk is full. The binding exposes only its text.
 fn is_full(error: &rocksdb::Error) -> bool {
     let text: &str = error.as_ref();
     text.contains("No space left on device") || text.contains("Disk quota exceeded")
 }
 
-/// Returns the options of every index, but for how its log is read.
+/// Returns the database options, except for the WAL recovery mode.
 pub(super) fn index_options(home: Home, resources: &Resources) -> Options {
     let table_files = resources.table_files;
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
-    // All maps go to tables together: what is in none of them is a prefix of the log that remains, and short.
+    // Flush all column families together, so that the tables hold a prefix of the writes and the
+    // remaining WAL is short.
     options.set_atomic_flush(true);
     options.set_db_write_buffer_size(resources.write_buffer_bytes(home));
     options.set_max_total_wal_size(LOG_BYTES_MAX);
@@ -446,22 +448,22 @@ pub(super) fn index_options(home: Home, resources: &Resources) -> Options {
     options
 }
 
-/// Returns the options of one map.
+/// Returns the options of one column family.
 pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&resources.cache);
     table.set_bloom_filter(10.0, false);
     table.set_cache_index_and_filter_blocks(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    // In parts of a few KiB: whole ones are as large as what a shard of the cache holds, so that a million names made
-    // each look-up read, check and decompress hundreds of KiB.
+    // Partition indexes and filters into a few KiB each. A whole one can fill a cache shard: with a
+    // million keys, every lookup read, verified and decompressed hundreds of KiB.
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
     table.set_metadata_block_size(INDEX_PART_BYTES);
     table.set_pin_top_level_index_and_filter(true);
     table.set_format_version(5);
-    // The store has a checksum of each small block. Were RocksDB to find a flipped bit first, while it merges tables, it
-    // would write nothing any more, and the whole peer be lost with one small block.
+    // The store checksums small blocks itself. If a compaction found a flipped bit first, RocksDB
+    // would refuse all further writes, and one small block would take down the peer.
     let is_small = map == Map::Small;
     table.set_checksum_type(if is_small { ChecksumType::NoChecksum } else { ChecksumType::XXH3 });
     let mut options = Options::default();
@@ -471,10 +473,10 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     match map {
         Map::Small => {
             options.set_write_buffer_size(resources.write_buffer_bytes(Home::Blocks) / 2);
-            // Blocks are compressed by whoever made them, or are not worth it.
+            // Blocks are either already compressed or not worth compressing.
             options.set_compression_type(DBCompressionType::None);
-            // Whatever is deleted takes its room until its table is merged, which nothing but new blocks would
-            // bring about.
+            // Deleted blocks take space until their table is compacted, which otherwise only new
+            // writes would trigger.
             options.add_compact_on_deletion_collector_factory(
                 DELETIONS_WINDOW,
                 DELETIONS_WINDOW / 2,
@@ -490,7 +492,8 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
         | Map::RaftLog
         | Map::RaftState
         | Map::Metadata => {
-            // A new name, block or request is looked for before it is written: in vain.
+            // Every new key, block or request id is looked up before it is written, and that lookup
+            // misses.
             options.set_memtable_whole_key_filtering(true);
             options.set_memtable_prefix_bloom_ratio(0.05);
             options.set_write_buffer_size(resources.write_buffer_bytes(Home::Blocks) / 4);

@@ -1,4 +1,4 @@
-//! Lanes: threads that run blocking calls, one bounded queue in front of each kind.
+//! Thread pools for blocking disk calls, and the shared record of a fatal disk error.
 
 use std::io;
 use std::path::Path;
@@ -11,17 +11,16 @@ use tokio::sync::oneshot;
 
 use crate::env::DiskError;
 
-/// A blocking call, ready to run.
 type Call = Box<dyn FnOnce() + Send>;
 
-/// Why the disk cannot be used any more, once that is so. Clones share it.
+/// Holds the first fatal disk error. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Health {
     failure: Arc<OnceLock<String>>,
 }
 
 impl Health {
-    /// Returns the first failure to everybody after it.
+    /// Fails if a fatal error has been recorded.
     pub(super) fn check(&self) -> Result<(), DiskError> {
         match self.failure.get() {
             Some(detail) => Err(DiskError::Failed { detail: detail.clone() }),
@@ -29,12 +28,12 @@ impl Health {
         }
     }
 
-    /// Records a failure, for good.
+    /// Marks the disk as permanently failed, and returns the first recorded error.
     pub(super) fn fail(&self, detail: String) -> DiskError {
         DiskError::Failed { detail: self.failure.get_or_init(|| detail).clone() }
     }
 
-    /// Returns the error of a change to the file system. A full disk, or quota, is no failure.
+    /// Classifies a write error. A full disk or an exceeded quota is not fatal.
     pub(super) fn of_write(&self, what: &str, error: &io::Error) -> DiskError {
         if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
             DiskError::Full
@@ -54,14 +53,14 @@ impl Health {
     }
 }
 
-/// Threads of one kind. Clones are handles to them; when all are gone, the threads finish and end.
+/// A thread pool with a bounded queue. When the last clone is dropped, the threads drain the queue
+/// and exit.
 #[derive(Clone, Debug)]
 pub(super) struct Lane {
     calls: async_channel::Sender<Call>,
 }
 
 impl Lane {
-    /// Starts `count` threads.
     pub(super) fn start(
         name: &str,
         count: usize,
@@ -71,7 +70,7 @@ impl Lane {
         for number in 0..count {
             let queue = queue.clone();
             let run = move || {
-                // A call wakes one of the threads.
+                // Each call wakes only one thread.
                 while let Ok(call) = queue.recv_blocking() {
                     call();
                 }
@@ -85,14 +84,14 @@ impl Lane {
         Ok(Self { calls })
     }
 
-    /// Runs `call` on one of the threads. Cancel-safe in that a call that was queued runs to its end.
+    /// Runs `call` on the pool. Once queued, it runs to completion even if the caller is cancelled.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         call: impl FnOnce() -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let (reply, result) = oneshot::channel();
         let call = Box::new(move || {
-            // Whoever asked may have gone.
+            // The caller may have been cancelled.
             reply.send(call()).ok();
         });
         self.calls.send(call).await.map_err(|_| DiskError::Closed)?;

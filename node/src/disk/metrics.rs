@@ -1,6 +1,4 @@
-//! The memory that the indexes take.
-//!
-//! Never: keeps an index open.
+//! Exports RocksDB's memory use as Prometheus metrics.
 
 use std::fmt;
 use std::sync::Weak;
@@ -11,7 +9,8 @@ use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::driver::Inner;
 
-/// The memory of both indexes, looked up when it is asked for.
+/// Reads the memory use of both databases at scrape time. The weak reference does not keep them
+/// open.
 pub(super) struct IndexMemory(pub(super) Weak<Inner>);
 
 impl fmt::Debug for IndexMemory {

@@ -1,9 +1,10 @@
-//! The disk driver: RocksDB for the maps, plain files for segments.
+//! The disk driver: RocksDB for the ordered maps, and plain files for segments.
 //!
-//! The one home of the package `rocksdb`. Blocking calls run on a fixed number of threads of its own, each
-//! behind a bounded queue, and never on the runtime's: one writes the index of each home, many writes sharing a
-//! sync; one writes files; a few read. What indexes take of memory is looked up where it is asked for.
-//! Never: retries a failed sync. From the first failure on every call fails.
+//! This is the only module that uses `rocksdb`. Blocking calls run on dedicated threads behind
+//! bounded queues, not on the async runtime. Each database has a few readers, and writers that
+//! group many writes into one sync. One more thread writes segment files.
+//!
+//! A failed sync is never retried. After a fatal error, every call fails.
 
 mod direct;
 mod driver;

@@ -1,4 +1,4 @@
-//! Logs that end too early, and logs that are damaged: what is there after the next start, and what is said of it.
+//! Tests what survives a torn or corrupt WAL, and what is reported at the next start.
 
 use std::fs;
 use std::ops::Range;
@@ -14,10 +14,10 @@ use tempfile::TempDir;
 use crate::disk::{RealDisk, sync_mark};
 use crate::env::{Batch, Disk, DiskError, Durability, Map};
 
-/// Bytes of a value: with ten of them to a part of the log.
+/// Size of each value. About ten fit in one WAL block.
 const VALUE_BYTES: usize = 3_000;
 
-/// The values of a home that are written one after the other, and what is done to its log after the disk was closed.
+/// A database whose WAL a test fills with values and then damages.
 struct Case {
     dir: TempDir,
     map: Map,
@@ -41,7 +41,7 @@ impl Case {
         RealDisk::open(self.dir.path())
     }
 
-    /// Writes values one after the other, those of `synced` each with a sync.
+    /// Writes `values` in order, and syncs those in `synced`.
     async fn write(&self, values: Range<u8>, synced: Range<u8>) {
         let disk = self.open().unwrap();
         for value in values {
@@ -55,11 +55,11 @@ impl Case {
             let durability = if is_synced { Durability::Synced } else { Durability::Buffered };
             disk.write(batch, durability).await.unwrap();
         }
-        // No table is made of what is in the log: so far this is like the end of the process.
+        // Closing does not flush the WAL to tables, so this resembles a process exit.
         disk.close().await;
     }
 
-    /// Changes the log that holds a value.
+    /// Applies `harm` to the WAL that holds value `number`, and passes it the value's offset.
     fn harm(&self, number: u8, harm: impl FnOnce(&mut Vec<u8>, usize)) {
         let part = [number; 1_000];
         for path in logs(&self.dir.path().join(self.folder)) {
@@ -107,7 +107,7 @@ impl Case {
         self.harm(number, |log, at| log[at] ^= 1);
     }
 
-    /// Opens the disk and returns which values there are, and how many blocks it says were cut off.
+    /// Reopens the disk, and returns the surviving values and the reported number of lost records.
     async fn found(&self) -> (Vec<u8>, u64) {
         let disk = self.open().unwrap();
         let entries = disk.scan(self.map, Bytes::new(), None, 100).await.unwrap();
@@ -147,7 +147,7 @@ async fn damage_in_the_log_of_the_blocks_is_counted_and_the_peer_goes_on() {
     let (found, cut) = case.found().await;
     assert_eq!(found, [1, 2, 3]);
     assert!(cut >= 5, "{cut}");
-    // It was said once, and what is written since is kept.
+    // The loss is reported only once, and later writes survive.
     case.write(20..22, 20..22).await;
     assert_eq!(case.found().await, (vec![1, 2, 3, 20, 21], 0));
 }
@@ -163,14 +163,14 @@ async fn damage_in_every_record_of_the_log_of_the_blocks_is_counted_too() {
 
 #[tokio::test]
 async fn a_peer_does_not_go_on_without_what_it_agreed_to() {
-    // The last record too: it was synced, and others count on it.
+    // This includes the last record, because it was synced and other peers rely on it.
     for damaged in [1, 4, 8] {
         let case = Case::metadata();
         case.write(1..9, 1..9).await;
         case.flip(damaged);
         let error = case.open().unwrap_err().to_string();
         assert!(error.contains("--rejoin TICKET"), "{error}");
-        // Nothing was changed by the attempt: with the bit as it was all is there.
+        // The failed start changed nothing, so restoring the bit recovers every value.
         case.harm(damaged, |log, at| log[at - 1] ^= 1);
         assert_eq!(case.found().await.0, [1, 2, 3, 4, 5, 6, 7, 8]);
     }

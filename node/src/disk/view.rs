@@ -1,7 +1,8 @@
-//! A frozen state of an index that outlives a call: a thread that owns it and answers for it.
+//! A read-only database snapshot that can be held across calls.
 //!
-//! RocksDB's snapshots borrow their database, so each lives on the stack of a thread of its own, which ends when
-//! the last handle is gone. How many there are is bounded by the driver. Never: writes.
+//! A RocksDB snapshot borrows its database, so each one lives on the stack of a dedicated thread.
+//! The thread serves scans until the last handle is dropped. The driver limits the number of
+//! snapshots.
 
 use std::sync::Arc;
 use std::thread;
@@ -12,10 +13,10 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use super::index::Index;
 use crate::env::{DiskError, DiskView, Map};
 
-/// Questions that wait for one view. Whoever pages through it asks one at a time.
+/// Scans queued for one snapshot. A caller that pages through it sends one at a time.
 const QUESTIONS_MAX: usize = 4;
 
-/// A page of entries that somebody waits for.
+/// A request for one page of entries.
 struct Question {
     map: Map,
     from: Bytes,
@@ -25,14 +26,14 @@ struct Question {
     reply: oneshot::Sender<Result<Vec<(Bytes, Bytes)>, DiskError>>,
 }
 
-/// A frozen state. Clones are handles to the same one.
+/// A handle to a database snapshot. Clones share the snapshot.
 #[derive(Clone, Debug)]
 pub struct RealView {
     questions: mpsc::Sender<Question>,
 }
 
 impl RealView {
-    /// Freezes the index as it is now. `place` is given back when the last handle is gone.
+    /// Takes a snapshot, which holds `place` until the last handle is dropped.
     pub(super) async fn open(
         index: Arc<Index>,
         place: OwnedSemaphorePermit,
@@ -41,7 +42,7 @@ impl RealView {
         let (ready, frozen) = oneshot::channel();
         let answer = move || {
             let view = index.freeze();
-            // Whoever asked may have gone, here and below.
+            // Replies may fail because the caller was cancelled.
             ready.send(()).ok();
             while let Some(question) = queue.blocking_recv() {
                 let Question { map, from, until, limit, bytes, reply } = question;

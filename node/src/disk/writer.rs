@@ -1,8 +1,8 @@
-//! The threads that write the index of a home: everything that waits shares one log write and one sync.
+//! Group commit for one database: queued batches share one WAL write and one sync.
 //!
-//! Batches are written in the order they were queued. One that need not be synced is done once it is written: while one
-//! thread syncs, the other writes what came since, so that what the log decided is not applied a sync later.
-//! Never: syncs again after a sync that failed.
+//! Batches are written in queue order, and a buffered batch completes as soon as it is written. One
+//! thread writes new batches while the other syncs, so applying a committed Raft entry does not
+//! wait for an unrelated sync. A failed sync is never retried.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,10 +18,10 @@ use super::index::Index;
 use super::lane::Health;
 use crate::env::{Batch, Change, DiskError, Durability, Home, Space};
 
-/// Batches up to this size may use half of the reserve: they are what frees space.
+/// Batches up to this size may use half of the reserve, because freeing space needs them.
 const LIGHT_BYTES_MAX: usize = 64 << 10;
 
-/// A batch that waits to be written.
+/// A queued batch.
 pub(super) struct Write {
     pub(super) batch: Batch,
     pub(super) durability: Durability,
@@ -29,15 +29,15 @@ pub(super) struct Write {
     pub(super) place: Place,
 }
 
-/// How many batches are queued or being written. Clones share it.
+/// The number of batches that are queued or being written. Clones share the count.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Queued(Arc<AtomicUsize>);
 
-/// The place of one batch among them, until it was written or dropped.
+/// Counts one batch in [`Queued`] until it is dropped.
 pub(super) struct Place(Queued);
 
 impl Queued {
-    /// Takes a place: before the batch is queued, so that nobody sees an empty queue once it is.
+    /// Call this before queueing a batch, so that the count is never zero while one is queued.
     pub(super) fn enter(&self) -> Place {
         self.0.fetch_add(1, Ordering::SeqCst);
         Place(self.clone())
@@ -54,16 +54,16 @@ impl Drop for Place {
     }
 }
 
-/// What the writing threads of a home share.
+/// The state that the two writer threads of a database share.
 pub(super) struct Writer {
     pub(super) home: Home,
     pub(super) index: Arc<Index>,
     pub(super) health: Health,
-    /// Where the index lies.
+    /// The database directory.
     pub(super) dir: PathBuf,
-    /// Whoever has it takes what comes next and writes it.
+    /// The thread that holds this lock writes the next batches.
     pub(super) queue: Mutex<mpsc::Receiver<Write>>,
-    /// Whoever has it syncs. The other has written meanwhile, and covers that by a sync of its own.
+    /// Serialises syncs. A thread that wrote during the other's sync then runs its own.
     pub(super) syncing: Mutex<()>,
 }
 
@@ -75,7 +75,8 @@ impl Writer {
         }
     }
 
-    /// Writes what comes until a part of it is to be synced, and returns that part; nothing at the end.
+    /// Writes groups until one contains batches that need a sync, and returns those. Returns `None`
+    /// when the queue closes.
     fn write_until_sync(&self) -> Option<Vec<Write>> {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
@@ -94,7 +95,7 @@ impl Writer {
         }
     }
 
-    /// Writes a group together, and returns those that are to be synced.
+    /// Writes a group atomically, and returns the batches that need a sync.
     fn write_group(&self, group: Vec<Write>) -> Vec<Write> {
         let (accepted, refused): (Vec<_>, Vec<_>) = match space_at(&self.dir, &self.health) {
             Ok(space) => {
@@ -118,16 +119,16 @@ impl Writer {
         synced
     }
 
-    /// Makes everything durable that was written before, and answers those who wait for it.
+    /// Syncs all earlier writes and replies to `written`.
     fn sync(&self, written: Vec<Write>) {
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
-        // After a failure of the other thread's, a sync that succeeds would prove nothing.
+        // If the other thread's sync failed, a successful one here would prove nothing.
         let synced = self.health.check().and_then(|()| self.index.sync());
         answer(written, &synced, &self.health);
     }
 }
 
-/// Tells those who wait what came of their batches.
+/// Sends `outcome` to the caller of each batch.
 fn answer(writes: Vec<Write>, outcome: &Result<(), DiskError>, health: &Health) {
     for Write { reply, place, .. } in writes {
         let result = match outcome {
@@ -135,14 +136,14 @@ fn answer(writes: Vec<Write>, outcome: &Result<(), DiskError>, health: &Health) 
             Err(DiskError::Full) => Err(DiskError::Full),
             Err(error) => Err(health.fail(error.to_string())),
         };
-        // Whoever hears of it sees that it waits no more.
+        // Decrement the count first, so that the caller never sees its own batch as queued.
         drop(place);
-        // Whoever asked may have gone.
+        // The caller may have been cancelled.
         reply.send(result).ok();
     }
 }
 
-/// Writes a batch, buffered, on this thread: for when nothing waits that must come before it.
+/// Writes a buffered batch on the current thread. Use it only when no earlier batch is queued.
 pub(super) fn write_now(
     home: Home,
     index: &Index,
@@ -163,14 +164,14 @@ fn has_room_for(batch: &Batch, home: Home, space: Space) -> bool {
         >= match home {
             Home::Blocks if !is_light => reserve,
             Home::Blocks => reserve / 2,
-            // Blocks are refused first: agreement must go on for anything to be deleted.
+            // Metadata is refused last, because deleting anything needs Raft.
             Home::Metadata => reserve / 4,
         }
 }
 
-/// Returns the free bytes below which the index takes no more. RocksDB must not meet a full device itself:
-/// after that it refused writes for 20 seconds with room again (measured, version 11.8.1), and its binding
-/// has no call to resume. Opening it anew does.
+/// Returns the free space to keep in reserve, so that RocksDB never hits a full disk. When version
+/// 11.8.1 did, it refused writes for a measured 20 s after space was freed. The binding has no
+/// resume call, so only reopening would clear that sooner.
 fn reserve_bytes(device_bytes: u64) -> u64 {
     (device_bytes / 128).clamp(DISK_RESERVE_BYTES_MIN, DISK_RESERVE_BYTES_MAX)
 }
