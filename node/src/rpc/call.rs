@@ -1,4 +1,4 @@
-//! The asking side: one call, one answer or one failure, within its deadline.
+//! The RPC client: sends a request under flow control and waits for its response or timeout.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -16,7 +16,7 @@ use super::RpcMetrics;
 use super::window::Window;
 use crate::env::{Env, Net};
 
-/// What every request counts at least, in bytes, so that credit also bounds the number of requests.
+/// Minimum credit that a request uses, so that credit also limits the number of requests.
 const CREDIT_BYTES_MIN: u32 = CREDIT_BYTES / 256;
 const _: () = assert!(REQUESTS_IN_FLIGHT_MAX == 256);
 
@@ -27,17 +27,17 @@ const WINDOWED_BYTES_MIN: u32 = 256 << 10;
 /// and blocks that the peer sends of its own accord.
 const QUEUE_AHEAD_BYTES: u64 = 3 << 20;
 
-/// A request under way: to whom, in which class, under which id.
+/// Identifies a pending request by peer, class and request id.
 type Key = (PeerId, Class, u64);
 
-/// Whose credit a request takes: agreement never waits for what other questions have used up.
+/// Raft has its own credit pool, so that other requests cannot starve it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Purse {
     Agreement,
     Others,
 }
 
-/// Asks other peers. Clones share one table of requests under way.
+/// The RPC client. Clones share the table of pending requests.
 #[derive(Clone, Debug)]
 pub struct Rpc<E: Env> {
     env: E,
@@ -47,9 +47,9 @@ pub struct Rpc<E: Env> {
 #[derive(Debug, Default)]
 struct Shared {
     next_id: AtomicU64,
-    // Locked for a lookup or an insertion only. Bounded by the credit of each peer and class.
+    // Locked only briefly. Bounded by the credit of each peer and class.
     pending: Mutex<BTreeMap<Key, oneshot::Sender<Result<Reply, Fault>>>>,
-    // One entry per peer, class and purse ever used: bounded by the size of the cluster.
+    // One entry per peer, class and pool, so it is bounded by the size of the cluster.
     credits: Mutex<BTreeMap<(PeerId, Class, Purse), Arc<Semaphore>>>,
     timeouts: Mutex<TimeoutPreset>,
     /// When each peer last responded in each class. Bounded by the size of the cluster.
@@ -59,7 +59,7 @@ struct Shared {
     metrics: RpcMetrics,
 }
 
-/// Takes a request out of the table when its caller is done with it, however that comes.
+/// Removes a request from the table when its call returns or is cancelled.
 struct Pending<'a> {
     shared: &'a Shared,
     key: Key,
@@ -75,7 +75,7 @@ impl Shared {
     fn pending(
         &self,
     ) -> std::sync::MutexGuard<'_, BTreeMap<Key, oneshot::Sender<Result<Reply, Fault>>>> {
-        // A panic while holding this lock leaves a valid map: nothing inside can be half done.
+        // The map stays consistent even if the lock is poisoned.
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -96,15 +96,13 @@ impl Shared {
 }
 
 impl<E: Env> Rpc<E> {
-    /// Returns the asking side over a machine's network.
     #[must_use]
     pub fn new(env: E, metrics: RpcMetrics) -> Self {
-        // Not from the beginning: an answer to who ran here before, which comes late, would be taken for one's own.
+        // Start at a random id, so that a late response to the previous process matches no request.
         let next_id = AtomicU64::new(env.prng().next_u64());
         Self { env, shared: Arc::new(Shared { next_id, metrics, ..Shared::default() }) }
     }
 
-    /// Returns the counters.
     #[must_use]
     pub fn metrics(&self) -> &RpcMetrics {
         &self.shared.metrics
@@ -120,12 +118,14 @@ impl<E: Env> Rpc<E> {
         *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner) = preset;
     }
 
-    /// Asks a peer and returns its answer. Waits for credit first; `patience` covers everything.
-    /// It is the timeout on a LAN, and is scaled by [`Self::timeouts`].
-    /// Cancel-safe: a cancelled call gives its credit back, and an answer that still comes is ignored.
+    /// Sends a request and waits for its response.
+    ///
+    /// `patience` is the timeout on a LAN, and is scaled by [`Self::timeouts`]. It includes the
+    /// wait for credit. Cancel-safe: a cancelled call returns its credit, and a late response is
+    /// ignored.
     ///
     /// # Errors
-    /// What the peer answered, or [`Kind::Unavailable`] when it cannot be reached or does not answer in time.
+    /// The peer's error, or [`Kind::Unavailable`] if it is unreachable or times out.
     pub async fn call(
         &self,
         to: PeerId,
@@ -154,7 +154,7 @@ impl<E: Env> Rpc<E> {
         }
         let deadline = self.env.now().after(patience);
         tokio::select! {
-            biased; // an answer beats a deadline that passed while it was waiting to be read
+            biased; // a response beats a deadline that has just passed
             outcome = self.call_without_deadline(to, class, request, patience) => outcome,
             () = self.env.sleep_until(deadline) => Err(self.timed_out(to, patience)),
         }
@@ -279,7 +279,7 @@ impl<E: Env> Rpc<E> {
         }
     }
 
-    /// Hands an answer to whoever asked; answers nobody waits for are ignored.
+    /// Delivers a response to its caller, if that is still waiting.
     pub(super) fn answered(
         &self,
         from: PeerId,
@@ -292,18 +292,18 @@ impl<E: Env> Rpc<E> {
             self.shared.responded().insert((from, class), self.env.now());
         }
         if let Some(reply_to) = self.shared.pending().remove(&(from, class, id)) {
-            // The caller may just have given up: then nobody needs this.
+            // The caller may have just been cancelled.
             drop(reply_to.send(outcome));
         }
     }
 
-    /// Fails every request under way to a peer: its connection is gone, and so are the answers.
+    /// Fails all pending requests to a peer whose connection has closed.
     pub fn disconnected(&self, peer: PeerId) {
         self.fail((peer, Class::Control, 0)..=(peer, Class::Background, u64::MAX));
     }
 
-    /// Fails every request of a class under way to a peer: the connection that bore it is gone. Whoever asked may
-    /// ask again at once instead of when its patience ends.
+    /// Fails the pending requests of one class whose connection has closed, so that callers can
+    /// retry without waiting for their timeout.
     pub fn interrupted(&self, peer: PeerId, class: Class) {
         self.fail((peer, class, 0)..=(peer, class, u64::MAX));
     }
@@ -317,7 +317,7 @@ impl<E: Env> Rpc<E> {
     }
 }
 
-/// Returns what a request counts against the credit of its peer: its own bytes and those of the answer.
+/// Returns the credit that a request uses: an estimate of its size plus that of its response.
 fn cost_bytes(request: &Request) -> u32 {
     let bytes = match request {
         Request::PutBlock { bytes, .. } => {
@@ -330,7 +330,7 @@ fn cost_bytes(request: &Request) -> u32 {
             let bytes: usize = blocks.iter().map(|block| block.bytes.len()).sum();
             u32::try_from(bytes).unwrap_or(FRAME_BODY_BYTES_MAX)
         }
-        // The size of the answer is not known; most blocks are leaves.
+        // The response size is unknown, but most blocks are full leaves.
         Request::GetBlock { .. } | Request::GetBlocks { .. } => protocol::limits::CHUNK_BYTES,
         Request::Claim { .. }
         | Request::HasBlocks { .. }

@@ -1,28 +1,26 @@
-//! Counters of requests between peers.
+//! Prometheus metrics of requests between peers.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
 use crate::foreground::Served;
 
-/// What is counted of requests, over all peers and classes.
+/// RPC counters, summed over all peers and classes.
 #[derive(Clone, Debug, Default)]
 pub struct RpcMetrics {
-    /// Requests sent.
     pub requests_sent: Counter,
-    /// Requests sent that were not answered in time.
+    /// Outbound requests that timed out.
     pub requests_timed_out: Counter,
-    /// Requests served.
     pub requests_served: Counter,
-    /// Blocks that were read for others whose clients wait for them.
+    /// Block reads served for other peers' client requests.
     pub reads_served: Served,
-    /// The same of blocks that were written.
+    /// Block writes served for other peers' client requests.
     pub writes_served: Served,
     /// Requests refused as `busy`.
     pub requests_refused: Counter,
-    /// Requests left unanswered because their sender ignores every bound.
+    /// Requests dropped without a response because their sender ignored the limits.
     pub requests_dropped: Counter,
-    /// Frames that were no message.
+    /// Frames that could not be decoded.
     pub malformed: Counter,
 }
 

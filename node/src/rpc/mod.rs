@@ -1,9 +1,8 @@
-//! Questions and answers between peers: request ids, deadlines, byte credits.
+//! Request-response messaging between members, with request ids, deadlines and flow control.
 //!
-//! Stands between the network, which may lose, repeat or reorder frames, and everything that asks another
-//! peer for something. Owns the table of requests under way. Bounds what one peer can make another hold:
-//! a caller waits for credit, a server answers `busy`.
-//! Never: knows what a request means; retries. The caller's machine decides that.
+//! It runs over a network that may lose, duplicate or reorder frames. Callers wait for byte credit
+//! and overloaded servers respond `busy`, which bounds the memory that one peer can make another
+//! use. This layer neither interprets requests nor retries them.
 
 mod call;
 mod metrics;

@@ -1,4 +1,4 @@
-//! The answering side: takes frames from the network and gives each to whom it concerns.
+//! The RPC server: decodes inbound frames, admits requests and routes each message to its receiver.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -16,30 +16,30 @@ use super::{Rpc, RpcMetrics};
 use crate::env::{Env, Inbound, Net};
 use crate::foreground::Served;
 
-/// Requests of one peer and class that are refused politely at a time; whoever sends more than these on top
-/// of [`REQUESTS_IN_FLIGHT_MAX`] keeps to no bound and gets no answer.
+/// Error responses in flight per peer and class. A peer that exceeds [`REQUESTS_IN_FLIGHT_MAX`] by
+/// more than this is ignoring the limits, and gets no response.
 const REFUSALS_IN_FLIGHT_MAX: usize = 64;
 
-/// When to try again after `busy`. Guess: about the time to serve a queue of requests.
+/// The retry delay in a `busy` response: an estimate of the time to serve a full queue.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
-/// Answers requests of other peers.
+/// Serves requests from other peers.
 pub trait Handler: Clone + Send + Sync + 'static {
-    /// Answers one request.
+    /// Serves one request.
     ///
     /// # Errors
-    /// Why there is no answer, as it is told to the peer that asked.
+    /// The fault to send to the calling peer.
     fn handle(
         &self,
         from: PeerId,
         request: Request,
     ) -> impl Future<Output = Result<Reply, Fault>> + Send;
 
-    /// Takes a message about work, which wants no answer. Does not wait.
+    /// Handles a one-way job queue message. Must not block.
     fn work(&self, from: PeerId, body: Bytes);
 }
 
-/// Slots of one peer: requests being served, and requests being refused.
+/// One peer's permits for requests being served and for error responses being sent.
 #[derive(Clone)]
 struct Slots {
     serving: Arc<Semaphore>,
@@ -55,24 +55,24 @@ impl Slots {
     }
 }
 
-/// A request's places: of its peer, and of all peers where there is such a bound.
+/// A request's per-peer permit, and its global permit if the class has a global limit.
 type Places = (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>);
 
-/// What bounds the requests of one class.
+/// Admission control for one traffic class.
 struct Admission {
-    /// One entry per peer of the cluster that ever sent a request.
+    /// One entry per member that has sent a request.
     peers: BTreeMap<PeerId, Slots>,
-    /// Of all peers together. None for agreement, whose requests are small, and wait for nobody.
+    /// The limit across all peers. Control traffic has none, because Raft requests are small and
+    /// must not wait for other peers' requests.
     all: Option<Arc<Semaphore>>,
 }
 
-/// What becomes of a request.
+/// The admission decision for a request.
 enum Admitted {
-    /// It is served.
     Serve(Places),
-    /// It is refused, and its peer told why.
+    /// Respond with this error.
     Refuse(Fault, OwnedSemaphorePermit),
-    /// It gets no answer.
+    /// Send no response.
     Drop,
 }
 
@@ -105,10 +105,12 @@ impl Admission {
     }
 }
 
-/// Gives every frame of a class to whom it concerns, until the network stops: replies to the callers,
-/// requests to `handler` (each in a task of its own, bounded per peer and in all), gossip to `notices`.
+/// Routes the frames of one class until the network stops. Responses go to their callers and gossip
+/// goes to `notices`. Each request runs `handler` in its own task, within per-peer and global
+/// limits.
 ///
-/// Never waits for any of them, because the reply that one request waits for may be behind it.
+/// The loop never waits for a receiver, because a handler may need a response that is later in the
+/// inbox.
 pub async fn dispatch<E: Env>(
     env: E,
     class: Class,
@@ -129,7 +131,7 @@ pub async fn dispatch<E: Env>(
         match Message::decode(&frame) {
             Ok(Message::Reply { id, outcome }) => rpc.answered(from, class, id, outcome),
             Ok(Message::Work { body }) => handler.work(from, body),
-            // Gossip repeats itself: one that finds the service busy is made up for by the next.
+            // Gossip is periodic, so a dropped message is harmless.
             Ok(Message::Notice(notice)) => drop(notices.try_send((from, notice))),
             Ok(Message::Request { id, patience, request }) => {
                 let metrics = rpc.metrics();
@@ -145,7 +147,7 @@ pub async fn dispatch<E: Env>(
                             if let Some(served) = served {
                                 served.note(took);
                             }
-                            // Later, it would hold up answers that somebody waits for still.
+                            // After the caller's timeout, this response would only delay others.
                             let left = patience.saturating_sub(took);
                             env.within(left, answer(&env, from, class, id, outcome)).await;
                             drop(places);
@@ -175,7 +177,7 @@ pub async fn dispatch<E: Env>(
     }
 }
 
-/// Returns where a request is counted that a client waits for.
+/// Returns the latency counters for a request that a client is waiting for.
 fn served_of(metrics: &RpcMetrics, class: Class, request: &Request) -> Option<Served> {
     if class != Class::Bulk {
         return None;
@@ -232,7 +234,7 @@ mod tests {
             let most =
                 if is_bounded { REQUESTS_SERVED_MAX } else { peers * REQUESTS_IN_FLIGHT_MAX };
             assert_eq!((served.len(), refused.len()), (most, peers * REFUSALS_IN_FLIGHT_MAX));
-            // Who is done makes room, for anybody.
+            // Finished requests free permits for any peer.
             served.clear();
             assert!(matches!(admission.admit(peer(peers - 1)), Admitted::Serve(_)));
         }
