@@ -1,4 +1,4 @@
-//! What the rest of the program holds of the peer table.
+//! [`Peers`], the handle for reading and updating the peer table.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -16,27 +16,26 @@ use super::view::View;
 use crate::env::{Env, NetEvent};
 use crate::rpc::Rpc;
 
-/// Commands waiting for the task: each is small and rare.
+/// Capacity of the command queue. Commands are rare.
 const COMMANDS_MAX: usize = 16;
 
-/// What a peer says of itself.
+/// This peer's description, and the settings of its peer table.
 #[derive(Clone, Debug)]
 pub struct PeersSettings {
-    /// Its cluster.
     pub cluster: ClusterId,
-    /// Its name for people.
+    /// A human-readable name.
     pub name: String,
-    /// Where it is.
+    /// This peer's failure domain.
     pub zone: Zone,
-    /// Bytes it offers to hold.
+    /// The storage that this peer offers.
     pub capacity_bytes: u64,
-    /// Copies of a block that the cluster wants.
+    /// The cluster's replication factor.
     pub replicas: ReplicaCount,
-    /// Placements computed before.
+    /// The placement cache.
     pub placements: Placements,
 }
 
-/// The peer table. Clones are handles to the same one.
+/// A handle to the peer table. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Peers {
     view: Arc<RwLock<Arc<View>>>,
@@ -46,12 +45,13 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Starts the task that owns the table, with the peers remembered from earlier runs.
+    /// Loads the peers saved by earlier runs and starts the task that owns the table.
     ///
-    /// `events` and `notices` are the only way in for the network. Ends with the machine.
+    /// Network input reaches the task only through `events` and `notices`. It runs until the peer
+    /// stops.
     ///
     /// # Errors
-    /// [`protocol::Kind::Invalid`] when the settings are none that others would accept.
+    /// [`protocol::Kind::Invalid`] if other peers would reject these settings.
     pub async fn start<E: Env>(
         env: E,
         settings: PeersSettings,
@@ -78,16 +78,17 @@ impl Peers {
         &self.stats
     }
 
-    /// Returns what is known now. Cost: one clone of an `Arc`.
+    /// Returns the current view. Cost: one `Arc` clone.
     #[must_use]
     pub fn view(&self) -> Arc<View> {
         Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Says who the members are and where blocks belong, and returns when [`Self::view`] shows it. Cost: a
-    /// placement for each topology that is not remembered. Cancel-safe: it is done, or nothing is.
+    /// Applies the committed members and topologies, and waits until [`Self::view`] reflects them.
     ///
-    /// Until it is called the first time, members are whoever gossips. Returns at once when the machine has ended.
+    /// Until the first call, every peer that gossips counts as a member. A placement is computed
+    /// for each topology that is not cached. Cancel-safe: the roster is applied entirely or not at
+    /// all. Returns at once if the peer has stopped.
     pub async fn set_members(&self, roster: Roster) {
         let (done, is_done) = oneshot::channel();
         if self.commands.send(Command::Members(roster, done)).await.is_ok() {
@@ -95,13 +96,14 @@ impl Peers {
         }
     }
 
-    /// Returns the memory of placements that this service uses.
+    /// Returns this service's placement cache.
     #[must_use]
     pub fn placements(&self) -> Placements {
         self.placements.clone()
     }
 
-    /// Tells the others how many bytes this peer holds. Skipped when the task is behind: the next call says it too.
+    /// Sets the disk usage that this peer gossips. The update is dropped if the task is busy,
+    /// because the next one supersedes it.
     pub fn set_used_bytes(&self, used_bytes: u64) {
         drop(self.commands.try_send(Command::Used(used_bytes)));
     }

@@ -1,9 +1,9 @@
-//! Who of the cluster is there: the membership machine, driven by gossip, the network and the clock.
+//! The peer table: tracks which members are online and where blocks belong.
 //!
-//! Owns the peer table and the placement of the topologies it is given, and publishes both as one immutable
-//! [`View`]. Who is a member and where blocks belong is agreed elsewhere and comes as a [`Roster`].
-//! Addresses of known peers are kept on disk, so that a restart needs no bootstrap peer.
-//! Never: chooses holders; sees blocks.
+//! A task drives the membership state machine with gossip, network events and timers. It publishes
+//! the table and the placements as one immutable [`View`]. Membership and topologies are committed
+//! through Raft and arrive as a [`Roster`]. Peer addresses are saved to disk, so a restart needs no
+//! bootstrap peer.
 
 mod handle;
 mod placements;

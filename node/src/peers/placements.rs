@@ -1,8 +1,7 @@
-//! Placements that were computed lately: the same topology often comes back, and a placement costs
-//! tens of milliseconds.
+//! An LRU cache of placements, keyed by topology.
 //!
-//! A peer that restarts or rejoins asks for what it asked for before; all peers of a simulation share one of
-//! these. Never: changes what is computed, only how often.
+//! A placement takes tens of milliseconds to compute, and the same topology is often needed again,
+//! for example when a peer restarts or rejoins. All peers of a simulation share one cache.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,18 +9,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 use protocol::placement::Placement;
 use protocol::topology::Topology;
 
-/// Placements kept unless said otherwise: the present one, the earlier ones that reads consult, and two to
-/// come back to. Each takes some 400 KiB.
+/// Default capacity: the current placement, the earlier ones that reads consult, and two spare.
+/// Each takes about 400 KiB.
 const KEPT: usize = EARLIER_MAX + 3;
 
-/// Earlier topologies that reads consult.
+/// Number of earlier topologies that reads consult.
 pub(super) const EARLIER_MAX: usize = 8;
 
-/// A bounded memory of placements. Clones share it.
+/// A bounded placement cache. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Placements {
     kept: usize,
-    // Latest first. Locked for a search only, never while one is computed.
+    // Most recently used first. The lock is not held while a placement is computed.
     latest: Arc<Mutex<VecDeque<Arc<Placement>>>>,
 }
 
@@ -32,13 +31,13 @@ impl Default for Placements {
 }
 
 impl Placements {
-    /// Returns an empty memory for so many placements.
+    /// Returns an empty cache that holds `kept` placements.
     #[must_use]
     pub fn keeping(kept: usize) -> Self {
         Self { kept, latest: Arc::default() }
     }
 
-    /// Returns the placement of a topology. Cost: that of [`Placement::new`], unless it is remembered.
+    /// Returns the placement of a topology. A cache miss costs one [`Placement::new`].
     #[must_use]
     pub fn of(&self, topology: &Topology) -> Arc<Placement> {
         if let Some(known) = self.find(topology) {

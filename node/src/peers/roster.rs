@@ -1,17 +1,15 @@
-//! What is agreed upon about the members of the cluster, as far as this service needs it.
-//!
-//! Never: changes by itself; a later one replaces it.
+//! The committed membership and topologies, as the peer table receives them.
 
 use protocol::membership::MemberFacts;
 use protocol::topology::Topology;
 
-/// The members, and where blocks belong among them.
+/// A snapshot of the members and topologies. Each one replaces the previous one.
 #[derive(Clone, Debug)]
 pub struct Roster {
-    /// All members. Whoever is missing is forgotten at once.
+    /// All members. Any other peer is removed from the table at once.
     pub members: Vec<MemberFacts>,
-    /// Where blocks belong now.
+    /// The current topology.
     pub topology: Topology,
-    /// Where they belonged before, latest first, as long as some may still be there. The first eight count.
+    /// Earlier topologies that may still hold blocks, newest first. Only the first eight are used.
     pub earlier: Vec<Topology>,
 }

@@ -1,4 +1,4 @@
-//! The task that owns the membership machine and performs its outputs.
+//! The task that drives the membership state machine, publishes views and saves peer addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -18,18 +18,18 @@ use super::view::View;
 use crate::env::{Batch, Disk, Durability, Env, Map, Net, NetEvent};
 use crate::rpc::Rpc;
 
-/// Gossip messages on their way out. More means that the network is stuck, and gossip repeats itself.
+/// Gossip sends in flight. More are dropped: the network is then stalled, and gossip is periodic.
 const SENDS_MAX: usize = 64;
 
-/// Changes of the known peers on their way to the disk. More means that it hangs.
+/// Peer table updates queued for the disk. More are dropped, because the disk is then stalled.
 const SAVES_MAX: usize = 1_024;
 
-/// What the rest of the program tells the task.
+/// A command from a `Peers` handle.
 #[derive(Debug)]
 pub(super) enum Command {
-    /// This peer holds so many bytes.
+    /// Sets this peer's disk usage, in bytes.
     Used(u64),
-    /// These are the members; says when it is done.
+    /// Applies a roster, and replies when the view reflects it.
     Members(Roster, oneshot::Sender<()>),
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Task<E: Env> {
     used_bytes: u64,
     addresses: Vec<String>,
     disconnected: BTreeSet<PeerId>,
-    /// Where blocks belong and belonged, once that was said.
+    /// The current and earlier topologies, once a roster has arrived.
     topologies: Option<(Topology, Vec<Topology>)>,
 }
 
@@ -85,7 +85,7 @@ impl<E: Env> Task<E> {
         loop {
             let deadline = self.membership.next_deadline();
             tokio::select! {
-                biased; // what the program wants; the clock, so that gossip cannot starve it; then the network
+                biased; // commands, then the timer so that gossip cannot starve it, then the network
                 command = commands.recv() => match command {
                     Some(Command::Used(used_bytes)) => {
                         self.used_bytes = used_bytes;
@@ -100,7 +100,7 @@ impl<E: Env> Task<E> {
                 () = self.env.sleep_until(deadline) => {
                     self.membership.set_config(Config::for_preset(self.rpc.timeouts()));
                     self.step(Input::Tick).await;
-                    // What peers hold changes without an event of its own.
+                    // Changes in peers' disk usage produce no event, so republish on every tick.
                     self.refresh();
                 }
                 event = events.recv() => match event {
@@ -154,7 +154,7 @@ impl<E: Env> Task<E> {
         self.place().await;
     }
 
-    /// Publishes where blocks belong now.
+    /// Recomputes the placements and publishes a new view.
     async fn place(&mut self) {
         let view = view(
             &self.env,
@@ -184,7 +184,7 @@ impl<E: Env> Task<E> {
         self.step(input).await;
     }
 
-    /// Gives the machine an input and performs what it answers.
+    /// Feeds an input to the state machine and performs its outputs.
     async fn step(&mut self, input: Input) {
         let mut outputs = Vec::new();
         self.membership.handle(self.env.now(), input, &mut outputs);
@@ -208,7 +208,7 @@ impl<E: Env> Task<E> {
         }
     }
 
-    /// Publishes the table as it is now, with the placement as it was.
+    /// Publishes the current table with the existing placements.
     fn refresh(&self) {
         let before = Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner));
         self.publish(before.with_peers(&self.membership, self.disconnected.clone()));
@@ -247,7 +247,7 @@ impl<E: Env> Task<E> {
         });
     }
 
-    /// Keeps what is known of these peers, so that a restart finds them without a bootstrap peer.
+    /// Saves these peers, so that a restart finds them without a bootstrap peer.
     fn remember(&self, changed: &[PeerId]) {
         let own = self.env.net().local_peer();
         let mut batch = Batch::default();
@@ -266,7 +266,7 @@ impl<E: Env> Task<E> {
         self.write(batch);
     }
 
-    /// Forgets on disk whoever of `before` is not known any more.
+    /// Deletes the saved entries of peers in `before` that are no longer in the table.
     fn forget(&self, before: BTreeSet<PeerId>) {
         let mut batch = Batch::default();
         for peer in before.into_iter().filter(|peer| self.membership.get(*peer).is_none()) {
@@ -282,17 +282,17 @@ impl<E: Env> Task<E> {
     }
 }
 
-/// Writes changes of the known peers, in order. Nobody waits for it: a disk that is full or hangs must not stop gossip.
+/// Writes peer table updates in order. It is a separate task, so that a full or stalled disk cannot
+/// stop gossip.
 async fn save<E: Env>(env: E, mut batches: mpsc::Receiver<Batch>) {
     while let Some(batch) = batches.recv().await {
-        // Lost in a crash, it is learned again.
+        // No sync is needed, because gossip restores entries lost in a crash.
         if let Err(error) = env.disk().write(batch, Durability::Buffered).await {
             warn!(err = %error, "cannot save peer addresses");
         }
     }
 }
 
-/// Returns the key under which a peer is remembered.
 fn key(peer: PeerId) -> Bytes {
     Bytes::copy_from_slice(peer.public_key())
 }
@@ -309,7 +309,7 @@ fn decode_entry(value: Bytes) -> Option<GossipEntry> {
     }
 }
 
-/// Returns the machine of a fresh start; see [`restored`].
+/// Returns a state machine that knows only this peer.
 fn membership<E: Env>(env: &E, settings: &PeersSettings) -> Result<Membership, Fault> {
     let own = GossipEntry {
         peer: env.net().local_peer(),
@@ -327,7 +327,7 @@ fn membership<E: Env>(env: &E, settings: &PeersSettings) -> Result<Membership, F
     })
 }
 
-/// Returns the machine of this start, with the peers that were known before.
+/// Returns a state machine loaded with the saved peers.
 pub(super) async fn restored<E: Env>(
     env: &E,
     settings: &PeersSettings,
@@ -340,15 +340,15 @@ pub(super) async fn restored<E: Env>(
                 machine.remember(env.now(), entry);
             }
         }
-        // The peers are found again by bootstrap addresses or by their own dialling.
+        // Peers are found again through the bootstrap addresses, or when they dial this one.
         Err(error) => warn!(err = %error, "cannot load saved peer addresses"),
     }
     Ok(machine)
 }
 
-/// Returns the view of the machine's table, placed by the topologies that are agreed on (the present one and
-/// the earlier ones), or by the table while there are none. Cost: a placement for each that is not remembered,
-/// 30 ms for twenty peers.
+/// Builds a view from the table and the committed topologies, current and earlier. Without those,
+/// it derives a topology from the table. Each uncached placement costs about 30 ms for twenty
+/// peers.
 pub(super) async fn view<E: Env>(
     env: &E,
     membership: &Membership,
@@ -369,7 +369,7 @@ pub(super) async fn view<E: Env>(
 }
 
 impl View {
-    /// Returns this view with the table as it is now, and the same placements.
+    /// Returns a view with the current table and the same placements.
     fn with_peers(&self, membership: &Membership, disconnected: BTreeSet<PeerId>) -> Self {
         let peers: BTreeMap<_, _> =
             membership.peers().map(|info| (info.id, info.clone())).collect();

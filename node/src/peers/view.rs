@@ -1,4 +1,5 @@
-//! What a peer knows of its cluster at one moment, as one value.
+//! An immutable snapshot of the peer table and placements, which selects the peers for reading or
+//! writing a block.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,17 +12,17 @@ use protocol::topology::Zone;
 use protocol::transfer::{Candidate, ZoneIndex};
 use protocol::{Cid, PeerId};
 
-/// The peers of the cluster and where blocks belong among them. Immutable; a newer one replaces it.
+/// The cluster's peers and block placement at one moment.
 #[derive(Clone, Debug)]
 pub struct View {
     own: PeerId,
     placement: Arc<Placement>,
-    // Latest first.
+    // Newest first.
     earlier: Vec<Arc<Placement>>,
     peers: BTreeMap<PeerId, PeerInfo>,
-    // Peers whose connection ended and has not come back, whatever the failure detector says yet.
+    // Peers whose connection is down, even if the failure detector has not noticed yet.
     disconnected: BTreeSet<PeerId>,
-    // A number for each zone of this view, which is all that a transfer needs of it.
+    // Transfers identify zones only by these indexes.
     zones: BTreeMap<Zone, ZoneIndex>,
 }
 
@@ -44,19 +45,19 @@ impl View {
         self.own
     }
 
-    /// Returns everything known of every peer, this one included, in order of their ids.
+    /// Returns all known peers, including this one.
     #[must_use]
     pub fn peers(&self) -> &BTreeMap<PeerId, PeerInfo> {
         &self.peers
     }
 
-    /// Returns where blocks belong now.
+    /// Returns the current placement.
     #[must_use]
     pub fn placement(&self) -> &Arc<Placement> {
         &self.placement
     }
 
-    /// Returns where blocks belonged before, latest first, as long as some may still be there.
+    /// Returns earlier placements that may still hold blocks, newest first.
     #[must_use]
     pub fn earlier(&self) -> &[Arc<Placement>] {
         &self.earlier
@@ -66,8 +67,8 @@ impl View {
         (Arc::clone(&self.placement), self.earlier.clone())
     }
 
-    /// Returns who should get a block and, after them, who would come next, best first; nobody who is being
-    /// emptied. Cost: O(peers), at most `CANDIDATES_MAX` in the result.
+    /// Returns the write targets for a block in rank order: its replica set, then the substitutes.
+    /// Draining peers are skipped. Returns at most `CANDIDATES_MAX`, at a cost of O(peers).
     #[must_use]
     pub fn candidates(&self, cid: &Cid) -> Vec<Candidate> {
         let draining = self.peers.values().filter(|info| info.draining).count();
@@ -77,8 +78,11 @@ impl View {
         ranked.map(|peer| self.candidate(peer, true)).collect()
     }
 
-    /// Returns who may hold a block, likeliest first: this peer, since asking oneself costs nothing, the replica
-    /// set of now, those of before, who would come next, and who gets nothing any more and holds something. At most one more than `CANDIDATES_MAX`.
+    /// Returns up to `CANDIDATES_MAX + 1` peers that may hold a block, in the order to try them.
+    ///
+    /// This peer comes first, because a local lookup is cheap. Then come the current replica set,
+    /// the earlier replica sets, the next peers in rank, and peers that take no new blocks but
+    /// still hold data.
     #[must_use]
     pub fn holders(&self, cid: &Cid) -> Vec<Candidate> {
         let partition = Partition::of(cid);
@@ -97,7 +101,7 @@ impl View {
             if ranked.len() > CANDIDATES_MAX {
                 break;
             }
-            // Who was removed since cannot be asked.
+            // Earlier topologies may name peers that have since been removed.
             if self.peers.contains_key(&peer) && !ranked.contains(&peer) {
                 ranked.push(peer);
             }
@@ -105,15 +109,15 @@ impl View {
         ranked.into_iter().map(|peer| self.candidate(peer, now.contains(&peer))).collect()
     }
 
-    /// Returns how many others should hold a block and are there.
+    /// Returns how many other peers of a block's replica set are online.
     #[must_use]
     pub fn other_copies(&self, cid: &Cid) -> usize {
         let set = self.placement.replica_set(Partition::of(cid));
         set.filter(|peer| *peer != self.own && self.is_there(*peer)).count()
     }
 
-    /// Returns everybody who is there but `asked`, those first that hold most: a copy that has not moved yet is likeliest there.
-    /// Cost: O(peers · log peers).
+    /// Returns the online peers that are not in `asked`, fullest first, because those are the most
+    /// likely to hold a replica that has not moved yet. Cost: O(peers · log peers).
     #[must_use]
     pub fn besides(&self, asked: &[PeerId]) -> Vec<Candidate> {
         let is_left = |info: &&PeerInfo| !asked.contains(&info.id) && self.is_there(info.id);
@@ -122,22 +126,22 @@ impl View {
         left.into_iter().map(|info| self.candidate(info.id, false)).collect()
     }
 
-    /// Returns how a peer is doing. A lost connection makes it suspect: it comes before the failure detector's
-    /// word by seconds, in which every request would find out by itself.
+    /// Returns a peer's liveness. A disconnected peer is suspect at once, because the failure
+    /// detector takes seconds, during which requests to it would fail.
     #[must_use]
     pub fn liveness(&self, info: &PeerInfo) -> Liveness {
         let is_lost = info.liveness == Liveness::Alive && self.disconnected.contains(&info.id);
         if is_lost { Liveness::Suspect } else { info.liveness }
     }
 
-    /// Says whether a peer can be asked now, for all that is known.
+    /// Returns whether a peer is believed to be online.
     #[must_use]
     pub fn is_there(&self, peer: PeerId) -> bool {
         let info = self.peers.get(&peer);
         peer == self.own || info.is_some_and(|info| self.liveness(info) == Liveness::Alive)
     }
 
-    /// Returns a peer as a transfer sees it.
+    /// Describes a peer for a transfer. `belongs` means that the block is expected there.
     fn candidate(&self, peer: PeerId, belongs: bool) -> Candidate {
         let info = self.peers.get(&peer);
         let usable = self.is_there(peer);

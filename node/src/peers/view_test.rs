@@ -1,4 +1,4 @@
-//! Who is asked and who is given, while topologies change.
+//! Tests the choice of read sources and write targets across topology changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ fn info(number: u8, draining: bool) -> PeerInfo {
     }
 }
 
-/// The view of peer 1 of twenty, of which the last ten are new and 5 is being emptied.
+/// Returns peer 1's view of twenty peers, of which peer 5 is draining.
 fn view(earlier: Vec<Arc<Placement>>) -> View {
     let peers: BTreeMap<_, _> = (1..=20).map(|n| (id(n), info(n, n == 5))).collect();
     View::new(id(1), placement(1..=20), earlier, peers, BTreeSet::new())
@@ -62,7 +62,7 @@ fn reads_ask_the_replica_sets_of_now_and_then_those_of_before() {
         let set = |placement: &Placement| placement.ranked(Partition::of(&cid), 3);
         let now: BTreeSet<_> = set(view.placement()).into_iter().collect();
         let sets: BTreeSet<_> = before.iter().flat_map(|p| set(p)).chain(now.clone()).collect();
-        // Nobody comes before the replica set of now, and nobody else before those of the past.
+        // The current replica set comes first, then the earlier ones, then all other peers.
         let others = holders[1..].iter().filter(|peer| !now.contains(peer));
         let first = others.clone().next().copied();
         let rank = |peer: PeerId| holders.iter().position(|other| *other == peer).unwrap();
@@ -72,7 +72,7 @@ fn reads_ask_the_replica_sets_of_now_and_then_those_of_before() {
         for peer in sets.iter().filter(|peer| **peer != id(1)) {
             assert!(rank(*peer) <= sets.len(), "{holders:?}");
         }
-        // Who had it once has mostly let go of it since.
+        // Former holders have usually dropped the block.
         assert!(view.holders(&cid).iter().all(|one| one.belongs == now.contains(&one.peer)));
         differ += usize::from(sets.len() > 3);
     }
@@ -89,7 +89,7 @@ fn writes_go_to_nobody_who_is_being_emptied_and_not_by_the_topologies_of_before(
         expected.retain(|peer| *peer != id(5));
         expected.truncate(CANDIDATES_MAX);
         assert_eq!(peers, expected);
-        // It is asked all the same.
+        // Reads still try the draining peer.
         assert!(
             view.placement()
                 .ranked(Partition::of(&cid), 3)
