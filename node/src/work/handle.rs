@@ -1,4 +1,4 @@
-//! What the rest of the program holds of the queue.
+//! [`Work`], the handle for submitting jobs to the queue and inspecting it.
 
 use std::time::Duration;
 
@@ -14,58 +14,58 @@ use super::WorkMetrics;
 /// That must leave room for other peers' messages, because a dropped grant stalls its jobs for a lease.
 const COMMANDS_MAX: usize = 2 * REPAIRS_UNDER_WAY_MAX + 1_024;
 
-/// What the task is told.
+/// A command for the queue task.
 #[derive(Debug)]
 pub(super) enum Command {
-    /// Put a job into the queue, and say how it came to its end.
+    /// Adds a job. `accepted` receives its id, and `ended` its outcome.
     Enqueue { spec: JobSpec, accepted: oneshot::Sender<Result<JobId, Fault>>, ended: Ended },
-    /// One who waited for a job waits no more: forget the job, unless another one does.
+    /// A waiter was cancelled. The job is removed unless it has other waiters.
     Cancel(JobId),
-    /// A task came to its end.
+    /// A job that ran on this peer has finished.
     Finished(LeaseName, Outcome),
-    /// Another peer said something.
+    /// A job queue message from another peer.
     Message(PeerId, Bytes),
-    /// These peers are there, this one aside.
+    /// Sets the other members that are online.
     Peers(Vec<PeerId>),
-    /// This one is gone, or has started again.
+    /// A peer went offline or restarted.
     Gone(PeerId),
-    /// Do something with a job that was given up, by its number.
+    /// Retries or discards a dead letter, which is a job that failed permanently.
     Letter { number: u64, wish: LetterWish, reply: oneshot::Sender<Result<(), Fault>> },
     /// Start small copy jobs in batches from now on.
     EnableBatches,
     /// Change the number of background slots.
     BackgroundSlots(usize),
-    /// How does it look?
+    /// Requests a summary of the queue and its dead letters.
     Look(oneshot::Sender<(Summary, Vec<DeadLetter>)>),
 }
 
-/// What somebody wants of a job that was given up.
+/// What to do with a dead letter, which is a job that failed permanently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LetterWish {
-    /// That it is tried again, from its first attempt.
+    /// Run it again with a reset attempt count.
     Retry,
-    /// That it is forgotten.
+    /// Discard it.
     Forget,
 }
 
-/// Who waits for the end of a job: why it was given up, if it was.
+/// Receives a job's outcome: success, or the reason it failed permanently.
 pub(super) type Ended = oneshot::Sender<Result<(), String>>;
 
-/// A job that is to be carried out by this peer now.
+/// A leased job for this peer's executor.
 #[derive(Clone, Debug)]
 pub(crate) struct Task {
     pub(crate) job: Job,
     pub(crate) token: u64,
 }
 
-/// The queue of this peer. Clones are handles to the same one.
+/// A handle to this peer's job queue. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Work {
     commands: mpsc::Sender<Command>,
     metrics: WorkMetrics,
 }
 
-/// What the handles were told, and the task takes up once it runs; and where the jobs go.
+/// The queue task's ends of the channels: commands in, and started jobs out.
 #[derive(Debug)]
 pub(crate) struct Inbox {
     pub(super) commands: mpsc::Receiver<Command>,
@@ -74,7 +74,7 @@ pub(crate) struct Inbox {
     pub(super) metrics: WorkMetrics,
 }
 
-/// A job that somebody waits for. Dropped before its end, it is taken out of the queue.
+/// A job that a caller is waiting for. Dropping this early cancels the job.
 struct Awaited<'a> {
     work: &'a Work,
     job: Option<JobId>,
@@ -84,16 +84,17 @@ struct Awaited<'a> {
 impl Drop for Awaited<'_> {
     fn drop(&mut self) {
         if let Some(job) = self.job {
-            // The task sees by it who has gone.
+            // Closing the channel tells the task which waiter has left.
             self.end.close();
-            // Where there is no room the job is done in vain, which harms nobody.
+            // If the command queue is full, the job runs anyway, which is harmless.
             self.work.commands.try_send(Command::Cancel(job)).ok();
         }
     }
 }
 
 impl Work {
-    /// Returns a handle before there is anything behind it, and where its jobs come out.
+    /// Returns a handle, the inbox for the queue task, and the receiver for the executor. Commands
+    /// are queued until the task starts.
     pub(crate) fn new() -> (Self, Inbox, mpsc::Receiver<Vec<Task>>) {
         let (commands, inbox) = mpsc::channel(COMMANDS_MAX);
         let (tasks, to_do) = mpsc::channel(WORK_SLOTS_MAX);
@@ -102,11 +103,11 @@ impl Work {
         (Self { commands, metrics }, inbox, to_do)
     }
 
-    /// Has a job done by whoever can, and returns when it is. A dropped call takes the job back, unless somebody else
-    /// waits for the same one.
+    /// Submits a job and waits until some peer has completed it. Dropping the future cancels the
+    /// job, unless another caller is waiting for it.
     ///
     /// # Errors
-    /// [`Kind::Busy`] when the queue is full; [`Kind::Unavailable`] when the job was given up.
+    /// [`Kind::Busy`] if the queue is full, or [`Kind::Unavailable`] if the job failed permanently.
     pub async fn do_now(&self, spec: JobSpec) -> Result<(), Fault> {
         let (accepted, job) = oneshot::channel();
         let (ended, end) = oneshot::channel();
@@ -123,35 +124,37 @@ impl Work {
         })
     }
 
-    /// Puts a job into the queue, and returns once it outlives a crash.
+    /// Submits a job and waits until it is durably queued.
     ///
     /// # Errors
-    /// [`Kind::Busy`] when the queue is full; [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::Busy`] if the queue is full, or [`Kind::Unavailable`] during shutdown.
     pub async fn put(&self, spec: JobSpec) -> Result<(), Fault> {
         let ((accepted, job), (ended, _)) = (oneshot::channel(), oneshot::channel());
         self.tell(Command::Enqueue { spec, accepted, ended }).await?;
         job.await.map_err(|_| stopping())?.map(drop)
     }
 
-    /// Leaves a job to whoever can do it. One for which there is no room is forgotten: for work that is found again.
+    /// Submits a job without waiting, and drops it if the queue is full. Use this only for work
+    /// that will be rediscovered.
     pub fn leave(&self, spec: JobSpec) {
         let ((accepted, _), (ended, _)) = (oneshot::channel(), oneshot::channel());
         self.commands.try_send(Command::Enqueue { spec, accepted, ended }).ok();
     }
 
-    /// Takes a message of another peer. One that finds no room is lost, as any may be.
+    /// Delivers a message from another peer. It is dropped if the queue is busy, which the protocol
+    /// tolerates.
     pub fn listen(&self, from: PeerId, body: Bytes) {
         if self.commands.try_send(Command::Message(from, body)).is_err() {
             self.metrics.messages_lost.inc();
         }
     }
 
-    /// Says who may be asked for work: the members that are there, this peer aside.
+    /// Sets the other online members, from which jobs may be stolen.
     pub(crate) async fn set_peers(&self, peers: Vec<PeerId>) {
         self.tell(Command::Peers(peers)).await.ok();
     }
 
-    /// Says that a peer is gone, or has started again: what it was lent, it has no more.
+    /// Reports that a peer went offline or restarted, which ends its leases.
     pub(crate) async fn gone(&self, peer: PeerId) {
         self.tell(Command::Gone(peer)).await.ok();
     }
@@ -166,32 +169,32 @@ impl Work {
         self.commands.try_send(Command::BackgroundSlots(slots)).is_ok()
     }
 
-    /// Says how a task ended.
+    /// Reports the outcome of a job that ran on this peer.
     pub(crate) async fn finished(&self, lease: LeaseName, outcome: Outcome) {
         self.tell(Command::Finished(lease, outcome)).await.ok();
     }
 
-    /// Returns what people see of the queue, and the jobs that were given up. Cost: O(jobs).
+    /// Returns a summary of the queue, and the jobs that failed permanently. Cost: O(jobs).
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::Unavailable`] during shutdown.
     pub async fn look(&self) -> Result<(Summary, Vec<DeadLetter>), Fault> {
         let (reply, seen) = oneshot::channel();
         self.tell(Command::Look(reply)).await?;
         seen.await.map_err(|_| stopping())
     }
 
-    /// Tries a job again that was given up, or forgets it.
+    /// Retries or discards a job that failed permanently.
     ///
     /// # Errors
-    /// [`Kind::NotFound`] when this peer's queue has no such job; [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::NotFound`] if this peer has no such failed job, or [`Kind::Unavailable`] during
+    /// shutdown.
     pub async fn settle_letter(&self, number: u64, wish: LetterWish) -> Result<(), Fault> {
         let (reply, answer) = oneshot::channel();
         self.tell(Command::Letter { number, wish, reply }).await?;
         answer.await.map_err(|_| stopping())?
     }
 
-    /// Returns what is counted, to be registered.
     #[must_use]
     pub fn metrics(&self) -> &WorkMetrics {
         &self.metrics

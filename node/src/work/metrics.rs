@@ -1,27 +1,27 @@
-//! What the queue counts.
+//! Prometheus metrics of the job queue.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-/// Counters of one peer's queue. Clones count together.
+/// The metrics of one peer's queue. Clones share the counters.
 #[derive(Clone, Debug, Default)]
 pub struct WorkMetrics {
-    /// Jobs put into this peer's queue.
+    /// Jobs added to this peer's queue.
     pub enqueued: Counter,
-    /// Jobs of this peer's queue that were done, here or elsewhere.
+    /// Jobs from this peer's queue that any peer completed.
     pub done: Counter,
-    /// Jobs of this peer's queue that were given up.
+    /// Jobs from this peer's queue that failed permanently.
     pub died: Counter,
-    /// Jobs that this peer began, its own and those of others.
+    /// Jobs started on this peer, from any queue.
     pub begun: Counter,
-    /// Those of others.
+    /// Jobs started on this peer that came from other queues.
     pub stolen: Counter,
-    /// Messages about work that were sent.
+    /// Job queue messages sent.
     pub messages: Counter,
-    /// Messages that could not be sent, or were none.
+    /// Messages that were dropped, or could not be sent or decoded.
     pub messages_lost: Counter,
-    /// Jobs in this peer's queue, dead letters aside.
+    /// Jobs in this peer's queue, excluding dead letters.
     pub depth: Gauge,
 }
 

@@ -1,7 +1,8 @@
-//! The queue of work of this peer: kept on the disk, lent to idle peers, borrowed from busy ones.
+//! This peer's durable job queue, with work stealing between peers.
 //!
-//! One task owns the machine [`protocol::work::Queue`] and the map [`crate::env::Map::Jobs`]; the rest of the program holds
-//! [`Work`], and gets tasks to carry out. Never: decides what is lent to whom; does a job.
+//! One task drives the [`protocol::work::Queue`] state machine, which holds the policy, and
+//! persists it in [`crate::env::Map::Jobs`]. Other modules submit jobs through [`Work`]. Started
+//! jobs go to an executor outside this module.
 
 mod handle;
 mod metrics;

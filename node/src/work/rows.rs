@@ -1,4 +1,5 @@
-//! How the queue lies on the disk: a row for each job, by its number, and how far numbers were drawn.
+//! The queue's disk format: one row per job, keyed by job number, and the limit of the reserved
+//! numbers.
 
 use bytes::Bytes;
 use protocol::work::{Change, Row};
@@ -6,14 +7,14 @@ use tracing::error;
 
 use crate::env::{Batch, Disk, DiskError, Map};
 
-/// Rows taken off the disk in one trip.
+/// Rows read per disk call.
 const PAGE_ROWS: usize = 1_024;
-/// How far numbers were drawn: 8 bytes.
+/// The key of the limit of reserved job numbers. Its value is a big-endian `u64`.
 const NUMBERS: &[u8] = b"n";
-/// Before the number of a job.
+/// The key prefix of job rows.
 const JOB: u8 = b'j';
 
-/// What lay there.
+/// The queue as loaded from disk.
 #[derive(Debug, Default)]
 pub(super) struct Stored {
     pub(super) rows: Vec<Row>,
@@ -26,7 +27,7 @@ fn key_of(number: u64) -> Bytes {
     key.into()
 }
 
-/// Reads all. A row that does not read is told of and passed over: what it said is made up for by healing.
+/// Loads the queue. A corrupt row is logged and skipped, because repair finds the work again.
 ///
 /// # Errors
 /// [`DiskError`]
@@ -44,7 +45,8 @@ pub(super) async fn read(disk: &impl Disk) -> Result<Stored, DiskError> {
         for (key, bytes) in page {
             match Row::decode(&bytes) {
                 Ok(row) => {
-                    // Numbers are synced before they are drawn; one more look costs nothing.
+                    // A cheap safeguard: numbers are synced before use, so this should change
+                    // nothing.
                     stored.numbers = stored.numbers.max(row.job.id.number.saturating_add(1));
                     stored.rows.push(row);
                 }
@@ -57,7 +59,7 @@ pub(super) async fn read(disk: &impl Disk) -> Result<Stored, DiskError> {
     }
 }
 
-/// Adds changes to a batch. A row that is too long for its form cannot come from the queue, and is told of.
+/// Adds changes to a batch. A row that cannot be encoded indicates a bug, and is logged.
 pub(super) fn put(changes: &[Change], batch: &mut Batch) {
     for change in changes {
         match change {

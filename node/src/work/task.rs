@@ -1,6 +1,8 @@
-//! The task that owns the queue: what it is told, in; what is stored, sent and carried out, out.
+//! The task that drives the queue's state machine: it persists changes, sends messages and starts
+//! jobs.
 //!
-//! What comes together is handled together, so that it shares a sync. Never: waits for another peer.
+//! Commands that arrive together are handled as a batch and share one sync. The task never waits
+//! for another peer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,15 +19,15 @@ use super::handle::{Command, Ended, Inbox, LetterWish, Task};
 use super::rows;
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Net};
 
-/// Commands that are handled together.
+/// Most commands in one batch.
 const COMMANDS_TOGETHER: usize = 256;
-/// Messages on their way out. More means that the network is stuck, and none of them has to arrive.
+/// Sends in flight. More are dropped: the network is then stalled, and the protocol tolerates loss.
 const SENDS_MAX: usize = 256;
 
-/// Says whether a job suits a peer, going by the placement.
+/// Rates how well a job suits a peer, based on the placement.
 pub(crate) type Suiting = Arc<dyn Fn(PeerId, &JobSpec) -> Suits + Send + Sync>;
 
-/// Whoever waits for a job to be accepted, and then for its end.
+/// The channels on which a submitter learns that its job was accepted, and how it ended.
 type Waiting = (oneshot::Sender<Result<JobId, Fault>>, Ended);
 
 struct Shell<E: Env> {
@@ -33,22 +35,22 @@ struct Shell<E: Env> {
     inbox: Inbox,
     queue: Queue,
     suiting: Suiting,
-    /// Those that asked, by the tag of their question.
+    /// Submissions that await acceptance, by tag.
     asked: BTreeMap<u64, Waiting>,
-    /// Those that wait for the end of a job. Whoever lets many wait for one bounds them.
+    /// The waiters of each job. Callers limit how many wait for one job.
     awaited: BTreeMap<JobId, Vec<Ended>>,
     /// Jobs that have started and are not yet with the executor, by slot.
     started: BTreeMap<Option<u64>, Vec<Task>>,
     tag: u64,
-    /// From where on numbers are drawn after a restart, where the disk was too full to note it.
+    /// A reservation of job numbers that a full disk rejected. It is retried with the next write.
     numbers_owed: Option<Change>,
     sends: Arc<Semaphore>,
 }
 
-/// Runs the queue until the machine ends, or its disk fails.
+/// Runs the queue until the peer stops or its disk fails.
 ///
 /// # Errors
-/// [`DiskError`] when the stored queue cannot be read.
+/// [`DiskError`] if the stored queue cannot be read.
 pub(crate) async fn run<E: Env>(
     env: E,
     policy: Policy,
@@ -79,7 +81,7 @@ impl<E: Env> Shell<E> {
         loop {
             let deadline = self.queue.next_deadline();
             let done = tokio::select! {
-                biased; // what is due; then what was said
+                biased; // deadlines before commands
                 () = self.env.sleep_until(deadline.unwrap_or_default()), if deadline.is_some() => {
                     let mut out = Vec::new();
                     self.handle(Input::Tick, &mut out);
@@ -91,20 +93,21 @@ impl<E: Env> Shell<E> {
                 },
             };
             if let Err(error) = done {
-                // The store fails in the same way, and stops the peer.
+                // The store hits the same error and stops the peer.
                 warn!(err = %error, "cannot persist the job queue");
                 return;
             }
         }
     }
 
-    /// Handles a command and those behind it: what they change is stored together.
+    /// Handles `first` and the commands queued behind it, and stores their changes together.
     async fn take_together(&mut self, first: Command) -> Result<(), DiskError> {
         let mut out = Vec::new();
         self.take(first, &mut out);
         for _ in 1..COMMANDS_TOGETHER {
             let Ok(command) = self.inbox.commands.try_recv() else { break };
-            // Who waits for a job is known once it is accepted: another one who gave up would take it from him before.
+            // Waiters are registered when `Accepted` is performed. Do that before a cancel of the
+            // same job, which would otherwise miss the new waiter and remove its job.
             let is_accepted = |job: JobId| {
                 let accepts = |output: &Output| matches!(output, Output::Accepted { job: other, .. } if *other == job);
                 out.iter().any(accepts)
@@ -170,7 +173,7 @@ impl<E: Env> Shell<E> {
             }
             Command::Look(reply) => {
                 let letters = self.queue.dead_letters().collect();
-                // Whoever asked may have gone, here and below.
+                // The caller may have been cancelled.
                 reply.send((self.queue.summary(), letters)).ok();
                 return;
             }
@@ -183,7 +186,8 @@ impl<E: Env> Shell<E> {
         self.queue.handle(self.env.now(), input, &|peer, spec| suiting(peer, spec), out);
     }
 
-    /// Stores what is to be stored, then does the rest in its order, and what comes of that.
+    /// Persists the changes in `out`, then performs the other outputs in order, including any that
+    /// they cause.
     async fn perform(&mut self, mut out: Vec<Output>) -> Result<(), DiskError> {
         while !out.is_empty() {
             out = self.perform_some(out).await?;
@@ -201,12 +205,13 @@ impl<E: Env> Shell<E> {
         let changes: Vec<Change> = owed.chain(changes.into_iter().filter_map(change_of)).collect();
         let is_stored = changes.is_empty() || self.store(&changes).await?;
         if !is_stored {
-            // A number that was drawn before a crash is never drawn again, whatever else was lost.
+            // Job numbers must never be reused after a crash, so retry the reservation later.
             let is_numbers = |change: &&Change| matches!(change, Change::Numbers(_));
             self.numbers_owed = changes.iter().rfind(is_numbers).cloned();
         }
-        // What a full disk has no room for is not accepted, since a crash would lose it; but for what is found again then: this peer may be
-        // the one that sees to it that others hold what they should.
+        // Refuse new jobs that a full disk could not store, because a crash would lose them. Accept
+        // those that would be rediscovered anyway, because this peer may be coordinating repair for
+        // others.
         let is_new = |job: JobId| {
             let adds = |change: &Change| matches!(change, Change::Add(row) if row.job.id == job && !row.job.spec.kind.is_found_again());
             changes.iter().any(adds)
@@ -245,7 +250,7 @@ impl<E: Env> Shell<E> {
         }
     }
 
-    /// Stores changes, and says whether there was room for them.
+    /// Stores changes. Returns `false` if the disk is full.
     async fn store(&self, changes: &[Change]) -> Result<bool, DiskError> {
         let mut batch = Batch::default();
         rows::put(changes, &mut batch);
@@ -267,7 +272,7 @@ impl<E: Env> Shell<E> {
             Output::Accepted { tag, job } => {
                 metrics.enqueued.inc();
                 let Some((accepted, ended)) = self.asked.remove(&tag) else { return };
-                // Whoever has gone since waits for nothing; the job is done all the same, which harms nobody.
+                // If the submitter has gone, the job still runs, which is harmless.
                 if accepted.send(Ok(job)).is_ok() {
                     self.awaited.entry(job).or_default().push(ended);
                 }
@@ -285,7 +290,7 @@ impl<E: Env> Shell<E> {
                 let slot = self.queue.slot_of(job.id);
                 self.started.entry(slot).or_default().push(Task { job, token });
             }
-            // It goes on, in vain and without harm.
+            // The job is left to finish, which wastes effort but is harmless.
             Output::Abandon { .. } => {}
             Output::Done { job } => {
                 metrics.done.inc();
