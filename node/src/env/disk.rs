@@ -1,55 +1,56 @@
-//! The disk as a peer sees it: ordered maps with atomic batches, and files written at an offset.
+//! The disk interface: ordered maps with atomic batches, and files with positional I/O.
 //!
-//! Maps live in one of two homes, which write and sync apart from each other, so that blocks never delay
-//! agreement. What a peer may rely on after a crash: everything that was synced is there; of the batches of one
-//! home that were not, those queued first survive, up to some point between two of them; files may end
-//! anywhere. A failed sync is never retried: the peer stops.
+//! Each map belongs to one of two databases ([`Home`]). They write and sync independently, so block
+//! traffic never delays Raft.
+//!
+//! After a crash, all synced data is present. Of a database's unsynced batches, some prefix in
+//! queue order survives, and each batch survives whole or not at all. The unsynced tail of a file
+//! may end anywhere. A failed sync is never retried; the peer stops.
 
 use std::future::Future;
 
 use bytes::Bytes;
 
-/// Where a map is kept: a database of its own, with a log and syncs of its own.
+/// One of the two databases. Each has its own write-ahead log and syncs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Home {
-    /// The index of blocks, and what else may wait behind it.
+    /// The block index, and other data that can tolerate waiting behind block writes.
     Blocks,
-    /// The Raft log and what it decided. Its syncs wait for nothing else.
+    /// The Raft log and state machine, whose syncs never wait for block writes.
     Metadata,
 }
 
 impl Home {
-    /// Every home.
     pub const ALL: [Self; 2] = [Self::Blocks, Self::Metadata];
 }
 
-/// A named ordered map (a column family). Its entries are ordered by the bytes of their keys.
+/// A named map, ordered by key bytes. It corresponds to a RocksDB column family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Map {
-    /// Where each block lies.
+    /// The location of each block.
     Blocks,
-    /// Who refers to each block.
+    /// The owners that reference each block.
     References,
-    /// Bytes of small blocks.
+    /// The contents of small blocks.
     Small,
-    /// Facts about segment files.
+    /// Segment file metadata and store totals.
     Segments,
-    /// Addresses of known peers and other facts about the cluster.
+    /// The addresses of known peers, and other cached cluster state.
     Peers,
-    /// What is known of other clusters: see `crate::federation`.
+    /// Other clusters' catalogs; see `crate::federation`.
     Catalogs,
-    /// The queue of work: `crate::work`.
+    /// The job queue; see `crate::work`.
     Jobs,
     /// Entries of the Raft log, by index.
     RaftLog,
-    /// Vote, identity, and how far the log was applied and purged.
+    /// The Raft vote and identity, and the applied and purged log positions.
     RaftState,
-    /// What the log decided: `protocol::metadata`, under a prefix that counts installed snapshots.
+    /// The Raft state machine (`protocol::metadata`), under a prefix that changes with each
+    /// installed snapshot.
     Metadata,
 }
 
 impl Map {
-    /// Every map.
     pub const ALL: [Self; 10] = [
         Self::Blocks,
         Self::References,
@@ -63,7 +64,7 @@ impl Map {
         Self::Metadata,
     ];
 
-    /// Returns the name on disk.
+    /// Returns the column family name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -80,7 +81,7 @@ impl Map {
         }
     }
 
-    /// Returns where it is kept.
+    /// Returns the database that holds this map.
     #[must_use]
     pub const fn home(self) -> Home {
         match self {
@@ -96,19 +97,19 @@ impl Map {
     }
 }
 
-/// Why the disk did not do what it was told.
+/// Why a disk operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
-    /// No room is left. Nothing was written that counts.
+    /// The disk is full, and the operation had no effect.
     #[error("no space left on the disk")]
     Full,
-    /// There is no file of this name.
+    /// The file does not exist.
     #[error("file {name} does not exist")]
     Missing { name: String },
-    /// The device or the file system failed, also at a sync. The peer must stop.
+    /// The device or file system failed, possibly during a sync. The peer must stop.
     #[error("disk failed: {detail}")]
     Failed { detail: String },
-    /// What lies there does not read as it was written. Other entries and files are not affected.
+    /// Stored data is corrupt. Other entries and files are unaffected.
     #[error("disk returned corrupt data: {detail}")]
     Corrupt { detail: String },
     /// The disk is unavailable but intact: the peer is shutting down, or is temporarily out of file
@@ -117,19 +118,18 @@ pub enum DiskError {
     Closed,
 }
 
-/// One change of a batch.
+/// One operation in a [`Batch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Sets a key.
     Put { map: Map, key: Bytes, value: Bytes },
-    /// Removes a key, if it is there.
+    /// Removes a key if it exists.
     Delete { map: Map, key: Bytes },
-    /// Removes every key with `from <= key < until`, at the cost of one change.
+    /// Removes every key with `from <= key < until`, at the cost of a single operation.
     DeleteRange { map: Map, from: Bytes, until: Bytes },
 }
 
 impl Change {
-    /// Returns the map that it changes.
     #[must_use]
     pub const fn map(&self) -> Map {
         match self {
@@ -140,33 +140,31 @@ impl Change {
     }
 }
 
-/// Changes of maps of one home that become visible, and durable, together or not at all.
+/// Changes to one database that become visible and durable atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// In the order in which they apply.
+    /// The changes, in the order they apply.
     pub changes: Vec<Change>,
 }
 
 impl Batch {
-    /// Adds the setting of a key.
     pub fn put(&mut self, map: Map, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         self.changes.push(Change::Put { map, key: key.into(), value: value.into() });
     }
 
-    /// Adds the removal of a key.
     pub fn delete(&mut self, map: Map, key: impl Into<Bytes>) {
         self.changes.push(Change::Delete { map, key: key.into() });
     }
 
-    /// Adds the removal of every key with `from <= key < until`.
+    /// Removes every key with `from <= key < until`.
     pub fn delete_range(&mut self, map: Map, from: impl Into<Bytes>, until: impl Into<Bytes>) {
         self.changes.push(Change::DeleteRange { map, from: from.into(), until: until.into() });
     }
 
-    /// Returns the home of its maps; that of blocks when it is empty.
+    /// Returns the database that this batch changes, or [`Home::Blocks`] if it is empty.
     ///
     /// # Errors
-    /// [`DiskError::Failed`] when its maps have different homes: no write could keep it whole.
+    /// [`DiskError::Failed`] if it spans both databases, because it could not be atomic.
     pub fn home(&self) -> Result<Home, DiskError> {
         let home = self.changes.first().map_or(Home::Blocks, |change| change.map().home());
         match self.changes.iter().find(|change| change.map().home() != home) {
@@ -181,33 +179,33 @@ impl Batch {
     }
 }
 
-/// Whether a write outlives a power cut once its call has returned.
+/// Whether a completed write survives a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// It does.
+    /// It survives.
     Synced,
-    /// It may be lost, with everything unsynced before and after it; order is kept.
+    /// It may be lost until a later sync. If it is, so are all later writes to its database.
     Buffered,
 }
 
-/// Room on the device below the data directory, in bytes.
+/// The capacity of a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
-    /// Free for this peer.
+    /// Space available to this peer.
     pub free_bytes: u64,
-    /// In all.
     pub total_bytes: u64,
 }
 
-/// One unchanging state of the maps of one home, for as long as a [`Disk::query`] runs. Its calls block.
+/// A consistent snapshot of one database for the duration of a [`Disk::query`]. Its calls block.
 pub trait MapReader {
     /// Returns the value of a key.
     ///
     /// # Errors
-    /// [`DiskError`]; [`DiskError::Failed`] also for a map of another home.
+    /// Any [`DiskError`]. A map of the other database gives [`DiskError::Failed`].
     fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError>;
 
-    /// Returns at most `limit` entries with `from <= key < until`, in order; no `until` means to the end.
+    /// Returns at most `limit` entries with `from <= key < until`, in order. `None` means no upper
+    /// bound.
     ///
     /// # Errors
     /// As [`MapReader::get`].
@@ -220,11 +218,11 @@ pub trait MapReader {
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError>;
 }
 
-/// One unchanging state of the maps of one home that outlives a call, while writes go on. It costs the disk room
-/// for as long as a handle is left, so hold it briefly. Clones are handles to the same one.
+/// A snapshot of one database that can be held across calls while writes continue. It pins disk
+/// space until the last clone is dropped, so hold it briefly.
 pub trait DiskView: Clone + Send + Sync + 'static {
-    /// Returns at most `limit` entries with `from <= key < until`, in order, and stops early once keys and
-    /// values make up `bytes` or more.
+    /// Returns at most `limit` entries with `from <= key < until`, in order. Stops early once their
+    /// keys and values total `bytes` or more.
     ///
     /// # Errors
     /// [`DiskError`]
@@ -238,24 +236,24 @@ pub trait DiskView: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Vec<(Bytes, Bytes)>, DiskError>> + Send;
 }
 
-/// A peer's disk. Clones are handles to the same one.
+/// A peer's databases and files. Clones share the same disk.
 pub trait Disk: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;
-    /// A frozen state.
+    /// A database snapshot.
     type View: DiskView;
 
     /// Returns the value of a key.
     ///
     /// # Errors
-    /// [`DiskError`], as all methods.
+    /// [`DiskError`]
     fn get(
         &self,
         map: Map,
         key: Bytes,
     ) -> impl Future<Output = Result<Option<Bytes>, DiskError>> + Send;
 
-    /// Returns the values of many keys, in their order: one trip for a list.
+    /// Returns the values of `keys`, in the same order, with a single disk call.
     ///
     /// # Errors
     /// [`DiskError`]
@@ -265,7 +263,8 @@ pub trait Disk: Clone + Send + Sync + 'static {
         keys: Vec<Bytes>,
     ) -> impl Future<Output = Result<Vec<Option<Bytes>>, DiskError>> + Send;
 
-    /// Returns at most `limit` entries with `from <= key < until`, in order; no `until` means to the end.
+    /// Returns at most `limit` entries with `from <= key < until`, in order. `None` means no upper
+    /// bound.
     ///
     /// # Errors
     /// [`DiskError`]
@@ -277,25 +276,28 @@ pub trait Disk: Clone + Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<Vec<(Bytes, Bytes)>, DiskError>> + Send;
 
-    /// Runs `question` over one state of a home, where it may take its time: on a thread that reads. That
-    /// state has every write that returned before. A disk may ask more than once, and throw answers away: it asks what
-    /// lies in memory first.
+    /// Runs `question` on a snapshot that includes every completed write.
+    ///
+    /// The closure may block on a reader thread. It may also run more than once: an implementation
+    /// can try it on cached data first and discard the result.
     ///
     /// # Errors
-    /// [`DiskError`], those of `question` among them.
+    /// [`DiskError`], including any that `question` returns.
     fn query<T: Send + 'static>(
         &self,
         home: Home,
         question: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> impl Future<Output = Result<T, DiskError>> + Send;
 
-    /// Runs `change` over one state of a home, as [`Self::query`] does, and applies the batch that it returns, buffered,
-    /// behind everything that was queued before. For the one task that changes the keys which `change` reads:
-    /// what others write meanwhile is not in the state that it sees.
+    /// Runs `change` on a snapshot like [`Self::query`], then applies the batch that it returns as
+    /// a buffered write, after all batches already queued.
+    ///
+    /// The snapshot does not see concurrent writes, so the caller must be the only writer of the
+    /// keys that `change` reads.
     ///
     /// # Errors
-    /// [`DiskError`], those of `change` among them; after any other but `Full` the state is unknown and the peer must
-    /// stop.
+    /// [`DiskError`], including any that `change` returns. After any error but `Full`, the state is
+    /// unknown and the peer must stop.
     fn transact<T: Send + 'static>(
         &self,
         home: Home,
@@ -308,27 +310,28 @@ pub trait Disk: Clone + Send + Sync + 'static {
         }
     }
 
-    /// Freezes the state of a home: every write that returned before is in it, none that begins later. Waits
-    /// while [`protocol::limits::DISK_VIEWS_MAX`] are in use.
+    /// Takes a snapshot that includes every completed write and none that starts later. Waits while
+    /// [`protocol::limits::DISK_VIEWS_MAX`] snapshots are open.
     ///
     /// # Errors
     /// [`DiskError`]
     fn freeze(&self, home: Home) -> impl Future<Output = Result<Self::View, DiskError>> + Send;
 
-    /// Applies a batch, all of whose maps have one home. Writers that call at the same time share a sync.
+    /// Applies a batch to one database. Concurrent writers share a sync.
     ///
-    /// Batches of one home apply, and become durable, in the order in which they were queued, which is the
-    /// order of the first polls of these calls; a batch that was queued is written even if its caller goes.
+    /// Batches are applied and become durable in the order in which these futures are first polled.
+    /// A queued batch is written even if its caller is cancelled.
     ///
     /// # Errors
-    /// [`DiskError`]; after any but `Full` the state is unknown and the peer must stop.
+    /// [`DiskError`]. After any error but `Full`, the state is unknown and the peer must stop.
     fn write(
         &self,
         batch: Batch,
         durability: Durability,
     ) -> impl Future<Output = Result<(), DiskError>> + Send;
 
-    /// Opens a file, creating it (durably, its name included) when `create` is set and it is missing.
+    /// Opens a file. If it is missing and `create` is set, creates it and syncs its directory
+    /// entry.
     ///
     /// # Errors
     /// [`DiskError`]
@@ -338,32 +341,33 @@ pub trait Disk: Clone + Send + Sync + 'static {
         create: bool,
     ) -> impl Future<Output = Result<Self::File, DiskError>> + Send;
 
-    /// Returns the names and lengths of all files, in order of their names.
+    /// Returns the names and lengths of all files, sorted by name.
     ///
     /// # Errors
     /// [`DiskError`]
     fn list(&self) -> impl Future<Output = Result<Vec<(String, u64)>, DiskError>> + Send;
 
-    /// Removes a file, durably. Handles that are still open keep reading it.
+    /// Durably removes a file. Open handles can still read it.
     ///
     /// # Errors
     /// [`DiskError`]
     fn remove(&self, name: &str) -> impl Future<Output = Result<(), DiskError>> + Send;
 
-    /// Has what was deleted from the maps of a home take no more room than it must. Changes nothing that can be
-    /// read.
+    /// Flushes a database so that the space of deleted entries can be reclaimed. Its contents do
+    /// not change.
     ///
     /// # Errors
-    /// [`DiskError`]; after any but `Full` the state is unknown and the peer must stop.
+    /// [`DiskError`]. After any error but `Full`, the state is unknown and the peer must stop.
     fn settle(&self, home: Home) -> impl Future<Output = Result<(), DiskError>> + Send;
 
-    /// Returns the room on the device that holds the files.
+    /// Returns the space on the device that holds the files.
     ///
     /// # Errors
     /// [`DiskError`]
     fn space(&self) -> impl Future<Output = Result<Space, DiskError>> + Send;
 
-    /// Returns the room on the device that holds the maps, or `None` if they are stored with the files.
+    /// Returns the space on the device that holds the databases, or `None` if they are stored with
+    /// the files.
     ///
     /// # Errors
     /// [`DiskError`]
@@ -371,7 +375,8 @@ pub trait Disk: Clone + Send + Sync + 'static {
         std::future::ready(Ok(None))
     }
 
-    /// Returns the room on the device that holds the maps, wherever the files are.
+    /// Returns the space on the device that holds the databases, whether or not it also holds the
+    /// files.
     ///
     /// # Errors
     /// [`DiskError`]
@@ -385,20 +390,20 @@ pub trait Disk: Clone + Send + Sync + 'static {
     }
 }
 
-/// An open file. Clones are handles to the same one.
+/// An open file. Clones share it.
 #[expect(clippy::len_without_is_empty, reason = "nobody asks a device whether a file is empty")]
 pub trait DiskFile: Clone + Send + Sync + 'static {
-    /// Writes `parts`, one after the other, from `offset` on. Not durable before [`DiskFile::sync`].
+    /// Writes `parts` contiguously at `offset`. They are not durable until [`DiskFile::sync`].
     ///
     /// # Errors
-    /// [`DiskError`], as all methods.
+    /// [`DiskError`]
     fn write_at(
         &self,
         offset: u64,
         parts: Vec<Bytes>,
     ) -> impl Future<Output = Result<(), DiskError>> + Send;
 
-    /// Returns `len` bytes from `offset` on, fewer where the file ends.
+    /// Reads `len` bytes at `offset`, or fewer at the end of the file.
     ///
     /// # Errors
     /// [`DiskError`]
@@ -423,7 +428,7 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     /// Makes everything written so far durable.
     ///
     /// # Errors
-    /// [`DiskError`]: the peer must stop, what was written is in doubt for ever.
+    /// [`DiskError`]. The peer must stop, because the state of the unsynced data is unknown.
     fn sync(&self) -> impl Future<Output = Result<(), DiskError>> + Send;
 
     /// Returns the length.
@@ -432,7 +437,7 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     /// [`DiskError`]
     fn len(&self) -> impl Future<Output = Result<u64, DiskError>> + Send;
 
-    /// Cuts the file to `len` bytes, durably.
+    /// Durably truncates the file to `len` bytes.
     ///
     /// # Errors
     /// [`DiskError`]

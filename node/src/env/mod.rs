@@ -1,9 +1,8 @@
-//! The one seam under everything: now, sleep, chance, tasks, hashing, network, disk.
+//! The [`Env`] trait, through which a peer reaches the clock, randomness, tasks, network and disk.
 //!
-//! The daemon runs over [`real`]; the simulator brings its own implementation with a virtual clock, seeded
-//! chance, a network that loses and a disk that forgets. Whatever stands above this file reaches the
-//! machine through it and through nothing else, so that a seed decides a whole run.
-//! Never: policy. An implementation does what it is told, or says that it could not.
+//! The daemon uses [`real`]. The simulator supplies a virtual clock, a seeded RNG, a lossy network
+//! and a disk that can lose unsynced data. Code above this module uses no other source of
+//! nondeterminism, so one seed determines a whole simulation. Implementations contain no policy.
 
 mod disk;
 mod net;
@@ -24,23 +23,21 @@ pub use net::{
 /// The most bytes that are hashed on an async thread.
 const INLINE_HASH_BYTES_MAX: usize = 32 << 10;
 
-/// The machine below a peer, real or simulated. Clones are handles to the same one.
+/// The real or simulated machine that a peer runs on. Clones share it.
 pub trait Env: Clone + Send + Sync + 'static {
-    /// Its network.
     type Net: Net;
-    /// Its disk.
     type Disk: Disk;
 
-    /// Returns the time on the monotonic clock, counted from the peer's start.
+    /// Returns the monotonic time since the peer started.
     fn now(&self) -> Instant;
 
-    /// Returns civil time. It may jump; nothing that must be correct may depend on it.
+    /// Returns wall-clock time. It may jump, so correctness must not depend on it.
     fn wall(&self) -> WallTime;
 
-    /// Returns when the clock has reached `at`. Cancel-safe.
+    /// Sleeps until `at`. Cancel-safe.
     fn sleep_until(&self, at: Instant) -> impl Future<Output = ()> + Send;
 
-    /// Waits for something for so long; `None`: it was not done by then. Cancel-safe if `done` is.
+    /// Awaits `done`, or returns `None` after a timeout of `time`. Cancel-safe if `done` is.
     fn within<T: Send>(
         &self,
         time: Duration,
@@ -48,17 +45,17 @@ pub trait Env: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Option<T>> + Send {
         async move {
             tokio::select! {
-                biased; // what is done at the last moment
+                biased; // a result beats a deadline that has just passed
                 done = done => Some(done),
                 () = self.sleep_until(self.now().after(time)) => None,
             }
         }
     }
 
-    /// Waits as [`Self::within`] for what may fail by itself, too.
+    /// Like [`Self::within`], for a fallible future.
     ///
     /// # Errors
-    /// Those of what is waited for, and [`Kind::Unavailable`] when it takes longer.
+    /// The future's error, or [`Kind::Unavailable`] on timeout.
     fn in_time<T: Send>(
         &self,
         time: Duration,
@@ -72,16 +69,16 @@ pub trait Env: Clone + Send + Sync + 'static {
         }
     }
 
-    /// Returns a generator of its own, seeded by the machine: not for secrets.
+    /// Returns a new, independently seeded RNG. It is not suitable for secrets.
     fn prng(&self) -> Prng;
 
-    /// Fills `bytes` with randomness fit for secrets and for ids that must never collide.
+    /// Fills `bytes` with cryptographically secure randomness, for secrets and unique ids.
     fn fill_secret(&self, bytes: &mut [u8]);
 
-    /// Runs `task` beside the caller until it ends or the machine stops. A panic in it stops the machine.
+    /// Runs `task` concurrently until it finishes or the peer stops. A panic in it stops the peer.
     fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static);
 
-    /// Runs `work`, which takes processor time and does not wait, where it delays nobody else.
+    /// Runs CPU-bound `work` where it does not block async tasks.
     fn compute<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -97,9 +94,7 @@ pub trait Env: Clone + Send + Sync + 'static {
         async move { if bytes <= INLINE_HASH_BYTES_MAX { work() } else { self.compute(work).await } }
     }
 
-    /// Returns the network.
     fn net(&self) -> &Self::Net;
 
-    /// Returns the disk.
     fn disk(&self) -> &Self::Disk;
 }

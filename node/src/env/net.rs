@@ -1,8 +1,9 @@
-//! The network as a peer sees it: frames to and from other members of the cluster, by class, and questions of
-//! guests, who need not be members.
+//! The network interface: frames between cluster members, and requests, gossip and provider lookups
+//! among peers of any cluster.
 //!
-//! The contract is deliberately weak: a frame may be lost, repeated, delayed or overtaken, and a connection
-//! may end at any time; what arrives is whole and from the peer it says. Whoever needs more asks again.
+//! The guarantees are deliberately weak. A frame may be lost, duplicated, delayed or reordered, and
+//! a connection may close at any time. A frame that arrives is intact and its sender is
+//! authenticated. Callers that need more must retry.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -13,118 +14,115 @@ use protocol::wire::{Class, Frame};
 use protocol::{ClusterId, PeerId};
 use tokio::sync::{mpsc, oneshot};
 
-/// Why a frame was not handed over.
+/// Why a frame or request could not be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NetError {
-    /// There is no connection to this peer and none could be made, or it is no member of our cluster.
+    /// The peer is not a member, or no connection to it could be established.
     #[error("peer {peer} is not reachable")]
     Unreachable { peer: PeerId },
-    /// None of the addresses led to the peer they name and to an answer of it.
+    /// No address produced a response from the peer that it names.
     #[error("no response from any of {addresses} addresses")]
     Unanswered { addresses: usize },
-    /// The network has stopped: the peer shuts down.
+    /// This peer is shutting down.
     #[error("the network has stopped")]
     Stopped,
 }
 
-/// A frame that arrived.
+/// A received frame.
 #[derive(Clone, Debug)]
 pub struct Inbound {
-    /// Who sent it; the driver has verified this.
+    /// The authenticated sender.
     pub from: PeerId,
-    /// What came.
     pub frame: Frame,
 }
 
-/// What the network tells unasked.
+/// A change in connectivity or addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NetEvent {
-    /// A peer of our cluster can be talked to.
+    /// A session with a member has opened.
     Connected(PeerId),
-    /// The last connection to a peer of our cluster ended.
+    /// The session with a member has ended.
     Disconnected(PeerId),
-    /// A peer of our cluster can still be talked to, but what was under way with it in a class is lost.
-    Interrupted {
-        /// Who.
-        peer: PeerId,
-        /// Whose frames.
-        class: Class,
-    },
+    /// A member is still connected, but frames in flight in one traffic class may have been lost.
+    Interrupted { peer: PeerId, class: Class },
     /// Dialling a peer failed.
     Unreachable(PeerId),
-    /// Addresses where somebody of our cluster may be found were learned (Kademlia, identify).
+    /// Addresses of a member were learned through Kademlia or identify.
     Discovered {
-        /// Who.
         peer: PeerId,
-        /// Multiaddresses without the peer's own id.
+        /// Multiaddresses without a `/p2p/<id>` suffix.
         addresses: Vec<String>,
     },
-    /// The addresses this peer listens on changed: all of them, without its own id.
+    /// This peer's addresses changed. Holds the full list, without `/p2p/<id>` suffixes.
     Listening(Vec<String>),
 }
 
-/// The cluster this peer takes part in, as it knows it now.
+/// This peer's current view of its cluster's membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership {
-    /// Which one. Its id is part of the names of its protocols.
+    /// The cluster id, which is part of the stream protocol names.
     pub cluster: ClusterId,
-    /// Everybody who may speak them, with or without this peer itself.
+    /// The peers that may use those protocols. The set need not include this peer.
     pub members: BTreeSet<PeerId>,
 }
 
-/// In which protocol guests ask, who need not be members.
+/// A request-response protocol that is open to non-members (*guests*).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GuestProtocol {
-    /// To join, with a ticket: at most [`protocol::limits::GUEST_QUESTION_BYTES_MAX`] and
+    /// Joining with a ticket. Messages are limited by
+    /// [`protocol::limits::GUEST_QUESTION_BYTES_MAX`] and
     /// [`protocol::limits::GUEST_ANSWER_BYTES_MAX`].
     Join,
-    /// For what is public: at most [`protocol::limits::OVERLAY_QUESTION_BYTES_MAX`] and
+    /// Reading public content. Messages are limited by
+    /// [`protocol::limits::OVERLAY_QUESTION_BYTES_MAX`] and
     /// [`protocol::limits::OVERLAY_ANSWER_BYTES_MAX`].
     Overlay,
 }
 
-/// What somebody told the whole overlay.
+/// A gossip message that awaits validation.
 #[derive(Debug)]
 pub struct Gossip {
-    /// Who passed it on, which need not be who made it.
+    /// The peer that forwarded it, which need not be its author.
     pub from: PeerId,
-    /// What: at most [`protocol::limits::CATALOG_HEAD_BYTES_MAX`].
+    /// The payload, of at most [`protocol::limits::CATALOG_HEAD_BYTES_MAX`] bytes.
     pub bytes: Bytes,
-    /// Says what becomes of it; dropped, it is not passed on.
+    /// Receives the validation result. Dropping it ignores the message.
     pub verdict: oneshot::Sender<Verdict>,
 }
 
-/// What becomes of gossip.
+/// The result of validating a gossip message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is passed on.
+    /// Accept the message and forward it.
     Pass,
-    /// It is not, and nobody is to blame.
+    /// Do not forward it, and do not penalise the sender.
     Keep,
-    /// It is not, and whoever passed it on is to blame.
+    /// Reject it and penalise the peer that forwarded it.
     Blame,
 }
 
-/// What a peer asks that need not be a member: it waits for [`Self::answer`] for at most
-/// [`protocol::limits::GUEST_PATIENCE`].
+/// A request from a guest, which waits at most [`protocol::limits::GUEST_PATIENCE`] for the
+/// response.
 #[derive(Debug)]
 pub struct GuestQuestion {
-    /// Who asks; the driver has verified this. Anybody can make himself a new identity.
+    /// The authenticated sender. Any peer can create new identities at no cost.
     pub from: PeerId,
-    /// Within the bound of its protocol.
+    /// The request payload, within the protocol's size limit.
     pub question: Bytes,
-    /// Takes what is within the bound of its protocol; dropped, it refuses.
+    /// Receives the response, which must fit the protocol's size limit. Dropping it refuses the
+    /// request.
     pub answer: oneshot::Sender<Bytes>,
 }
 
-/// A peer's network. Clones are handles to the same one.
+/// A peer's network. Clones share it.
 pub trait Net: Clone + Send + Sync + 'static {
     /// Returns this peer's id.
     fn local_peer(&self) -> PeerId;
 
-    /// Queues a frame for a peer, connecting first where needed; waits while the peer's queue of this class
-    /// ([`protocol::limits::OUTBOX_FRAMES_MAX`]) is full. That it was queued says nothing of its arrival.
-    /// Cancel-safe: a cancelled call has queued nothing.
+    /// Queues a frame for a member, connecting first if necessary. Success does not imply delivery.
+    ///
+    /// Waits while that member's queue for `class` holds [`protocol::limits::OUTBOX_FRAMES_MAX`]
+    /// frames. Cancel-safe: a cancelled call queues nothing.
     ///
     /// # Errors
     /// [`NetError`]
@@ -135,28 +133,30 @@ pub trait Net: Clone + Send + Sync + 'static {
         frame: Frame,
     ) -> impl Future<Output = Result<(), NetError>> + Send;
 
-    /// Connects to a peer at these addresses (and those known before) unless connected. The result is an event.
+    /// Connects to a peer at these or previously known addresses, unless it is already connected.
+    /// The result arrives as a [`NetEvent`].
     fn dial(&self, peer: PeerId, addresses: Vec<String>);
 
-    /// Takes the receiving end of a class; the second call for a class returns `None`.
+    /// Takes the receiver of frames in `class`. Later calls for that class return `None`.
     fn take_inbox(&self, class: Class) -> Option<mpsc::Receiver<Inbound>>;
 
-    /// Takes the receiving end of events; the second call returns `None`.
+    /// Takes the event receiver. Later calls return `None`.
     fn take_events(&self) -> Option<mpsc::Receiver<NetEvent>>;
 
-    /// Says with whom the cluster's protocols are spoken from now on; `None`, as at the start: with nobody.
+    /// Sets the peers that may use the cluster's protocols. `None`, the initial state, admits no
+    /// peer.
     ///
-    /// Who is left out is cut off at once: its streams end, frames for it are dropped, and if it was connected,
-    /// that is [`NetEvent::Disconnected`]. Who is added is connected when either side dials, or is at once where
-    /// there is a connection already and the other side has added this peer, too.
+    /// A removed member's streams close at once and its queued frames are dropped. If it was
+    /// connected, [`NetEvent::Disconnected`] follows. An added member connects when either side
+    /// dials, or at once if a connection exists and it has also added this peer.
     fn set_membership(&self, membership: Option<Membership>);
 
-    /// Asks a peer at one of these addresses, tried in turn, a question that needs no membership. Returns who
-    /// answered, and what.
+    /// Sends a guest request to each address in turn until one responds. Returns the responding
+    /// peer and its response.
     ///
-    /// `addresses`: multiaddresses that end in `/p2p/<peer id>`; only that peer's answer counts. `question`: within the
-    /// bound of its protocol. The question may arrive more than once. Takes at
-    /// most [`protocol::limits::GUEST_PATIENCE`] per address. Cancel-safe: nobody waits for the answer then.
+    /// Each address must end in `/p2p/<peer id>`, and only that peer's response is accepted.
+    /// `question` must fit the protocol's size limit, and may be delivered more than once. Each
+    /// address gets at most [`protocol::limits::GUEST_PATIENCE`]. Cancel-safe.
     ///
     /// # Errors
     /// [`NetError::Unanswered`], [`NetError::Stopped`]
@@ -167,23 +167,25 @@ pub trait Net: Clone + Send + Sync + 'static {
         question: Bytes,
     ) -> impl Future<Output = Result<(PeerId, Bytes), NetError>> + Send;
 
-    /// Takes the receiving end of what guests ask in a protocol; the second call returns `None`.
+    /// Takes the receiver of guest requests in `protocol`. Later calls for it return `None`.
     fn take_guests(&self, protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestQuestion>>;
 
-    /// Tells everybody in the overlay, as far as it gets: nothing says who heard of it.
+    /// Broadcasts a message to the overlay, with no delivery guarantee or acknowledgement.
     fn gossip(&self, bytes: Bytes);
 
-    /// Takes the receiving end of what others tell everybody; the second call returns `None`.
+    /// Takes the receiver of gossip messages. Later calls return `None`.
     fn take_gossip(&self) -> Option<mpsc::Receiver<Gossip>>;
 
-    /// Tells the overlay that this peer gives what goes by a name, which others remember for [`protocol::limits::PROVIDER_KEPT`]. Returns
-    /// whether it was told. Takes up to a minute, and mostly less than a second.
+    /// Announces this peer as a provider of `name`, and returns whether that succeeded. Other peers
+    /// keep the record for [`protocol::limits::PROVIDER_KEPT`]. It usually takes under a second,
+    /// and at most a minute.
     fn provide(&self, name: ProviderKey) -> impl Future<Output = bool> + Send;
 
-    /// Looks for peers that said so: addresses as [`Self::ask_guest`] takes, each as soon as it is found, not this peer's. Ends when all were
-    /// asked who may know, or when the receiver is dropped.
+    /// Looks up other providers of `name`, and yields each address as it is found, in the form that
+    /// [`Self::ask_guest`] takes. Ends when the lookup completes or the receiver is dropped.
     fn providers(&self, name: ProviderKey) -> mpsc::Receiver<String>;
 
-    /// Returns where some peers are reached that are no members, those met last first: addresses as [`Self::ask_guest`] takes.
+    /// Returns the addresses of some non-member peers, most recently seen first, in the form that
+    /// [`Self::ask_guest`] takes.
     fn strangers(&self) -> Vec<String>;
 }

@@ -1,4 +1,4 @@
-//! The real machine: the operating system's clock and entropy, tokio, libp2p, RocksDB and files.
+//! The production [`Env`]: the operating system's clock and entropy, Tokio, libp2p and RocksDB.
 #![expect(clippy::disallowed_methods, reason = "this is where the real clock and tasks come in")]
 
 use std::future::Future;
@@ -17,10 +17,10 @@ use super::Env;
 use crate::disk::RealDisk;
 use crate::net::RealNet;
 
-/// Hashings at a time: as many as any machine of today has cores to run them on.
+/// Concurrent CPU-bound tasks, such as hashing. This covers the cores of a typical machine.
 const COMPUTE_MAX: usize = 16;
 
-/// The machine that the daemon runs on.
+/// The environment of the daemon.
 #[derive(Clone, Debug)]
 pub struct RealEnv {
     shared: Arc<Shared>,
@@ -38,7 +38,7 @@ struct Shared {
 }
 
 impl RealEnv {
-    /// Returns the machine over its drivers. Tasks run on `runtime`; a panic in one cancels `failed`.
+    /// Tasks run on `runtime`, and a panic in one cancels `failed`.
     #[must_use]
     pub fn new(runtime: Handle, net: RealNet, disk: RealDisk, failed: CancellationToken) -> Self {
         let mut seed = [0; 8];
@@ -54,10 +54,10 @@ impl RealEnv {
     }
 }
 
-/// Fills `bytes` from the operating system.
+/// Fills `bytes` from the operating system's RNG.
 ///
 /// # Panics
-/// If the operating system has no entropy, which no supported one ever reports.
+/// If the operating system provides no entropy, which does not happen on supported systems.
 pub fn fill(mut bytes: &mut [u8]) {
     while !bytes.is_empty() {
         let got = rustix::rand::getrandom(&mut *bytes, rustix::rand::GetRandomFlags::empty())
@@ -84,7 +84,7 @@ impl Env for RealEnv {
         let at = self.shared.origin.checked_add(Duration::from_nanos(at.as_nanos()));
         match at {
             Some(at) => tokio::time::sleep_until(at.into()).await,
-            // Beyond what the clock can count.
+            // The deadline is beyond the clock's range.
             None => std::future::pending().await,
         }
     }
@@ -113,7 +113,7 @@ impl Env for RealEnv {
             Ok(result) => result,
             Err(error) => match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),
-                // The runtime is shutting down: nobody waits for this any more.
+                // The runtime is shutting down, so the result is not needed.
                 Err(_) => std::future::pending().await,
             },
         }
