@@ -1,7 +1,7 @@
-//! Words that are like one of a query, or begin like it: so many at most.
+//! A fuzzy or prefix query with a limit on the number of terms that it expands to.
 //!
-//! A name can have any words, and a cluster any names: a million variants of one word would have a search look into as many lists. Never:
-//! used for this cluster's own names, all of which are found.
+//! Another cluster could publish a million variants of one word, and a search would read a posting
+//! list for each. Searches of local objects do not use this limit.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -9,7 +9,7 @@ use tantivy::query::{AutomatonWeight, DfaWrapper, EnableScoring, FuzzyTermQuery,
 use tantivy::schema::Field;
 use tantivy_fst::Automaton;
 
-/// As [`FuzzyTermQuery`], but for where it ends: of more words it finds the first ones.
+/// A [`FuzzyTermQuery`] that stops after a number of matching terms.
 #[derive(Clone, Debug)]
 pub(super) struct Alike {
     field: Field,
@@ -18,7 +18,8 @@ pub(super) struct Alike {
 }
 
 impl Alike {
-    /// `most`: beginnings of words that fit, whole words included.
+    /// `most` limits the automaton's matches, which include the prefixes of terms as well as whole
+    /// terms.
     pub(super) const fn new(field: Field, word: FuzzyTermQuery, most: u32) -> Self {
         Self { field, word, most }
     }
@@ -31,7 +32,7 @@ impl Query for Alike {
     }
 }
 
-/// Accepts nothing more once it has accepted so much.
+/// An automaton that rejects everything after a fixed number of matches.
 struct Bounded {
     words: DfaWrapper,
     left: AtomicU32,

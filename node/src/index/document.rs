@@ -1,6 +1,4 @@
-//! What is kept of an object, and the fields that it is found by.
-//!
-//! Never: decides what is alike, or what comes first.
+//! The index schema, and the conversion of objects and catalog entries to tantivy documents.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,12 +14,14 @@ use tantivy::schema::{
 
 use super::words::{PARTS_TOKENIZER, WORDS_TOKENIZER, Words, has_compound};
 
-/// What stands between the parts of a term: in no name, and before all that are, so that ids are in the order of names.
+/// Separates the parts of a term. It occurs in no name and sorts first, so ids sort like their
+/// names.
 const SEPARATOR: char = '\0';
-/// The next one behind it.
+/// The character after [`SEPARATOR`], used as an upper bound.
 const BEHIND: char = '\u{1}';
 
-/// An object's name in the index. Those of other clusters are in indexes of their own: their ids sort by cluster and sequence.
+/// A document's unique key. Local objects sort by bucket and key. Catalog entries, which are in a
+/// separate index, sort by cluster and sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Id(String);
 
@@ -39,13 +39,13 @@ impl Id {
         Self(format!("{cluster}{SEPARATOR}{sequence:016x}{SEPARATOR}{digits}"))
     }
 
-    /// Returns what lies before all entries of a cluster, and behind them.
+    /// Returns bounds that enclose the ids of all of a cluster's entries.
     #[must_use]
     pub fn range_of(cluster: ClusterId) -> (Self, Self) {
         (Self(format!("{cluster}{SEPARATOR}")), Self(format!("{cluster}{BEHIND}")))
     }
 
-    /// Returns the entry that [`Self::listed`] made the id of.
+    /// Returns the sequence number and entry id of an id made by [`Self::listed`].
     #[must_use]
     pub fn entry(&self) -> Option<(u64, EntryId)> {
         let (_, rest) = self.0.split_once(SEPARATOR)?;
@@ -72,35 +72,33 @@ impl Id {
     }
 }
 
-/// What is kept of an object.
+/// The stored form of a local object or a catalog entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Document {
-    /// Of which catalog it is, and as which entry; `None` for an object of this cluster.
+    /// The cluster and entry id of a catalog entry, or `None` for a local object.
     pub listed: Option<(ClusterId, EntryId)>,
-    /// Its bucket.
     pub bucket: String,
-    /// Its key.
     pub key: String,
-    /// Who wrote it.
+    /// The user who wrote the object.
     pub owner: String,
-    /// The root of its content.
+    /// The root CID of the content.
     pub cid: String,
-    /// Bytes of its content.
+    /// Content length in bytes.
     pub size: u64,
     /// Media type.
     pub content_type: String,
-    /// Names and values.
+    /// Tag names and values.
     pub tags: BTreeMap<String, String>,
-    /// When it was written, in milliseconds since 1970.
+    /// Modification time, in milliseconds since the Unix epoch.
     pub modified_ms: u64,
-    /// Which version of the object this is.
+    /// The object's version, or a catalog entry's sequence number.
     pub version: u64,
-    /// Whether other clusters may know of it.
+    /// Whether the object is published to other clusters.
     pub public: bool,
 }
 
 impl Document {
-    /// Returns an entry of another cluster's catalog, as it is.
+    /// Converts an entry of another cluster's catalog, without validating it.
     #[must_use]
     pub fn listed(cluster: ClusterId, id: EntryId, entry: Entry) -> Self {
         Self {
@@ -118,7 +116,7 @@ impl Document {
         }
     }
 
-    /// Returns its name.
+    /// Returns the document's key in the index.
     #[must_use]
     pub fn id(&self) -> Id {
         match &self.listed {
@@ -128,7 +126,7 @@ impl Document {
     }
 }
 
-/// What queries look into.
+/// The fields that queries match against.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Searched {
     /// Words of bucket and key.
@@ -145,13 +143,14 @@ pub(super) struct Searched {
     pub(super) size: Field,
 }
 
-/// The fields of the index. A change of them takes another [`LAYOUT`].
+/// The schema and its fields. Changing them requires a new [`LAYOUT`].
 #[derive(Clone, Debug)]
 pub(super) struct Fields {
     pub(super) schema: Schema,
     pub(super) id: Field,
     pub(super) all: Searched,
-    /// The same, of this cluster's public objects alone: a search by strangers takes no longer for words that stand in others.
+    /// A copy of the searchable fields for public local objects only, so that the timing of a
+    /// non-member's search does not reveal words in private objects.
     pub(super) published: Searched,
     pub(super) owner: Field,
     pub(super) cluster: Field,
@@ -162,9 +161,9 @@ pub(super) struct Fields {
     kept: Field,
 }
 
-/// Name of the field with the time, which results are ranked by.
+/// Name of the modification time field, which affects ranking.
 pub(super) const MODIFIED: &str = "modified";
-/// Name of the field with the version, by which it is seen whether a document is as the object is.
+/// Name of the version field, which shows whether a document is out of date.
 pub(super) const VERSION: &str = "version";
 
 /// Version of the schema, tokenizers and files. It names the directory of the index.
@@ -182,7 +181,7 @@ fn add_text(doc: &mut TantivyDocument, (whole, parts): (Field, Field), text: &st
 impl Searched {
     fn add(&self, doc: &mut TantivyDocument, document: &Document) {
         let (names, words) = ((self.name, self.name_parts), (self.words, self.word_parts));
-        // Two values: no phrase goes across.
+        // Separate values, so that no phrase spans the key and the bucket.
         add_text(doc, names, &document.key);
         add_text(doc, names, &document.bucket);
         for (name, value) in &document.tags {
@@ -237,7 +236,7 @@ impl Fields {
         }
     }
 
-    /// Returns what tantivy indexes of an object.
+    /// Converts a document to its indexed form.
     pub(super) fn document(&self, document: &Document) -> Result<TantivyDocument, Fault> {
         let mut doc = TantivyDocument::new();
         doc.add_text(self.id, document.id().as_str());
@@ -259,7 +258,7 @@ impl Fields {
         Ok(doc)
     }
 
-    /// Returns what was kept of an object.
+    /// Decodes the stored document.
     pub(super) fn kept(doc: &TantivyDocument) -> Result<Document, Fault> {
         // The only stored field. Its number differs between layouts.
         let bytes = doc.field_values().find_map(|(_, value)| value.as_bytes());
@@ -271,7 +270,7 @@ impl Fields {
     }
 }
 
-/// Returns the term of a tag by its name, or by name and value.
+/// Returns the term for a tag name, or for a name and value.
 pub(super) fn tag_term(name: &str, value: Option<&str>) -> String {
     match value {
         Some(value) => format!("{name}{SEPARATOR}{value}"),
@@ -285,7 +284,8 @@ fn type_of(text: &str) -> String {
 }
 
 impl Words {
-    /// Returns the words of an entry's name, and of what else it is found by, as the index has them.
+    /// Returns the indexed words of an entry: those of its name, then those of its tags and content
+    /// type.
     #[must_use]
     pub fn of_entry(&mut self, entry: &Entry) -> (Vec<String>, Vec<String>) {
         map_texts(entry, |texts| texts.iter().flat_map(|text| self.of(text)).collect())

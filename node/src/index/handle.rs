@@ -1,7 +1,7 @@
-//! The handle of the index: what is written into it, and what is found.
+//! [`Index`], the handle for updating and searching a search index.
 //!
-//! One writer at a time, which whoever follows the cluster's names has; searches go on beside it, over what was committed last.
-//! Calls take their time on the disk: not for a task that others wait for.
+//! The indexing task is the only writer. Searches run concurrently against the last commit. Calls
+//! block on disk I/O, so do not make them on an async thread.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,53 +27,52 @@ use super::query;
 use super::storage::Storage;
 use crate::memory::MemoryBudget;
 
-/// How much more something counts that was written just now, and how long until that is half of it.
+/// Relative score boost of an object that was just written.
 const FRESH_BOOST: f64 = 0.25;
-/// See [`FRESH_BOOST`].
+/// Half-life of that boost: 30 days.
 const FRESH_HALF_MS: f64 = 30.0 * 24.0 * 3600.0 * 1000.0;
 
-/// Entries of one root that are looked at together for whose they are.
+/// Entries fetched at a time when looking for the clusters that list a root.
 const LISTED_PAGE: usize = 64;
 
-/// A change of the index.
+/// An update to the index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IndexChange {
-    /// This is how an object is now.
+    /// Adds or replaces a document.
     Put(Box<Document>),
-    /// There is no such object.
+    /// Removes a document.
     Remove(Id),
-    /// There is none of this cluster.
+    /// Removes all entries of a cluster.
     RemoveCluster(ClusterId),
 }
 
-/// Which of the hits are wanted.
+/// The range of hits to return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// Hits before it.
+    /// Number of hits to skip.
     pub after: usize,
-    /// Hits of it, at least one.
+    /// Maximum number of hits. Zero is treated as one.
     pub limit: usize,
 }
 
-/// One that was found.
+/// A search result.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Hit {
-    /// What was kept of it.
     pub document: Document,
-    /// How well it fits: more is better, and means something beside others of the same search alone.
+    /// Relevance; higher is better. Scores are comparable only within one search.
     pub score: f64,
 }
 
-/// What was found.
+/// One page of search results.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Found {
-    /// The page, best first.
+    /// The hits on this page, best first.
     pub hits: Vec<Hit>,
-    /// How many there are on all pages.
+    /// Number of hits on all pages.
     pub total: u64,
 }
 
-/// An index. Clones are handles to the same one.
+/// A search index. Clones share it.
 #[derive(Clone)]
 pub struct Index(pub(super) Arc<Inner>);
 
@@ -84,9 +83,9 @@ pub(super) struct Inner {
     pub(super) storage: RwLock<Arc<Storage>>,
     pub(super) health: Arc<Health>,
     pub(super) fields: Fields,
-    /// None before the first change, and after one that failed.
+    /// `None` before the first change and after a failed one.
     writer: Mutex<Option<IndexWriter>>,
-    /// Memory of the writer between two commits.
+    /// The writer's memory budget between commits.
     writer_bytes: usize,
 }
 
@@ -122,7 +121,7 @@ impl Index {
     /// Returns an empty index in memory.
     ///
     /// # Errors
-    /// [`Kind::Internal`] when it cannot be made.
+    /// [`Kind::Internal`] if it cannot be created.
     pub fn in_memory() -> Result<Self, Fault> {
         let fields = Fields::new();
         let storage = Storage::in_memory(&fields).map_err(|error| failed(&error))?;
@@ -148,8 +147,8 @@ impl Index {
         self.storage().reader.searcher()
     }
 
-    /// Returns how far it reflects what the cluster agrees on: every change below this place in the log. 0 for an index that
-    /// reflects nothing.
+    /// Returns the Raft log position of the last commit: the index reflects every change before it.
+    /// An empty index returns 0.
     ///
     /// # Errors
     /// [`Kind::Internal`] when it cannot be read.
@@ -159,16 +158,17 @@ impl Index {
         Ok(metas.payload.and_then(|text| text.parse().ok()).unwrap_or(0))
     }
 
-    /// Returns the objects in it.
+    /// Returns the number of documents.
     #[must_use]
     pub fn documents(&self) -> u64 {
         self.searcher().num_docs()
     }
 
-    /// Takes changes, which are found from the next commit on.
+    /// Applies changes, which become searchable at the next commit.
     ///
     /// # Errors
-    /// [`Kind::Internal`] when they cannot be written: all since the last commit are forgotten then.
+    /// [`Kind::Internal`] if they cannot be written. All changes since the last commit are then
+    /// lost.
     pub fn change(&self, changes: Vec<IndexChange>) -> Result<(), Fault> {
         let fields = &self.0.fields;
         self.write(|writer| {
@@ -192,7 +192,8 @@ impl Index {
         })
     }
 
-    /// Makes what was taken durable and findable, with how far it reflects the cluster's log.
+    /// Makes the pending changes durable and searchable, and records the log position that they
+    /// cover.
     ///
     /// # Errors
     /// As [`Self::change`].
@@ -205,7 +206,8 @@ impl Index {
         self.checked(|| self.storage().reader.reload().map_err(|error| failed(&error)))
     }
 
-    /// Does something with the writer. One that failed is not used again: it may be anyhow.
+    /// Runs `what` on the writer, and discards the writer on failure because its state is then
+    /// unknown.
     fn write<T>(
         &self,
         what: impl FnOnce(&mut IndexWriter) -> Result<T, Fault>,
@@ -227,7 +229,7 @@ impl Index {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<IndexWriter>> {
-        // Whoever panicked left a writer that may be anyhow.
+        // After a panic the writer's state is unknown, so discard it.
         self.0.writer.lock().unwrap_or_else(|poisoned: PoisonError<_>| {
             let mut writer = poisoned.into_inner();
             *writer = None;
@@ -235,7 +237,7 @@ impl Index {
         })
     }
 
-    /// Ends the writer, and waits for what it does beside: nothing is written after that before the next change.
+    /// Drops the writer and waits for its merges. Nothing more is written until the next change.
     pub fn close(&self) {
         if let Some(writer) = self.lock().take()
             && let Err(error) = writer.wait_merging_threads()
@@ -244,8 +246,8 @@ impl Index {
         }
     }
 
-    /// Returns up to `limit` objects of the last commit with their versions, in the order of their ids, behind `after` and up to
-    /// `last`.
+    /// Returns up to `limit` committed ids with their versions, in order, where `after < id <=
+    /// last`.
     ///
     /// # Errors
     /// [`Kind::Internal`] when it cannot be read.
@@ -320,8 +322,10 @@ impl Index {
         Ok(described.collect())
     }
 
-    /// Searches what was committed last. Cost: a walk over what the rarest condition finds; a word with typing errors costs one
-    /// over the words of the index.
+    /// Searches the last commit.
+    ///
+    /// Cost: a scan of the matches of the rarest clause, plus a scan of the term dictionary for
+    /// each word that allows typos.
     ///
     /// # Errors
     /// [`Kind::Internal`] when it cannot be read.
@@ -331,11 +335,11 @@ impl Index {
         self.search_in(&asked, &searcher, page, now.as_unix_millis())
     }
 
-    /// Searches entries of other clusters; of these alone, if `among` names some. Of very many words that are alike not all are found, so
-    /// that nobody can make searches slow. Errors as [`Self::search`].
+    /// Searches other clusters' entries, restricted to `among` if it is given. Fuzzy and prefix
+    /// expansion is limited, so that a hostile catalog cannot make searches slow.
     ///
     /// # Errors
-    /// As there.
+    /// As [`Self::search`].
     pub fn search_others(
         &self,
         among: Option<&[ClusterId]>,
@@ -348,11 +352,11 @@ impl Index {
         self.search_in(&asked, &searcher, page, now.as_unix_millis())
     }
 
-    /// Searches this index and entries of other clusters in `others`, as [`Self::search`] and [`Self::search_others`] do, and measures
-    /// what is found by how rare words are in both: a name that only this cluster has is not less than many that others have.
+    /// Runs [`Self::search`] on this index and [`Self::search_others`] on `others`. Both use the
+    /// combined term statistics, so that local and remote scores are comparable.
     ///
     /// # Errors
-    /// As there.
+    /// As [`Self::search`].
     pub fn search_both(
         &self,
         (others, among): (&Self, Option<&[ClusterId]>),
@@ -388,8 +392,8 @@ impl Index {
         Ok(found)
     }
 
-    /// Searches what is public alone, for those who are to learn nothing of the rest, not even by how long it takes: how rare a word is
-    /// counts for nothing.
+    /// Searches only public objects, on behalf of non-members. It uses separate fields and ignores
+    /// term frequencies, so neither scores nor timing reveal private objects.
     ///
     /// # Errors
     /// As [`Self::search`].
@@ -399,7 +403,8 @@ impl Index {
         self.search_in(&asked, &AllAlike, page, now.as_unix_millis())
     }
 
-    /// Searches documents that are not in the index, by its measure: what others say that fits is found here if it does.
+    /// Searches `documents` without adding them to the index, and scores them as if they were in
+    /// it. This checks and ranks the hits that other clusters return.
     ///
     /// # Errors
     /// As [`Self::search`].
@@ -418,8 +423,10 @@ impl Index {
         beside.search_in(&asked, &all, page, now.as_unix_millis())
     }
 
-    /// Returns an entry of each cluster that lists content of this root, of so many clusters or some more: one that lists it often
-    /// hides no other. Cost: a walk over all entries of this root for each 64 of them.
+    /// Returns one entry from each cluster that lists `root`, stopping once at least `clusters` are
+    /// found. A cluster with many such entries does not crowd out the others.
+    ///
+    /// Cost: one scan of the root's entries per page of 64.
     ///
     /// # Errors
     /// [`Kind::Internal`] when it cannot be read.
@@ -463,7 +470,7 @@ impl Index {
             move |doc: DocId, score: Score| {
                 let modified = modified.as_ref().and_then(|column| column.first(doc)).unwrap_or(0);
                 let freshness = freshness(now_ms.saturating_sub(modified));
-                // What fits alike is in order of its age.
+                // The newer document wins a tie.
                 (f64::from(score) * (1.0 + FRESH_BOOST * freshness), modified)
             }
         });
@@ -481,7 +488,7 @@ impl Index {
     }
 }
 
-/// Statistics in which all words are as rare, and all names as long on average.
+/// Constant statistics, in which every term is equally rare and the average field length is fixed.
 struct AllAlike;
 
 impl Bm25StatisticsProvider for AllAlike {
@@ -498,7 +505,7 @@ impl Bm25StatisticsProvider for AllAlike {
     }
 }
 
-/// Statistics of two indexes as if they were one.
+/// The combined statistics of two indexes.
 struct Together([Searcher; 2]);
 
 impl Together {
@@ -521,7 +528,7 @@ impl Bm25StatisticsProvider for Together {
     }
 }
 
-/// Returns 1 for what was written now, and half of it for each [`FRESH_HALF_MS`].
+/// Returns 1 at age zero, halving every [`FRESH_HALF_MS`].
 #[expect(clippy::cast_precision_loss, reason = "an age in milliseconds, for ranking")]
 fn freshness(age_ms: u64) -> f64 {
     (-(age_ms as f64) / FRESH_HALF_MS).exp2()

@@ -1,4 +1,4 @@
-//! What is found, what is not, and in which order; and that an index says how far it is.
+//! Tests matching, ranking, paging, persistence and the limits on other clusters' entries.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,9 +10,8 @@ use protocol::{Cid, ClusterId, Codec, Prng, WallTime};
 
 use super::{Document, Id, Index, IndexChange, Page};
 
-/// The time of all searches.
+/// The current time in every search.
 const NOW_MS: u64 = 1_700_000_000_000;
-/// Of a day.
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
 pub(super) fn document(key: &str, tags: &[(&str, &str)]) -> Document {
@@ -74,7 +73,7 @@ fn words_of_names_and_tags_are_found_in_any_case_and_without_accents() {
         ("final blue", "2023/work/Report_final.pdf"),
         ("report_final", "2023/work/Report_final.pdf"),
         ("写真", "日本/写真.jpg"),
-        // Written with their accents apart, as files from some systems are.
+        // Decomposed accents, as some file systems store them.
         ("résumé", "Re\u{301}sume\u{301}.doc"),
         ("resume", "Re\u{301}sume\u{301}.doc"),
     ] {
@@ -93,11 +92,11 @@ fn one_error_is_forgiven_in_a_word_and_two_in_a_long_one() {
     {
         assert_eq!(keys(&index, query).len(), 1, "{query}");
     }
-    // Short words, too many errors, and what was put in quotes.
+    // Short words, too many typos, quoted words and exclusions.
     for query in ["txg", "hlydyy", "itrntinl", "\"holyday\"", "oslo -holiday"] {
         assert_eq!(keys(&index, query), Vec::<String>::new(), "{query}");
     }
-    // What is left out is only what is just so.
+    // Exclusions match exactly.
     assert_eq!(keys(&index, "-holyday").len(), 2);
 }
 
@@ -131,7 +130,7 @@ fn numbered_names_are_all_found_by_how_their_numbers_begin() {
         index.search(&query, page, WallTime::from_unix_millis(NOW_MS)).expect("it reads").total
     };
     assert_eq!((total("img-0*"), total("img-00*"), total("img-00012*")), (count, 10_000, 10));
-    // What anybody may ask costs no more than a look at each name for each condition.
+    // Each clause costs at most one pass over the names, so this finishes.
     assert_eq!(total(&["img-0*"; 16].join(" ")), count);
 }
 
@@ -176,7 +175,7 @@ fn the_best_comes_first() {
     };
     let tagged = Document { modified_ms: NOW_MS, ..document("other", &[("about", "oslo")]) };
     let index = index_of([aged("old oslo", 400), aged("new oslo", 0), aged("oslp", 0), tagged]);
-    // A name before a tag, new before old, and what is just so before what is like it.
+    // Names rank above tags, new above old, and exact matches above typos.
     assert_eq!(keys(&index, "oslo"), ["new oslo", "old oslo", "other", "oslp"]);
 }
 
@@ -254,7 +253,7 @@ fn who_may_know_of_what_is_public_learns_nothing_of_the_rest() {
     let found = search(&few, "oslo");
     assert_eq!(found.iter().map(|(key, _)| &key[..]).collect::<Vec<_>>(), ["oslo", "oslo harbour"]);
     assert_eq!((search(&few, "keys"), search(&few, "-harbour").len()), (vec![], 1));
-    // Not even by their order: it is the same whatever else there is.
+    // Private objects do not affect the scores either.
     let secret = (0..50).map(|number| document(&format!("oslo {number}"), &[]));
     let many = index_of([public("oslo harbour"), public("oslo")].into_iter().chain(secret));
     assert_eq!(search(&many, "oslo"), found);
@@ -330,7 +329,7 @@ fn an_entry_made_of_compound_words_takes_a_bounded_part_of_the_disk() {
 fn assert_entry_size(recase: fn(usize, char) -> char, bytes_max: u64) {
     const ENTRIES: u64 = 2_000;
     let mut prng = Prng::new(1);
-    // Words that nobody else has, and nothing can be said in short of.
+    // Unique, incompressible words.
     let mut text = |bytes: usize| -> String {
         let letter = |at| {
             if at % 9 == 8 { ' ' } else { char::from(b'a' + prng.next_u64().to_le_bytes()[0] % 26) }
@@ -381,7 +380,7 @@ fn a_cluster_that_lists_content_often_hides_no_other_that_has_it() {
     let listed = |cluster: u8, entry: u8, of: Cid| Document {
         listed: Some((ClusterId::from_bytes([cluster; 16]), EntryId([entry; 32]))),
         cid: of.to_string(),
-        // The latest comes first.
+        // The cluster with the most entries ranks first.
         modified_ms: NOW_MS + u64::from(cluster),
         ..document(&format!("{entry}"), &[])
     };
@@ -400,7 +399,7 @@ fn a_cluster_that_lists_content_often_hides_no_other_that_has_it() {
 
 #[test]
 fn a_million_variants_of_a_word_make_no_search_of_other_clusters_slow() {
-    // All differ from it in two letters.
+    // Each variant differs from the word in two letters.
     let word = "photographs";
     let letters = |at: usize| {
         let is_other = move |letter: &char| word.chars().nth(at) != Some(*letter);
@@ -427,7 +426,7 @@ fn a_million_variants_of_a_word_make_no_search_of_other_clusters_slow() {
         let query = Query::parse(&query).expect("it is a query");
         let own = index.search(&query, page, now).expect("it reads").total;
         let others = index.search_others(None, &query, page, now).expect("it reads").total;
-        // In some the first letter is another one.
+        // Some variants change the first letter, and so do not match the prefix.
         assert!(own >= count * 3 / 4, "own names are all found: {own} of {count}");
         assert!((1..own * 9 / 10).contains(&others), "{others} of {own}");
     }

@@ -1,7 +1,7 @@
-//! Which parts of a document a query asked for.
+//! Finds the ranges to highlight in search hits.
 //!
-//! Texts are divided into words as the index does it, and words are compared by the automata that it was asked with: what is marked
-//! is what was found. Never: reads the index; says whether a document fits, which is known before.
+//! It uses the index's tokenizers and fuzzy automata, so highlights agree with what matched. It
+//! does not read the index, and assumes that each document matches the query.
 
 use protocol::api::{Mark, Marked};
 use protocol::limits::SEARCH_MARKS_MAX;
@@ -16,7 +16,7 @@ use tantivy_fst::Automaton;
 use super::document::Document;
 use super::words::Words;
 
-/// What a word of a text may be.
+/// A pattern for one token.
 enum Pattern {
     Exactly(String),
     Begins(String),
@@ -24,9 +24,9 @@ enum Pattern {
 }
 
 impl Pattern {
-    /// Returns what is like a word that people typed.
+    /// Returns a pattern that matches `word` with up to `errors` typos.
     fn like(word: &str, errors: u8) -> Self {
-        // Only its text counts here.
+        // The automaton ignores the field.
         let term = Term::from_field_text(Field::from_field_id(0), word);
         match FuzzyTermQuery::new(term, errors, true).automaton() {
             Ok(automaton) => Self::Like(automaton),
@@ -46,10 +46,10 @@ impl Pattern {
     }
 }
 
-/// Finds what a query asked for.
+/// The compiled patterns of one query.
 struct Marker<'a> {
     words: Words,
-    /// Words that stand beside each other.
+    /// One sequence of adjacent words per text clause.
     phrases: Vec<Vec<Pattern>>,
     /// The same clauses, split into word parts.
     part_phrases: Vec<Vec<Pattern>>,
@@ -64,7 +64,7 @@ impl<'a> Marker<'a> {
         Self { words, phrases, part_phrases, query }
     }
 
-    /// Returns the parts of a document that were asked for, in order.
+    /// Returns a document's highlights, in order.
     fn marks(&mut self, document: &Document) -> Vec<Mark> {
         let mut marks = Vec::new();
         self.mark(&document.bucket, (Marked::Bucket, None), &mut marks);
@@ -73,7 +73,7 @@ impl<'a> Marker<'a> {
             self.mark(name, (Marked::TagName, Some(name)), &mut marks);
             self.mark(value, (Marked::TagValue, Some(name)), &mut marks);
         }
-        // What stands behind it is not in the index.
+        // Content type parameters are not indexed.
         let content_type = document.content_type.split(';').next().unwrap_or_default();
         self.mark(content_type, (Marked::ContentType, None), &mut marks);
         marks.truncate(SEARCH_MARKS_MAX);
@@ -106,7 +106,7 @@ impl<'a> Marker<'a> {
         }));
     }
 
-    /// Says whether a property was asked for by this text as a whole.
+    /// Returns whether a filter such as `bucket:` or `tag:` matches this whole text.
     fn names(&self, part: Marked, tag: Option<&String>, text: &str) -> bool {
         let mut wanted = self.query.clauses.iter().filter(|clause| !clause.excludes);
         wanted.any(|Clause { wanted, .. }| match (part, wanted) {
@@ -121,7 +121,8 @@ impl<'a> Marker<'a> {
     }
 }
 
-/// Returns, for each document, the parts that a query asked for, [`SEARCH_MARKS_MAX`] at most. The documents are ones that it found.
+/// Returns up to [`SEARCH_MARKS_MAX`] highlights for each document. The documents must be hits of
+/// `query`.
 #[must_use]
 pub fn marks<'a>(
     query: &Query,
@@ -170,7 +171,7 @@ fn span(phrase: &[Pattern], positions: &[&[Token]]) -> Option<(usize, usize)> {
     Some((first.offset_from, end))
 }
 
-/// Returns ranges in order, those that overlap as one; none that is empty.
+/// Sorts the ranges, merges those that overlap and drops empty ones.
 fn together(mut ranges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
     ranges.retain(|(start, end)| start < end);
     ranges.sort_unstable();
@@ -209,7 +210,7 @@ mod tests {
         }
     }
 
-    /// Returns what is marked, as the text that stands there.
+    /// Returns the highlighted texts.
     fn marked(key: &str, query: &str) -> Vec<(Marked, String)> {
         let document = document(key);
         let query = Query::parse(query).expect("it is a query");
@@ -258,7 +259,7 @@ mod tests {
     #[test]
     fn a_name_of_one_word_many_times_is_marked_so_often_and_no_more() {
         assert_eq!(marked(&"a ".repeat(500), "a").len(), SEARCH_MARKS_MAX);
-        // A phrase that overlaps itself is one mark.
+        // Overlapping matches merge into one highlight.
         assert_eq!(marked("a b a b a", "\"a b a\""), [(Marked::Key, "a b a b a".to_owned())]);
     }
 }

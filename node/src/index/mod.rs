@@ -24,11 +24,11 @@ pub use handle::{Found, Hit, Index, IndexChange, Page};
 pub use marks::marks;
 pub use words::Words;
 
-/// Does something with an index. What makes its library panic is a fault of the index, which is derived, and no reason to end the
-/// peer.
+/// Runs an index operation and turns a panic into an error. The index is derived data, so a panic
+/// in tantivy should not stop the peer.
 ///
 /// # Errors
-/// Those of `what`, and [`Kind::Internal`] where it panics.
+/// The error of `what`, or [`Kind::Internal`] if it panics.
 pub fn guarded<T>(what: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(what)).unwrap_or_else(|_| {
         let detail = "cannot read the search index; it is rebuilt automatically if it is corrupt";

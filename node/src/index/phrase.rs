@@ -1,8 +1,8 @@
-//! Words in their order, of which the last one is a beginning: `img-0*`.
+//! A phrase query whose last word is a prefix, such as `img-0*`.
 //!
-//! Where the words before it stand is written down first, and then each word that begins so is looked up once. So the time follows from how
-//! often words stand in names: it does not multiply names with beginnings, which a name with numbers has many of.
-//! Never: a score of its own; which words a text has.
+//! It first collects the positions that follow the leading words, then scans each term with the
+//! prefix once. The cost is linear in the number of occurrences. It is not documents times terms,
+//! which would be large for numbered names. All matches get the same score.
 
 use tantivy::postings::{Postings, SegmentPostings};
 use tantivy::query::{
@@ -11,38 +11,39 @@ use tantivy::query::{
 use tantivy::schema::{Field, IndexRecordOption};
 use tantivy::{BitSet, DocId, DocSet, Score, SegmentReader, TERMINATED, TantivyError, Term};
 
-/// See the module.
+/// Matches `words` followed by a term that starts with `begins`.
 #[derive(Clone, Debug)]
 pub(super) struct PhraseBegins {
     pub(super) field: Field,
-    /// The whole words.
+    /// The leading words, which must match exactly.
     pub(super) words: Vec<Term>,
-    /// How the word behind them begins.
+    /// The prefix of the last word.
     pub(super) begins: String,
-    /// Words that begin so and are looked up, at most; of more, the first ones. Where that is bounded, so is all else: strangers wrote
-    /// these names.
+    /// Limit on the terms that the prefix expands to. It is set for other clusters' untrusted
+    /// names, and also enables the position limits.
     pub(super) most: Option<u32>,
 }
 
-/// Places of a word that are looked at in one name that a stranger wrote. Honest names have few words twice.
+/// Positions of a term examined in one untrusted name. Real names rarely repeat a word.
 const PLACES_OF_ONE_MAX: usize = 8;
 
-/// Such places in all names of a segment: twice as many as there may be names. Each costs eight bytes and some 100 ns.
+/// Positions examined per segment: twice the maximum number of names. Each costs eight bytes and
+/// about 100 ns.
 const PLACES_MAX: usize = 4 << 20;
 
-/// How many places may be looked at yet.
+/// The remaining budget of positions to examine.
 struct Looks {
     of_one: usize,
     left: usize,
 }
 
-/// Where a word stands: the name, and the place in it. In their order.
+/// Packs a document and a position into one sortable key.
 fn place(doc: DocId, position: u32) -> u64 {
     u64::from(doc) << 32 | u64::from(position)
 }
 
 impl Looks {
-    /// Calls `found` with each place of a word, in order, for as long as there may be more.
+    /// Calls `found` with each position of a term, in order, until the budget runs out.
     fn each_place(&mut self, mut postings: SegmentPostings, mut found: impl FnMut(DocId, u32)) {
         let mut positions = Vec::new();
         let mut doc = postings.doc();
@@ -64,7 +65,8 @@ impl PhraseBegins {
         }
     }
 
-    /// Returns the places behind the whole words, in order. Memory: eight bytes for each place of the first one.
+    /// Returns the sorted positions that follow the leading words. Uses eight bytes per occurrence
+    /// of the first word.
     fn places(&self, reader: &SegmentReader) -> tantivy::Result<Vec<u64>> {
         let index = reader.inverted_index(self.field)?;
         let mut behind: Option<Vec<u64>> = None;
@@ -73,7 +75,7 @@ impl PhraseBegins {
             if let Some(postings) =
                 index.read_postings(word, IndexRecordOption::WithFreqsAndPositions)?
             {
-                // Each word has all of them: one that is everywhere must not keep the next from being found.
+                // Each word gets its own budget, so that a very common one cannot starve the next.
                 self.looks().each_place(postings, |doc, position| {
                     let at = place(doc, position);
                     if behind.as_ref().is_none_or(|behind| behind.binary_search(&at).is_ok()) {

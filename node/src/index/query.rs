@@ -1,7 +1,6 @@
-//! What people look for, as tantivy asks for it.
+//! Translates a query parsed by [`protocol::search`] into a tantivy query.
 //!
-//! A word that is just so counts more than one with typing errors, and one of a name more than one of a tag.
-//! Never: reads text that people typed; that is [`protocol::search`].
+//! Exact matches score higher than matches with typos, and names score higher than tags.
 
 use std::ops::Bound;
 
@@ -26,11 +25,11 @@ use super::words::{Words, has_compound};
 
 pub(super) type Asked = Box<dyn TantivyQuery>;
 
-/// How many words of other clusters' names a word is held against that are like it or begin like it, or beginnings of such words. Each
-/// costs some 200 ns. Guess: more than honest names have.
+/// Limit on the fuzzy or prefix matches of one word in other clusters' names, at about 200 ns each.
+/// It is an estimate, chosen to exceed what real catalogs need.
 const ALIKE_MAX: u32 = 50_000;
 
-/// Returns what tantivy is asked for those who may know of what is public alone.
+/// Returns a query that matches only public local objects.
 pub(super) fn of_public(query: &Query, fields: &Fields) -> Asked {
     let asked = read(query, fields, &fields.published, None);
     let term = TermQuery::new(Term::from_field_bool(fields.public, true), IndexRecordOption::Basic);
@@ -38,7 +37,7 @@ pub(super) fn of_public(query: &Query, fields: &Fields) -> Asked {
     Box::new(BooleanQuery::new(vec![(Occur::Must, asked), (Occur::Must, is_public)]))
 }
 
-/// Returns what tantivy is asked.
+/// Returns a query over all documents, without expansion limits.
 pub(super) fn of(query: &Query, fields: &Fields) -> Asked {
     read(query, fields, &fields.all, None)
 }
@@ -50,7 +49,7 @@ pub(super) fn within(query: &Query, buckets: &[BucketName], fields: &Fields) -> 
     Box::new(BooleanQuery::new(vec![(Occur::Must, of(query, fields)), (Occur::Must, visible)]))
 }
 
-/// Returns what tantivy is asked for entries of other clusters; `among`: of these alone.
+/// Returns a query for other clusters' entries, restricted to `among` if it is given.
 pub(super) fn of_others(query: &Query, among: Option<&[ClusterId]>, fields: &Fields) -> Asked {
     let asked = read(query, fields, &fields.all, Some(ALIKE_MAX));
     let Some(among) = among else { return asked };
@@ -63,14 +62,14 @@ fn read(query: &Query, fields: &Fields, searched: &Searched, most_alike: Option<
     let mut reader = Reader { owner, fields: searched, words, most_alike };
     let mut clauses: Vec<(Occur, Asked)> = Vec::new();
     for Clause { excludes, wanted } in &query.clauses {
-        // Whose index it is was decided before.
+        // The caller has already applied cluster filters.
         if matches!(wanted, Wanted::Cluster(_)) {
             continue;
         }
         let occur = if *excludes { Occur::MustNot } else { Occur::Must };
         clauses.push((occur, reader.wanted(wanted, *excludes)));
     }
-    // What is only excluded is taken from everything.
+    // A query with only exclusions starts from all documents.
     if clauses.iter().all(|(occur, _)| *occur == Occur::MustNot) {
         clauses.push((Occur::Must, Box::new(AllQuery)));
     }
@@ -81,7 +80,7 @@ struct Reader<'a> {
     owner: Field,
     fields: &'a Searched,
     words: Words,
-    /// How many words a word is held against, if that is bounded.
+    /// Limit on fuzzy and prefix expansion, if any.
     most_alike: Option<u32>,
 }
 
@@ -205,7 +204,7 @@ fn terms(field: Field, words: &[String]) -> Vec<Term> {
     words.iter().map(|word| Term::from_field_text(field, word)).collect()
 }
 
-/// Returns the condition that a field has this term, which says nothing of relevance.
+/// Returns a filter on an exact term, which does not affect the score.
 fn exact(field: Field, text: &str) -> Asked {
     let term = TermQuery::new(Term::from_field_text(field, text), IndexRecordOption::Basic);
     Box::new(ConstScoreQuery::new(Box::new(term), 0.0))
