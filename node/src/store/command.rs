@@ -1,4 +1,4 @@
-//! What the writer is asked to do.
+//! The commands that `Store` handles send to the writer task.
 
 use bytes::Bytes;
 use protocol::index::Place;
@@ -9,10 +9,10 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use super::depart::{ConfirmedRange, Proviso, Step};
 use super::error::StoreError;
 
-/// Where the answer goes. Whoever asked may have gone; then nobody wants it.
+/// The reply channel of a command. Its caller may have been cancelled.
 pub(super) type ReplyTo<T> = oneshot::Sender<Result<T, StoreError>>;
 
-/// One order to the writer. The permits return the room that it took in the queue.
+/// A command for the writer. A put holds a permit for its bytes in the queue.
 #[derive(Debug)]
 pub(super) enum Command {
     Put(Put),
@@ -45,26 +45,25 @@ pub(super) struct Claim {
 }
 
 impl Put {
-    /// Answers, and gives back the room taken in the queue.
+    /// Releases the queue permit and replies.
     pub(super) fn answer(self, answer: Result<BlockOutcome, StoreError>) {
         drop(self.room);
-        // Whoever asked may have gone: nobody wants to know then.
+        // The caller may have been cancelled.
         self.reply.send(answer).ok();
     }
 }
 
 impl Claim {
-    /// Answers.
     pub(super) fn answer(self, answer: Result<Vec<Option<u32>>, StoreError>) {
         self.reply.send(answer).ok();
     }
 }
 
-/// What one step of a release did.
+/// The blocks and bytes freed by one step of a release.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Released {
     pub(super) blocks: u64,
     pub(super) bytes: u64,
-    /// Whether the owner has references left: ask again.
+    /// Whether the owner may have more references, so that another step is needed.
     pub(super) more: bool,
 }

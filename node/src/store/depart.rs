@@ -26,12 +26,12 @@ use crate::env::{Disk, Durability, Env, Map};
 /// Ranges per command to the writer.
 const RANGES_MAX: usize = 256;
 
-/// What must still be so in the moment of removal.
+/// A condition that the writer checks again just before it deletes.
 #[derive(Clone)]
 pub struct Proviso(Arc<dyn Fn() -> bool + Send + Sync>);
 
 impl Proviso {
-    /// Returns the proviso that `holds` says yes. It must not wait.
+    /// `holds` must not block.
     pub fn new(holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self(Arc::new(holds))
     }
@@ -47,14 +47,14 @@ impl fmt::Debug for Proviso {
     }
 }
 
-/// What was let go of.
+/// Counts of what [`Store::depart`] deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Departed {
-    /// Partitions.
+    /// Partitions that were deleted completely.
     pub partitions: u64,
-    /// Blocks that nobody refers to here any more.
+    /// Blocks that lost their last reference.
     pub blocks: u64,
-    /// Their bytes.
+    /// The total size of those blocks.
     pub bytes: u64,
     /// Always 0: no partition is too large to delete.
     pub too_large: u64,

@@ -1,4 +1,4 @@
-//! Letting go of partitions, over a disk in memory.
+//! Tests the deletion of surplus partitions, on an in-memory disk.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,7 +23,7 @@ async fn store() -> TestStore {
     start(env, settings).await.unwrap()
 }
 
-/// Stores blocks of 1, 2, 3 … bytes, small ones and others, every third for two owners.
+/// Stores blocks of 1 to `count` bytes, both small and in segments. Every third has two owners.
 async fn fill(store: &TestStore, count: u8) -> Vec<Cid> {
     let mut cids = Vec::new();
     for number in 1..=count {
@@ -37,7 +37,7 @@ async fn fill(store: &TestStore, count: u8) -> Vec<Cid> {
     cids
 }
 
-/// Returns the inventory of each partition that has one.
+/// Returns the digest of each non-empty partition.
 async fn buckets(store: &TestStore) -> Vec<(Partition, Bucket)> {
     let wanted = RowsWanted { partitions: None, after: None, limit: 5_000 };
     let mut summary = Summary::new();
@@ -66,7 +66,7 @@ async fn what_departs_is_gone_with_its_references_and_the_rest_stays() {
     }
     let left: Vec<_> = all.iter().skip(1).step_by(2).copied().collect();
     assert_eq!(buckets(&store).await, left);
-    // What is left is freed by its owners as ever, and nothing is left behind.
+    // Releasing the owners frees everything that remains.
     store.release(A).await.unwrap();
     store.release(B).await.unwrap();
     assert_eq!(store.usage().blocks, 0);
@@ -78,7 +78,8 @@ async fn what_came_or_went_since_the_others_were_asked_keeps_its_partition() {
     let store = store().await;
     let cids = fill(&store, 10).await;
     let all = buckets(&store).await;
-    // Given owners that are no more, one that came and went, and one that is new.
+    // Since the digests were taken, three blocks lost an owner, one gained and lost one, and one
+    // gained one.
     store.claim(vec![cids[0]], A, false).await.unwrap();
     store.release(A).await.unwrap();
     store.claim(vec![cids[3]], A, false).await.unwrap();
@@ -111,7 +112,7 @@ async fn without_its_proviso_nothing_departs() {
 async fn references_that_nobody_can_have_confirmed_keep_what_they_refer_to() {
     let store = store().await;
     let cids = fill(&store, 4).await;
-    // Given a block that is corrupt: its references are in no inventory.
+    // A corrupt block's references are in no inventory.
     let wrong = Cid::of(Codec::Raw, b"right");
     store.put(wrong, Bytes::from_static(b"wrong"), A, false).await.unwrap();
     let all = buckets(&store).await;

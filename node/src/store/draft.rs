@@ -1,7 +1,7 @@
-//! A draft: changes of the index that become true together.
+//! Builds an atomic update of the block index.
 //!
-//! It collects a batch and, beside it, what the writer's table becomes once the batch is written, so that the
-//! two cannot drift apart. A draft that is dropped has changed nothing.
+//! A draft collects a batch together with the matching changes to the writer's in-memory segment
+//! table, so the two cannot diverge. Dropping a draft changes nothing.
 
 use protocol::index::{
     self, Place, Segment, TOTALS_KEY, Totals, block_key, footprint, record_key, segment_key,
@@ -14,7 +14,7 @@ use protocol::{Cid, OwnerId};
 use super::segment::Table;
 use crate::env::{Batch, Map};
 
-/// Changes in the making, on top of `table`.
+/// Pending changes on top of `table`.
 #[derive(Debug)]
 pub(super) struct Draft<'a> {
     table: &'a Table,
@@ -23,7 +23,7 @@ pub(super) struct Draft<'a> {
     segments: BTreeMap<u32, Segment>,
 }
 
-/// A finished draft, to be written and then applied.
+/// A finished draft. Write its batch, then apply it to the table.
 #[derive(Debug)]
 #[must_use = "changes are not made until they are written and applied"]
 pub(super) struct Changes {
@@ -37,12 +37,11 @@ impl<'a> Draft<'a> {
         Self { table, batch: Batch::default(), totals: table.totals, segments: BTreeMap::new() }
     }
 
-    /// Says whether nothing was changed.
     pub(super) fn is_empty(&self) -> bool {
         self.batch.changes.is_empty() && self.segments.is_empty()
     }
 
-    /// Has a block lie at `place`, where none of its bytes were counted before.
+    /// Records a block at `place` and counts its bytes. Vacate any previous location first.
     pub(super) fn settle(&mut self, cid: &Cid, place: Place) {
         self.batch.put(Map::Blocks, block_key(cid), place.encode());
         match place {
@@ -61,7 +60,7 @@ impl<'a> Draft<'a> {
         self.batch.put(Map::Small, block_key(cid), bytes);
     }
 
-    /// Has the bytes at `place` count as garbage. What becomes of the block is the caller's next word.
+    /// Turns the bytes at `place` into garbage. The caller must then relocate or delete the block.
     pub(super) fn vacate(&mut self, cid: &Cid, place: Place) {
         match place {
             Place::Small { bytes, .. } => {
@@ -79,17 +78,17 @@ impl<'a> Draft<'a> {
         self.totals.blocks = self.totals.blocks.saturating_sub(1);
     }
 
-    /// Forgets a block whose bytes were vacated.
+    /// Deletes the index row of a vacated block.
     pub(super) fn forget(&mut self, cid: &Cid) {
         self.batch.delete(Map::Blocks, block_key(cid));
     }
 
-    /// Drops the key of a live record that is none.
+    /// Deletes a stale entry from a segment's list of live records.
     pub(super) fn drop_record_key(&mut self, key: Bytes) {
         self.batch.delete(Map::Segments, key);
     }
 
-    /// Has `owner` refer to a block.
+    /// Adds a reference from `owner` to a block.
     pub(super) fn refer(&mut self, cid: &Cid, owner: &OwnerId, root: bool) {
         let roots = root.then(|| index::root_keys(cid, owner));
         for key in index::reference_keys(cid, owner).into_iter().chain(roots.into_iter().flatten())
@@ -98,7 +97,6 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Removes keys of references.
     pub(super) fn drop_references(&mut self, keys: impl IntoIterator<Item = Bytes>) {
         for key in keys {
             self.batch.delete(Map::References, key);
@@ -110,7 +108,7 @@ impl<'a> Draft<'a> {
         self.segment(number).indexed = indexed;
     }
 
-    /// Returns the changes, with the facts about segments and totals among them.
+    /// Adds the updated segment rows and totals to the batch, and returns the changes.
     pub(super) fn finish(mut self) -> Changes {
         for (number, segment) in &self.segments {
             self.batch.put(Map::Segments, segment_key(*number), segment.encode());
@@ -126,7 +124,7 @@ impl<'a> Draft<'a> {
 }
 
 impl Table {
-    /// Applies changes that were written; their batch is spent.
+    /// Applies changes whose batch has been written.
     pub(super) fn apply(&mut self, changes: Changes) {
         self.totals = changes.totals;
         self.segments.extend(changes.segments);

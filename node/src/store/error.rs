@@ -1,4 +1,4 @@
-//! Why the store did not do what it was asked.
+//! The store's errors, and their conversion to the faults that clients and peers receive.
 
 use protocol::Cid;
 use protocol::error::{Fault, Kind};
@@ -6,52 +6,48 @@ use protocol::limits::BLOCK_BYTES_MAX;
 
 use crate::env::DiskError;
 
-/// One variant per reaction of the caller.
+/// Why a store operation failed. Each variant calls for a different reaction.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// There is no room: store elsewhere. Reads go on, and puts again once something was released.
+    /// The store is full, so write elsewhere. Reads still work, and puts resume once space is
+    /// freed.
     #[error(
         "store is full: {used} of {capacity} bytes are used, {free} bytes are free on the device"
     )]
     Full {
-        /// Bytes the store takes.
+        /// Bytes in use.
         used: u64,
-        /// Bytes it may take.
+        /// Configured capacity, in bytes.
         capacity: u64,
         /// Bytes free on the device.
         free: u64,
     },
-    /// The peer is being drained, and what came now would be missed: store elsewhere.
+    /// This peer is in the final pass of a drain, which would miss a new block. Write elsewhere.
     #[error("this peer is draining and accepts no new blocks")]
     Leaving,
-    /// Longer than any block may be.
+    /// The block exceeds the maximum size.
     #[error("block has {bytes} bytes, at most {BLOCK_BYTES_MAX} are allowed")]
     TooLarge {
-        /// Its length.
+        /// The block's length.
         bytes: u64,
     },
-    /// The copy of this block is damaged. It counts as not held from now on: fetch it elsewhere, put it anew.
+    /// The local replica is corrupt and now counts as missing. Fetch the block elsewhere and put it
+    /// again.
     #[error("block {cid} is corrupt on disk")]
-    Corrupt {
-        /// Which.
-        cid: Cid,
-    },
-    /// A repair of a block that nobody refers to here, or never did.
+    Corrupt { cid: Cid },
+    /// A repair tried to write a block that has no reference on this peer.
     #[error("block {cid} is not referenced on this peer")]
-    Unreferenced {
-        /// Which.
-        cid: Cid,
-    },
+    Unreferenced { cid: Cid },
     /// The disk failed. After [`DiskError::Failed`] the peer must stop.
     #[error("cannot access block storage")]
     Disk(#[from] DiskError),
-    /// The store was stopped: the peer shuts down.
+    /// The store has stopped because the peer is shutting down.
     #[error("the store has stopped")]
     Stopped,
 }
 
 impl StoreError {
-    /// Returns the kind by which clients and peers are told.
+    /// Returns the error kind to report to clients and peers.
     #[must_use]
     pub const fn kind(&self) -> Kind {
         match self {
@@ -64,7 +60,7 @@ impl StoreError {
         }
     }
 
-    /// Returns the failure as it is told.
+    /// Converts the error to a fault for clients and peers.
     #[must_use]
     pub fn fault(&self) -> Fault {
         let detail = match self {

@@ -1,7 +1,8 @@
-//! Groups: puts and claims that share one sync.
+//! Group commit of puts and claims.
 //!
-//! All new records of a group go to the active segment in one write and one sync, then one batch tells the
-//! index. Only then is anybody answered. If the write finds no room, the segment is cut back to where it was.
+//! A group's new records are appended to the active segment with one write and one sync. One batch
+//! then updates the index, and only then do the callers get their replies. If the disk fills up,
+//! the segment is truncated to its previous length.
 
 use protocol::fault_injection::Bug;
 use protocol::index::{Place, block_key, footprint, reference_keys};
@@ -19,40 +20,40 @@ use super::error::StoreError;
 use super::task::Writer;
 use crate::env::{Disk, DiskError, DiskFile, Durability, Env, Map};
 
-/// One order of a group.
+/// One write in a group.
 #[derive(Debug)]
 pub(super) enum Member {
     Put(Put),
     Claim(Claim),
 }
 
-/// What a member is answered once the group is durable.
+/// The reply to send once the group is durable.
 #[derive(Debug)]
 enum Verdict {
     Put(BlockOutcome),
-    /// The lengths of those that are held.
+    /// The length of each claimed block, or `None` if it is missing.
     Held(Vec<Option<u32>>),
-    /// There was no room for this one.
+    /// The block does not fit.
     Full,
-    /// A repair of a block that nobody here refers to.
+    /// A repair of a block that has no reference on this peer.
     Unreferenced(Cid),
 }
 
-/// What a group will write.
+/// The writes and replies of one group.
 struct Plan {
     verdicts: Vec<Verdict>,
     /// Headers and blocks for the active segment, in order.
     parts: Vec<Bytes>,
     segment_bytes: u64,
     changes: Option<Changes>,
-    /// Whether the segment alone does not tell all of it after a crash.
+    /// Whether the index batch must be synced, because replaying the segment could not restore it.
     synced: bool,
     stored_blocks: u64,
     stored_bytes: u64,
 }
 
 impl Member {
-    /// Returns the bytes of blocks that it brings.
+    /// Returns the size of the block being put, or 0 for a claim.
     pub(super) fn block_bytes(&self) -> u64 {
         match self {
             Self::Put(put) => put.bytes.len() as u64,
@@ -68,7 +69,7 @@ impl Member {
         }
     }
 
-    /// Answers, and gives back the room taken in the queue.
+    /// Replies to the caller, and releases the queue permit of a put.
     fn answer(self, verdict: Verdict, full: impl Fn() -> StoreError) {
         match (self, verdict) {
             (Self::Put(put), Verdict::Put(outcome)) => {
@@ -94,7 +95,7 @@ impl Member {
 }
 
 impl<E: Env> Writer<E> {
-    /// Makes a group durable and answers its members.
+    /// Commits a group and replies to its callers.
     pub(super) async fn perform(&mut self, mut group: Vec<Member>) {
         if self.is_leaving {
             for new in group.extract_if(.., |member| !member.is_repair()) {
@@ -113,7 +114,7 @@ impl<E: Env> Writer<E> {
                 }
                 if refused > 0 {
                     self.shared.metrics.full.inc_by(refused as u64);
-                    // Somebody may make room on the device: the next put looks again.
+                    // Space may be freed on the device, so check again at the next put.
                     self.room = None;
                 }
             }
@@ -121,7 +122,8 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Answers a group that failed as a whole. Claims bring no bytes: a full disk may still take them.
+    /// Fails a whole group. If the disk is full, its claims are retried alone, because they add no
+    /// block data.
     async fn refuse_group(&mut self, group: Vec<Member>, error: &StoreError) {
         let is_claim = |member: &Member| matches!(member, Member::Claim(_));
         let again = matches!(error, StoreError::Full { .. }) && !group.iter().all(is_claim);
@@ -131,7 +133,7 @@ impl<E: Env> Writer<E> {
             member.refuse(self.repeated(error));
         }
         if !claims.is_empty() {
-            // Once more at most: a group of claims alone is not tried again.
+            // This recurses at most once, because a group of only claims is not retried.
             Box::pin(self.perform(claims)).await;
         }
     }
@@ -144,7 +146,7 @@ impl<E: Env> Writer<E> {
             let corrupt_before = self.shared.metrics.corrupt_blocks.get();
             self.make_room(missing_bytes).await?;
             self.refresh_room().await?;
-            // What was to be moved for that may have turned out to be no copy.
+            // Compaction may have found that one of the group's blocks is corrupt.
             if self.shared.metrics.corrupt_blocks.get() != corrupt_before {
                 places = self.places_of(group).await?;
             }
@@ -157,7 +159,8 @@ impl<E: Env> Writer<E> {
         self.execute(plan).await
     }
 
-    /// Returns the references that claims of a group ask for and that are there: whoever heals or leaves claims the same again and again.
+    /// Returns the claimed references that already exist. Repair and drain repeat their claims, and
+    /// these need no write.
     async fn known_references(&self, group: &[Member]) -> Result<BTreeSet<RowKey>, StoreError> {
         let claims = group.iter().filter_map(|member| match member {
             Member::Claim(claim) if !claim.root => Some(claim),
@@ -180,7 +183,7 @@ impl<E: Env> Writer<E> {
         Ok(rows.into_iter().zip(found).filter_map(|(row, found)| found.map(|_| row)).collect())
     }
 
-    /// Returns where the blocks of a group lie that the index knows.
+    /// Returns the locations of the group's blocks that are in the index.
     async fn places_of(&self, group: &[Member]) -> Result<BTreeMap<Cid, Place>, StoreError> {
         let mut cids = Vec::new();
         for member in group {
@@ -199,7 +202,7 @@ impl<E: Env> Writer<E> {
         Ok(known.collect())
     }
 
-    /// Returns the bytes that a group adds if all of it is stored.
+    /// Returns the disk space that the group's new blocks need.
     fn missing_bytes(&self, group: &[Member], places: &BTreeMap<Cid, Place>) -> u64 {
         let mut missing = BTreeMap::new();
         for member in group {
@@ -226,7 +229,7 @@ impl<E: Env> Writer<E> {
         block_bytes < self.settings.small_block_bytes.into()
     }
 
-    /// Decides what each member is answered and what is written for that. Touches no disk.
+    /// Computes the group's writes and replies, without disk I/O.
     fn plan(
         &self,
         group: &[Member],
@@ -251,7 +254,8 @@ impl<E: Env> Writer<E> {
                     for cid in &claim.cids {
                         let place = places.get(cid).filter(|place| place.is_held());
                         let bytes = place.and_then(|place| u32::try_from(place.block_bytes()).ok());
-                        // Nobody would ever take back what is in no upload's name.
+                        // A claim never adds the placeholder owner, because no upload would release
+                        // it.
                         let row = RowKey { cid: *cid, owner: claim.owner };
                         let is_known = !claim.root && known.contains(&row);
                         if bytes.is_some() && claim.owner != OwnerId::REPAIR && !is_known {
@@ -298,11 +302,11 @@ impl<E: Env> Writer<E> {
         if !self.fits(plan.stored_bytes + taken) {
             return Verdict::Full;
         }
-        // The handle has refused longer blocks.
+        // Unreachable in practice: `Store::put` rejects oversized blocks.
         let Ok(mut header) = RecordHeader::of(put.cid, put.owner, put.root, &put.bytes) else {
             return Verdict::Full;
         };
-        // Like a copy moved forward, a repaired one brings no reference of its own.
+        // Like a record moved by compaction, a repaired one adds no reference when it is replayed.
         header.moved = is_repair;
         let bytes = header.payload_bytes;
         let place = match &self.active {
@@ -335,7 +339,8 @@ impl<E: Env> Writer<E> {
         let skip_sync = self.bugs.has(Bug::AckBeforeSync);
         self.append(plan.parts, !skip_sync).await?;
         if let Some(changes) = plan.changes {
-            // The records of the segment tell the index again after a crash; nothing else does.
+            // Recovery rebuilds index rows from segment records. All other changes need a synced
+            // batch.
             let durability =
                 if plan.synced && !skip_sync { Durability::Synced } else { Durability::Buffered };
             if let Err(error) = self.commit(changes, durability).await {
@@ -352,8 +357,8 @@ impl<E: Env> Writer<E> {
         Ok(plan.verdicts)
     }
 
-    /// Writes records behind the indexed end of the active segment and syncs them. On a full disk the segment
-    /// is left as it was.
+    /// Appends records at the indexed end of the active segment, and syncs them if `synced` is set.
+    /// If the disk is full, the segment is restored to its previous length.
     pub(super) async fn append(
         &mut self,
         parts: Vec<Bytes>,
@@ -374,7 +379,8 @@ impl<E: Env> Writer<E> {
         }
         if synced {
             self.shared.metrics.syncs.inc();
-            // Whatever a sync says when it fails, also that the disk is full: what was written is in doubt.
+            // Any sync failure is fatal, even on a full disk, because the state of the data is
+            // unknown.
             active.file.sync().await.map_err(|error| match error {
                 DiskError::Full => {
                     self.fatal(DiskError::Failed { detail: "sync: disk full".into() })
@@ -388,7 +394,7 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Cuts the active segment to its indexed end: what lies behind was never acknowledged.
+    /// Truncates the active segment to its indexed length. Data beyond that was never acknowledged.
     pub(super) async fn cut_back(&self) -> Result<(), StoreError> {
         let Some(active) = &self.active else { return Ok(()) };
         if self.shared.check().is_err() {
@@ -404,7 +410,7 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Returns an error of a whole group once more, for another member.
+    /// Copies a group's error for one of its callers.
     fn repeated(&self, error: &StoreError) -> StoreError {
         match error {
             StoreError::Full { .. } => {

@@ -1,4 +1,4 @@
-//! The handle to a store: what the rest of the program holds.
+//! [`Store`], the handle to the block store, and the state that it shares with the writer task.
 
 use protocol::index;
 use std::fmt;
@@ -26,13 +26,13 @@ use super::settings::{StoreSettings, Usage};
 use super::task::Writer;
 use crate::env::{Disk, DiskError, Env, Map};
 
-/// What the writer and all handles share.
+/// State shared by the writer and all handles.
 pub(super) struct Shared<E: Env> {
     pub(super) env: E,
     pub(super) capacity_bytes: u64,
     pub(super) used_bytes: AtomicU64,
     pub(super) blocks: AtomicU64,
-    /// Segments whose files were not there at the start.
+    /// Number of segment files that were missing at startup.
     pub(super) lost_files: AtomicU64,
     /// Whether blocks may lack references because the index was rebuilt.
     pub(super) has_unknown_references: AtomicBool,
@@ -42,18 +42,18 @@ pub(super) struct Shared<E: Env> {
     pub(super) pulse: Pulse,
     pub(super) recent: Mutex<RecentBlocks>,
     pub(super) changes: ChangeTracker,
-    /// Where blocks that were found corrupt are told.
+    /// Reports corrupt blocks to repair.
     found: mpsc::Sender<Cid>,
-    /// The other end, until somebody takes it.
+    /// The receiver of those reports, until [`Store::take_corrupt`] takes it.
     corrupt: Mutex<Option<mpsc::Receiver<Cid>>>,
-    /// Why the disk cannot be used any more.
+    /// The first fatal error.
     failure: OnceLock<String>,
     failed: CancellationToken,
     stopped: AtomicBool,
 }
 
 impl<E: Env> Shared<E> {
-    /// Records that the disk failed, for good.
+    /// Marks the store as permanently failed.
     pub(super) fn fail(&self, detail: String) {
         if self.failure.set(detail).is_ok() {
             tracing::error!(err = self.failure.get(), "disk failed, store stopped");
@@ -61,7 +61,7 @@ impl<E: Env> Shared<E> {
         self.failed.cancel();
     }
 
-    /// Returns why nothing can be done any more, if that is so.
+    /// Fails if the store has failed or stopped.
     pub(super) fn check(&self) -> Result<(), StoreError> {
         if let Some(detail) = self.failure.get() {
             return Err(StoreError::Disk(DiskError::Failed { detail: detail.clone() }));
@@ -69,16 +69,17 @@ impl<E: Env> Shared<E> {
         if self.stopped.load(Ordering::Acquire) { Err(StoreError::Stopped) } else { Ok(()) }
     }
 
-    /// Counts and tells that a block was found corrupt.
+    /// Counts, logs and reports a corrupt block.
     pub(super) fn found_corrupt(&self, cid: Cid) {
         self.metrics.corrupt_blocks.inc();
         tracing::warn!(%cid, "corrupt block detected");
         self.tell_corrupt(cid);
     }
 
-    /// Tells that a block is corrupt.
+    /// Reports a corrupt block to repair.
     pub(super) fn tell_corrupt(&self, cid: Cid) {
-        // What finds no room here, or nobody who listens, is told by the next scrub: the index remembers it.
+        // A dropped report is harmless: the index keeps the mark, and the next scrub reports it
+        // again.
         self.found.try_send(cid).ok();
     }
 
@@ -87,7 +88,7 @@ impl<E: Env> Shared<E> {
         self.stopped.store(true, Ordering::Release);
     }
 
-    /// Passes an error of the disk on, and stops everything if it was a failure.
+    /// Converts a disk error, and fails the store if the error is fatal.
     pub(super) fn noted(&self, error: DiskError) -> StoreError {
         if let DiskError::Failed { detail } = &error {
             self.fail(detail.clone());
@@ -96,11 +97,11 @@ impl<E: Env> Shared<E> {
     }
 }
 
-/// A handle to a store. Clones are handles to the same one.
+/// A handle to the block store. Clones share it.
 pub struct Store<E: Env> {
     pub(super) shared: Arc<Shared<E>>,
     commands: mpsc::Sender<Command>,
-    /// Bytes that may still join the writer's queue.
+    /// Limits the block bytes in the writer's queue.
     room: Arc<Semaphore>,
 }
 
@@ -120,9 +121,10 @@ impl<E: Env> fmt::Debug for Store<E> {
     }
 }
 
-/// Returns the store on the disk of `env`, recovered and consistent, its writer running.
+/// Recovers the store on the disk of `env` and starts its writer.
 ///
-/// Cost: reads what was written since the index was last synced; everything if there is no index.
+/// Cost: reads the segment data written since the index was last synced, or all of it if the index
+/// is lost.
 ///
 /// # Errors
 /// [`StoreError::Disk`]
@@ -156,8 +158,8 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
     Ok(Store { shared, commands, room })
 }
 
-/// Blocks found corrupt of which nobody has taken notice yet: 36 bytes each, and as many as some seconds of a
-/// scrub find on a disk that is all wrong.
+/// Queued reports of corrupt blocks, at 36 bytes each. This covers a few seconds of scrubbing a
+/// completely corrupt disk.
 const CORRUPT_MAX: usize = 4096;
 
 /// Keys read per seek when listing owners.
@@ -170,11 +172,11 @@ const FILES_OPEN_MAX: std::num::NonZeroUsize =
     };
 
 impl<E: Env> Store<E> {
-    /// Stores a block whose bytes the caller found to hash to `cid`, and has `owner` refer to it. Returns when
-    /// both are durable. Waits while the writer's queue is full. With [`OwnerId::REPAIR`] it replaces a copy
-    /// that was found corrupt, and adds no reference.
+    /// Stores a block with a reference from `owner`, and returns once both are durable.
     ///
-    /// Cancel-safe: a cancelled put may still happen.
+    /// The caller must have verified `bytes` against `cid`. With [`OwnerId::REPAIR`], this replaces
+    /// a corrupt replica and adds no reference. Waits while the writer's queue is full.
+    /// Cancel-safe, but a cancelled put may still take effect.
     ///
     /// # Errors
     /// [`StoreError::Full`]; [`StoreError::TooLarge`]; [`StoreError::Disk`]; [`StoreError::Stopped`].
@@ -194,7 +196,8 @@ impl<E: Env> Store<E> {
         self.ask(|reply| Command::Put(Put { cid, bytes, owner, root, reply, room })).await
     }
 
-    /// Has `owner` refer to those of `cids` that are held, durably. Returns how many bytes those have, in order.
+    /// Durably adds a reference from `owner` to each of `cids` that is stored. Returns their
+    /// lengths in order, with `None` for missing blocks.
     ///
     /// # Errors
     /// As [`Store::put`].
@@ -207,8 +210,8 @@ impl<E: Env> Store<E> {
         let mut held = Vec::with_capacity(cids.len());
         for part in cids.chunks(HAS_CIDS_MAX) {
             let cids = part.to_vec();
-            // New content is held nowhere, and to say so needs no turn behind a group that is being synced.
-            // A block that comes between is found by the put that follows.
+            // New content usually matches no block, and a lookup shows that without queueing behind
+            // a sync. If a block arrives in between, the put that follows finds it.
             let seen = self.has(cids.clone()).await?;
             held.extend(if seen.contains(&true) {
                 self.ask(|reply| {
@@ -222,7 +225,8 @@ impl<E: Env> Store<E> {
         Ok(held)
     }
 
-    /// Says which of `cids` are held, in order. Cost: one look into the index for each.
+    /// Returns whether each of `cids` is stored and not marked corrupt. Cost: one index lookup
+    /// each.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -230,7 +234,8 @@ impl<E: Env> Store<E> {
         Ok(self.lengths(cids).await?.iter().map(Option::is_some).collect())
     }
 
-    /// Returns how many bytes those of `cids` have that are held, in order. Cost: one look into the index for each.
+    /// Returns the length of each of `cids`, or `None` if it is missing or marked corrupt. Cost:
+    /// one index lookup each.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -246,8 +251,10 @@ impl<E: Env> Store<E> {
         Ok(entries.into_iter().map(length).collect())
     }
 
-    /// Says whether new blocks and references are taken from now on. Returns once all that were taken before are durable, so that
-    /// whoever looks then sees them. Corrupt copies are written anew in any case. Lasts until it is said anew, or the next start.
+    /// Sets whether the store accepts new blocks and references, until the next call or restart.
+    ///
+    /// Returns once all earlier writes are durable, so a later scan sees them. Repairs of corrupt
+    /// replicas are always accepted.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -255,43 +262,45 @@ impl<E: Env> Store<E> {
         self.ask(|reply| Command::TakeNew { is_open, reply }).await
     }
 
-    /// Returns the number of the step that the writer is at, unless it waits for work: it stays the same where the disk hangs.
+    /// Returns the writer's progress counter, or `None` while it is idle. A value that stops
+    /// changing indicates a stalled disk.
     #[must_use]
     pub fn step_under_way(&self) -> Option<u64> {
         self.shared.pulse.step()
     }
 
-    /// Stops the store for good, since this peer cannot do what others rely on.
+    /// Permanently fails the store, because this peer can no longer do what other peers rely on.
     pub fn give_up(&self, why: String) {
         self.shared.fail(why);
     }
 
-    /// Tells that the bytes of a block were found not to hash to its CID. The store looks for itself, and if
-    /// that is so, the block counts as not held from then on.
+    /// Reports that a block did not match its CID. The store verifies its replica, and treats it as
+    /// missing if it is corrupt.
     pub async fn mark_corrupt(&self, cid: Cid) {
-        // A stopped store serves nothing any more, so that there is nothing to keep it from.
+        // Ignoring an error is safe, because a stopped store serves no blocks.
         let marked = self.ask(|reply| Command::MarkCorrupt { cid, seen: None, reply }).await;
         if let Err(error) = marked {
             tracing::debug!(%cid, err = %error, "cannot mark a block as corrupt");
         }
     }
 
-    /// Returns where the blocks are told that are found corrupt from now on, by whoever reads them; `None` when
-    /// somebody has it already.
+    /// Takes the receiver of corrupt block reports from all readers. Later calls return `None`.
     #[must_use]
     pub fn take_corrupt(&self) -> Option<mpsc::Receiver<Cid>> {
-        // A panic elsewhere leaves a receiver as it is.
+        // The receiver stays valid even if the lock is poisoned.
         self.shared.corrupt.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take()
     }
 
-    /// Returns how many blocks were found corrupt since the start. Cost: none.
+    /// Returns the number of corrupt blocks found since startup.
     #[must_use]
     pub fn corrupt_found(&self) -> u64 {
         self.shared.metrics.corrupt_blocks.get()
     }
 
-    /// Drops all references of `owner`, and frees the blocks that nobody refers to then. Returns how many
-    /// and their bytes. Done in bounded steps: after an error some may be dropped; ask again.
+    /// Removes all references of `owner` and frees the blocks left without any. Returns their count
+    /// and total size.
+    ///
+    /// It works in bounded steps, so an error can leave it partly done. Retrying is safe.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -307,7 +316,7 @@ impl<E: Env> Store<E> {
         }
     }
 
-    /// Returns the owners that refer to `cid` as their root, at most [`STORE_OWNERS_MAX`].
+    /// Returns up to [`STORE_OWNERS_MAX`] owners that reference `cid` as their root.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -320,8 +329,8 @@ impl<E: Env> Store<E> {
         Ok(found.iter().filter_map(|(key, _)| index::owner_in(key)).collect())
     }
 
-    /// Returns the owners of blocks that come after `after` in the order of their ids, at most `limit`: all of
-    /// them, page by page. Cost: at most one seek in the index for each.
+    /// Returns a page of up to `limit` block owners after `after`, in id order. Cost: at most one
+    /// index seek each.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -357,8 +366,7 @@ impl<E: Env> Store<E> {
         Ok(owners)
     }
 
-    /// Returns the blocks that an owner refers to and that come after `after`, at most `limit`: all of them, page by
-    /// page.
+    /// Returns a page of up to `limit` blocks that `owner` references, starting after `after`.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -379,7 +387,7 @@ impl<E: Env> Store<E> {
         Ok(found.iter().filter_map(|(key, _)| index::block_in(key)).collect())
     }
 
-    /// Returns how full the store is. Cost: none.
+    /// Returns the store's usage, without disk I/O.
     #[must_use]
     pub fn usage(&self) -> Usage {
         Usage {
@@ -389,34 +397,34 @@ impl<E: Env> Store<E> {
         }
     }
 
-    /// Returns how many files with blocks were not there at the start. They may lie on a disk that is not mounted.
+    /// Returns the number of segment files that were missing at startup, for example because a disk
+    /// is not mounted.
     #[must_use]
     pub fn lost_files(&self) -> u64 {
         self.shared.lost_files.load(Ordering::Relaxed)
     }
 
-    /// Returns what the store counts, to be registered.
     #[must_use]
     pub fn metrics(&self) -> &StoreMetrics {
         &self.shared.metrics
     }
 
-    /// Returns once the disk has failed, with the reason: the peer must stop then. Cancel-safe.
+    /// Waits until the store fails, and returns the reason. The peer must then stop. Cancel-safe.
     pub async fn failed(&self) -> String {
         self.shared.failed.cancelled().await;
         self.shared.failure.get().cloned().unwrap_or_default()
     }
 
-    /// Finishes what was asked before, makes the index durable and ends the writer. Later calls fail.
+    /// Finishes the queued commands, syncs the index and stops the writer. Later calls fail.
     pub async fn stop(&self) {
         let (reply, done) = oneshot::channel();
         if self.commands.send(Command::Stop { reply }).await.is_ok() {
-            // An error says that the writer has ended already.
+            // An error means that the writer has already stopped.
             done.await.ok();
         }
     }
 
-    /// Hands a command to the writer and waits for its answer.
+    /// Sends a command to the writer and waits for its reply.
     pub(super) async fn ask<T>(
         &self,
         command: impl FnOnce(oneshot::Sender<Result<T, StoreError>>) -> Command,
@@ -428,7 +436,7 @@ impl<E: Env> Store<E> {
         answer.await.map_err(|_| self.gone())?
     }
 
-    /// Returns why the writer does not answer.
+    /// Returns the reason why the writer has stopped.
     fn gone(&self) -> StoreError {
         self.shared.check().err().unwrap_or(StoreError::Stopped)
     }

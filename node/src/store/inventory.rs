@@ -1,9 +1,8 @@
-//! Inventories: who refers to which of the blocks that are held, in the order of blocks.
+//! Lists this peer's inventory: one row per reference to a stored block, in block order.
 //!
-//! The references from blocks begin with the block's digest, so that a partition is one range of keys. Not shown are
-//! blocks found corrupt, of which there is nothing to give, and the owner of sixteen zero bytes, which stands for
-//! whoever wrote a corrupt copy anew. Which blocks are roots is not told yet: nobody uses it, so no row has the mark.
-//! Owns nothing. Never: changes a map; reads bytes of blocks.
+//! Reference keys start with the block's digest, so a partition is one key range. Corrupt blocks
+//! are omitted because they cannot be served, and so is the placeholder owner `OwnerId::REPAIR`.
+//! The `root` flag is always false, because nothing uses it. Only the index is read.
 
 use protocol::index::{self, Place};
 use std::sync::Arc;
@@ -17,32 +16,31 @@ use super::error::StoreError;
 use super::handle::Store;
 use crate::env::{Disk, DiskError, Env, Home, Map, MapReader};
 
-/// References that one call looks at: some milliseconds, after which others may read.
+/// References examined per call. This takes a few milliseconds, after which other reads get a turn.
 const LOOKED_AT_MAX: usize = 4096;
 
-/// References that are read at a time where all are wanted, and where those of some partitions are, of
-/// which each may have few.
+/// References per scan when listing all partitions.
 const READ_OF_ALL: usize = 1024;
-/// See [`READ_OF_ALL`].
+/// References per scan when listing selected partitions, each of which may have only a few.
 const READ_OF_SOME: usize = 64;
 
-/// Which part of an inventory is wanted.
+/// A request for one page of the inventory.
 #[derive(Clone, Debug)]
 pub struct RowsWanted {
-    /// These partitions, in order; `None` for all.
+    /// The partitions to list, sorted, or `None` for all.
     pub partitions: Option<Arc<[Partition]>>,
-    /// Only what comes behind this row.
+    /// Start after this row.
     pub after: Option<RowKey>,
-    /// At most so many rows; at least one.
+    /// Maximum number of rows. Must be at least one.
     pub limit: usize,
 }
 
-/// A part of an inventory.
+/// One page of the inventory.
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
-    /// In the order of their keys.
+    /// The rows, in key order.
     pub rows: Vec<Row>,
-    /// Where to go on, if there may be more: behind this.
+    /// The `after` of the next page, if there may be one.
     pub next: Option<RowKey>,
 }
 
@@ -51,7 +49,7 @@ impl RowsWanted {
         self.partitions.as_ref().is_none_or(|all| all.binary_search(&partition).is_ok())
     }
 
-    /// Returns where to begin reading, or `None` if nothing is wanted.
+    /// Returns the first key to scan, or `None` if no partition is selected.
     fn begin(&self) -> Option<Bytes> {
         let first = match &self.partitions {
             Some(partitions) => index::references_from(*partitions.first()?),
@@ -77,8 +75,8 @@ impl RowsWanted {
 }
 
 impl<E: Env> Store<E> {
-    /// Returns rows of this peer's inventory, as of one moment: at most `limit`, and maybe fewer, or none, although
-    /// there are more. Cost: a look into the index for each row, and for each partition asked for.
+    /// Returns a page of the inventory from one snapshot. It can have fewer than `limit` rows, or
+    /// none, even if more follow. Cost: one index lookup per row and per selected partition.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -125,7 +123,7 @@ fn read(reader: &dyn MapReader, wanted: &RowsWanted) -> Result<Rows, DiskError> 
     Ok(found)
 }
 
-/// Returns the length of a block that is held.
+/// Returns a block's length, or `None` if it is missing or corrupt.
 fn held_bytes(reader: &dyn MapReader, cid: &Cid) -> Result<Option<u32>, DiskError> {
     let value = reader.get(Map::Blocks, &index::block_key(cid))?;
     let place = value.and_then(|value| Place::decode(&value)).filter(|place| place.is_held());

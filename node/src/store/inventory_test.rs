@@ -1,4 +1,4 @@
-//! Inventories of a store on a disk in memory.
+//! Tests inventory listing, on an in-memory disk.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ async fn store() -> Store<TestEnv<MemoryDisk>> {
     start(env, settings).await.unwrap()
 }
 
-/// Stores blocks of 1, 2, 3 … bytes; every third of them for two owners. Returns the rows of them, in order.
+/// Stores blocks of 1 to `count` bytes, every third with two owners. Returns their sorted rows.
 async fn fill(store: &Store<TestEnv<MemoryDisk>>, count: u8) -> Vec<Row> {
     let mut rows = Vec::new();
     for number in 1..=count {
@@ -69,7 +69,7 @@ async fn only_partitions_that_are_wanted_are_shown() {
     let store = store().await;
     let rows = fill(&store, 120).await;
     let held: BTreeSet<Partition> = rows.iter().map(Row::partition).collect();
-    // Given every other partition that has rows, and many that have none.
+    // Select every other non-empty partition, and many empty ones.
     let mut wanted: BTreeSet<Partition> = held.iter().step_by(2).copied().collect();
     wanted.extend(Partition::all().step_by(100).filter(|partition| !held.contains(partition)));
     let expected: Vec<Row> =
@@ -85,7 +85,7 @@ async fn only_partitions_that_are_wanted_are_shown() {
 async fn what_is_corrupt_or_released_is_in_no_inventory() {
     let store = store().await;
     let mut rows = fill(&store, 10).await;
-    // Given bytes that are not what their name says.
+    // Store bytes that do not match their CID.
     let wrong = Cid::of(Codec::Raw, b"right");
     store.put(wrong, Bytes::from_static(b"wrong"), A, false).await.unwrap();
     assert_eq!(all(&store, None, 3).await.len(), rows.len() + 1);
@@ -107,7 +107,7 @@ async fn after_the_loss_of_an_index_the_owners_that_records_name_are_in_the_inve
     env.kill().await;
     disk.lose_index();
     let store = start(env, settings).await.unwrap();
-    // A record names the first owner of its block; those who came later find it again by healing.
+    // A record names only its block's first owner. Repair restores the others.
     let found = all(&store, None, 3).await;
     assert!(found.iter().all(|row| rows.contains(row)), "{found:?} of {rows:?}");
     let blocks = |rows: &[Row]| rows.iter().map(|row| row.cid.to_string()).collect::<BTreeSet<_>>();

@@ -1,10 +1,10 @@
-//! What the store counts.
+//! Prometheus metrics of the block store.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-/// Counters and gauges of one store. Clones count together.
+/// The metrics of one store. Clones share the counters.
 #[derive(Clone, Debug, Default)]
 pub struct StoreMetrics {
     /// Bytes of blocks made durable.
@@ -13,7 +13,7 @@ pub struct StoreMetrics {
     pub puts: Counter,
     /// Bytes of blocks read and verified.
     pub read_bytes: Counter,
-    /// Blocks whose bytes were found damaged.
+    /// Blocks found corrupt on disk.
     pub corrupt_blocks: Counter,
     /// Puts and claims rejected for lack of space.
     pub full: Counter,
@@ -34,7 +34,7 @@ pub struct StoreMetrics {
 }
 
 impl StoreMetrics {
-    /// Adds all of them to `registry`. Names of counters end in `_total` when they are told.
+    /// Adds the metrics to `registry`, which appends `_total` to counter names.
     pub fn register(&self, registry: &mut Registry) {
         let counters = [
             ("store_block_bytes", "Bytes of blocks made durable", &self.block_bytes),

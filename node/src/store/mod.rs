@@ -1,10 +1,12 @@
-//! The block store: blocks and who refers to them, on one disk.
+//! The block store: a peer's blocks and the references to them.
 //!
-//! Blocks of [`StoreSettings::small_block_bytes`] and more lie as records in append-only segment files, many
-//! puts sharing one sync; smaller ones lie in the index. One task, the writer, owns every change; readers
-//! go to the disk past it. What is acknowledged is durable. The index of a segment may lag behind its file
-//! after a crash: recovery reads the end of the file again. `docs/protocol.md` has the formats.
-//! Never: checks that bytes hash to their CID on a put (the caller did), and never retries a failed sync.
+//! Blocks of at least [`StoreSettings::small_block_bytes`] are records in append-only segment
+//! files, and smaller ones are stored in the index. One writer task makes all changes, and groups
+//! many puts into one sync. Readers go directly to the disk.
+//!
+//! Acknowledged writes are durable. After a crash the index may lag behind a segment, so recovery
+//! replays the segment's tail. A failed sync is never retried. Callers must verify a block against
+//! its CID before they put it. `docs/protocol.md` specifies the formats.
 
 mod batch;
 mod changes;

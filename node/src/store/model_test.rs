@@ -1,4 +1,5 @@
-//! The store against a model: random orders, crashes in between, and nothing acknowledged may be lost.
+//! Checks the store against a model under random operations and crashes: no acknowledged write may
+//! be lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -14,7 +15,7 @@ use super::{Store, StoreSettings, start};
 const BLOCKS: u64 = 12;
 const OWNERS: u64 = 4;
 
-/// Who refers to a block, as far as the answers tell.
+/// A reference in the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Reference {
     block: u64,
@@ -30,11 +31,11 @@ struct Run {
     settings: StoreSettings,
     /// References that were acknowledged.
     certain: BTreeSet<Reference>,
-    /// References whose acknowledgement the crash came before.
+    /// References whose put was interrupted by a crash.
     possible: BTreeSet<Reference>,
 }
 
-/// Returns a block and its name; made once, because debug builds hash slowly.
+/// Returns a test block and its CID. They are cached because debug builds hash slowly.
 fn named(number: u64) -> &'static (Cid, Bytes) {
     static BLOCKS_MADE: OnceLock<Vec<(Cid, Bytes)>> = OnceLock::new();
     let made = BLOCKS_MADE.get_or_init(|| {
@@ -53,7 +54,7 @@ fn cid(number: u64) -> Cid {
 }
 
 fn made(number: u64) -> Bytes {
-    // Given small blocks, blocks of many sizes, and one that is as long as a segment.
+    // Small blocks, segment blocks of many sizes, and one as large as a segment.
     let lengths = [0, 1, 300, 511, 512, 700, 1500, 3000, 5000, 8000, 16_384, 2000];
     let mut prng = Prng::new(number);
     let length = lengths[usize::try_from(number).unwrap() % lengths.len()];
@@ -83,7 +84,7 @@ impl Run {
         Reference { block, owner, root: self.prng.chance(1, 3) }
     }
 
-    /// Says whether a block must be, or may be, held.
+    /// Returns whether a block must be stored, and whether it may be.
     fn held(&self, number: u64) -> (bool, bool) {
         let of_block = |reference: &&Reference| reference.block == number;
         let must = self.certain.iter().any(|reference| of_block(&reference));
@@ -127,7 +128,7 @@ impl Run {
         }
     }
 
-    /// Puts some blocks at the same time and waits for all answers.
+    /// Puts several blocks concurrently and waits for all of them.
     async fn put_some(&mut self) -> Result<(), String> {
         let count = 1 + self.prng.below(6);
         let references: Vec<_> = (0..count).map(|_| self.reference()).collect();
@@ -200,7 +201,7 @@ impl Run {
         Ok(())
     }
 
-    /// Lets go of everything, and sees that the space comes back.
+    /// Releases every owner and checks that the space is reclaimed.
     async fn end(mut self) -> Result<(), String> {
         for number in 0..OWNERS {
             self.store.release(owner(number)).await.map_err(|error| error.to_string())?;

@@ -1,4 +1,4 @@
-//! Reading blocks: past the writer, checked against their checksums.
+//! Reads blocks directly from the disk, without the writer, and verifies their checksums.
 
 use bytes::Bytes;
 use protocol::Cid;
@@ -12,7 +12,7 @@ use super::recent::RecentBlocks;
 use super::segment;
 use crate::env::{Disk, DiskError, DiskFile, Env, Map};
 
-/// How often a block may move under a reader before it is taken for damaged.
+/// Read attempts before a block that keeps moving is reported as corrupt.
 const MOVES_MAX: usize = 8;
 
 /// How a segment is read.
@@ -22,21 +22,21 @@ enum PageCache {
     Bypass,
 }
 
-/// What was found at a place.
+/// The result of reading a block's location.
 #[derive(Debug)]
 pub(super) enum Found {
-    /// The block, and the header of its record unless it is a small one.
+    /// The block, with its record header unless it is a small block.
     Whole(Option<RecordHeader>, Bytes),
-    /// Something else than what was written, or nothing.
+    /// The data is missing or fails its checksum.
     Damaged,
 }
 
 impl<E: Env> Store<E> {
-    /// Returns the bytes of a block as they were put, or `None` when it is not held. That they hash to `cid`
-    /// is for the caller to check; a damaged disk is found here in all likelihood.
+    /// Returns a block, or `None` if it is not stored. A checksum detects disk corruption with high
+    /// probability, but verifying the CID is left to the caller.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`], until the block is written anew: it counts as not held; [`StoreError::Disk`];
+    /// [`StoreError::Corrupt`] until the block is rewritten, [`StoreError::Disk`] or
     /// [`StoreError::Stopped`].
     pub async fn get(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
         Ok(self.load(cid, PageCache::Use).await?.map(|(_, bytes)| bytes))
@@ -92,8 +92,8 @@ impl<E: Env> Store<E> {
                 self.shared.metrics.read_bytes.inc_by(bytes.len() as u64);
                 return Ok(Some((header, bytes)));
             }
-            // The block may have been moved or freed since it was looked up, and its file be gone; or one read failed by chance, which must
-            // not cost a good copy. Look again.
+            // The block may have been moved or freed since the lookup, or the read error may be
+            // transient. Treat it as corrupt only after two failures at the same location.
             if seen.replace(place) == Some(place) {
                 break;
             }
@@ -107,14 +107,13 @@ impl<E: Env> Store<E> {
 }
 
 impl<E: Env> Shared<E> {
-    /// Returns where a block lies.
+    /// Returns a block's location in the index.
     pub(super) async fn lookup(&self, cid: &Cid) -> Result<Option<Place>, StoreError> {
         let value = self.env.disk().get(Map::Blocks, block_key(cid)).await;
         let value = value.map_err(|error| self.noted(error))?;
         Ok(value.and_then(|value| Place::decode(&value)))
     }
 
-    /// Returns what lies at a place.
     async fn read(&self, cid: &Cid, place: Place, cache: PageCache) -> Result<Found, StoreError> {
         let read = match place {
             Place::Small { bytes, checksum } => self.read_small(cid, bytes, checksum).await,
@@ -132,7 +131,7 @@ impl<E: Env> Shared<E> {
         }
     }
 
-    /// The same, and once more where it finds damage: one read that fails by chance must not cost a good copy.
+    /// Reads a block and retries once, so that a transient error does not condemn a good replica.
     pub(super) async fn read_twice(&self, cid: &Cid, place: Place) -> Result<Found, StoreError> {
         match self.read(cid, place, PageCache::Use).await? {
             Found::Damaged => self.read(cid, place, PageCache::Use).await,
@@ -186,11 +185,11 @@ impl<E: Env> Shared<E> {
         self.recent.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
-    /// Returns the files open for reading. Held for a few lines only.
+    /// Locks the cache of open segment files. Hold the guard only briefly.
     pub(super) fn open_files(
         &self,
     ) -> std::sync::MutexGuard<'_, lru::LruCache<u32, <E::Disk as Disk>::File>> {
-        // A panic elsewhere leaves the cache usable: it holds nothing but handles.
+        // The cache holds only handles, so it stays valid even if the lock is poisoned.
         self.files.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }

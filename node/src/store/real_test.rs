@@ -1,4 +1,4 @@
-//! The store on a real directory, through RocksDB and files.
+//! Tests the store and the disk driver on a real directory.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -86,7 +86,7 @@ async fn many_writers_share_few_syncs() {
     let bench = Bench::new(1 << 30);
     let running = bench.start().await;
     let writers = (0..32u64).map(|writer| {
-        // Made before any of them begins: they wait for the disk alone.
+        // Build the blocks first, so that the writers wait only for the disk.
         let blocks: Vec<_> = (0..31).map(|at| block(writer * 1000 + at, 64 << 10)).collect();
         let store = running.store.clone();
         async move {
@@ -175,7 +175,7 @@ async fn a_transaction_reads_what_was_written_and_comes_behind_what_is_queued() 
     };
     for round in 0..50 {
         disk.write(put("read"), Durability::Buffered).await.unwrap();
-        // Given a write that has been queued, and waits for its sync.
+        // Queue a write that waits for its sync.
         let mut queued = std::pin::pin!(disk.write(put("queued"), Durability::Synced));
         assert!(futures::poll!(&mut queued).is_pending());
         let (value, batch) = (format!("last {round}"), put(&format!("last {round}")));
@@ -205,7 +205,7 @@ async fn questions_are_answered_alike_from_files_and_from_memory() {
     disk.write(batch, Durability::Synced).await.unwrap();
     disk.settle(Home::Metadata).await.unwrap();
     disk.close().await;
-    // Nothing of the tables lies in memory now, and then ever more of them.
+    // The cache starts empty and warms up during the loop.
     let disk = RealDisk::open(dir.path()).unwrap();
     let mut prng = Prng::new(1);
     for _ in 0..300 {
@@ -273,7 +273,7 @@ async fn a_disk_is_opened_once_and_refuses_calls_when_closed() {
     disk.close().await;
     assert!(matches!(file.sync().await, Err(DiskError::Closed)));
     assert!(matches!(disk.list().await, Err(DiskError::Closed)));
-    // The lock is gone with it.
+    // Closing released the lock.
     RealDisk::open(dir.path()).unwrap().close().await;
 }
 

@@ -1,8 +1,9 @@
-//! Regaining space: live blocks of a segment are copied forward, then its file is removed.
+//! Segment compaction: copies a segment's live blocks to the active segment, then deletes its file.
 //!
-//! A segment is worth it when less than half of it is live; when nobody has asked for anything for a while, also
-//! when less of it is garbage, and when there is no room for a put, when little of it is. One step copies a bounded number of bytes, so that puts wait little. The file goes only
-//! after the index durably says that nothing lies in it.
+//! A segment qualifies when over half of it is garbage. The threshold is lower when the store is
+//! idle, and lower still when a put needs the space. Each step copies a bounded number of bytes, so
+//! puts are delayed only briefly. The file is deleted only after the index durably records that it
+//! has no live blocks.
 
 use protocol::index::{self, Place, Segment, block_in, footprint, segment_key};
 use std::time::Duration;
@@ -18,34 +19,34 @@ use super::segment;
 use super::task::Writer;
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map};
 
-/// A segment of which less than this part is garbage stays, even when there is no room: moving fifteen
-/// bytes to gain one would wear the disk out.
+/// Even a full store compacts a segment only if at least one byte in this many is garbage. Copying
+/// more than fifteen bytes to gain one would wear out the disk.
 const GARBAGE_PART_MIN: u64 = 16;
 
-/// The same while nobody asks for anything: what was deleted costs at most seven times as much to write.
+/// The same threshold for an idle store, which copies at most seven bytes per byte reclaimed.
 const QUIET_GARBAGE_PART_MIN: u64 = 8;
 
-/// Bytes of small blocks that may be freed before the index is cleared of them, which writes a few files.
+/// Bytes of freed small blocks that make an index flush worthwhile. A flush writes a few files.
 const UNSETTLED_BYTES_MAX: u64 = 256 << 10;
 
-/// How long nobody asks for anything before the store counts as quiet.
+/// Time without commands after which the store counts as idle.
 const QUIET: Duration = Duration::from_secs(2);
 
-/// How long a quiet store waits before it tries again what it had no room for.
+/// Delay before an idle store retries a compaction that lacked space.
 const QUIET_AGAIN: Duration = Duration::from_secs(60);
 
-/// How much it matters that space is regained.
+/// How urgently space is needed, which sets the garbage threshold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Need {
-    /// Others want the disk.
+    /// The store is serving commands.
     Low,
-    /// Nobody wants it.
+    /// The store is idle.
     Quiet,
-    /// A put waits for room.
+    /// A put is waiting for space.
     Pressing,
 }
 
-/// A record of the victim that may be live.
+/// A possibly live record in the segment being compacted.
 struct Candidate {
     key: Bytes,
     cid: Cid,
@@ -53,13 +54,13 @@ struct Candidate {
 }
 
 impl<E: Env> Writer<E> {
-    /// Says whether a segment is worth moving though nobody waits for room.
+    /// Returns whether background compaction has work to do.
     pub(super) fn has_garbage(&self) -> bool {
         !self.blocked && (self.victim.is_some() || self.pick(self.need()).is_some())
     }
 
-    /// Returns how long to wait for a command before more is regained than now; `None` if there is nothing to
-    /// regain then.
+    /// Returns how long to wait without a command before starting idle compaction, or `None` if it
+    /// has nothing to do.
     pub(super) fn quiet_after(&self) -> Option<Duration> {
         let pause = match (self.quiet, self.blocked) {
             (false, _) => QUIET,
@@ -71,14 +72,14 @@ impl<E: Env> Writer<E> {
         is_worth_it.then_some(pause)
     }
 
-    /// Says whether small blocks that were freed are worth being cleared out of the index.
+    /// Returns whether enough small blocks were freed to justify flushing the index.
     pub(super) fn is_unsettled(&self) -> bool {
         self.freed_small_bytes >= UNSETTLED_BYTES_MAX
     }
 
-    /// Clears small blocks that were freed out of the index.
+    /// Flushes the index so that RocksDB can reclaim the space of freed small blocks.
     pub(super) async fn settle(&mut self) {
-        // Also if that fails: it is tried again when more was freed.
+        // Reset this even on failure. The flush is retried once more blocks are freed.
         self.freed_small_bytes = 0;
         if let Err(error) = self.shared.env.disk().settle(Home::Blocks).await {
             let error = self.fatal(error);
@@ -90,7 +91,7 @@ impl<E: Env> Writer<E> {
         if self.quiet { Need::Quiet } else { Need::Low }
     }
 
-    /// Does one step of regaining space if there is something to regain.
+    /// Runs one background compaction step, if there is work.
     pub(super) async fn regain(&mut self) {
         if !self.has_garbage() {
             return;
@@ -105,7 +106,7 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Regains space until `bytes` more fit, or nothing is left to regain.
+    /// Compacts until `bytes` more fit or no more space can be reclaimed.
     pub(super) async fn make_room(&mut self, bytes: u64) -> Result<(), StoreError> {
         if bytes == 0 {
             return Ok(());
@@ -121,13 +122,13 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Moves some blocks out of the victim, or removes it when nothing lives in it. Returns whether that got
-    /// anywhere.
+    /// Moves some blocks out of the segment being compacted, or deletes it if none are left.
+    /// Returns whether that made progress.
     async fn reclaim_step(&mut self, need: Need) -> Result<bool, StoreError> {
         let Some(victim) = self.victim.or_else(|| self.pick(need)) else { return Ok(false) };
         self.refresh_room().await?;
         if self.victim.is_none() && !self.fits_moved(self.table.segment(victim).live) {
-            // Begun and not finished, it would take space and give none back.
+            // A compaction that cannot finish would use space without freeing any.
             return Ok(false);
         }
         if self.active.as_ref().is_some_and(|active| active.number == victim) {
@@ -147,12 +148,12 @@ impl<E: Env> Writer<E> {
         moved
     }
 
-    /// Returns the segment to move next: of those worth it, the one with the least to copy.
+    /// Returns the qualifying segment with the fewest live bytes.
     fn pick(&self, need: Need) -> Option<u32> {
         let active = self.active.as_ref().map(|active| active.number);
         let worth_it = |(number, segment): &(&u32, &Segment)| {
             let garbage = segment.indexed.saturating_sub(segment.live);
-            // The active segment is closed for it; not for every little file's sake.
+            // Compacting the active segment closes it, so a busy store first lets it grow.
             let grown = Some(**number) != active
                 || need != Need::Low
                 || segment.indexed >= self.settings.segment_bytes / 8;
@@ -179,7 +180,7 @@ impl<E: Env> Writer<E> {
         Ok(candidates.collect())
     }
 
-    /// Copies live blocks to the active segment and tells the index.
+    /// Copies live blocks to the active segment and updates the index.
     async fn move_blocks(
         &mut self,
         victim: u32,
@@ -241,17 +242,18 @@ impl<E: Env> Writer<E> {
         Ok(true)
     }
 
-    /// Removes a segment in which nothing lives.
+    /// Deletes a segment that has no live blocks.
     async fn remove_segment(&mut self, number: u32) -> Result<(), StoreError> {
         let segment = self.table.segment(number);
         let mut batch = Batch::default();
         let doomed = Segment { doomed: true, ..segment };
         batch.put(Map::Segments, segment_key(number), doomed.encode());
-        // Synced, and with it all that was moved: the copies are in the index before the originals go.
+        // This sync also covers the moves, so the new locations are durable before the old file is
+        // deleted.
         self.write(batch, Durability::Synced).await?;
         self.table.segments.remove(&number);
         let forgotten = self.forget_file(number).await;
-        // Whoever opened it until then: an open file keeps its room on the device.
+        // Close any handle that a reader has cached, because an open file keeps its disk space.
         self.shared.open_files().pop(&number);
         forgotten?;
         self.room = None;
@@ -261,7 +263,7 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Removes the file of a doomed segment, then what the index knows of it.
+    /// Deletes a segment's file, then its index row.
     pub(super) async fn forget_file(&self, number: u32) -> Result<(), StoreError> {
         match self.shared.env.disk().remove(&segment::name_of(number)).await {
             Ok(()) | Err(DiskError::Missing { .. }) => {}

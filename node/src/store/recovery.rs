@@ -1,10 +1,11 @@
-//! Recovery: what the writer does before it takes the first command.
+//! Crash recovery, which reconciles the index with the segment files before the writer starts.
 //!
-//! After a crash the index is a prefix of what was written to it, and the segments hold at least what was
-//! acknowledged. So the end of each segment, from where the index stops, is read record by record, every
-//! record checked against its CID, and told to the index again; what is torn behind the last whole record is
-//! cut off. A segment that the index does not know at all means that the index was lost: then everything in
-//! it gets a placeholder owner until repair has restored the real references.
+//! After a crash, the index holds a prefix of its writes and the segments hold at least every
+//! acknowledged record. Recovery replays each segment from its indexed length, verifies each record
+//! against its CID and indexes it. A torn tail after the last intact record is truncated.
+//!
+//! A segment that is absent from the index means that the index was lost. Its blocks then get a
+//! placeholder owner until repair has restored the real references.
 
 use protocol::index::{
     self, Place, Segment, TOTALS_KEY, Totals, block_in, block_key, footprint, segment_in,
@@ -25,20 +26,20 @@ use super::settings::StoreSettings;
 use super::task::{Active, Writer, segments_range};
 use crate::env::{Disk, DiskError, DiskFile, Durability, Env, Map};
 
-/// Refers to every block of which it is not known any more who does.
+/// The placeholder owner, which protects blocks whose references were lost.
 const UNKNOWN_OWNER: OwnerId = OwnerId::from_bytes([0; 16]);
 
-/// Bytes searched for the start of a record at a time.
+/// Bytes read at a time when searching for the next record header.
 const SEARCH_BYTES: usize = 1 << 20;
 
-/// A whole record that was found.
+/// An intact record found during replay.
 #[derive(Clone, Copy, Debug)]
 struct Record {
     offset: u64,
     header: RecordHeader,
 }
 
-/// A part of a segment file to be read again.
+/// The range of a segment file to replay.
 struct Tail<F> {
     number: u32,
     file: F,
@@ -49,7 +50,7 @@ struct Tail<F> {
 }
 
 impl<E: Env> Writer<E> {
-    /// Returns the writer of a consistent store.
+    /// Recovers the store and returns its writer.
     pub(super) async fn recover(
         shared: Arc<Shared<E>>,
         settings: StoreSettings,
@@ -88,7 +89,7 @@ impl<E: Env> Writer<E> {
         writer.reopen_last(&whole).await?;
         let changes = Draft::new(&writer.table).finish();
         match writer.commit(changes, Durability::Synced).await {
-            // A full disk is no reason not to serve what is there; the same is found again next time.
+            // A full disk must not prevent reads. The next start repeats the same recovery.
             Ok(()) | Err(StoreError::Full { .. }) => {}
             Err(error) => return Err(error),
         }
@@ -104,7 +105,7 @@ impl<E: Env> Writer<E> {
         Ok(files.into_iter().filter_map(numbered).collect())
     }
 
-    /// Reads the table. Returns the segments whose files are still to be removed.
+    /// Loads the segment table. Returns the segments whose deletion was interrupted.
     async fn load_table(&mut self) -> Result<BTreeSet<u32>, StoreError> {
         let disk = self.shared.env.disk();
         let totals = disk.get(Map::Segments, TOTALS_KEY.into()).await;
@@ -133,7 +134,8 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Brings index and file of one segment together. Returns whether nothing of the file was missing.
+    /// Reconciles the index with one segment file. Returns `false` if the file is shorter than its
+    /// indexed length.
     async fn recover_segment(
         &mut self,
         number: u32,
@@ -162,14 +164,14 @@ impl<E: Env> Writer<E> {
             self.recover_tail(&tail).await?;
         }
         if !self.table.segments.contains_key(&number) {
-            // Made just before a crash, or nothing in it is whole.
+            // The file was created just before a crash, or has no intact record.
             self.shared.open_files().pop(&number);
             self.forget_file(number).await?;
         }
         Ok(true)
     }
 
-    /// Tells the index of every whole record in the end of a segment and cuts off what is torn behind them.
+    /// Indexes every intact record in a segment's tail, and truncates anything after the last one.
     async fn recover_tail<F: DiskFile>(&mut self, tail: &Tail<F>) -> Result<(), StoreError> {
         let (mut at, mut end, mut records) = (tail.from, tail.from, 0);
         let mut false_records = 0;
@@ -183,7 +185,8 @@ impl<E: Env> Writer<E> {
                     end = at;
                     continue;
                 }
-                // Damage in the middle must not take what was acknowledged behind it along.
+                // Skip to the next header, so that corruption does not lose the acknowledged
+                // records after it.
                 false_records += 1;
                 match self.next_header(tail, at + 1).await? {
                     Some(next) if false_records < STORE_FALSE_RECORDS_MAX => at = next,
@@ -208,7 +211,7 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Returns the header of the record at an offset, if there is one and it is whole.
+    /// Returns the header of the record at `offset`, if the record is intact.
     async fn record_at<F: DiskFile>(
         &self,
         tail: &Tail<F>,
@@ -221,12 +224,12 @@ impl<E: Env> Writer<E> {
         }
         let payload_at = offset + RECORD_HEADER_BYTES as u64;
         let payload = self.read_tail(tail, payload_at, header.payload_bytes as usize).await?;
-        // The CID too: what lies behind damage may be a block whose bytes look like records.
+        // Verify the CID too, because after a gap the data inside a block can look like a record.
         let whole = move || header.fits(&payload) && header.cid.matches(&payload);
         Ok(self.shared.env.compute(whole).await.then_some(header))
     }
 
-    /// Returns the next offset from `from` on where a header stands.
+    /// Returns the offset of the first valid header at or after `from`.
     async fn next_header<F: DiskFile>(
         &self,
         tail: &Tail<F>,
@@ -246,7 +249,7 @@ impl<E: Env> Writer<E> {
         Ok(None)
     }
 
-    /// Returns bytes of a segment's end; what cannot be read is as good as not there.
+    /// Reads part of the tail. An unreadable range is returned as empty.
     async fn read_tail<F: DiskFile>(
         &self,
         tail: &Tail<F>,
@@ -260,7 +263,7 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Tells the index of records that it lost, up to `end`.
+    /// Adds replayed records to the index, and sets the segment's indexed length to `end`.
     async fn index_again<F>(
         &mut self,
         tail: &Tail<F>,
@@ -288,7 +291,7 @@ impl<E: Env> Writer<E> {
             if let Some(old) = old {
                 draft.vacate(&header.cid, old);
             }
-            // The later record wins: it was written because the earlier one was damaged, or about to go.
+            // The later record wins, because it replaced one that was corrupt or being compacted.
             let (number, offset, bytes) = (tail.number, *offset, header.payload_bytes);
             let place = Place::Segment { number, offset, bytes };
             draft.settle(&header.cid, place);
@@ -305,7 +308,7 @@ impl<E: Env> Writer<E> {
         self.commit(changes, Durability::Buffered).await
     }
 
-    /// Sees to segments whose files are gone.
+    /// Marks the blocks of missing segment files as corrupt.
     async fn note_lost_files(&mut self, files: &BTreeMap<u32, u64>) -> Result<(), StoreError> {
         let is_lost = |number: &u32| !files.contains_key(number);
         let lost: Vec<u32> = self.table.segments.keys().copied().filter(is_lost).collect();
@@ -321,7 +324,8 @@ impl<E: Env> Writer<E> {
                 self.give_up_behind(number, 0).await?;
             }
             if indexed > 0 {
-                // Its number is not given again: should the file come back, it is read from its beginning.
+                // Keep the row so that the number is not reused. If the file returns, it is
+                // replayed from the start.
                 let mut draft = Draft::new(&self.table);
                 draft.indexed(number, 0);
                 let changes = draft.finish();
@@ -331,8 +335,8 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Has the blocks of a segment that do not lie within the first `end` bytes of its file count as not held: others give them back then,
-    /// and rely on this peer for none.
+    /// Marks a segment's blocks that extend past offset `end` as corrupt, so that repair restores
+    /// them and no peer counts them as replicas.
     async fn give_up_behind(&mut self, number: u32, end: u64) -> Result<(), StoreError> {
         let (mut from, until) = index::range_of(&index::records_of(number));
         let mut given_up = 0;
@@ -371,11 +375,12 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Goes on appending to the last segment if it has room.
+    /// Makes the last segment the active one, if it has room.
     async fn reopen_last(&mut self, whole: &BTreeSet<u32>) -> Result<(), StoreError> {
         let Some((number, segment)) = self.table.segments.last_key_value() else { return Ok(()) };
         let number = *number;
-        // A file of which something was missing stays as it is: places beyond its end must not come to life.
+        // Never append to a truncated file, because stale locations past its end would point at new
+        // data.
         if whole.contains(&number) && segment.indexed < self.settings.segment_bytes {
             let file = self.shared.segment_file(number).await;
             let file = file.map_err(|error| self.shared.noted(error))?;

@@ -1,7 +1,7 @@
-//! Releasing: an owner lets go of its references, in bounded steps.
+//! Removes an owner's references in bounded steps.
 //!
-//! A step drops some references and frees the blocks that nobody else refers to, in one synced batch: what
-//! was released before a crash stays released.
+//! Each step removes some references and frees the blocks that have no others. It is one synced
+//! batch, so a crash cannot undo it.
 
 use protocol::OwnerId;
 use protocol::index::{self, Place, block_in, owner_in};
@@ -14,7 +14,7 @@ use super::task::Writer;
 use crate::env::{Disk, Durability, Env, Map};
 
 impl<E: Env> Writer<E> {
-    /// Drops at most [`STORE_RELEASE_STEP`] references of an owner.
+    /// Removes at most [`STORE_RELEASE_STEP`] references of an owner.
     pub(super) async fn release_step(&mut self, owner: &OwnerId) -> Result<Released, StoreError> {
         self.shared.check()?;
         let roots = self.keys_of(index::rooted_by(owner), STORE_RELEASE_STEP).await?;
@@ -51,7 +51,7 @@ impl<E: Env> Writer<E> {
         Ok(step)
     }
 
-    /// Returns the keys of references that begin with `prefix`, at most `limit`.
+    /// Returns up to `limit` reference keys that start with `prefix`.
     async fn keys_of(
         &self,
         prefix: bytes::Bytes,

@@ -1,6 +1,4 @@
-//! What a scrub reads by: the blocks in the order of their names, and the place in it that it keeps.
-//!
-//! Owns nothing. Never: says what is read when; changes a block.
+//! Store operations for the scrubber: listing blocks in CID order, and saving its position.
 
 use bytes::Bytes;
 use protocol::Cid;
@@ -10,18 +8,17 @@ use super::error::StoreError;
 use super::handle::Store;
 use crate::env::{Batch, Disk, Durability, Env, Map};
 
-/// A block of the index.
+/// A block listed in the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Indexed {
-    /// Its name.
     pub cid: Cid,
-    /// Bytes that it takes on the disk; `None` for one that was found corrupt.
+    /// Its size on disk, or `None` if it is marked corrupt.
     pub bytes: Option<u64>,
 }
 
 impl<E: Env> Store<E> {
-    /// Returns the blocks that come after `after` in the order of their names, at most `limit`, corrupt ones among
-    /// them: all of them, page by page.
+    /// Returns a page of up to `limit` blocks after `after`, in CID order. It includes corrupt
+    /// blocks.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -42,7 +39,7 @@ impl<E: Env> Store<E> {
         Ok(indexed.collect())
     }
 
-    /// Tells once more that a block is corrupt, if it still is.
+    /// Reports a block to repair again, if it is still marked corrupt.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -53,7 +50,7 @@ impl<E: Env> Store<E> {
         Ok(())
     }
 
-    /// Returns the place of a scrub as it was kept last.
+    /// Returns the saved scrub position.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -63,7 +60,7 @@ impl<E: Env> Store<E> {
         kept.map_err(|error| self.shared.noted(error))
     }
 
-    /// Keeps the place of a scrub. It is no harm if a crash takes it back.
+    /// Saves the scrub position without a sync. Losing it in a crash only repeats some work.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -71,7 +68,7 @@ impl<E: Env> Store<E> {
         self.shared.check()?;
         let mut batch = Batch::default();
         batch.put(Map::Segments, scrub_key(), place);
-        // Past the writer: no other change reads or writes this key.
+        // The writer never uses this key, so this bypasses it.
         let written = self.shared.env.disk().write(batch, Durability::Buffered).await;
         written.map_err(|error| self.shared.noted(error))
     }

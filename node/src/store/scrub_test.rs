@@ -1,4 +1,4 @@
-//! What a scrub reads by, over a disk in memory.
+//! Tests the scrubber's store operations, on an in-memory disk.
 
 use bytes::Bytes;
 use protocol::{Cid, Codec, OwnerId};
@@ -39,7 +39,7 @@ async fn every_block_comes_once_in_the_order_of_names_and_corrupt_ones_are_told(
             cids.push(cid);
         }
     }
-    // Given bytes that are not what their name says.
+    // Store bytes that do not match their CID.
     let wrong = Cid::of(Codec::Raw, b"right");
     store.put(wrong, Bytes::from_static(b"wrong"), A, false).await.unwrap();
     assert!(corrupt.try_recv().is_err(), "nobody looked yet");
@@ -54,7 +54,7 @@ async fn every_block_comes_once_in_the_order_of_names_and_corrupt_ones_are_told(
             assert_eq!(block.bytes.is_none(), block.cid == wrong);
         }
     }
-    // It is told again on demand, until it is whole again.
+    // It can be reported again until it is repaired.
     store.tell_corrupt(wrong).await.unwrap();
     assert_eq!(corrupt.try_recv().unwrap(), wrong);
     store.put(wrong, Bytes::from_static(b"right"), OwnerId::REPAIR, false).await.unwrap();

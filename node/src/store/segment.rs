@@ -1,22 +1,22 @@
-//! Segment files: their names, and the writer's table of them.
+//! Segment file names, and the writer's in-memory table of segments.
 
 use std::collections::BTreeMap;
 
 use protocol::index::{Segment, Totals};
 
-/// Returns the name of a segment's file.
 pub(super) fn name_of(number: u32) -> String {
     format!("{number:010}.segment")
 }
 
-/// Returns the number of a segment by its file's name, or `None` for other files.
+/// Parses a segment file name. Returns `None` for any other file.
 pub(super) fn number_of(name: &str) -> Option<u32> {
     let number = name.strip_suffix(".segment")?.parse().ok()?;
-    // Only the one spelling: two names of one number would be two files of one segment.
+    // Accept only the canonical spelling, so that two files cannot have the same number.
     (name_of(number) == name).then_some(number)
 }
 
-/// What the writer knows of all segments: the same as the map `Segments` holds, less the doomed ones.
+/// An in-memory copy of the segment rows and totals in `Map::Segments`, without segments being
+/// deleted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Table {
     pub(super) segments: BTreeMap<u32, Segment>,
@@ -24,13 +24,13 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Returns the bytes that the store takes on the disk.
+    /// Returns the store's disk usage in bytes.
     pub(super) fn used_bytes(&self) -> u64 {
         let files: u64 = self.segments.values().map(|segment| segment.indexed).sum();
         files + self.totals.small_bytes
     }
 
-    /// Returns a segment; one that is not there is empty.
+    /// Returns a segment's row, or an empty one if it is unknown.
     pub(super) fn segment(&self, number: u32) -> Segment {
         self.segments.get(&number).copied().unwrap_or_default()
     }

@@ -1,24 +1,25 @@
-//! What an operator sets of a store, and what a store tells of itself.
+//! The block store's settings and usage figures.
 
 use crate::env::Space;
 
-/// Segments are not made shorter than this: each is a file, and a sync of its directory.
+/// Minimum segment size, because each segment costs a file and a directory sync.
 const SEGMENT_BYTES_MIN: u64 = 4 << 20;
 
 /// Settings of one store.
 #[derive(Clone, Debug)]
 pub struct StoreSettings {
-    /// Bytes that segment files and small blocks may take together.
+    /// Limit on the total size of segment files and small blocks.
     pub capacity_bytes: u64,
-    /// Length at which a segment file is closed and the next begun, on a device with room. 256 MiB: a few
-    /// thousand files a TB. Small stores and devices take shorter ones.
+    /// Size at which a segment is closed and the next one starts. The default of 256 MiB gives a
+    /// few thousand files per TB. Small stores and devices use shorter segments.
     pub segment_bytes: u64,
-    /// Blocks below this lie in the index. Measured: from 64 KiB on, segments are cheaper in every respect.
+    /// Blocks below this size are stored in the index. In measurements, segments were cheaper in
+    /// every respect from 64 KiB up.
     pub small_block_bytes: u32,
-    /// Bytes of the device that blocks never take; `None`: 1 % of it, within 32 MiB and 1 GiB. The index
-    /// needs room to work even when the store is full.
+    /// Free space that blocks may not use, so that the index keeps working when the store is full.
+    /// `None` means 1% of the device, between 32 MiB and 1 GiB.
     pub reserve_bytes: Option<u64>,
-    /// Mistakes on request, for tests of the tests.
+    /// Injected bugs, used to check that the tests detect them.
     #[doc(hidden)]
     pub planted: super::Planted,
 }
@@ -36,9 +37,9 @@ impl StoreSettings {
         }
     }
 
-    /// Returns these settings for a device: short segments where room is scarce. To regain space from a
-    /// segment its live blocks are copied first, which must fit half of the reserve even when the store is
-    /// full; a segment and a group that was begun before its end are at most half a reserve.
+    /// Shortens segments on small devices. Compaction copies a segment's live blocks before it
+    /// frees anything, and in a full store they must fit in half of the reserve. A segment plus the
+    /// group that overshoots its end is therefore limited to half of the reserve.
     pub(super) fn fitted_to(mut self, device: Space) -> Self {
         if self.reserve_bytes.is_none() {
             let scarce = (self.reserve_on(device) / 4).min(self.capacity_bytes / 16);
@@ -47,19 +48,19 @@ impl StoreSettings {
         self
     }
 
-    /// Returns the bytes of a device that blocks never take.
+    /// Returns the reserve for a device, in bytes.
     pub(super) fn reserve_on(&self, device: Space) -> u64 {
         self.reserve_bytes.unwrap_or_else(|| (device.total_bytes / 100).clamp(32 << 20, 1 << 30))
     }
 }
 
-/// How full a store is.
+/// A store's space usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Bytes it may take.
+    /// Configured capacity.
     pub capacity_bytes: u64,
-    /// Bytes it takes on the disk, those of freed blocks whose space was not regained yet included.
+    /// Disk space in use, including freed blocks that have not been compacted away.
     pub used_bytes: u64,
-    /// Blocks it holds.
+    /// Number of blocks stored.
     pub blocks: u64,
 }

@@ -1,4 +1,4 @@
-//! The store on a disk in memory: room, damage, failures and what a crash leaves.
+//! Tests the store on an in-memory disk: full disks, corruption, failed syncs and crashes.
 
 use std::cell::RefCell;
 
@@ -81,7 +81,7 @@ async fn a_full_store_reads_on_and_takes_blocks_again_once_some_were_released() 
     assert_eq!(blocks.len(), (1 << 20) / 4080);
     all_are_whole(&store, &blocks).await;
     assert!(store.usage().used_bytes <= 1 << 20);
-    // Given every second block released, so that each segment is half garbage.
+    // Release every second block, so that each segment is half garbage.
     let (freed, bytes) = store.release(A).await.unwrap();
     assert_eq!((freed, bytes), (129, 129 * 4000));
     for seed in 0..100 {
@@ -99,14 +99,14 @@ async fn a_full_device_refuses_puts_and_loses_nothing() {
     let store = bench.start().await;
     let kept = block(1, 4000);
     put(&store, &kept, A).await.unwrap();
-    // Given a device that somebody else fills between the store's look at it and its write.
+    // Another process fills the device between the store's space check and its write.
     bench.disk.set_device_bytes(8000);
     let refused = block(2, 9000);
     assert!(matches!(put(&store, &refused, A).await, Err(StoreError::Full { .. })));
     assert!(matches!(put(&store, &refused, A).await, Err(StoreError::Full { .. })));
     all_are_whole(&store, std::slice::from_ref(&kept)).await;
     assert_eq!(store.get(refused.0).await.unwrap(), None);
-    // What the device took of it was given back.
+    // The partial write was truncated.
     assert_eq!(bench.disk.list().await.unwrap(), [(FIRST.to_owned(), 4080)]);
     bench.disk.set_device_bytes(10 << 20);
     put(&store, &refused, A).await.unwrap();
@@ -149,7 +149,7 @@ async fn a_flipped_byte_is_never_served_and_the_block_can_be_put_anew() {
         assert_eq!(store.metrics().corrupt_blocks.get(), 1);
         put(&store, &blocks[0], B).await.unwrap();
         all_are_whole(&store, &blocks).await;
-        // Given a crash that loses what the index was told, so that both copies are in the file's end.
+        // The crash loses the index updates, so recovery replays both records.
         bench.env.kill().await;
         bench.disk.crash_losing_all();
         let store = bench.start().await;
@@ -171,7 +171,7 @@ async fn a_repair_replaces_a_corrupt_copy_and_adds_no_reference() {
     all_are_whole(&store, std::slice::from_ref(&damaged)).await;
     let store = bench.restart().await;
     all_are_whole(&store, std::slice::from_ref(&damaged)).await;
-    // When the only one who ever referred to it gives it up, it is freed.
+    // Releasing its only real owner frees it.
     let claimed = store.claim(vec![damaged.0], OwnerId::REPAIR, false).await.unwrap();
     assert_eq!(claimed, [Some(4000)], "it is held, and in nobody else's name");
     assert_eq!(store.release(A).await.unwrap().0, 1);
@@ -186,7 +186,7 @@ async fn a_store_that_is_being_emptied_takes_nothing_new_and_is_repaired_all_the
     put(&store, &held, A).await.unwrap();
     store.take_new(false).await.unwrap();
     assert!(matches!(put(&store, &new, A).await, Err(StoreError::Leaving)));
-    // Nor does it take on what it holds for somebody else, who would rely on it.
+    // Claims are refused too, because their owner would rely on this replica.
     assert!(matches!(store.claim(vec![held.0], B, false).await, Err(StoreError::Leaving)));
     bench.disk.rot(FIRST, |bytes| bytes[100] ^= 1);
     assert!(store.get(held.0).await.is_err());
@@ -205,7 +205,7 @@ async fn a_repaired_copy_that_is_found_again_after_a_crash_adds_no_reference_eit
     for block in &blocks {
         put(&store, block, A).await.unwrap();
     }
-    // Given an index that durably says who refers to the copies, and forgets what came after that.
+    // The claim syncs the references so far. The crash loses the later index updates.
     store.claim(vec![blocks[1].0], B, false).await.unwrap();
     bench.disk.rot(FIRST, |bytes| bytes[100] ^= 1);
     assert!(store.get(blocks[0].0).await.is_err());
@@ -226,7 +226,7 @@ async fn a_block_put_anew_outlives_a_crash_that_forgets_the_damage() {
     for block in &blocks {
         put(&store, block, A).await.unwrap();
     }
-    // Given an index that durably says where the first copies are: a claim is synced.
+    // The claim syncs the index with the original locations.
     store.claim(vec![blocks[1].0], B, false).await.unwrap();
     bench.disk.rot(FIRST, |bytes| bytes[100] ^= 1);
     assert!(store.get(blocks[0].0).await.is_err());
@@ -244,7 +244,7 @@ async fn a_crash_at_any_moment_of_regaining_space_loses_nothing_and_revives_noth
         let bench = Bench::new();
         let store = bench.start().await;
         let kept: Vec<_> = (0..3).map(|seed| block(seed, 2000)).collect();
-        // Given blocks that A put and let go of, B refers to, and much around them that only A did.
+        // `B` keeps three blocks, which lie between blocks that only `A` references.
         for (number, block_kept) in kept.iter().enumerate() {
             put(&store, block_kept, A).await.unwrap();
             put(&store, &block(100 + number as u64, 4000), A).await.unwrap();
@@ -269,7 +269,7 @@ async fn space_comes_back_although_nobody_writes_any_more() {
     let bench = Bench::new();
     let store = bench.start().await;
     let kept: Vec<_> = (0..2).map(|seed| block(seed, 3000)).collect();
-    // Given a segment that is far from full, of which less than a half is let go of.
+    // Less than half of a mostly empty segment becomes garbage.
     for block in &kept {
         put(&store, block, B).await.unwrap();
     }
@@ -277,7 +277,7 @@ async fn space_comes_back_although_nobody_writes_any_more() {
     assert!(used_bytes < bench.settings.segment_bytes / 2);
     put(&store, &block(7, 1200), A).await.unwrap();
     assert_eq!(store.release(A).await.unwrap().0, 1);
-    // Looked at only: asking the writer anything would wake it.
+    // Only poll the usage, because a command would keep the writer from going idle.
     while store.usage().used_bytes != used_bytes {
         tokio::task::yield_now().await;
     }
@@ -296,7 +296,7 @@ async fn an_index_is_cleared_of_small_blocks_that_were_freed() {
     for seed in 0..100 {
         put(&store, &block(seed, 4000), A).await.unwrap();
     }
-    // A few are not worth it.
+    // One freed block does not justify a flush.
     put(&store, &block(100, 4000), B).await.unwrap();
     assert_eq!(store.release(B).await.unwrap().0, 1);
     for _ in 0..1000 {
@@ -317,7 +317,7 @@ async fn a_block_is_marked_corrupt_only_if_it_is() {
     put(&store, &(cid, bytes), A).await.unwrap();
     store.mark_corrupt(cid).await;
     assert_eq!(store.has(vec![cid]).await.unwrap(), [true]);
-    // Given bytes that were put under a name that is not theirs: their checksums fit.
+    // These bytes do not match their CID, but their record checksum is valid.
     let (wrong, _) = block(2, 4000);
     put(&store, &(wrong, block(3, 4000).1), A).await.unwrap();
     store.mark_corrupt(wrong).await;
@@ -333,7 +333,7 @@ async fn a_torn_end_is_cut_off() {
         put(&store, block, A).await.unwrap();
     }
     bench.env.kill().await;
-    // Given a whole header without its block, and garbage.
+    // Append a valid header with an incomplete block, then garbage.
     bench.disk.rot(FIRST, |bytes| {
         bytes.extend_from_within(..2000);
         bytes.extend([0x5A; 100]);
@@ -381,7 +381,7 @@ async fn what_a_lost_file_or_its_lost_end_held_counts_as_not_held() {
         } else {
             bench.disk.rot(FIRST, |bytes| bytes.truncate(4080 + 4079));
         }
-        // The second time nothing more is found.
+        // The second restart finds the same state.
         for _ in 0..2 {
             let store = bench.restart().await;
             let held = store.has(blocks.iter().map(|block| block.0).collect()).await.unwrap();
@@ -397,7 +397,8 @@ async fn what_a_lost_file_or_its_lost_end_held_counts_as_not_held() {
         if !is_gone {
             continue;
         }
-        // It was a disk that was not mounted: what it has is there again, and nobody's but its owner's.
+        // The file returns, as when a disk is mounted again. Its blocks come back with only their
+        // original owner.
         store.stop().await;
         drop(bench.disk.open(FIRST, true).await.unwrap());
         bench.disk.rot(FIRST, |bytes| bytes.clone_from(&file.borrow()));
@@ -423,7 +424,7 @@ async fn a_lost_index_is_made_again_from_the_segments() {
     all_are_whole(&store, &blocks).await;
     assert_eq!(store.usage().blocks, 20);
     assert_eq!(store.owners(blocks[3].0).await.unwrap(), [A]);
-    // B's references are in no segment: what A lets go of must not take B's blocks along.
+    // No segment records `B`'s references, so releasing `A` must not free the blocks.
     assert_eq!(store.release(A).await.unwrap(), (0, 0));
     all_are_whole(&store, &blocks).await;
 }

@@ -1,8 +1,8 @@
-//! The writer: the one task that changes a store.
+//! The writer task, which makes all changes to the blocks and references of a store.
 //!
-//! It takes commands in order, gathers puts and claims that wait into one group, and regains space in small
-//! steps in between. Owns the table of segments and the active segment. Never: touches the disk again after
-//! a failure.
+//! It runs commands in order, batches queued puts and claims into groups, and compacts in small
+//! steps between them. It owns the segment table and the active segment. After a fatal error it
+//! does not touch the disk again.
 
 use protocol::fault_injection::Bugs;
 use protocol::index::{self, Place, SEGMENT_KEYS, Segment, segment_key};
@@ -25,9 +25,9 @@ use super::segment::{self, Table};
 use super::settings::StoreSettings;
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Map};
 
-/// How long a figure of free space is believed: other programs use the device too.
+/// How long a free space reading stays valid. Other programs also use the device.
 const SPACE_MILLIS_MAX: u64 = 1000;
-/// How much is written before free space is asked for again.
+/// Bytes written after which free space is read again.
 const SPACE_BYTES_MAX: u64 = 64 << 20;
 
 /// The segment that is being appended to.
@@ -36,7 +36,7 @@ pub(super) struct Active<F> {
     pub(super) file: F,
 }
 
-/// Free space as it was when the device was asked.
+/// A free space reading, and the bytes written since.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Room {
     asked: Instant,
@@ -52,23 +52,23 @@ pub(super) struct Writer<E: Env> {
     pub(super) settings: StoreSettings,
     pub(super) table: Table,
     pub(super) active: Option<Active<<E::Disk as Disk>::File>>,
-    /// Above every number ever used: a number never names two files.
+    /// Greater than every number used so far, so that no number names two files.
     pub(super) next_number: u32,
-    /// The segment whose blocks are being moved.
+    /// The segment being compacted.
     pub(super) victim: Option<u32>,
-    /// Space could not be regained for want of room; tried again after the next command.
+    /// Compaction could not proceed. It is retried after the next command.
     pub(super) blocked: bool,
-    /// Nobody has asked for anything for a while.
+    /// No command has arrived for a while.
     pub(super) quiet: bool,
     /// New blocks and references are refused.
     pub(super) is_leaving: bool,
-    /// Bytes of small blocks that were freed, and may still lie in the index.
+    /// Bytes of freed small blocks that may still take space in the index.
     pub(super) freed_small_bytes: u64,
     pub(super) room: Option<Room>,
 }
 
 impl<E: Env> Writer<E> {
-    /// Runs until it is told to stop, all handles are gone, or the disk failed.
+    /// Runs until it is stopped, the last handle is dropped or the disk fails.
     pub(super) async fn run(mut self, mut queue: mpsc::Receiver<Command>) {
         let mut next = None;
         while let Some(command) = self.next_command(&mut next, &mut queue).await {
@@ -82,7 +82,7 @@ impl<E: Env> Writer<E> {
                     next = self.perform_group(Member::Claim(claim), &mut queue).await;
                 }
                 Command::Release { owner, reply } => {
-                    // Whoever asked may have gone: the release is done all the same.
+                    // The release happens even if its caller was cancelled.
                     reply.send(self.release_step(&owner).await).ok();
                 }
                 Command::Depart { wanted, proviso, reply } => {
@@ -100,7 +100,7 @@ impl<E: Env> Writer<E> {
                     return;
                 }
             }
-            // A step after every command, so that a stream of puts cannot put it off for ever.
+            // Compact after every command, so that a stream of puts cannot starve compaction.
             self.regain().await;
             if self.shared.check().is_err() {
                 return;
@@ -109,7 +109,8 @@ impl<E: Env> Writer<E> {
         self.stop(None).await;
     }
 
-    /// Returns the next command, regaining space while there is none; `None` when all handles are gone.
+    /// Waits for the next command and compacts meanwhile. Returns `None` once all handles are
+    /// dropped.
     async fn next_command(
         &mut self,
         next: &mut Option<Command>,
@@ -119,7 +120,7 @@ impl<E: Env> Writer<E> {
             return Some(command);
         }
         loop {
-            // Settling an index takes as long as it is large.
+            // An index flush can take arbitrarily long, so it must not count as a stall.
             self.shared.pulse.rest();
             match queue.try_recv() {
                 Ok(command) => return Some(command),
@@ -138,7 +139,7 @@ impl<E: Env> Writer<E> {
             let Some(pause) = self.quiet_after() else { return queue.recv().await };
             let until = self.shared.env.now().after(pause);
             tokio::select! {
-                biased; // whoever asks comes first
+                biased; // commands before idle work
                 command = queue.recv() => return command,
                 () = self.shared.env.sleep_until(until) => {
                     (self.blocked, self.quiet) = (false, true);
@@ -147,8 +148,8 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Gathers what waits behind `first` into a group and performs it. Returns a command that was taken from
-    /// the queue and is not of the group's kind.
+    /// Commits `first` and the puts and claims queued behind it as one group. Returns the command
+    /// of another kind that ended the group, if any.
     async fn perform_group(
         &mut self,
         first: Member,
@@ -181,7 +182,7 @@ impl<E: Env> Writer<E> {
         next
     }
 
-    /// Writes changes and makes them the truth.
+    /// Writes the changes and applies them to the segment table.
     pub(super) async fn commit(
         &mut self,
         mut changes: Changes,
@@ -196,7 +197,8 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Writes a batch. Any error but a full disk is the end: what the index holds is in doubt then.
+    /// Writes a batch. Errors are classified by [`Self::fatal`].
+    ///
     /// Every change to blocks or references must pass through here, or repair will not notice it.
     pub(super) async fn write(
         &self,
@@ -210,7 +212,8 @@ impl<E: Env> Writer<E> {
         written.map_err(|error| self.fatal(error))
     }
 
-    /// Returns the error of a write to the disk, after which only a full disk lets the store go on.
+    /// Converts a write error. Any error but a full or closed disk fails the store, because the
+    /// state on disk is then unknown.
     pub(super) fn fatal(&self, error: DiskError) -> StoreError {
         match error {
             DiskError::Full => self.full(),
@@ -223,7 +226,6 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Returns the error of a full store.
     pub(super) fn full(&self) -> StoreError {
         StoreError::Full {
             used: self.table.used_bytes(),
@@ -232,21 +234,22 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Says whether `bytes` more may be stored, by the figures at hand.
+    /// Returns whether `bytes` more fit, according to the last free space reading.
     pub(super) fn fits(&self, bytes: u64) -> bool {
         let Some(room) = self.room else { return false };
         self.table.used_bytes() + bytes <= self.settings.capacity_bytes
             && room.written_bytes + room.reserve_bytes + bytes <= room.free_bytes
     }
 
-    /// Says whether `bytes` may be copied to regain space, which may use half of the device's reserve.
+    /// Like [`Self::fits`] for compaction, which ignores the capacity and may use half of the
+    /// reserve.
     pub(super) fn fits_moved(&self, bytes: u64) -> bool {
         self.room.is_some_and(|room| {
             room.written_bytes + room.reserve_bytes / 2 + bytes <= room.free_bytes
         })
     }
 
-    /// Asks for free space, unless the last answer is fresh.
+    /// Reads the free space, unless the last reading is still valid.
     pub(super) async fn refresh_room(&mut self) -> Result<(), StoreError> {
         let now = self.shared.env.now();
         let fresh = self.room.is_some_and(|room| {
@@ -275,14 +278,14 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Counts bytes that were written against the last figure of free space.
+    /// Charges written bytes to the last free space reading.
     pub(super) fn count_written(&mut self, bytes: u64) {
         if let Some(room) = &mut self.room {
             room.written_bytes += bytes;
         }
     }
 
-    /// Sees to an active segment that has room.
+    /// Ensures that there is an active segment with room.
     pub(super) async fn ensure_active(&mut self) -> Result<(), StoreError> {
         let full = self.active.as_ref().is_some_and(|active| {
             self.table.segment(active.number).indexed >= self.settings.segment_bytes
@@ -290,7 +293,7 @@ impl<E: Env> Writer<E> {
         if self.active.is_none() || full { self.rotate().await } else { Ok(()) }
     }
 
-    /// Closes the active segment and begins the next.
+    /// Closes the active segment and starts a new one.
     pub(super) async fn rotate(&mut self) -> Result<(), StoreError> {
         let number = self.next_number;
         let opened = self.shared.env.disk().open(&segment::name_of(number), true).await;
@@ -298,8 +301,8 @@ impl<E: Env> Writer<E> {
         self.next_number += 1;
         let mut batch = Batch::default();
         batch.put(Map::Segments, segment_key(number), Segment::default().encode());
-        // Synced before the first record: a file that has records and is unknown to the index then means
-        // that the index was lost, not that a crash came between.
+        // Sync the row before the first record is written. Recovery can then conclude that the
+        // index was lost if a segment has records but no row.
         self.write(batch, Durability::Synced).await?;
         self.table.segments.insert(number, Segment::default());
         self.active = Some(Active { number, file });
@@ -307,14 +310,15 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Has a block count as not held if it is damaged, and if it still lies where that was seen.
+    /// Marks a block as corrupt. With `seen`, it does so only if the block is still at that
+    /// location. Otherwise it verifies the block first.
     async fn mark_corrupt(&mut self, cid: &Cid, seen: Option<Place>) -> Result<(), StoreError> {
         let Some(place) = self.shared.lookup(cid).await? else { return Ok(()) };
         if !place.is_held() || seen.is_some_and(|seen| seen != place) {
             return Ok(());
         }
         if seen.is_none() {
-            // Somebody saw bytes that do not hash to the CID; those may be another peer's by now.
+            // The caller saw a CID mismatch, but those bytes may not be the ones stored here now.
             if let Found::Whole(_, bytes) = self.shared.read_twice(cid, place).await? {
                 let cid = *cid;
                 if self.shared.env.compute(move || cid.matches(&bytes)).await {
@@ -326,13 +330,13 @@ impl<E: Env> Writer<E> {
         draft.vacate(cid, place);
         draft.settle(cid, Place::Corrupt);
         let changes = draft.finish();
-        // Lost in a crash, it is found again at the next read.
+        // No sync is needed: if a crash loses the mark, the next read finds the corruption again.
         self.commit(changes, Durability::Buffered).await?;
         self.shared.found_corrupt(*cid);
         Ok(())
     }
 
-    /// Makes the index durable and has later calls refused.
+    /// Syncs the index and makes later calls fail.
     async fn stop(&mut self, reply: Option<oneshot::Sender<()>>) {
         if self.shared.check().is_ok() {
             let changes = Draft::new(&self.table).finish();
@@ -342,12 +346,12 @@ impl<E: Env> Writer<E> {
         }
         self.shared.stop();
         if let Some(reply) = reply {
-            // Whoever asked may have gone.
+            // The caller may have been cancelled.
             reply.send(()).ok();
         }
     }
 
-    /// Tells the handles how full the store is.
+    /// Publishes the usage to the handles and the metrics.
     pub(super) fn publish_usage(&self) {
         let (used, blocks) = (self.table.used_bytes(), self.table.totals.blocks);
         self.shared.used_bytes.store(used, Ordering::Relaxed);
@@ -357,7 +361,7 @@ impl<E: Env> Writer<E> {
     }
 }
 
-/// What the keys of segments begin with, as a range of the map `Segments`.
+/// Returns the key range of the segment rows in `Map::Segments`.
 pub(super) fn segments_range() -> (bytes::Bytes, Option<bytes::Bytes>) {
     index::range_of(SEGMENT_KEYS)
 }

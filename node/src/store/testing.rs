@@ -1,4 +1,5 @@
-//! A machine for tests of the store: any disk, and one in memory that forgets what was not synced.
+//! Test fixtures for the store: a minimal `Env`, and an in-memory disk that loses unsynced data in
+//! a crash.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -16,7 +17,7 @@ use crate::env::{
     GuestQuestion, Home, Inbound, Map, MapReader, Membership, Net, NetError, NetEvent, Space,
 };
 
-/// A machine with nothing but a disk. Clones are handles to the same one.
+/// An `Env` with a disk, a frozen clock and no network. Clones share it.
 #[derive(Clone)]
 pub(crate) struct TestEnv<D: Disk> {
     disk: D,
@@ -28,7 +29,7 @@ impl<D: Disk> TestEnv<D> {
         Self { disk, tasks: Arc::default() }
     }
 
-    /// Ends all tasks where they stand.
+    /// Aborts all tasks, as a process kill would.
     pub(crate) async fn kill(&self) {
         let tasks = std::mem::take(&mut *self.tasks.lock().unwrap());
         for task in tasks {
@@ -152,7 +153,7 @@ struct FileState {
 struct DiskState {
     durable: Entries,
     now: Entries,
-    /// In the order of their writes; each home keeps that order, and none between them.
+    /// In write order. A crash preserves that order within each database, but not across them.
     unsynced: Vec<(Home, Batch)>,
     files: BTreeMap<String, u64>,
     contents: BTreeMap<u64, FileState>,
@@ -161,7 +162,7 @@ struct DiskState {
     settled: usize,
 }
 
-/// A disk in memory. Clones are handles to the same one.
+/// An in-memory disk. Clones share it.
 #[derive(Clone)]
 pub(crate) struct MemoryDisk {
     state: Arc<Mutex<DiskState>>,
@@ -179,7 +180,7 @@ impl MemoryDisk {
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// Returns how often the maps were cleared of what was deleted.
+    /// Returns the number of [`Disk::settle`] calls.
     pub(crate) fn settled(&self) -> usize {
         self.lock().settled
     }
@@ -188,7 +189,7 @@ impl MemoryDisk {
         self.state.lock().unwrap()
     }
 
-    /// Cuts the power: of what was not synced, chance decides what is left.
+    /// Simulates a power cut that keeps a random part of the unsynced data.
     pub(crate) fn crash(&self, prng: &mut Prng) {
         let state = &mut *self.lock();
         let unsynced = std::mem::take(&mut state.unsynced);
@@ -207,7 +208,7 @@ impl MemoryDisk {
                     1 => prng.index(bytes.len()).unwrap_or(0),
                     _ => bytes.len(),
                 };
-                // The end may come before the middle does.
+                // The end of a write can reach the disk before its start.
                 let skipped = if prng.chance(1, 4) { prng.index(kept + 1).unwrap() } else { 0 };
                 put_at(&mut file.durable, offset + skipped as u64, &bytes[skipped..kept]);
             }
@@ -215,7 +216,7 @@ impl MemoryDisk {
         }
     }
 
-    /// Cuts the power: nothing that was not synced is left.
+    /// Simulates a power cut that loses all unsynced data.
     pub(crate) fn crash_losing_all(&self) {
         let state = &mut *self.lock();
         state.unsynced.clear();
@@ -226,17 +227,16 @@ impl MemoryDisk {
         }
     }
 
-    /// Sets how much the device holds.
     pub(crate) fn set_device_bytes(&self, bytes: u64) {
         self.lock().device_bytes = bytes;
     }
 
-    /// Has syncs of files fail.
+    /// Makes all later file syncs fail.
     pub(crate) fn fail_syncs(&self) {
         self.lock().sync_fails = true;
     }
 
-    /// Loses the index.
+    /// Erases all maps and keeps the files.
     pub(crate) fn lose_index(&self) {
         let state = &mut *self.lock();
         state.durable.clear();
@@ -244,7 +244,7 @@ impl MemoryDisk {
         state.unsynced.clear();
     }
 
-    /// Changes the bytes of a file behind everybody's back.
+    /// Modifies a file directly, to simulate corruption.
     pub(crate) fn rot(&self, name: &str, change: impl Fn(&mut Vec<u8>)) {
         let state = &mut *self.lock();
         let id = state.files[name];
@@ -368,7 +368,7 @@ impl Disk for MemoryDisk {
     }
 }
 
-/// A copy of the entries of one home.
+/// A snapshot of one database.
 #[derive(Clone)]
 pub(crate) struct MemoryView(Arc<Entries>);
 
@@ -420,7 +420,7 @@ impl DiskFile for MemoryFile {
         for part in parts {
             let full = state.free_bytes() < part.len() as u64;
             let file = state.contents.get_mut(&self.id).unwrap();
-            // A device that fills up leaves half of it behind.
+            // Running out of space leaves a partial write.
             let part = if full { part.slice(..part.len() / 2) } else { part };
             put_at(&mut file.now, at, &part);
             at += part.len() as u64;
