@@ -34,7 +34,7 @@ pub(super) async fn work(group: Group, number: u64, mut prng: Prng, until: u64) 
 }
 
 /// Writes a value through a host, and says whether that was acknowledged.
-pub(super) async fn write(group: &Group, host: &Host, value: u64, patience: Duration) -> bool {
+pub async fn write(group: &Group, host: &Host, value: u64, patience: Duration) -> bool {
     let Some(meta) = host.meta() else { return false };
     let floor = group.history.floor();
     let op = Op::SetCluster { name: None, replicas: None, grace_ms: Some(value) };
@@ -48,7 +48,7 @@ pub(super) async fn write(group: &Group, host: &Host, value: u64, patience: Dura
 }
 
 /// Reads the value through a host, and says whether that worked.
-pub(super) async fn read(group: &Group, host: &Host) -> bool {
+pub async fn read(group: &Group, host: &Host) -> bool {
     let Some(meta) = host.meta() else { return false };
     let floor = group.history.floor();
     match within(host, async move { register(&meta).await }).await {

@@ -39,9 +39,9 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A machine and the peer on it.
 #[derive(Debug)]
-pub(super) struct Host {
-    pub(super) number: usize,
-    pub(super) machine: Machine,
+pub struct Host {
+    pub number: usize,
+    pub machine: Machine,
     meta: Mutex<Option<Meta<SimEnv>>>,
     /// Whether it left for good.
     retired: Mutex<bool>,
@@ -49,32 +49,32 @@ pub(super) struct Host {
 
 /// All machines of a run. Clones are handles to the same ones.
 #[derive(Clone, Debug)]
-pub(super) struct Group {
-    pub(super) world: World,
-    pub(super) history: History,
-    pub(super) plan: Plan,
+pub struct Group {
+    pub world: World,
+    pub history: History,
+    pub plan: Plan,
     plant: Option<Plant>,
     hosts: Arc<Mutex<Vec<Arc<Host>>>>,
     /// Whether faults may happen now.
-    pub(super) is_storm: Arc<Mutex<bool>>,
+    pub is_storm: Arc<Mutex<bool>>,
 }
 
 impl Host {
-    pub(super) fn meta(&self) -> Option<Meta<SimEnv>> {
+    pub fn meta(&self) -> Option<Meta<SimEnv>> {
         lock(&self.meta).clone()
     }
 
-    pub(super) fn is_retired(&self) -> bool {
+    pub fn is_retired(&self) -> bool {
         *lock(&self.retired)
     }
 
     /// Says whether the machine could run and does not.
-    pub(super) fn is_down(&self) -> bool {
+    pub fn is_down(&self) -> bool {
         !self.machine.is_running() && !self.is_retired()
     }
 
     /// Ends the process, if one runs.
-    pub(super) fn end(&self, loss: Loss) {
+    pub fn end(&self, loss: Loss) {
         *lock(&self.meta) = None;
         if loss == Loss::Disk {
             *lock(&self.retired) = true;
@@ -102,7 +102,7 @@ impl Handler for Doorman {
 
 impl Group {
     /// Returns the machines of a plan, all switched off.
-    pub(super) fn new(world: &World, history: &History, plan: Plan, plant: Option<Plant>) -> Self {
+    pub fn new(world: &World, history: &History, plan: Plan, plant: Option<Plant>) -> Self {
         let group = Self {
             world: world.clone(),
             history: history.clone(),
@@ -118,7 +118,7 @@ impl Group {
     }
 
     /// Adds a machine.
-    pub(super) fn add(&self) -> Arc<Host> {
+    pub fn add(&self) -> Arc<Host> {
         let mut hosts = lock(&self.hosts);
         let number = hosts.len();
         let machine = Machine::new(&self.world, u32::try_from(number).unwrap_or(u32::MAX));
@@ -128,17 +128,17 @@ impl Group {
         host
     }
 
-    pub(super) fn hosts(&self) -> Vec<Arc<Host>> {
+    pub fn hosts(&self) -> Vec<Arc<Host>> {
         lock(&self.hosts).clone()
     }
 
     /// Returns the machines that did not leave.
-    pub(super) fn present(&self) -> Vec<Arc<Host>> {
+    pub fn present(&self) -> Vec<Arc<Host>> {
         self.hosts().into_iter().filter(|host| !host.is_retired()).collect()
     }
 
     /// Returns the peer that believes to lead in the highest term.
-    pub(super) fn leader(&self) -> Option<Arc<Host>> {
+    pub fn leader(&self) -> Option<Arc<Host>> {
         let leading = self.present().into_iter().filter_map(|host| {
             let status = host.meta()?.status();
             status.is_leader.then_some((status.term, host))
@@ -147,7 +147,7 @@ impl Group {
     }
 
     /// Starts a peer, unless it runs or left.
-    pub(super) fn boot(&self, host: &Arc<Host>) {
+    pub fn boot(&self, host: &Arc<Host>) {
         if !host.is_down() {
             return;
         }
@@ -231,7 +231,7 @@ impl Group {
     }
 
     /// Returns what a machine loses that is to lose this.
-    pub(super) fn loss(&self, loss: Loss) -> Loss {
+    pub fn loss(&self, loss: Loss) -> Loss {
         let is_reborn = loss == Loss::Power && self.plant == Some(Plant::ReusedId);
         if is_reborn { Loss::Agreement } else { loss }
     }
@@ -265,7 +265,7 @@ impl Group {
     }
 
     /// Starts all peers, founds the cluster on the first and has the others join.
-    pub(super) async fn found(&self) {
+    pub async fn found(&self) {
         let hosts = self.hosts();
         hosts.iter().for_each(|host| self.boot(host));
         let Some(first) = self.started(&hosts[0]).await else { return };
@@ -307,7 +307,7 @@ impl Group {
     }
 
     /// Waits until a peer has started.
-    pub(super) async fn started(&self, host: &Arc<Host>) -> Option<Meta<SimEnv>> {
+    pub async fn started(&self, host: &Arc<Host>) -> Option<Meta<SimEnv>> {
         for _ in 0..1_000 {
             if let Some(meta) = host.meta() {
                 return Some(meta);
@@ -318,7 +318,7 @@ impl Group {
     }
 
     /// Makes a machine a member, by a ticket, through whoever leads.
-    pub(super) async fn join(&self, host: &Arc<Host>) {
+    pub async fn join(&self, host: &Arc<Host>) {
         let Some(meta) = self.started(host).await else { return };
         let mut secret_hash = [0; 32];
         secret_hash[0] = u8::try_from(host.number).unwrap_or(u8::MAX);
@@ -340,7 +340,7 @@ impl Group {
     }
 
     /// Says whether there is no such member, once somebody can say.
-    pub(super) async fn has_left(&self, raft_id: u64) -> bool {
+    pub async fn has_left(&self, raft_id: u64) -> bool {
         loop {
             if let Some(host) = self.leader()
                 && let Some(meta) = host.meta()
@@ -358,7 +358,7 @@ impl Group {
     }
 
     /// Has a command carried out through whoever leads; gives up in time.
-    pub(super) async fn command(&self, op: Op) -> Option<Outcome> {
+    pub async fn command(&self, op: Op) -> Option<Outcome> {
         for _ in 0..20 {
             if let Some(host) = self.leader()
                 && let Some(meta) = host.meta()
@@ -380,7 +380,7 @@ impl Group {
 }
 
 /// Runs a request inside the process of a host.
-pub(super) async fn within<T: Send + 'static>(
+pub async fn within<T: Send + 'static>(
     host: &Host,
     request: impl Future<Output = Result<T, Fault>> + Send + 'static,
 ) -> Result<T, Fault> {

@@ -30,7 +30,7 @@ pub(super) struct Counts {
 
 /// The memory of a run. Clones share it.
 #[derive(Clone, Debug)]
-pub(super) struct History {
+pub struct History {
     world: World,
     shared: Arc<Mutex<Shared>>,
 }
@@ -49,7 +49,7 @@ struct Shared {
 }
 
 impl History {
-    pub(super) fn new(world: &World) -> Self {
+    pub fn new(world: &World) -> Self {
         Self { world: world.clone(), shared: Arc::default() }
     }
 
@@ -146,7 +146,7 @@ impl History {
         lock(&self.shared).counts
     }
 
-    pub(super) fn violations(&self) -> Vec<Violation> {
+    pub fn violations(&self) -> Vec<Violation> {
         lock(&self.shared).violations.clone()
     }
 }

@@ -4,19 +4,17 @@
 //! peers, which is what a cluster's setting is. The order of the log, which every peer shows as it applies it, says
 //! what each read may have returned. Never: looks into a peer, beyond what it applied.
 
-mod clients;
-mod group;
-mod history;
+#[doc(hidden)]
+pub mod clients;
+#[doc(hidden)]
+pub mod group;
+#[doc(hidden)]
+pub mod history;
 mod locks;
-mod plan;
-#[cfg(test)]
-mod restored_test;
-#[cfg(test)]
-mod scenario_test;
+#[doc(hidden)]
+pub mod plan;
 mod storm;
 mod verdict;
-#[cfg(test)]
-mod wan_test;
 
 use std::time::Duration;
 
@@ -45,7 +43,8 @@ pub enum Plant {
 
 impl Plant {
     /// Returns the bug to inject.
-    const fn bug(self) -> Bug {
+    #[must_use]
+    pub const fn bug(self) -> Bug {
         match self {
             Self::VoteNotSynced => Bug::VoteNotSynced,
             Self::LeaderRestoreOn => Bug::LeaderRestoreOn,

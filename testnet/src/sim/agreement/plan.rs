@@ -6,35 +6,35 @@ use protocol::Prng;
 
 /// The course of a run, as far as it is known before.
 #[derive(Clone, Debug)]
-pub(super) struct Plan {
+pub struct Plan {
     /// Peers at the start.
-    pub(super) peers: usize,
+    pub peers: usize,
     /// Clients at work.
-    pub(super) clients: u64,
+    pub clients: u64,
     /// Clients that want locks.
-    pub(super) lockers: u64,
+    pub lockers: u64,
     /// How long faults happen.
-    pub(super) storm: Duration,
+    pub storm: Duration,
     /// Mean pause between two faults.
-    pub(super) fault_pause: Duration,
+    pub fault_pause: Duration,
     /// Longest time until a machine that was switched off runs again, in milliseconds.
-    pub(super) down_millis: u64,
+    pub down_millis: u64,
     /// Entries between two snapshots, and those kept behind one: small, so that peers that were away need one.
-    pub(super) snapshot_entries: u64,
-    pub(super) log_entries_kept: u64,
+    pub snapshot_entries: u64,
+    pub log_entries_kept: u64,
     /// Whether appends wait for their sync.
-    pub(super) sync_before_return: bool,
+    pub sync_before_return: bool,
     /// Whether new leaders are waylaid: cut off at once, while the power of all who voted fails.
-    pub(super) ambushes: bool,
+    pub ambushes: bool,
     /// Whether members come and go.
-    pub(super) churn: bool,
+    pub churn: bool,
     /// Whether a power failure of all machines ends the storm.
-    pub(super) ends_in_blackout: bool,
+    pub ends_in_blackout: bool,
 }
 
 impl Plan {
     /// Draws a plan. `peers` overrides the seed's choice of their number.
-    pub(super) fn draw(prng: &mut Prng, peers: Option<usize>) -> Self {
+    pub fn draw(prng: &mut Prng, peers: Option<usize>) -> Self {
         let drawn = if prng.chance(2, 3) { 3 } else { 5 };
         Self {
             peers: peers.unwrap_or(drawn).max(1),

@@ -15,7 +15,7 @@ use protocol::limits::LATE_REPLICA_WAIT_MIN;
 use protocol::metadata::DisplayName;
 use protocol::topology::Zone;
 
-pub(super) use super::host::Host;
+pub use super::host::Host;
 use super::operator;
 use super::plan::Plan;
 use crate::sim::lock::lock;
@@ -23,7 +23,7 @@ use crate::sim::oracle::Oracle;
 use crate::sim::{Loss, Machine, World};
 
 /// Bytes of a healthy device.
-pub(super) const DEVICE_BYTES: u64 = 1 << 30;
+pub const DEVICE_BYTES: u64 = 1 << 30;
 
 /// Returns how a peer takes part among other clusters. What it keeps of them outlives its crashes, as on a disk that syncs.
 fn federation() -> Federation {
@@ -37,27 +37,22 @@ fn federation() -> Federation {
 
 /// All machines of a cluster.
 #[derive(Debug)]
-pub(super) struct Cluster {
-    pub(super) world: World,
-    pub(super) oracle: Oracle,
-    pub(super) plan: Plan,
+pub struct Cluster {
+    pub world: World,
+    pub oracle: Oracle,
+    pub plan: Plan,
     hosts: Mutex<Vec<Arc<Host>>>,
     /// Disks lost and bits rotten so far.
-    pub(super) losses: AtomicU64,
+    pub losses: AtomicU64,
     placements: Placements,
     ambushed: AtomicBool,
     /// Whether the storm is over: uploads that end only now are not ambushed any more.
-    pub(super) calm: AtomicBool,
+    pub calm: AtomicBool,
 }
 
 impl Cluster {
     /// Returns the machines of a plan, all switched off.
-    pub(super) fn new(
-        world: &World,
-        oracle: &Oracle,
-        plan: Plan,
-        placements: Placements,
-    ) -> Arc<Self> {
+    pub fn new(world: &World, oracle: &Oracle, plan: Plan, placements: Placements) -> Arc<Self> {
         let cluster = Self {
             world: world.clone(),
             oracle: oracle.clone(),
@@ -75,7 +70,7 @@ impl Cluster {
     }
 
     /// Adds a machine in a zone. The first one founds the cluster, others wait to be invited.
-    pub(super) fn add(&self, zone: Zone) -> Arc<Host> {
+    pub fn add(&self, zone: Zone) -> Arc<Host> {
         let mut hosts = lock(&self.hosts);
         let number = hosts.len();
         let place = self.plan.first_machine + u32::try_from(number).unwrap_or(0);
@@ -115,12 +110,12 @@ impl Cluster {
     }
 
     /// Returns all machines, those with lost disks too.
-    pub(super) fn hosts(&self) -> Vec<Arc<Host>> {
+    pub fn hosts(&self) -> Vec<Arc<Host>> {
         lock(&self.hosts).clone()
     }
 
     /// Cuts the power of every machine at once.
-    pub(super) fn blackout(&self) {
+    pub fn blackout(&self) {
         self.oracle.fault("blackout");
         for host in self.hosts() {
             if !host.is_retired() {
@@ -130,7 +125,7 @@ impl Cluster {
     }
 
     /// Loses the disk of the first doomed machine that still has one, and brings a new machine in its place.
-    pub(super) fn lose_disk(&self) {
+    pub fn lose_disk(&self) {
         let hosts = self.hosts();
         let doomed = self.plan.doomed.iter().filter_map(|number| hosts.get(*number));
         if let Some(host) = doomed.into_iter().find(|host| !host.is_retired()) {
@@ -147,14 +142,14 @@ impl Cluster {
     }
 
     /// Switches a machine off for good that says that nothing is lost with it.
-    pub(super) fn retire(&self, host: &Host) {
+    pub fn retire(&self, host: &Host) {
         self.oracle.fault("drained peer gone");
         host.end(Loss::Disk);
     }
 
     /// Does what the plan has for the moment of an acknowledgement: of number `count`, given by `gateway`
     /// after `elapsed`.
-    pub(super) fn ambush(&self, gateway: &Host, count: u64, elapsed: Duration) {
+    pub fn ambush(&self, gateway: &Host, count: u64, elapsed: Duration) {
         if self.calm.load(Ordering::Relaxed) {
             return;
         }
@@ -171,7 +166,7 @@ impl Cluster {
     }
 
     /// Flips bits on the disk of a doomed machine.
-    pub(super) fn rot(&self, number: usize, flips: u64) {
+    pub fn rot(&self, number: usize, flips: u64) {
         let Some(host) = self.hosts().get(number).cloned() else { return };
         for _ in 0..flips {
             if let Some(place) = host.machine.device().rot() {

@@ -21,9 +21,9 @@ use crate::sim::{DiskHabits, Loss, Machine, SimEnv};
 
 /// A machine and the node on it.
 #[derive(Debug)]
-pub(super) struct Host {
-    pub(super) number: usize,
-    pub(super) machine: Machine,
+pub struct Host {
+    pub number: usize,
+    pub machine: Machine,
     settings: NodeSettings,
     oracle: Oracle,
     state: Mutex<State>,
@@ -44,22 +44,17 @@ struct State {
 
 impl Host {
     /// Returns a machine that is switched off, and a node that was invited by nobody.
-    pub(super) fn new(
-        number: usize,
-        machine: Machine,
-        settings: NodeSettings,
-        oracle: Oracle,
-    ) -> Self {
+    pub fn new(number: usize, machine: Machine, settings: NodeSettings, oracle: Oracle) -> Self {
         Self { number, machine, settings, oracle, state: Mutex::default() }
     }
 
     /// Returns the node, if one runs, is a member and has recovered.
-    pub(super) fn node(&self) -> Option<Node<SimEnv>> {
+    pub fn node(&self) -> Option<Node<SimEnv>> {
         lock(&self.state).node.clone()
     }
 
     /// Returns which entries of another cluster's catalog it keeps, by the changes they came with.
-    pub(super) fn entries_of(&self, cluster: ClusterId) -> Result<BTreeSet<u64>, Fault> {
+    pub fn entries_of(&self, cluster: ClusterId) -> Result<BTreeSet<u64>, Fault> {
         let Some(federation) = &self.settings.federation else { return Ok(BTreeSet::new()) };
         let (after, last) = Id::range_of(cluster);
         let found = federation.index.ids(Some(&after), Some(&last), LIST_ROWS_MAX)?;
@@ -67,52 +62,50 @@ impl Host {
     }
 
     /// Says whether the machine's disk was lost.
-    pub(super) fn is_retired(&self) -> bool {
+    pub fn is_retired(&self) -> bool {
         lock(&self.state).is_retired
     }
 
     /// Says whether somebody should invite it.
-    pub(super) fn wants_invitation(&self) -> bool {
+    pub fn wants_invitation(&self) -> bool {
         let state = lock(&self.state);
         state.entry.is_none() && !state.is_retired
     }
 
     /// Says whether the cluster is still to be told that it never comes back.
-    pub(super) fn wants_removal(&self) -> bool {
+    pub fn wants_removal(&self) -> bool {
         let state = lock(&self.state);
         state.is_retired && !state.is_removed
     }
 
     /// Notes that the cluster was told.
-    pub(super) fn removed(&self) {
+    pub fn removed(&self) {
         lock(&self.state).is_removed = true;
     }
 
     /// Tells it how to come into the cluster.
-    pub(super) fn invite(&self, entry: Entry) {
+    pub fn invite(&self, entry: Entry) {
         lock(&self.state).entry = Some(entry);
     }
 
     /// Sets the feature level that its build supports from the next start on.
-    #[cfg(test)]
-    pub(super) fn set_level(&self, level: protocol::metadata::FeatureLevel) {
+    pub fn set_level(&self, level: protocol::metadata::FeatureLevel) {
         lock(&self.state).options.level = level;
     }
 
     /// Makes its next join replace its earlier membership.
-    #[cfg(test)]
-    pub(super) fn set_rejoining(&self) {
+    pub fn set_rejoining(&self) {
         lock(&self.state).options.rejoin = true;
     }
 
     /// Says whether the machine could run and does not.
-    pub(super) fn is_down(&self) -> bool {
+    pub fn is_down(&self) -> bool {
         let state = lock(&self.state);
         !self.machine.is_running() && !state.is_retired && state.entry.is_some()
     }
 
     /// Starts the node, unless it runs, was not invited or its disk was lost.
-    pub(super) fn boot(self: &Arc<Self>) {
+    pub fn boot(self: &Arc<Self>) {
         if !self.is_down() {
             return;
         }
@@ -147,7 +140,7 @@ impl Host {
     }
 
     /// Ends the node, if one runs.
-    pub(super) fn end(&self, loss: Loss) {
+    pub fn end(&self, loss: Loss) {
         {
             let mut state = lock(&self.state);
             state.node = None;
@@ -160,14 +153,14 @@ impl Host {
     }
 
     /// Makes the disk a healthy one again.
-    pub(super) fn mend_disk(&self) {
+    pub fn mend_disk(&self) {
         self.machine.device().set_habits(DiskHabits::default());
         self.machine.device().set_capacity(DEVICE_BYTES);
     }
 
     /// Runs a request inside the process, as a handler of its API would; it dies with it. Returns `None` when the process
     /// does not run or ended first, or after `patience`: the request goes on then.
-    pub(super) async fn ask<T, F>(
+    pub async fn ask<T, F>(
         &self,
         patience: Duration,
         request: impl FnOnce(Node<SimEnv>) -> F,

@@ -38,7 +38,7 @@ pub(super) fn founding(plan: &Plan) -> Entry {
 }
 
 /// Starts the machines in peace, one after the other, and says whether they form a cluster in time.
-pub(super) async fn form(cluster: &Arc<Cluster>) -> bool {
+pub async fn form(cluster: &Arc<Cluster>) -> bool {
     let clock = cluster.world.clock();
     let end = clock.nanos() + u64::try_from(FORM_WITHIN.as_nanos()).unwrap_or(u64::MAX);
     while clock.nanos() < end {
@@ -100,7 +100,7 @@ pub(super) async fn operate(cluster: Arc<Cluster>, mut prng: Prng) {
 }
 
 /// Has a machine give its blocks to others. Returns whether it can be switched off.
-pub(super) async fn drain(through: &Host, host: &Host) -> bool {
+pub async fn drain(through: &Host, host: &Host) -> bool {
     let peer = host.machine.peer();
     let drained = through.ask(PATIENCE, async move |node| -> Result<bool, Fault> {
         let read = move |state: &dyn protocol::metadata::Source| query::member_of(state, peer);
@@ -119,7 +119,7 @@ pub(super) async fn drain(through: &Host, host: &Host) -> bool {
 }
 
 /// Has a ticket made by one peer and gives it to another machine.
-pub(super) async fn invite(cluster: &Cluster, through: &Host, host: &Host) {
+pub async fn invite(cluster: &Cluster, through: &Host, host: &Host) {
     let ticket = through.ask(PATIENCE, async move |node| -> Result<Ticket, Fault> {
         let expires = node.env().wall().after_millis(TICKET_MILLIS);
         let (secret, ticket) = node.new_ticket(expires)?;

@@ -18,49 +18,49 @@ const CAPACITY_BYTES: u64 = 1 << 30;
 
 /// The course of a run, as far as it is known before.
 #[derive(Clone, Debug)]
-pub(super) struct Plan {
+pub struct Plan {
     /// The number of its first machine in the whole run.
-    pub(super) first_machine: u32,
+    pub first_machine: u32,
     /// Whether it takes part among other clusters.
-    pub(super) federates: bool,
+    pub federates: bool,
     /// The zone of each peer.
-    pub(super) zones: Vec<Zone>,
+    pub zones: Vec<Zone>,
     /// Copies of every block.
-    pub(super) replicas: ReplicaCount,
+    pub replicas: ReplicaCount,
     /// How peers store blocks.
-    pub(super) store: StoreSettings,
+    pub store: StoreSettings,
     /// Peers whose disks may rot or be lost in the storm. With those lost in an ambush, never more than
     /// the write quorum less one.
-    pub(super) doomed: Vec<usize>,
+    pub doomed: Vec<usize>,
     /// The peer that people drain in the storm, and switch off for good as soon as they are told that they may.
-    pub(super) drained: Option<usize>,
+    pub drained: Option<usize>,
     /// At which acknowledgements, counted from 1, the power of every machine fails.
-    pub(super) blackouts: BTreeSet<u64>,
+    pub blackouts: BTreeSet<u64>,
     /// From which acknowledgement on a peer loses its disk right after one that came late, when the
     /// copies beyond the quorum are still missing.
-    pub(super) disk_loss_from: Option<u64>,
+    pub disk_loss_from: Option<u64>,
     /// Memory for blocks that were read. None in a run: what a cache remembers would hide what disks have lost.
-    pub(super) cache_bytes: u64,
+    pub cache_bytes: u64,
     /// How peers repair: soon, so that runs need not last for long.
-    pub(super) heal: HealSettings,
-    pub(super) scrub: ScrubSettings,
+    pub heal: HealSettings,
+    pub scrub: ScrubSettings,
     /// Which copies holders bring to each other.
-    pub(super) spread: SpreadRule,
+    pub spread: SpreadRule,
     /// How long deleted content can be had back, in milliseconds: short, so that much is freed in the storm.
-    pub(super) grace_ms: u64,
+    pub grace_ms: u64,
     /// Clients at work.
-    pub(super) clients: usize,
+    pub clients: usize,
     /// How long faults happen.
-    pub(super) storm: Duration,
+    pub storm: Duration,
     /// Mean pause between two faults.
-    pub(super) fault_pause: Duration,
+    pub fault_pause: Duration,
     /// Whether a blackout ends the storm.
-    pub(super) ends_in_blackout: bool,
+    pub ends_in_blackout: bool,
 }
 
 impl Plan {
     /// Draws a plan. `peers` overrides the seed's choice of their number.
-    pub(super) fn draw(prng: &mut Prng, peers: Option<usize>) -> Self {
+    pub fn draw(prng: &mut Prng, peers: Option<usize>) -> Self {
         let drawn = 3 + usize::try_from(prng.below(5)).unwrap_or(0);
         let peers = peers.unwrap_or(drawn);
         let zone_count = 1 + prng.below(3);
@@ -140,7 +140,7 @@ fn store_settings(prng: &mut Prng) -> StoreSettings {
 }
 
 /// Draws how one direction of a link behaves while faults happen.
-pub(super) fn weather(prng: &mut Prng) -> LinkHabits {
+pub fn weather(prng: &mut Prng) -> LinkHabits {
     let mut up_to = |most: u64| if prng.chance(1, 2) { 0 } else { prng.below(most) };
     let (losses, repeats, overtaken) = (up_to(30_000), up_to(50_000), up_to(50_000));
     let (resets, garbles) = (up_to(3_000), up_to(20_000));
@@ -157,7 +157,7 @@ pub(super) fn weather(prng: &mut Prng) -> LinkHabits {
 }
 
 /// Draws how a slow disk behaves.
-pub(super) fn slow_disk(prng: &mut Prng) -> DiskHabits {
+pub fn slow_disk(prng: &mut Prng) -> DiskHabits {
     let slowness = 10 + u32::try_from(prng.below(90)).unwrap_or(0);
     DiskHabits { slowness, ..DiskHabits::default() }
 }

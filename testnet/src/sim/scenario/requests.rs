@@ -48,13 +48,13 @@ pub(super) fn object_name(key: &str) -> ObjectName {
 }
 
 /// Returns a request that nobody else makes.
-pub(super) fn new_request(env: &SimEnv) -> RequestId {
+pub fn new_request(env: &SimEnv) -> RequestId {
     let mut bytes = [0; 16];
     env.fill_secret(&mut bytes);
     RequestId(bytes)
 }
 
-pub(super) fn actor() -> Actor {
+pub fn actor() -> Actor {
     Actor::User(UserName::admin())
 }
 
@@ -65,17 +65,6 @@ fn change(env: &SimEnv, key: &str, condition: Condition) -> Change {
         Condition::Version(version) => Precondition::is(Tag::Version(version)),
     };
     Change { actor: actor(), request: new_request(env), name: object_name(key), precondition }
-}
-
-/// Stores random bytes without a name, and returns their root.
-#[cfg(test)]
-pub(super) async fn store(node: &Node<SimEnv>, len: usize) -> Cid {
-    let mut prng = node.env().prng();
-    let bytes: Vec<u8> = (0..len / 8).flat_map(|_| prng.next_u64().to_le_bytes()).collect();
-    let pieces: Vec<Result<Bytes, Fault>> = vec![Ok(bytes.into())];
-    let (request, options) = (new_request(node.env()), UploadOptions::default());
-    let stored = node.pin_content(actor(), request, stream::iter(pieces), options).await;
-    stored.expect("it is stored").root.cid
 }
 
 /// Returns what a client makes of an answer.

@@ -4,9 +4,8 @@
 //! Every machine runs the whole daemon; only its index of other clusters' entries is in memory, and outlives crashes there.
 //! Whatever happens, nothing comes back at a peer that it had removed; and after the faults everybody has what is published.
 
-mod people;
-#[cfg(test)]
-mod scenario_test;
+#[doc(hidden)]
+pub mod people;
 mod storm;
 mod watch;
 
@@ -114,7 +113,8 @@ async fn play(world: World, seed: u64, options: &Options) -> Outcome {
 }
 
 /// Starts clusters of so many peers each, in peace, and has them publish something.
-async fn found(world: &World, prng: &mut Prng, peers: &[usize]) -> Vec<Arc<Cluster>> {
+#[doc(hidden)]
+pub async fn found(world: &World, prng: &mut Prng, peers: &[usize]) -> Vec<Arc<Cluster>> {
     let placements = Placements::default();
     let (mut clusters, mut first_machine) = (Vec::new(), 0);
     for peers in peers {

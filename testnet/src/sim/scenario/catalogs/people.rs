@@ -18,7 +18,7 @@ use super::super::requests::{actor, new_request, object_name};
 use crate::sim::SimEnv;
 
 /// Objects of each cluster.
-pub(super) const OBJECTS: u64 = 12;
+pub const OBJECTS: u64 = 12;
 /// How long a request may take.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Mean pause between two changes, in milliseconds.
@@ -66,7 +66,7 @@ pub(super) async fn change(
 }
 
 /// Publishes an object or takes it back. Says whether that was acknowledged.
-pub(super) async fn set_public(host: &Host, number: u64, is_public: bool) -> bool {
+pub async fn set_public(host: &Host, number: u64, is_public: bool) -> bool {
     let ObjectName { bucket, key } = object_name(&key(number));
     let op = Op::SetObject {
         bucket,

@@ -1,11 +1,13 @@
 //! The scenario itself: clean seeds are clean, planted defects are found, one seed is one run.
 
-use super::{Options, Outcome, Plant, run};
-use crate::sim::properties::Violation;
-use crate::sim::regressions;
+use std::ops::RangeInclusive;
 
-/// Seeds of the clean run here; `testnet/test` runs more.
-const SEEDS: u64 = 40;
+use shoal_testnet::sim::properties::Violation;
+use shoal_testnet::sim::regressions;
+use shoal_testnet::sim::scenario::{Options, Outcome, Plant, run};
+
+/// The `simulation` step of `testnet/test` runs the seeds before these.
+const SEEDS: RangeInclusive<u64> = 21..=40;
 /// Seeds within which a planted defect must be found.
 const SEARCH_SEEDS: u64 = 300;
 
@@ -17,13 +19,16 @@ fn outcome(seed: u64, options: &Options) -> Outcome {
 fn every_promise_holds_under_loss_partition_crash_and_a_rotten_disk() {
     let options = Options::default();
     let mut acknowledged = 0;
-    for seed in 1..=SEEDS {
+    for seed in SEEDS {
         let outcome = outcome(seed, &options);
         assert!(outcome.violations.is_empty(), "seed {seed}: {:#?}", outcome.violations);
         acknowledged += outcome.stats.acknowledged;
     }
     // A cluster that refuses everything keeps every promise.
-    assert!(acknowledged > 10 * SEEDS, "only {acknowledged} objects were acknowledged");
+    assert!(
+        acknowledged > 10 * SEEDS.count() as u64,
+        "only {acknowledged} objects were acknowledged"
+    );
 }
 
 #[test]

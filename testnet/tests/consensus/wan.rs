@@ -8,13 +8,11 @@ use node::meta::Meta;
 use protocol::metadata::{Actor, ControlOp, FeatureLevel, Label, Op};
 use protocol::timeouts::TimeoutPreset::{self, Lan, Wan};
 use protocol::{Fault, WallTime};
-
-use super::clients::{read, write};
-use super::group::{Group, Host, within};
-use super::history::History;
-use super::plan::Plan;
-use crate::sim::world::{self, World};
-use crate::sim::{LinkHabits, Loss, SimEnv};
+use shoal_testnet::sim::agreement::clients::{read, write};
+use shoal_testnet::sim::agreement::group::{Group, Host, within};
+use shoal_testnet::sim::agreement::history::History;
+use shoal_testnet::sim::agreement::plan::Plan;
+use shoal_testnet::sim::{self, LinkHabits, Loss, SimEnv, World};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const TWO_MBIT: u64 = 250_000;
@@ -96,7 +94,7 @@ fn a_cluster_that_moves_apart_can_still_change_its_preset() {
             set_links(&group, 900, GIGABIT);
             assert_stable(&group, 8_000).await;
         };
-        world::run(seed, false, test).expect("there is a runtime");
+        sim::run(seed, false, test).expect("there is a runtime");
     }
 }
 
@@ -116,7 +114,7 @@ fn the_preset_sets_the_failover_time_and_survives_a_restart() {
             group.boot(&hosts[0]);
             assert_eq!(group.started(&hosts[0]).await.expect("it starts").timeouts(), preset);
         };
-        world::run(1, false, test).expect("there is a runtime");
+        sim::run(1, false, test).expect("there is a runtime");
     }
 }
 
@@ -144,7 +142,7 @@ fn a_follower_catches_up_over_a_slow_link() {
                 assert_eq!(installed > 0, needs_snapshot, "{case}");
                 assert_eq!(meta(leader).status().term, before.term, "{case}");
             };
-            world::run(1, false, test).expect("there is a runtime");
+            sim::run(1, false, test).expect("there is a runtime");
         }
     }
 }

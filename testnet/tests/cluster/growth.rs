@@ -6,11 +6,10 @@ use node::{Node, Root};
 use protocol::dag::ByteRange;
 use protocol::topology::{ReplicaCount, Zone};
 use protocol::{Cid, Codec, Fault, Kind};
+use shoal_testnet::sim::SimEnv;
+use shoal_testnet::sim::scenario::plan::Plan;
 
-use super::formed::{join, on_cluster, until};
-use super::plan::Plan;
-use super::requests::store;
-use crate::sim::SimEnv;
+use super::formed::{join, on_cluster, store, until};
 
 /// Peers that join, each in an epoch of its own.
 const NEWCOMERS: usize = 24;

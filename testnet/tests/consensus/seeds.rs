@@ -1,7 +1,7 @@
 //! The scenario finds nothing in sound code, everything in unsound code, and the same in the same seed.
 
-use super::{Options, Plant, run};
-use crate::sim::properties::Violation;
+use shoal_testnet::sim::agreement::{Options, Plant, run};
+use shoal_testnet::sim::properties::Violation;
 
 #[test]
 fn one_seed_is_one_run_and_another_seed_is_another() {
@@ -12,17 +12,18 @@ fn one_seed_is_one_run_and_another_seed_is_another() {
     assert_ne!(run(1, &options).unwrap().digest, run(2, &options).unwrap().digest);
 }
 
+/// The `simulation` step of `testnet/test` runs the seeds before these.
 #[test]
 fn nothing_is_lost_or_old_under_faults() {
     let (mut writes, mut reads) = (0, 0);
-    for seed in 1..=12 {
+    for seed in 21..=24 {
         let outcome = run(seed, &Options::default()).unwrap();
         assert_eq!(outcome.violations, [], "{}", outcome.summary());
         assert!(outcome.writes.0 > 10 && outcome.reads.0 > 10, "{}", outcome.summary());
         writes += outcome.writes.0;
         reads += outcome.reads.0;
     }
-    assert!(writes > 2_000 && reads > 2_000, "{writes} writes, {reads} reads");
+    assert!(writes > 667 && reads > 667, "{writes} writes, {reads} reads");
 }
 
 /// A leader fell while one that had voted, and had no entries yet, was to become a voter: nobody was elected without it.

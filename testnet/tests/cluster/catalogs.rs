@@ -4,20 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::catalog::{Known, Reach};
-
-use super::super::host::Host;
-use super::people::{OBJECTS, set_public};
-use super::{Options, found, run};
-use crate::sim::properties::Property;
-use crate::sim::{Loss, World, world};
+use shoal_testnet::sim::properties::Property;
+use shoal_testnet::sim::scenario::catalogs::people::{OBJECTS, set_public};
+use shoal_testnet::sim::scenario::catalogs::{Options, found, run};
+use shoal_testnet::sim::scenario::host::Host;
+use shoal_testnet::sim::{self, Loss, World};
 
 #[test]
 fn catalogs_converge_under_faults() {
-    for seed in 1..=3 {
-        let outcome = run(seed, &Options::default()).unwrap();
-        assert_eq!(outcome.violations, [], "{outcome:?}");
-        assert!(outcome.changes > 10 && outcome.faults > 5, "{outcome:?}");
-    }
+    // The `simulation` step of `testnet/test` runs the seeds before this one.
+    let outcome = run(3, &Options::default()).unwrap();
+    assert_eq!(outcome.violations, [], "{outcome:?}");
+    assert!(outcome.changes > 10 && outcome.faults > 5, "{outcome:?}");
 }
 
 #[test]
@@ -59,7 +57,7 @@ async fn told_by_the_next_leader(world: World) {
 #[test]
 fn the_next_leader_tells_of_what_the_last_one_did_not() {
     // Others may ask in just these seconds: not each time.
-    (1..=8).for_each(|seed| world::run(seed, false, told_by_the_next_leader).unwrap());
+    (1..=8).for_each(|seed| sim::run(seed, false, told_by_the_next_leader).unwrap());
 }
 
 async fn falls_silent(world: World) {
@@ -74,7 +72,7 @@ async fn falls_silent(world: World) {
 
 #[test]
 fn the_only_other_cluster_is_seen_to_have_gone() {
-    world::run(7, false, falls_silent).unwrap();
+    sim::run(7, false, falls_silent).unwrap();
 }
 
 /// Heads are ordered by the clocks of those who sign them.
@@ -91,7 +89,7 @@ async fn led_by_a_fast_clock(world: World) {
 
 #[test]
 fn a_cluster_whose_leader_had_a_fast_clock_is_not_taken_for_silent() {
-    world::run(4, false, led_by_a_fast_clock).unwrap();
+    sim::run(4, false, led_by_a_fast_clock).unwrap();
 }
 
 /// Nobody believes what is said to be made in an hour, and its cluster is heard again once the clock is right.
@@ -107,7 +105,7 @@ async fn hears_of_a_clock_that_was_put_right(world: World) {
 
 #[test]
 fn a_clock_that_was_far_ahead_silences_nobody_for_long() {
-    world::run(6, false, hears_of_a_clock_that_was_put_right).unwrap();
+    sim::run(6, false, hears_of_a_clock_that_was_put_right).unwrap();
 }
 
 /// Gossip goes from peer to peer here, and not beyond: who cannot be reached is heard of by asking others.
@@ -132,5 +130,5 @@ async fn hears_by_asking(world: World) {
 
 #[test]
 fn what_gossip_does_not_bring_is_asked_for() {
-    world::run(2, false, hears_by_asking).unwrap();
+    sim::run(2, false, hears_by_asking).unwrap();
 }

@@ -8,13 +8,12 @@ use node::peers::Placements;
 use protocol::metadata::FeatureLevel;
 use protocol::topology::ReplicaCount;
 use protocol::{Cid, Codec};
+use shoal_testnet::sim::scenario::cluster::Cluster;
+use shoal_testnet::sim::scenario::operator;
+use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::{self, Oracle};
 
-use super::cluster::Cluster;
-use super::operator;
-use super::plan::Plan;
-use super::requests::store;
-use crate::sim::oracle::Oracle;
-use crate::sim::world;
+use super::formed::store;
 
 const BLOCKS: u64 = 2_000;
 /// One block in this many is corrupt on each source. No block is corrupt on both.
@@ -23,7 +22,7 @@ const CORRUPT_EVERY: u64 = 100;
 /// Lets a peer receive [`BLOCKS`] blocks from the two others. Returns the requests sent meanwhile.
 fn requests_to_repair(level: FeatureLevel) -> u64 {
     let mut requests = 0;
-    let body = async |world: world::World| {
+    let body = async |world: sim::World| {
         let mut plan = Plan::draw(&mut world.prng(), Some(3));
         plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");
         let interval = Duration::from_secs(20);
@@ -61,7 +60,7 @@ fn requests_to_repair(level: FeatureLevel) -> u64 {
             assert_eq!(stores[2].get(cid(number)).await.unwrap(), Some(content(number)));
         }
     };
-    world::run(1, false, body).expect("there is a runtime");
+    sim::run(1, false, body).expect("there is a runtime");
     requests
 }
 

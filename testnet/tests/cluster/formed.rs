@@ -3,13 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::stream;
+use node::env::Env as _;
 use node::peers::Placements;
-
-use super::cluster::{Cluster, Host};
-use super::operator;
-use super::plan::Plan;
-use crate::sim::oracle::Oracle;
-use crate::sim::world;
+use node::{Node, UploadOptions};
+use protocol::{Cid, Fault};
+use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
+use shoal_testnet::sim::scenario::operator;
+use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::scenario::requests::{actor, new_request};
+use shoal_testnet::sim::{self, Oracle, SimEnv};
 
 /// How often a test looks: before a newcomer can hear of anything.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -23,7 +27,7 @@ pub(super) fn on_cluster(
     change: impl FnOnce(&mut Plan),
     test: impl AsyncFnOnce(&Arc<Cluster>),
 ) {
-    let body = async |world: world::World| {
+    let body = async |world: sim::World| {
         let mut plan = Plan::draw(&mut world.prng(), Some(peers));
         change(&mut plan);
         let (oracle, placements) = (Oracle::new(&world), Placements::default());
@@ -31,7 +35,7 @@ pub(super) fn on_cluster(
         assert!(operator::form(&cluster).await, "the cluster forms");
         test(&cluster).await;
     };
-    world::run(seed, false, body).expect("there is a runtime");
+    sim::run(seed, false, body).expect("there is a runtime");
 }
 
 /// Waits until something is so, and fails the test where it does not come to be.
@@ -62,4 +66,14 @@ pub(super) fn votes(host: &Host) -> bool {
         let status = node.meta().status();
         status.voters().contains(&status.raft_id)
     })
+}
+
+/// Stores random bytes without a name, and returns their root.
+pub(super) async fn store(node: &Node<SimEnv>, len: usize) -> Cid {
+    let mut prng = node.env().prng();
+    let bytes: Vec<u8> = (0..len / 8).flat_map(|_| prng.next_u64().to_le_bytes()).collect();
+    let pieces: Vec<Result<Bytes, Fault>> = vec![Ok(bytes.into())];
+    let (request, options) = (new_request(node.env()), UploadOptions::default());
+    let stored = node.pin_content(actor(), request, stream::iter(pieces), options).await;
+    stored.expect("it is stored").root.cid
 }

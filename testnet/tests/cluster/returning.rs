@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use protocol::topology::ReplicaCount;
+use shoal_testnet::sim::Loss;
+use shoal_testnet::sim::scenario::plan::Plan;
 
-use super::formed::on_cluster;
-use super::plan::Plan;
-use super::requests::store;
-use crate::sim::Loss;
+use super::formed::{on_cluster, store};
 
 /// Some rounds of comparing.
 const ROUNDS: Duration = Duration::from_secs(90);

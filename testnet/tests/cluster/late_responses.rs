@@ -7,10 +7,8 @@ use node::env::{Env as _, Membership, Net as _, NetEvent};
 use node::rpc::{Handler, Rpc, RpcMetrics, dispatch};
 use protocol::wire::{Class, Frame, Message, Reply, Request};
 use protocol::{ClusterId, Fault, Kind, PeerId};
+use shoal_testnet::sim::{self, Loss, Machine, SimEnv, World};
 use tokio::sync::mpsc;
-
-use super::world;
-use super::{Loss, Machine, SimEnv, World};
 
 /// How long each answer takes.
 const ANSWER: Duration = Duration::from_secs(2);
@@ -73,7 +71,7 @@ async fn asks_twice(world: World) {
 #[test]
 fn an_answer_to_an_earlier_process_is_nobodys() {
     for seed in 1..=3 {
-        world::run(seed, false, asks_twice).unwrap();
+        sim::run(seed, false, asks_twice).unwrap();
     }
 }
 
@@ -102,5 +100,5 @@ async fn sends_unknown_request(world: World) {
 
 #[test]
 fn an_unknown_or_malformed_request_gets_an_invalid_response() {
-    world::run(1, false, sends_unknown_request).unwrap();
+    sim::run(1, false, sends_unknown_request).unwrap();
 }

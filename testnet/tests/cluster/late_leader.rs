@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::formed::{leads, on_cluster, until, votes};
-use super::requests::store;
-use crate::sim::LinkHabits;
+use shoal_testnet::sim::LinkHabits;
+
+use super::formed::{leads, on_cluster, store, until, votes};
 
 /// Longer than anybody waits for an answer of the agreement.
 const DELAY: Duration = Duration::from_secs(1);

@@ -11,14 +11,12 @@ use protocol::dag::ByteRange;
 use protocol::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, query};
 use protocol::topology::{ReplicaCount, Zone};
 use protocol::{Cid, Fault, Kind};
+use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
+use shoal_testnet::sim::scenario::operator;
+use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::{self, Loss, Oracle, SimEnv};
 
-use super::cluster::{Cluster, Host};
-use super::formed::{on_cluster, until, votes};
-use super::operator;
-use super::plan::Plan;
-use super::requests::store;
-use crate::sim::oracle::Oracle;
-use crate::sim::{Loss, SimEnv, world};
+use super::formed::{on_cluster, store, until, votes};
 
 const SEEDS: u64 = 6;
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -59,7 +57,7 @@ async fn assert_readable(node: &Node<SimEnv>, roots: &[Cid]) {
 
 #[test]
 fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
-    let body = async |world: world::World| {
+    let body = async |world: sim::World| {
         let mut prng = world.prng();
         let mut plan = Plan::draw(&mut prng, Some(4));
         three_replicas(&mut plan);
@@ -111,7 +109,7 @@ fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
         assert_eq!(members(&first).await.len(), hosts.len());
     };
     for seed in 1..=SEEDS {
-        world::run(seed, false, body).expect("there is a runtime");
+        sim::run(seed, false, body).expect("there is a runtime");
     }
 }
 

@@ -5,11 +5,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use protocol::limits::{LATE_COPY_GRACE, LATE_REPLICA_WAIT_MIN};
 use protocol::topology::ReplicaCount;
+use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::{DiskHabits, Loss};
 
-use super::formed::{leads, on_cluster, until};
-use super::plan::Plan;
-use super::requests::store;
-use crate::sim::{DiskHabits, Loss};
+use super::formed::{leads, on_cluster, store, until};
 
 /// Small uploads at a time, and how often: more than may be under way.
 const UPLOADS: usize = 100;

@@ -7,10 +7,9 @@ use node::{Node, Root};
 use protocol::dag::ByteRange;
 use protocol::limits::UNREAD_MAX;
 use protocol::{Fault, Kind};
+use shoal_testnet::sim::SimEnv;
 
-use super::formed::on_cluster;
-use super::requests::store;
-use crate::sim::SimEnv;
+use super::formed::{on_cluster, store};
 
 /// Bytes of the object: more than a download may fetch ahead.
 const OBJECT_BYTES: usize = 24 << 20;

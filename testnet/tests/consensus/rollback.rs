@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Plant;
-use super::clients::{read, write};
-use super::group::{Group, Host};
-use super::history::History;
-use super::plan::Plan;
-use crate::sim::properties::{Property, Violation};
-use crate::sim::world::{self, World};
-use crate::sim::{LinkHabits, Loss};
 use protocol::fault_injection::inject;
+use shoal_testnet::sim::agreement::Plant;
+use shoal_testnet::sim::agreement::clients::{read, write};
+use shoal_testnet::sim::agreement::group::{Group, Host};
+use shoal_testnet::sim::agreement::history::History;
+use shoal_testnet::sim::agreement::plan::Plan;
+use shoal_testnet::sim::properties::{Property, Violation};
+use shoal_testnet::sim::{self, LinkHabits, Loss, World};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 /// Values that are written, each once.
@@ -89,7 +88,7 @@ async fn put_back(world: World, copied: Copied) {
 fn a_disk_that_was_put_back_neither_votes_nor_acknowledges() {
     for copied in [Copied::WhileItStands, Copied::WhileItRuns] {
         for seed in 1..=5 {
-            world::run(seed, false, async |world| put_back(world, copied).await).unwrap();
+            sim::run(seed, false, async |world| put_back(world, copied).await).unwrap();
         }
     }
 }
@@ -122,7 +121,7 @@ async fn put_back_to_the_beginning(world: World) {
 #[test]
 fn a_disk_that_was_put_back_to_before_it_joined_takes_no_entries() {
     for seed in 1..=3 {
-        world::run(seed, false, async |world| put_back_to_the_beginning(world).await).unwrap();
+        sim::run(seed, false, async |world| put_back_to_the_beginning(world).await).unwrap();
     }
 }
 
@@ -173,12 +172,12 @@ async fn forgotten(world: World, plant: Option<Plant>) -> Vec<Violation> {
 #[test]
 fn what_a_disk_forgot_that_was_put_back_is_not_lost() {
     for seed in 1..=5 {
-        let found = world::run(seed, false, async |world| forgotten(world, None).await).unwrap();
+        let found = sim::run(seed, false, async |world| forgotten(world, None).await).unwrap();
         assert!(is_refusal(&found), "seed {seed}: {found:?}");
     }
     // If such a disk is taken for one that only started again, it is.
     let plant = Plant::ReusedId;
-    let found = world::run(1, false, async |world| forgotten(world, Some(plant)).await).unwrap();
+    let found = sim::run(1, false, async |world| forgotten(world, Some(plant)).await).unwrap();
     let is_lost = found.iter().any(|violation| plant.breaks().contains(&violation.property));
     assert!(is_lost, "{found:?}");
 }

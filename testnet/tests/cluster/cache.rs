@@ -11,11 +11,11 @@ use protocol::dag::ByteRange;
 use protocol::metadata::Op;
 use protocol::topology::ReplicaCount;
 use protocol::{Cid, Codec, Fault, Kind, OwnerId};
+use shoal_testnet::sim::SimEnv;
+use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::scenario::requests::{actor, new_request};
 
 use super::formed::on_cluster;
-use super::plan::Plan;
-use super::requests::{actor, new_request};
-use crate::sim::SimEnv;
 
 /// Memory of each peer for what was read.
 const CACHE_BYTES: u64 = 16 << 20;

@@ -14,12 +14,11 @@ use protocol::timeouts::TimeoutPreset;
 use protocol::topology::ReplicaCount;
 use protocol::wire::{Class, Request};
 use protocol::{Cid, Codec, OwnerId};
+use shoal_testnet::sim::scenario::cluster::Cluster;
+use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::{LinkHabits, SimEnv};
 
-use super::cluster::Cluster;
-use super::formed::{on_cluster, until};
-use super::plan::Plan;
-use super::requests::store;
-use crate::sim::{LinkHabits, SimEnv};
+use super::formed::{on_cluster, store, until};
 
 /// More than the upload and download windows.
 const OBJECT_BYTES: usize = 40 << 20;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use protocol::topology::Zone;
+use shoal_testnet::sim::Loss;
+use shoal_testnet::sim::scenario::cluster::Host;
 
-use super::cluster::Host;
 use super::formed::{join, leads, on_cluster, until, votes};
-use crate::sim::Loss;
 
 /// How long a leader stays away: others elect another one meanwhile, if they are enough.
 const AWAY: Duration = Duration::from_secs(5);

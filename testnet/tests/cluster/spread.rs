@@ -5,11 +5,10 @@ use std::time::Duration;
 use node::Node;
 use protocol::topology::ReplicaCount;
 use protocol::transfer::SpreadRule;
+use shoal_testnet::sim::SimEnv;
+use shoal_testnet::sim::scenario::plan::Plan;
 
-use super::formed::on_cluster;
-use super::plan::Plan;
-use super::requests::store;
-use crate::sim::SimEnv;
+use super::formed::{on_cluster, store};
 
 /// Bytes of an object of several blocks.
 const OBJECT_BYTES: usize = 5 << 20;

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use futures::stream;
 use node::flows::{self, Context, Planted, Root, UploadOptions};
 use protocol::{Cid, Codec, OwnerId};
+use shoal_testnet::sim::scenario::requests::actor;
 
 use super::formed::on_cluster;
-use super::requests::actor;
 
 #[test]
 fn adapters_share_the_services_and_counters_of_the_node() {

@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::topology::ReplicaCount;
+use shoal_testnet::sim::Loss;
+use shoal_testnet::sim::scenario::cluster::Cluster;
+use shoal_testnet::sim::scenario::host::Host;
+use shoal_testnet::sim::scenario::operator;
+use shoal_testnet::sim::scenario::plan::Plan;
 
-use super::cluster::Cluster;
-use super::formed::on_cluster;
-use super::host::Host;
-use super::operator;
-use super::plan::Plan;
-use super::requests::store;
-use crate::sim::Loss;
+use super::formed::{on_cluster, store};
 
 /// Bytes of an object of several blocks.
 const OBJECT_BYTES: usize = 5 << 20;

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use node::HealSettings;
 use protocol::topology::ReplicaCount;
+use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::{DiskHabits, Loss};
 
-use super::formed::on_cluster;
-use super::plan::Plan;
-use super::requests::store;
-use crate::sim::{DiskHabits, Loss};
+use super::formed::{on_cluster, store};
 
 /// Bytes of an object of many blocks.
 const OBJECT_BYTES: usize = 32 << 20;

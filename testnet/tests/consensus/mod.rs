@@ -1,0 +1,5 @@
+//! The metadata service alone on simulated machines.
+
+mod rollback;
+mod seeds;
+mod wan;
