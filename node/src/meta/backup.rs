@@ -15,7 +15,7 @@ use super::read::Freshness;
 use super::snapshot::Pages;
 use crate::env::{Disk, DiskError, DiskView, Env, Home, Map};
 
-/// A backup in progress. It holds one of the disk's few frozen views until it is dropped.
+/// A backup in progress. It holds one of the disk's few snapshots until it is dropped.
 pub struct Backup<E: Env> {
     meta: Meta<E>,
     pages: Pages<<E::Disk as Disk>::View>,
@@ -38,7 +38,7 @@ impl<E: Env> Meta<E> {
         let view = self.env().disk().freeze(Home::Metadata).await;
         let view = view.map_err(|error| self.read_failed(&error))?;
         let progress = progress_of(&view).await.map_err(|error| self.read_failed(&error))?;
-        // Read after freezing, so that the level is at least that of the rows.
+        // Read after taking the snapshot, so that the level is at least that of the rows.
         let read = |state: &dyn Source| Ok((query::settings(state)?, query::level(state)?));
         let (settings, level) = self.read(Freshness::Local, read).await?;
         let (settings, applied) = settings.zip(progress.applied).ok_or(Refusal::NotFounded)?;

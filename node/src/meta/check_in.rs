@@ -1,11 +1,14 @@
-//! Checking in: a peer shows the marks of its directory to others before it votes or acknowledges anything, and takes
-//! note of theirs.
+//! Rollback detection: stops a peer whose data directory was replaced with an older copy.
 //!
-//! Votes and entries go to, and are taken from, those only that have noted the first mark of this run; and nobody's
-//! before enough voters have, so that a directory that was replaced by an older copy meets somebody who remembers what
-//! it forgot. New marks are drawn while the peer runs, so that a copy of a running peer is old soon. Owns the marks, in
-//! [`Map::RaftState`]. Never: waits with a note for its own check-in, so that a cluster that was switched off as a whole
-//! comes back.
+//! Such a peer has forgotten votes and log entries. To detect it, each peer creates an incarnation
+//! marker ([`Mark`]) at startup and periodically, and other members record the latest one. The
+//! periodic markers soon outdate a copy of a running peer. All markers are stored in
+//! [`Map::RaftState`].
+//!
+//! A peer exchanges votes and entries only with members that have recorded a marker from its
+//! current run. It accepts none until enough voters have done so, which ensures that an older copy
+//! reaches a member that knows a newer marker. It records other peers' markers without waiting for
+//! its own check, so a cluster that was shut down entirely can restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -29,28 +32,30 @@ use super::serve::failed;
 use super::watch::{FairReceiver, FairSender, channel};
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map};
 
-/// Key of this peer's own marks, and what stands before the Raft id in the keys of others' latest ones.
+/// The key of this peer's markers. `OTHERS` followed by a Raft id is the key of that member's
+/// latest one.
 const OWN: &[u8] = b"marks";
 const OTHERS: &[u8] = b"marked/";
-/// The first key behind those.
+/// The exclusive upper bound of the `OTHERS` keys.
 const OTHERS_END: &[u8] = b"marked0";
 
-/// How long one voter may take to note a mark: a long round trip and a sync.
+/// Timeout for one voter to record a marker: a long round trip plus a sync.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Least and most pause between two rounds until the peer takes part, and the pause from then on.
+/// Backoff between rounds until the check passes, and the interval afterwards.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(320);
 const PAUSE_LATER: Duration = Duration::from_secs(1);
-/// How long enough voters are not enough while others have not answered: one of those may remember more. Shorter than
-/// the silence before an election, so that nobody notices a start.
+/// How long to wait for all voters before a sufficient subset will do, because any of them may know
+/// a newer marker. It is shorter than the election timeout, so a restart causes no election.
 const OTHERS_PATIENCE: Duration = Duration::from_millis(500);
-/// How long a letter waits here until this peer takes part.
+/// How long to hold an incoming Raft RPC while the startup check runs.
 const LETTER_PATIENCE: Duration = Duration::from_millis(400);
-/// After how long the word of one who leads is enough: this peer may have been away until none of the voters that it
-/// knows is left.
+/// After this time, the leader's confirmation alone is enough. Every voter that this peer knows may
+/// have been replaced while it was offline.
 const LEADER_AFTER: Duration = Duration::from_secs(5);
 
-/// The marks of this peer, and what it knows of others'. Clones are handles to the same ones.
+/// This peer's incarnation markers, and the latest ones it has recorded for others. Clones share
+/// them.
 pub(super) struct CheckIn<E: Env> {
     inner: Arc<Inner<E>>,
 }
@@ -61,21 +66,22 @@ struct Inner<E: Env> {
     failure: Failure,
     is_off: bool,
     began: Instant,
-    /// The number of the first mark of this run.
+    /// The number of this run's first marker.
     start: u64,
     state: Mutex<State>,
-    /// One note at a time: what is remembered is what was written last.
+    /// Serialises the recording of markers, so that memory matches the last write to disk.
     noting: tokio::sync::Mutex<()>,
-    /// Whether this peer takes part.
+    /// Whether the check has passed, so that this peer participates in Raft.
     part: FairSender<bool>,
     watch: FairReceiver<bool>,
 }
 
 struct State {
     own: Marks,
-    /// By Raft id, the latest mark that was shown. Bounded by [`META_MARKS_MAX`].
+    /// The latest marker of each member, by Raft id. Bounded by [`META_MARKS_MAX`].
     remembered: BTreeMap<u64, Mark>,
-    /// By Raft id, the number of the latest own mark that was noted there. Bounded by the voters and leaders of one run.
+    /// The number of this peer's latest marker that each member has recorded, by Raft id. Bounded
+    /// by the voters and leaders of one run.
     noted: BTreeMap<u64, u64>,
 }
 
@@ -92,10 +98,10 @@ impl<E: Env> fmt::Debug for CheckIn<E> {
 }
 
 impl<E: Env> CheckIn<E> {
-    /// Reads the marks, and draws the first one of this run, which is durable then.
+    /// Loads the markers and durably creates the first one of this run.
     ///
     /// # Errors
-    /// When the disk fails, or what lies there does not read.
+    /// If the disk fails or a stored marker is corrupt.
     pub(super) async fn start(
         env: E,
         post: Post<E>,
@@ -131,7 +137,7 @@ impl<E: Env> CheckIn<E> {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic inside stops the machine; whoever comes after it sees what was.
+        // A panic under this lock stops the peer, so poisoning can be ignored.
         self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -145,10 +151,10 @@ impl<E: Env> CheckIn<E> {
         if is_passed { Standing::Newer } else { standing }
     }
 
-    /// Asks a member to note this peer's marks, unless it has noted one of this run.
+    /// Has a member record this peer's marker, unless it has already recorded one from this run.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when it does not, or this peer's directory is an older copy.
+    /// [`Kind::Unavailable`] if it does not. Also fails if this peer's directory is an older copy.
     pub(super) async fn ensure_noted(
         &self,
         raft_id: u64,
@@ -167,7 +173,7 @@ impl<E: Env> CheckIn<E> {
         self.show(raft_id, peer, patience).await
     }
 
-    /// Shows this peer's marks to a member.
+    /// Sends this peer's markers to a member, and stops this peer if the member knows a newer one.
     async fn show(&self, raft_id: u64, peer: PeerId, patience: Duration) -> Result<(), Fault> {
         let shown = self.lock().own.clone();
         let number = shown.latest.number;
@@ -181,7 +187,7 @@ impl<E: Env> CheckIn<E> {
             return Err(Fault::new(Kind::Unavailable, detail));
         };
         let mut state = self.lock();
-        // A later mark may have been noted meanwhile: it is one of this directory's own.
+        // The member may have recorded a later marker from this same directory in the meantime.
         if remembered.is_some() && self.judge(remembered, &state.own) == Standing::Outdated {
             drop(state);
             self.inner.failure.set_outdated(outdated(peer));
@@ -192,7 +198,7 @@ impl<E: Env> CheckIn<E> {
         Ok(())
     }
 
-    /// Draws another mark, durable when this returns.
+    /// Durably creates a new marker.
     async fn renew(&self) -> Result<(), Fault> {
         let own = self.lock().own.next(draw(&self.inner.env));
         let written = self.inner.env.disk().write(batch_of(&own)?, Durability::Synced).await;
@@ -201,7 +207,8 @@ impl<E: Env> CheckIn<E> {
         Ok(())
     }
 
-    /// Takes note of the marks that a member shows. `is_seated`: who is worth remembering when it is too much.
+    /// Records a member's latest marker. If the table is full, ids for which `is_seated` is false
+    /// are evicted.
     async fn note(
         &self,
         raft_id: u64,
@@ -234,7 +241,7 @@ impl<E: Env> CheckIn<E> {
         Ok(Answer::Noted)
     }
 
-    /// Returns why a mark was not written; a device that failed stops the peer.
+    /// Converts the error of a marker write. A disk failure stops the peer.
     fn unwritten(&self, error: &DiskError) -> Fault {
         match error {
             DiskError::Full | DiskError::Closed => Fault::new(
@@ -250,15 +257,17 @@ impl<E: Env> CheckIn<E> {
 }
 
 impl<E: Env> Meta<E> {
-    /// Takes note of the marks that a member shows.
+    /// Records a member's latest marker.
     pub(super) async fn note(&self, raft_id: u64, shown: &Marks) -> Result<Answer, Fault> {
         self.check_in().note(raft_id, shown, |id| self.seat_of(id).is_some()).await
     }
 
-    /// Returns once this peer may answer a member's vote or entries. `leads`: whether they come from a leader.
+    /// Waits until this peer may handle a vote request or entries from a member. `leads` means that
+    /// the sender is a leader.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when it does not take part in time, or no more.
+    /// [`Kind::Unavailable`] if the rollback check does not pass in time, or Raft has stopped on
+    /// this peer.
     pub(super) async fn ready_for(
         &self,
         raft_id: u64,
@@ -283,7 +292,7 @@ impl<E: Env> Meta<E> {
         let mut watch = check_in.inner.watch.clone();
         while !*watch.value() {
             tokio::select! {
-                biased; // what is there beats a deadline that has just passed
+                biased; // a result beats a deadline that has just passed
                 _ = watch.next() => {}
                 () = self.env().sleep_until(end) => {
                     let detail = "this peer has not reached enough members to finish its rollback check; retry later";
@@ -294,7 +303,7 @@ impl<E: Env> Meta<E> {
         Ok(())
     }
 
-    /// Takes part from now on: votes, acknowledges, stands for election.
+    /// Starts participating in Raft: voting, acknowledging entries and standing for election.
     fn take_part(&self) {
         let has_begun = self.check_in().inner.part.modify(|part| !std::mem::replace(part, true));
         if has_begun {
@@ -302,7 +311,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Takes part, if enough voters know of this run.
+    /// Starts participating if enough voters have recorded this run.
     pub(super) fn take_part_if_enough(&self) {
         let check_in = self.check_in();
         if check_in.takes_part() || check_in.inner.failure.get().is_some() {
@@ -315,8 +324,8 @@ impl<E: Env> Meta<E> {
         };
         let own = self.raft_id().0;
         let noted: BTreeSet<u64> = check_in.lock().noted.keys().copied().collect();
-        // What the library shows before it has read its log has no voters. One that has no entries may have voted, and knows
-        // of nobody to check in with.
+        // openraft reports no voters until it has read its log. A peer with an empty log may have
+        // voted, but knows no members to check with.
         let is_known = voters.iter().any(|set| !set.is_empty()) || self.log().is_empty();
         let is_everybody = voters.iter().flatten().all(|id| *id == own || noted.contains(id));
         let has_waited =
@@ -327,7 +336,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Shows this peer's marks to all voters, and draws new ones, for as long as it runs.
+    /// Keeps every voter informed of this peer's latest marker, and periodically creates a new one.
     pub(super) async fn keep_checked_in(self) {
         let check_in = self.check_in();
         let mut renewal = self.env().now().after(self.settings().mark_pause);
@@ -357,7 +366,7 @@ impl<E: Env> Meta<E> {
             let until = self.env().now().after(pause);
             loop {
                 tokio::select! {
-                    biased; // what is known matters more than the time
+                    biased; // responses before the timer
                     Some((raft_id, outcome)) = answers.next() => {
                         asked.remove(&raft_id);
                         if let Err(fault) = outcome {
@@ -371,7 +380,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Returns the other voters that have not noted this peer's latest mark.
+    /// Returns the other voters that have not recorded this peer's latest marker.
     fn unaware(&self) -> Vec<(u64, PeerId)> {
         let state = self.check_in().lock();
         let latest = state.own.latest.number;
@@ -399,7 +408,7 @@ fn key_of(raft_id: u64) -> Bytes {
     [OTHERS, &raft_id.to_be_bytes()[..]].concat().into()
 }
 
-/// Returns why a peer takes part no more whose directory is an older copy, and what its owner does then.
+/// Describes a detected rollback and how to recover from it.
 fn outdated(remembering: PeerId) -> String {
     format!(
         "this data directory is an older copy of this peer's state: peer {remembering} \

@@ -1,8 +1,8 @@
-//! What the leader does without being asked: who votes, which leases are over, what is due, whether it makes way.
+//! Runs the leader's background tasks, including the one that maintains Raft membership.
 //!
-//! Four tasks on every peer wait until it leads, work while it does, and begin anew when it leads again. Whatever
-//! they agree on is a command or a guarded change of the members, so that two that think they lead do no harm.
-//! Never: decides who should vote; `protocol::metadata::voters` does.
+//! Every peer starts the tasks, and they run only while it is the leader. Each change is a Raft
+//! command or a conditional membership change, so two peers that both believe they lead do no harm.
+//! `protocol::metadata::voters` decides which members should vote.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -22,10 +22,9 @@ use super::read::Freshness;
 use super::status::{MetaStatus, RaftId};
 use crate::env::Env;
 
-/// How often the leader looks at the members: how late a silent voter is noticed on top of its patience.
+/// Interval between membership checks. It adds to the time needed to replace an offline voter.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// Starts the tasks.
 pub(super) fn start<E: Env>(meta: &Meta<E>) {
     meta.env().spawn("meta.voters", while_leading(meta.clone(), keep_members));
     meta.env().spawn("meta.leases", while_leading(meta.clone(), leases::expire));
@@ -35,14 +34,14 @@ pub(super) fn start<E: Env>(meta: &Meta<E>) {
     meta.env().spawn("meta.quiet", while_leading(meta.clone(), quiet::watch));
 }
 
-/// Runs `work` whenever this peer leads, and drops it when it does not any more.
+/// Runs `work` during each term in which this peer leads, and cancels it when that ends.
 async fn while_leading<E: Env, F: Future<Output = ()>>(meta: Meta<E>, work: fn(Meta<E>) -> F) {
     let mut watch = meta.watch_status();
     loop {
         let status = meta.status();
         if status.is_leader {
             tokio::select! {
-                biased; // whoever does not lead any more stops at once
+                biased; // stop as soon as leadership is lost
                 () = until_deposed(&meta, status.term) => {}
                 () = work(meta.clone()) => {}
             }
@@ -63,7 +62,7 @@ async fn until_deposed<E: Env>(meta: &Meta<E>, term: u64) {
     }
 }
 
-/// Keeps the Raft group what the members of the cluster call for, one change at a time.
+/// Reconciles the Raft group with the cluster's members, one change at a time.
 async fn keep_members<E: Env>(meta: Meta<E>) {
     let since = meta.env().now();
     let mut wanted = None;
@@ -71,15 +70,15 @@ async fn keep_members<E: Env>(meta: Meta<E>) {
         match step(&meta, since, &mut wanted).await {
             Ok(true) => continue,
             Ok(false) => {}
-            // Another change was quicker, or this peer does not lead any more: the next round sees.
+            // A concurrent change won or leadership was lost. The next round retries.
             Err(fault) => debug!(err = %fault, "Raft membership change failed"),
         }
         meta.env().sleep_until(meta.env().now().after(ROUND)).await;
     }
 }
 
-/// Makes one change, if one is called for, and says whether it did. `wanted_before`: whose vote a change was called for to take the
-/// last time, and since when.
+/// Makes at most one membership change, and returns whether it did. `wanted_before` holds the voter
+/// that the pending change would demote, and when that change was first needed.
 async fn step<E: Env>(
     meta: &Meta<E>,
     leading_since: Instant,
@@ -93,7 +92,7 @@ async fn step<E: Env>(
     }
     let members = meta.read(Freshness::Latest, |source| all_members(source)).await?;
     if members.is_empty() {
-        // Not founded yet: the founder votes alone.
+        // The cluster is not founded yet, and the founder is the only voter.
         return Ok(false);
     }
     let seated: BTreeSet<u64> = status.members.iter().map(|seat| seat.raft_id.0).collect();
@@ -119,7 +118,7 @@ async fn step<E: Env>(
     let voters: BTreeSet<u64> = status.voters().iter().map(|id| id.0).collect();
     let Some(change) = next_change(&views, &voters, status.raft_id.0) else { return Ok(false) };
     let now = meta.env().now();
-    // Who takes its place may be another one in each round.
+    // Compare only the demoted voter, because its replacement can differ between rounds.
     let before = before.filter(|(demoted, _)| *demoted == change.demoted());
     let (_, since) = *wanted_before.insert(before.unwrap_or((change.demoted(), now)));
     if !is_confirmed(change, &views, &voters, now.since(since) / factor) {
@@ -131,8 +130,8 @@ async fn step<E: Env>(
     Ok(true)
 }
 
-/// Returns the members as the choice of voters wants them. Who was never heard of has been silent for as long as
-/// this peer leads.
+/// Describes the members for the voter policy. One that has never responded counts as silent since
+/// this peer became leader.
 fn views(
     status: &MetaStatus,
     wanted: &BTreeMap<u64, &Member>,

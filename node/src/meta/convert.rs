@@ -1,6 +1,6 @@
-//! Raft's values as the library has them, and as [`protocol::raft`] writes them down.
+//! Converts between openraft's types and the stable encodings in [`protocol::raft`].
 //!
-//! Functions and no `From`, because both sides are others' types. Never: decides anything.
+//! These are functions because the orphan rule forbids `From` between two foreign types.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,7 +13,6 @@ use super::types::{
     Entry, LeaderId, LogId, Membership, Payload, Proposal, Seat, StoredMembership, Vote,
 };
 
-/// Returns the error of a disk that holds something else.
 pub(super) fn invalid_data(error: FormatError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
@@ -59,7 +58,7 @@ pub(super) fn configured(stored: &StoredMembership) -> Configured {
 }
 
 /// # Errors
-/// [`FormatError::Malformed`] for one that the library would not make: a voter without a seat.
+/// [`FormatError::Malformed`] if the membership is invalid, such as a voter that is not a member.
 pub(super) fn stored_membership(configured: Configured) -> Result<StoredMembership, FormatError> {
     Ok(StoredMembership::new(configured.at.map(log_id), membership(configured.configuration)?))
 }
@@ -84,9 +83,9 @@ pub(super) fn entry(record: Record) -> Result<Entry, FormatError> {
     Ok(Entry { log_id: log_id(record.at), payload })
 }
 
-/// Returns about how many bytes an entry takes in a message or on the disk.
+/// Estimates an entry's encoded size.
 pub(super) fn entry_bytes(entry: &Entry) -> usize {
-    /// Bytes of an entry's place and frame, at most.
+    /// Upper bound on an entry's log id and framing.
     const FRAME_BYTES: usize = 48;
     match &entry.payload {
         Payload::Blank => FRAME_BYTES,

@@ -1,8 +1,8 @@
-//! What commands changed, told to whoever follows it, in the order of the log.
+//! Notifies subscribers of the effects of applied commands, in log order.
 //!
-//! Each follower has a bounded queue of what it wants to hear. One that falls behind, or whose peer took over a whole snapshot, hears
-//! [`Told::Missed`] instead of what it missed, and reads the state anew: nothing is lost unnoticed.
-//! Never: waits for a follower; stores anything.
+//! Each subscriber has a filter and a bounded queue, so it cannot block the state machine. After an
+//! overflow or a snapshot install it receives [`Told::Missed`] and must reread the state. No change
+//! is lost without notice.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,16 +11,16 @@ use protocol::limits::META_EFFECTS_MAX;
 use protocol::metadata::Effect;
 use tokio::sync::mpsc;
 
-/// What a follower hears.
+/// A notification for a subscriber.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Told {
-    /// A command applied on this peer changed this.
+    /// An effect of a command that this peer has applied.
     Effect(Effect),
-    /// There was more than the queue holds, or a snapshot was taken over: read the state anew.
+    /// Effects were lost to a queue overflow or a snapshot install. Reread the state.
     Missed,
 }
 
-/// One follower's end.
+/// A subscription to effects.
 #[derive(Debug)]
 pub struct Effects {
     queue: mpsc::Receiver<Effect>,
@@ -28,21 +28,23 @@ pub struct Effects {
 }
 
 impl Effects {
-    /// Returns what comes next; `None` once this peer's metadata has stopped. Cancel-safe.
+    /// Waits for the next notification. Returns `None` once the state machine has stopped.
+    /// Cancel-safe.
     pub async fn next(&mut self) -> Option<Told> {
         if self.take_missed() {
             return Some(Told::Missed);
         }
         let effect = self.queue.recv().await;
-        // Set while this waited, always with something in the queue to wake it.
+        // The flag may have been set during the wait. A queued item always accompanies it, to wake
+        // this task.
         if self.take_missed() {
             return Some(Told::Missed);
         }
         effect.map(Told::Effect)
     }
 
-    /// Returns what is there already: all that was told before the call, one after the other, until there is nothing. Not for a
-    /// loop beside [`Self::next`] in another task.
+    /// Returns a queued notification without waiting. Calling it until `None` yields everything
+    /// published before the first call. Do not combine it with [`Self::next`] in another task.
     pub fn try_next(&mut self) -> Option<Told> {
         if self.take_missed() {
             return Some(Told::Missed);
@@ -54,7 +56,7 @@ impl Effects {
         effect.map(Told::Effect)
     }
 
-    /// Says whether something was missed, and if so forgets what is queued: the reader starts anew.
+    /// Returns and clears the overflow flag. If it was set, the queue is discarded too.
     fn take_missed(&mut self) -> bool {
         let missed = self.missed.swap(false, Ordering::AcqRel);
         if missed {
@@ -71,14 +73,14 @@ struct Follower {
     missed: Arc<AtomicBool>,
 }
 
-/// Where effects are told. Clones are handles to the same one.
+/// Publishes effects to subscribers. Clones share the subscriber list.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Teller {
     followers: Arc<Mutex<Vec<Follower>>>,
 }
 
 impl Teller {
-    /// Returns the end of a new follower, who hears of all that it wants from now on.
+    /// Subscribes to all later effects that pass `wants`.
     pub(super) fn follow(&self, wants: fn(&Effect) -> bool) -> Effects {
         let (queue, receiver) = mpsc::channel(META_EFFECTS_MAX);
         let missed = Arc::new(AtomicBool::new(false));
@@ -87,7 +89,7 @@ impl Teller {
         Effects { queue: receiver, missed }
     }
 
-    /// Tells everybody, in the order in which they came.
+    /// Sends effects to every subscriber, in subscription order.
     pub(super) fn tell(&self, effects: &[Effect]) {
         let mut followers = self.followers.lock().unwrap_or_else(PoisonError::into_inner);
         followers.retain(|follower| !follower.queue.is_closed());
@@ -96,18 +98,18 @@ impl Teller {
             let fits = wanted.all(|effect| follower.queue.try_send(effect.clone()).is_ok());
             if !fits {
                 follower.missed.store(true, Ordering::Release);
-                // Whoever emptied the queue in between and waits is woken.
+                // Wake the subscriber in case it has just drained its queue.
                 follower.queue.try_send(Effect::SettingsChanged).ok();
             }
         }
     }
 
-    /// Tells everybody that anything may have changed.
+    /// Tells every subscriber to reread the state.
     pub(super) fn tell_missed(&self) {
         let followers = self.followers.lock().unwrap_or_else(PoisonError::into_inner);
         for follower in followers.iter() {
             follower.missed.store(true, Ordering::Release);
-            // Wakes whoever waits; a full queue wakes him too.
+            // Wake the subscriber. If its queue is full, it wakes anyway.
             follower.queue.try_send(Effect::SettingsChanged).ok();
         }
     }

@@ -1,8 +1,8 @@
-//! The task that writes what the log queues: in order, many writes sharing a sync.
+//! The task that writes Raft log changes to disk in order, grouping many into one sync.
 //!
-//! Owns the order. A full disk is waited out, because nothing was written that counts; any other failure is final:
-//! everybody who waits hears of it, nothing is written after it, and the peer stops.
-//! Never: reorders; drops; retries a failed sync.
+//! Writes are never reordered or dropped. On a full disk the task waits and retries, because the
+//! failed write had no effect. Any other error, including a failed sync, is fatal: the waiters get
+//! the error, nothing more is written and the peer stops.
 
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -16,30 +16,33 @@ use tracing::warn;
 use super::types::Types;
 use crate::env::{Batch, Change, Disk, DiskError, Durability, Env};
 
-/// Writes that wait. Raft has a few thousand commands under way at most, many in one write.
+/// Capacity of the write queue. Raft has at most a few thousand commands in flight, and batches
+/// them.
 const JOBS_MAX: usize = 1024;
-/// Writes that share a sync, and the bytes after which no further one joins.
+/// Limits on the writes and bytes that share one sync.
 const GROUP_JOBS_MAX: usize = 256;
 const GROUP_BYTES_MAX: usize = 4 << 20;
-/// Pause before a full disk is tried again.
+/// Delay before retrying a write to a full disk.
 const FULL_PAUSE: Duration = Duration::from_millis(500);
-/// Tries of a full disk for each line in the log.
+/// Retries between two warnings about a full disk.
 const TRIES_PER_LINE: u32 = 120;
 
-/// Who is told when a write is done.
+/// How to report that a write has finished.
 pub(super) enum Told {
-    /// Nobody.
     Nobody,
-    /// Whoever waits.
+    /// Send the result on this channel.
     Signal(oneshot::Sender<io::Result<()>>),
-    /// Raft, after `flushed` ran.
-    Raft { callback: IOFlushed<Types>, flushed: Box<dyn FnOnce() + Send> },
+    /// Run `flushed` if the write succeeded, then notify openraft.
+    Raft {
+        callback: IOFlushed<Types>,
+        flushed: Box<dyn FnOnce() + Send>,
+    },
 }
 
-/// One write.
+/// A queued write.
 pub(super) struct Job {
     pub(super) changes: Vec<Change>,
-    /// Whether it counts as done only when it is durable.
+    /// Whether it must be synced before it is reported as finished.
     pub(super) synced: bool,
     pub(super) told: Told,
 }
@@ -54,7 +57,7 @@ impl Job {
     }
 }
 
-/// Why the metadata cannot go on, once that is so. Clones share it.
+/// Holds the first fatal error of the metadata service. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Failure {
     reason: Arc<OnceLock<Fault>>,
@@ -62,12 +65,12 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    /// Records the first reason, for good.
+    /// Records a fatal error, unless one is already recorded.
     pub(super) fn set(&self, reason: String) {
         self.record(Fault::new(Kind::Internal, reason));
     }
 
-    /// Records that this peer's directory is an older copy of what it had, for good.
+    /// Records that this peer's directory is an older copy, which is fatal.
     pub(super) fn set_outdated(&self, reason: String) {
         self.record(Fault::new(Kind::Conflict, reason));
     }
@@ -78,12 +81,11 @@ impl Failure {
         }
     }
 
-    /// Returns the reason, if there is one.
     pub(super) fn get(&self) -> Option<&str> {
         self.reason.get().map(|reason| reason.detail.as_str())
     }
 
-    /// Returns once there is a reason. Cancel-safe.
+    /// Waits for a fatal error. Cancel-safe.
     pub(super) async fn wait(&self) -> Fault {
         loop {
             let notified = self.waiting.notified();
@@ -95,7 +97,7 @@ impl Failure {
     }
 }
 
-/// The queue in front of the task. Clones are handles to the same one.
+/// A handle to the write queue. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct Flusher {
     jobs: mpsc::Sender<Job>,
@@ -104,7 +106,7 @@ pub(super) struct Flusher {
 }
 
 impl Flusher {
-    /// Starts the task, which ends with its last handle.
+    /// Starts the task, which ends when the last handle is dropped.
     pub(super) fn start<E: Env>(env: &E, failure: Failure) -> Self {
         let (jobs, queue) = mpsc::channel(JOBS_MAX);
         let flusher = Self { jobs, hint: Arc::default(), failure: failure.clone() };
@@ -113,17 +115,17 @@ impl Flusher {
         flusher
     }
 
-    /// Queues a write; the order of these calls is the order on the disk.
+    /// Queues a write. Writes reach the disk in the order of these calls.
     ///
     /// # Errors
-    /// When an earlier write failed, or the machine stops.
+    /// If an earlier write failed or the peer is stopping.
     pub(super) async fn queue(&self, job: Job) -> io::Result<()> {
         self.jobs.send(job).await.map_err(|_| {
             io::Error::other(self.failure.get().unwrap_or("the peer is stopping").to_owned())
         })
     }
 
-    /// Has `change` written with the next write, instead of an earlier hint. It may never be.
+    /// Adds `change` to the next write, replacing any earlier hint. It may never be written.
     pub(super) fn hint(&self, change: Change) {
         *self.hint.lock().unwrap_or_else(PoisonError::into_inner) = Some(change);
     }
@@ -163,7 +165,7 @@ async fn run<E: Env>(
             };
             match job.told {
                 Told::Nobody => {}
-                // Whoever asked may have gone.
+                // The caller may have been cancelled.
                 Told::Signal(done) => drop(done.send(result)),
                 Told::Raft { callback, flushed } => {
                     if result.is_ok() {
@@ -179,7 +181,7 @@ async fn run<E: Env>(
     }
 }
 
-/// Writes a batch, waiting for room where there is none.
+/// Writes a batch, retrying for as long as the disk is full.
 ///
 /// # Errors
 /// Any [`DiskError`] but [`DiskError::Full`].
@@ -197,7 +199,8 @@ pub(super) async fn write_when_there_is_room<E: Env>(
     }
 }
 
-/// Waits until a full disk is worth another try. Says so at the first, and every minute: the log may be on that disk.
+/// Sleeps before retrying a write to a full disk. Warns only once a minute, because the log output
+/// may be on that disk.
 pub(super) async fn wait_for_room<E: Env>(env: &E, tries: &mut u32) {
     if tries.is_multiple_of(TRIES_PER_LINE) {
         warn!("disk is full: metadata writes are paused until space is freed");

@@ -1,7 +1,7 @@
-//! The handle of a peer's part in agreement: starting it, where it stands, ending it.
+//! [`Meta`], the handle that starts, inspects and stops this peer's Raft node.
 //!
-//! Every call into Raft goes through [`Meta::on_host`], so that its clock, chance and tasks are the machine's.
-//! Never: lets a type of the library out.
+//! Every call into openraft goes through [`Meta::on_host`], so that its clock, RNG and tasks come
+//! from the `Env`. No openraft type appears in the public interface.
 
 use std::fmt;
 use std::future::Future;
@@ -38,12 +38,12 @@ use crate::env::{Batch, Disk, Durability, Env, Home, Map, Net};
 use crate::rpc::Rpc;
 use protocol::limits::META_PROPOSALS_MAX;
 
-/// How long a leader that stops waits for another to lead.
+/// How long a stopping leader waits for its successor to take over.
 const TRANSFER_PATIENCE: Duration = Duration::from_millis(1_500);
-/// How long the founder's first command may take: one sync on its own disk.
+/// Timeout of the founder's first command, which needs only a local sync.
 const FOUND_PATIENCE: Duration = Duration::from_secs(30);
 
-/// A peer's part in its cluster's agreement. Clones are handles to the same one.
+/// A handle to this peer's Raft node and its copy of the metadata. Clones share it.
 pub struct Meta<E: Env> {
     inner: Arc<Inner<E>>,
 }
@@ -64,11 +64,12 @@ struct Inner<E: Env> {
     metrics: MetaMetrics,
     proposals: Semaphore,
     read_indexes: ReadIndexes,
-    /// One change of the membership at a time from this peer.
+    /// Serialises this peer's membership changes.
     changing: Mutex<()>,
-    /// When a leader last had something appended here, or its sign of life taken, in nanoseconds of this peer's clock.
+    /// When an append or heartbeat from a leader was last accepted, in nanoseconds of this peer's
+    /// clock.
     heard_nanos: AtomicU64,
-    /// Whether that was ever so; until then it is when this peer started.
+    /// Whether that has happened yet. Until then, `heard_nanos` is the start time.
     is_heard: AtomicBool,
     question: Question,
     quiet: Quiet,
@@ -90,12 +91,14 @@ impl<E: Env> fmt::Debug for Meta<E> {
 }
 
 impl<E: Env> Meta<E> {
-    /// Opens this peer's part as it lies on the machine's disk, formatting the disk where it is new, and starts
-    /// it. A new one knows no cluster until [`Meta::found`], or until a leader reaches it.
+    /// Opens the Raft state on disk, initialising a new disk if necessary, and starts the node.
+    ///
+    /// A new node has no members until [`Meta::found`] is called or a leader contacts it.
     ///
     /// # Errors
-    /// [`Kind::Conflict`] when the disk belongs to another cluster, [`Kind::Corrupt`] or [`Kind::Internal`]
-    /// when it cannot be read, [`Kind::Invalid`] when the settings do not fit each other.
+    /// [`Kind::Conflict`] if the disk belongs to another cluster, [`Kind::Corrupt`] or
+    /// [`Kind::Internal`] if it cannot be read, or [`Kind::Invalid`] if the settings are
+    /// inconsistent.
     pub async fn start(env: E, settings: MetaSettings, rpc: Rpc<E>) -> Result<Self, Fault> {
         let config = settings.config()?;
         let identity = identify(&env, settings.cluster).await?;
@@ -145,7 +148,7 @@ impl<E: Env> Meta<E> {
         let meta = Self { inner: Arc::new(inner) };
         meta.follow_timeouts().await;
         meta.env().spawn("meta.watch", meta.clone().watch());
-        // A founder waits for nobody.
+        // A founder has no other voters to wait for.
         meta.take_part_if_enough();
         meta.env().spawn("meta.check_in", meta.clone().keep_checked_in());
         if meta.settings().controller {
@@ -155,29 +158,29 @@ impl<E: Env> Meta<E> {
         Ok(meta)
     }
 
-    /// Returns the id of this peer's data directory.
+    /// Returns the Raft id of this peer's data directory.
     #[must_use]
     pub fn raft_id(&self) -> RaftId {
         RaftId(self.inner.identity.raft_id)
     }
 
-    /// Returns the cluster.
     #[must_use]
     pub fn cluster(&self) -> ClusterId {
         self.inner.settings.cluster
     }
 
-    /// Says whether this peer has ever been part of an agreement: founded one, or heard from a leader.
+    /// Returns whether this peer has ever voted or stored a log entry.
     #[must_use]
     pub fn is_initialised(&self) -> bool {
         !self.inner.log.is_pristine()
     }
 
-    /// Makes this peer the first and only voter of a new agreement, and commits its first command. When an
-    /// earlier attempt was cut short, this one finishes it.
+    /// Founds a Raft group with this peer as its only voter, and commits the first command. It also
+    /// completes an interrupted earlier attempt.
     ///
     /// # Errors
-    /// [`Kind::Conflict`] when this peer is part of an agreement with others, or the command was refused.
+    /// [`Kind::Conflict`] if this peer is already in a group with other peers, or the command is
+    /// rejected.
     pub async fn found(&self, first: Command) -> Result<Outcome, Fault> {
         if self.is_initialised() {
             let voters = self.status().voters();
@@ -193,15 +196,15 @@ impl<E: Env> Meta<E> {
         self.submit(first, FOUND_PATIENCE).await
     }
 
-    /// Returns where the agreement stands, as this peer sees it.
+    /// Returns this peer's view of the Raft group.
     #[must_use]
     pub fn status(&self) -> MetaStatus {
         let metrics = self.raft().metrics().borrow_watched().clone();
         MetaStatus::of(&metrics, self.inner.host.now(), self.timeouts())
     }
 
-    /// Returns for how long no leader was heard of: nothing where this peer leads. A peer may remember a leader that has
-    /// long been another's follower.
+    /// Returns the time since a leader last contacted this peer, or zero on the leader. The leader
+    /// in [`Meta::status`] is no substitute, because it may have been deposed long ago.
     #[must_use]
     pub fn silent_for(&self) -> Duration {
         if self.status().is_leader {
@@ -215,54 +218,56 @@ impl<E: Env> Meta<E> {
         self.env().now().since(heard)
     }
 
-    /// Returns how long ago a leader was heard of; `None` when none was since this peer started.
+    /// Returns the time since a leader last contacted this peer, or `None` if none has since
+    /// startup.
     pub(super) fn leader_silence(&self) -> Option<Duration> {
         self.inner.is_heard.load(Ordering::Relaxed).then(|| self.since_heard())
     }
 
-    /// Says whether this peer leads, or has heard of a leader since it started.
+    /// Returns whether this peer leads or has been contacted by a leader since startup.
     #[must_use]
     pub fn is_in_touch(&self) -> bool {
         self.status().is_leader || self.leader_silence().is_some()
     }
 
-    /// Notes that a leader was heard of just now.
+    /// Records contact from a leader.
     pub(super) fn note_heard(&self) {
         self.inner.heard_nanos.store(self.env().now().as_nanos(), Ordering::Relaxed);
         self.inner.is_heard.store(true, Ordering::Relaxed);
     }
 
-    /// Returns a way to wait for changes of [`Meta::status`].
+    /// Returns a watcher for changes of [`Meta::status`].
     #[must_use]
     pub fn watch_status(&self) -> StatusWatch {
         StatusWatch::new(self.raft().metrics())
     }
 
-    /// Returns what commands change from now on of what a follower wants to hear, as they are applied on this peer.
+    /// Subscribes to the effects of commands that this peer applies from now on, filtered by
+    /// `wants`.
     #[must_use]
     pub fn effects(&self, wants: fn(&Effect) -> bool) -> Effects {
         self.inner.machine.teller().follow(wants)
     }
 
-    /// Returns how many entries of the log this peer has applied: all that these changed has been told by then.
+    /// Returns the number of applied log entries. Their effects have already been published.
     #[must_use]
     pub fn applied(&self) -> u64 {
         self.inner.machine.applied()
     }
 
-    /// Returns the counters.
     #[must_use]
     pub fn metrics(&self) -> &MetaMetrics {
         &self.inner.metrics
     }
 
-    /// Returns once this peer's agreement has failed, with the reason: the peer must stop then. [`Kind::Conflict`]
-    /// when its data directory is an older copy of what it had. Cancel-safe.
+    /// Waits for a fatal Raft error, after which the peer must stop. It is a [`Kind::Conflict`] if
+    /// the data directory is an older copy. Cancel-safe.
     pub async fn failed(&self) -> Fault {
         self.inner.failure.wait().await
     }
 
-    /// Hands leadership over where this peer has it, and stops. What was acknowledged is durable either way.
+    /// Transfers leadership if this peer has it, then stops. Acknowledged writes are durable either
+    /// way.
     pub async fn stop(&self) {
         let status = self.status();
         if status.is_leader {
@@ -273,7 +278,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Has the voter with the fullest log lead, if there is another one.
+    /// Transfers leadership to the most up-to-date other voter, if there is one.
     async fn hand_over(&self, status: &MetaStatus) {
         let others = status
             .members
@@ -288,14 +293,14 @@ impl<E: Env> Meta<E> {
         let end = self.env().now().after(self.timeouts().scale(TRANSFER_PATIENCE));
         while self.status().is_leader {
             tokio::select! {
-                biased; // a new leader matters more than the time
+                biased; // a leader change beats the deadline
                 changed = watch.changed() => if !changed { return },
                 () = self.env().sleep_until(end) => return,
             }
         }
     }
 
-    /// Keeps the metrics, and notices when Raft itself has stopped.
+    /// Updates the metrics, and records a failure if openraft stops with an error.
     async fn watch(self) {
         let mut watch = self.watch_status();
         let mut leader = None;
@@ -320,7 +325,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Returns the machine below.
+    /// Returns the environment.
     #[must_use]
     pub fn env(&self) -> &E {
         &self.inner.env
@@ -403,20 +408,20 @@ impl<E: Env> Meta<E> {
         &self.inner.changing
     }
 
-    /// Returns at whom a member answers, as far as this peer knows.
+    /// Returns the peer that has a Raft id, according to this peer's membership.
     pub(super) fn seat_of(&self, raft_id: u64) -> Option<PeerId> {
         let metrics = self.raft().metrics();
         let membership = Arc::clone(&metrics.borrow_watched().membership_config);
         membership.membership().get_node(&raft_id).map(|seat| seat.peer)
     }
 
-    /// Runs a call into Raft on the machine. Cancel-safe as the call is.
+    /// Runs a call into openraft with this peer's `Env` as its runtime. Cancel-safe if `call` is.
     pub(super) async fn on_host<T>(&self, call: impl Future<Output = T>) -> T {
         self.inner.host.scope(call).await
     }
 }
 
-/// Reads the identity of the disk, or gives it one.
+/// Loads the disk's Raft identity, or creates one.
 async fn identify<E: Env>(env: &E, cluster: ClusterId) -> Result<Identity, Fault> {
     let found = env
         .disk()
@@ -436,7 +441,7 @@ async fn identify<E: Env>(env: &E, cluster: ClusterId) -> Result<Identity, Fault
     }
     let mut random = [0; 8];
     env.fill_secret(&mut random);
-    // Zero is nobody's, so that an empty field is never taken for a member.
+    // Zero is reserved, so that an unset field never names a member.
     let raft_id = u64::from_le_bytes(random).max(1);
     let identity = Identity { raft_id, cluster: *cluster.as_bytes() };
     let mut batch = Batch::default();
@@ -445,7 +450,8 @@ async fn identify<E: Env>(env: &E, cluster: ClusterId) -> Result<Identity, Fault
     Ok(identity)
 }
 
-/// Returns the change that takes a disk's identity away: one that never heard of its cluster gets another one.
+/// Returns a batch that deletes the Raft identity, so that a disk that never joined its cluster
+/// gets a new one.
 pub(crate) fn forget_identity() -> Batch {
     let mut batch = Batch::default();
     batch.delete(Map::RaftState, IDENTITY);

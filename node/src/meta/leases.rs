@@ -1,8 +1,8 @@
-//! The leader's countdowns: a lease that is not renewed for its length is proposed to end.
+//! The leader's task that expires leases which were not renewed within their TTL.
 //!
-//! The state has no clock; this has one, the monotonic clock of whoever leads. A new leader starts every countdown
-//! anew. The proposal names the renewals that were seen, so that one that came meanwhile wins.
-//! Never: ends a lease itself.
+//! The state machine has no clock, so the leader runs a timer per lease on its monotonic clock. A
+//! new leader restarts every timer. An expiry command carries the renewal count that the leader
+//! saw, so a concurrent renewal wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,22 +19,22 @@ use super::handle::Meta;
 use super::read::Freshness;
 use crate::env::Env;
 
-/// Leases that are proposed to end at a time: they share syncs.
+/// Expiries proposed concurrently, so that they share syncs.
 const EXPIRIES_MAX: usize = 64;
-/// How long such a proposal may take, and when one that failed is made again.
+/// Timeout of an expiry proposal, and the delay before a failed one is retried.
 const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(500);
 
-/// Every lease with its countdown.
+/// The deadline and renewal count of every lease.
 #[derive(Debug, Default)]
 struct Countdowns {
     leases: BTreeMap<LeaseId, (Instant, u64)>,
-    /// The same, soonest first.
+    /// The leases ordered by deadline.
     order: BTreeSet<(Instant, LeaseId)>,
 }
 
 impl Countdowns {
-    /// Starts a countdown, unless one for the same renewals runs.
+    /// Starts a timer, unless one is running for the same renewal count.
     fn note(&mut self, id: LeaseId, renewals: u64, ends: Instant) {
         if self.leases.get(&id).is_some_and(|(_, seen)| *seen == renewals) {
             return;
@@ -58,7 +58,7 @@ impl Countdowns {
         self.order.first().map(|(ends, _)| *ends)
     }
 
-    /// Returns those that are over, soonest first.
+    /// Returns up to [`EXPIRIES_MAX`] expired leases with their renewal counts, earliest first.
     fn over(&self, now: Instant) -> Vec<(LeaseId, u64)> {
         let over = self.order.iter().take_while(|(ends, _)| *ends <= now).take(EXPIRIES_MAX);
         let with_renewals = over.filter_map(|(_, id)| Some((id.clone(), self.leases.get(id)?.1)));
@@ -66,10 +66,10 @@ impl Countdowns {
     }
 }
 
-/// Watches over all leases while this peer leads.
+/// Runs while this peer leads.
 pub(super) async fn expire<E: Env>(meta: Meta<E>) {
     let env = meta.env().clone();
-    // Followed before the state is read, so that nothing falls between the two.
+    // Subscribe before reading the state, so that no change is missed.
     let concerns =
         |effect: &Effect| matches!(effect, Effect::LeaseChanged { .. } | Effect::LeaseEnded { .. });
     let mut effects = meta.effects(concerns);
@@ -83,7 +83,7 @@ pub(super) async fn expire<E: Env>(meta: Meta<E>) {
         let wake = [retry, countdowns.next()].into_iter().flatten().min();
         let wake = wake.unwrap_or(Instant::from_nanos(u64::MAX));
         tokio::select! {
-            biased; // renewals first: they save leases from the deadlines behind them
+            biased; // renewals first, because they postpone deadlines
             told = effects.next() => match told {
                 Some(Told::Effect(Effect::LeaseChanged { id, ttl_ms, renewals })) => {
                     let ends = env.now().after(Duration::from_millis(ttl_ms));
@@ -101,7 +101,8 @@ pub(super) async fn expire<E: Env>(meta: Meta<E>) {
     }
 }
 
-/// Reads all leases. Those that are gone are forgotten, those that are known and were not renewed run on.
+/// Reconciles the timers with all stored leases, keeping those of leases that were not renewed.
+/// Returns `false` if the read fails.
 async fn load<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) -> bool {
     let mut seen: BTreeSet<LeaseId> = BTreeSet::new();
     let mut after: Option<LeaseId> = None;
@@ -136,7 +137,7 @@ async fn load<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) -> bool {
     true
 }
 
-/// Proposes the end of what is over.
+/// Proposes the expiry of the leases whose deadline has passed.
 async fn propose<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) {
     let over = countdowns.over(meta.env().now());
     let proposals = over.iter().map(|(lease, renewals)| {
@@ -146,7 +147,7 @@ async fn propose<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) {
     let outcomes = join_all(proposals).await;
     for ((id, renewals), outcome) in over.into_iter().zip(outcomes) {
         match outcome {
-            // Renewed meanwhile, or ended: the effect that tells so comes, or has come, by itself.
+            // The lease has ended or was renewed. Its effect reports which.
             Ok(_) => {
                 if countdowns.leases.get(&id).is_some_and(|(_, seen)| *seen == renewals) {
                     countdowns.end(&id);

@@ -1,10 +1,12 @@
-//! The Raft log and vote: kept in memory while they are new, made durable in order by one task.
+//! Stores the Raft log and vote, with recent entries cached in memory.
 //!
-//! What Raft appends can be read at once; it is told when a sync has covered it. Votes, entries, truncations and
-//! purges go through one queue, so that a crash leaves what some moment of the past had. Owns the maps
-//! [`Map::RaftLog`] and, of [`Map::RaftState`], votes and places.
-//! Never: decides what to append; keeps an entry in memory only for having been read.
-//! Source: openraft, `docs/protocol/io_ordering.md`, on what is lost when votes and entries change places.
+//! Appended entries are readable at once, and openraft is notified when they are synced. Votes,
+//! appends, truncations and purges share one queue, so a crash leaves a state that existed at some
+//! earlier moment. openraft's `docs/protocol/io_ordering.md` explains why reordering them loses
+//! data.
+//!
+//! This module owns [`Map::RaftLog`], and the vote and log positions in [`Map::RaftState`]. Reading
+//! an entry does not add it to the cache.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -31,16 +33,17 @@ pub(super) const VOTE: &[u8] = b"vote";
 pub(super) const COMMITTED: &[u8] = b"committed";
 pub(super) const PURGED: &[u8] = b"purged";
 
-/// Bytes of durable entries kept in memory, for followers that are a little behind: some seconds of a busy log.
+/// Bytes of synced entries cached for followers that lag slightly: a few seconds of a busy log.
 const CACHE_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes of entries sent in one message: fits a frame with the largest entry on top.
+/// Bytes of entries read for one message. It still fits in a frame if the largest entry overshoots
+/// it.
 pub(super) const READ_BYTES_MAX: usize = 512 << 10;
 
-/// Entries taken off the disk in one trip.
+/// Entries read per disk call.
 const SCAN_ENTRIES: usize = 512;
 
-/// The log of one peer. Clones are handles to the same one.
+/// This peer's Raft log. Clones share it.
 #[derive(Debug)]
 pub(super) struct Log<E: Env> {
     disk: E::Disk,
@@ -62,22 +65,22 @@ impl<E: Env> Clone for Log<E> {
     }
 }
 
-/// What the log looks like to a reader, durable or not.
+/// The log as readers see it, including unsynced changes.
 #[derive(Debug, Default)]
 struct State {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
-    /// Index of the first entry, or of the next one where there is none.
+    /// Index of the first entry, or of the next one if the log is empty.
     first: u64,
     last: Option<LogId>,
-    /// Entries from `first_cached` to the last one. What lies before is on the disk for sure.
+    /// The entries from `first_cached` to the end. All earlier ones are on disk.
     cache: VecDeque<Entry>,
     first_cached: u64,
     cache_bytes: usize,
-    /// Index up to which entries are durable, exclusive.
+    /// Entries before this index are durable.
     durable_until: u64,
-    /// Counts truncations: whoever read the disk meanwhile reads again.
+    /// Number of truncations. A disk read restarts if this changes.
     truncations: u64,
 }
 
@@ -94,7 +97,7 @@ impl State {
         self.cache.push_back(entry);
     }
 
-    /// Notes that everything before `until` is durable, and lets go of what need not be in memory.
+    /// Records that the entries before `until` are durable, and shrinks the cache to its limit.
     fn flushed(&mut self, until: u64) {
         self.durable_until = self.durable_until.max(until);
         while self.cache_bytes > CACHE_BYTES_MAX && self.first_cached < self.durable_until {
@@ -109,7 +112,7 @@ impl State {
         }
     }
 
-    /// Forgets everything behind `last`.
+    /// Removes the entries after `last`.
     fn truncate(&mut self, last: Option<LogId>) {
         let from = last.next_index();
         if self.last.next_index() <= from {
@@ -127,7 +130,7 @@ impl State {
         self.truncations += 1;
     }
 
-    /// Forgets everything up to `upto`.
+    /// Removes the entries up to and including `upto`.
     fn purge(&mut self, upto: LogId) {
         while self.cache.front().is_some_and(|entry| entry.log_id.index <= upto.index) {
             self.forget_first();
@@ -149,10 +152,10 @@ impl State {
 }
 
 impl<E: Env> Log<E> {
-    /// Opens the log that lies on the machine's disk, and starts the task that makes it durable.
+    /// Opens the log on disk. Writes go through `flusher`.
     ///
     /// # Errors
-    /// When the disk fails, or what lies there does not read.
+    /// If the disk fails or the log is corrupt.
     pub(super) async fn open(
         env: &E,
         flusher: Flusher,
@@ -187,8 +190,8 @@ impl<E: Env> Log<E> {
         Ok(log)
     }
 
-    /// Forgets what is said to be committed unless the entry is there: the hint may have become durable before the entry that it names,
-    /// or before that one replaced another.
+    /// Discards the saved commit position unless its entry is in the log. The hint can become
+    /// durable before that entry does, or before the entry replaces a conflicting one.
     async fn check_committed(&self) -> Result<(), DiskError> {
         let (committed, purged) = {
             let state = self.lock();
@@ -204,7 +207,7 @@ impl<E: Env> Log<E> {
         Ok(())
     }
 
-    /// Walks over the entries on the disk to find the last one. The log is bounded, so this is too.
+    /// Scans the log on disk to find its first and last entries. Snapshots bound its length.
     async fn find_end(&self) -> Result<(), DiskError> {
         let mut from = self.lock().purged.next_index();
         let mut first = None;
@@ -228,22 +231,23 @@ impl<E: Env> Log<E> {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic inside stops the machine; whoever comes after it sees what was.
+        // A panic under this lock stops the peer, so poisoning can be ignored.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Says whether nothing was ever voted or written here.
+    /// Returns whether this peer has never voted or stored an entry.
     pub(super) fn is_pristine(&self) -> bool {
         let state = self.lock();
         state.vote.is_none() && state.last.is_none()
     }
 
-    /// Says whether nothing was ever written here, whatever was voted: so there are no members either.
+    /// Returns whether this peer has never stored an entry, and so knows no members. It may have
+    /// voted.
     pub(super) fn is_empty(&self) -> bool {
         self.lock().last.is_none()
     }
 
-    /// Returns entries that lie on the disk one after the other, from the first at or after `from` on.
+    /// Reads up to `limit` consecutive entries from disk, starting at the first at or after `from`.
     async fn read_disk(
         &self,
         from: u64,
@@ -266,7 +270,7 @@ impl<E: Env> Log<E> {
         }
     }
 
-    /// Returns the entries of a range that the log has, and stops early once they make up `bytes` or more.
+    /// Returns the entries in a range, and stops early once they total `bytes` or more.
     async fn read(&self, from: u64, until: u64, bytes: usize) -> Result<Vec<Entry>, DiskError> {
         let mut begun = None;
         let mut entries: Vec<Entry> = Vec::new();
@@ -276,12 +280,12 @@ impl<E: Env> Log<E> {
             let page_until = {
                 let state = self.lock();
                 if *begun.get_or_insert(state.truncations) != state.truncations {
-                    // What was read may have been truncated, and other entries be in its place.
+                    // The entries read so far may have been truncated and replaced.
                     (begun, size, next) = (Some(state.truncations), 0, from);
                     entries.clear();
                 }
                 if next < state.first {
-                    // Purged before or meanwhile: what was read so far lies before it.
+                    // A purge has passed this position, and with it all entries read so far.
                     (size, next) = (0, state.first);
                     entries.clear();
                 }
@@ -302,7 +306,7 @@ impl<E: Env> Log<E> {
                     size += page.iter().map(entry_bytes).sum::<usize>();
                     entries.extend(page);
                 }
-                // A purge or truncation was quicker than the disk: the next round sees it.
+                // A purge or truncation overtook the read. The next iteration handles it.
                 Some(_) | None if self.has_lost(next, begun) => {}
                 Some(_) | None => {
                     return Err(corrupt(format!("entry {next} is missing from the Raft log")));
@@ -311,7 +315,7 @@ impl<E: Env> Log<E> {
         }
     }
 
-    /// Says whether an entry went away since the count of truncations was `begun`.
+    /// Returns whether `index` has been purged, or the truncation count has changed from `begun`.
     fn has_lost(&self, index: u64, begun: Option<u64>) -> bool {
         let state = self.lock();
         index < state.first || Some(state.truncations) != begun
@@ -327,7 +331,7 @@ impl<E: Env> Log<E> {
     }
 }
 
-/// Takes entries until they make up `bytes`, at least one.
+/// Takes entries until they total `bytes` or more.
 fn within(entries: impl Iterator<Item = Entry>, bytes: usize) -> Vec<Entry> {
     let mut size = 0;
     let fits = entries.take_while(|entry| {
@@ -346,7 +350,6 @@ fn corrupt(error: impl ToString) -> DiskError {
     DiskError::Corrupt { detail: error.to_string() }
 }
 
-/// Returns the error as Raft wants it.
 pub(super) fn io_error(error: DiskError) -> io::Error {
     io::Error::other(error)
 }
@@ -411,7 +414,7 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         self.lock().committed = committed;
         let Some(committed) = committed else { return Ok(()) };
-        // A hint that spares a restarted peer some waiting: it goes with what is written next.
+        // This is only a hint that speeds up a restart, so it waits for the next write.
         let value = encode("place", &convert::place(committed)).map_err(invalid_data)?;
         self.flusher.hint(self.put(COMMITTED, value));
         Ok(())

@@ -1,4 +1,4 @@
-//! openraft's own tests of a store, over a disk in memory and over RocksDB, in both modes; and what a power cut leaves.
+//! Runs openraft's storage suite in memory and on RocksDB, and tests the log across power cuts.
 
 use openraft::StorageError;
 use openraft::async_runtime::{AsyncRuntime, Oneshot};
@@ -48,7 +48,7 @@ impl StoreBuilder<Types, Log<TestEnv<MemoryDisk>>, Machine<TestEnv<MemoryDisk>>>
 /// Builds stores in RocksDB.
 struct InRocks;
 
-/// What a store in RocksDB leaves to be cleaned up: the disk is closed before its directory goes.
+/// Closes the disk before its temporary directory is removed.
 struct Rocks {
     disk: RealDisk,
     _dir: tempfile::TempDir,
@@ -81,7 +81,7 @@ async fn the_store_suite_of_openraft_passes_in_memory() {
     }
 }
 
-// The thread that closes a disk waits for calls under way, which another one finishes.
+// Closing the disk blocks a thread until pending calls finish, so they need another thread.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_store_suite_of_openraft_passes_on_rocksdb() {
     let host = MetaHost::new(TestEnv::new(MemoryDisk::new(DEVICE_BYTES)), Default::default());
@@ -113,7 +113,7 @@ async fn what_is_said_to_be_committed_is_there_after_a_start() {
         let mut log = open(&env, false, Bugs::NONE).await;
         append(&mut log, (0..5).map(|index| entry(1, index, 10)).collect()).await;
         log.save_committed(Some(said)).await.unwrap();
-        // It goes with what is written next.
+        // The hint is saved with the next write.
         append(&mut log, vec![entry(1, 5, 10)]).await;
         let mut log = open(&env, false, Bugs::NONE).await;
         assert_eq!(log.read_committed().await.unwrap(), told, "{said}");
@@ -131,7 +131,7 @@ async fn what_was_flushed_survives_a_power_cut_and_what_was_voted_too() {
             let bugs = Bugs::NONE.with(Bug::VoteNotSynced, skip_sync);
             let mut log = open(&env, false, bugs).await;
             append(&mut log, (0..10).map(|index| entry(1, index, 10)).collect()).await;
-            // Given a tail that is readable and not flushed, or not known to be.
+            // Add a readable tail that may not be synced yet.
             log.append((10..15).map(|index| entry(1, index, 10)), IOFlushed::noop()).await.unwrap();
             assert_eq!(log.try_get_log_entries(5..).await.unwrap().len(), 10);
             for _ in 0..prng.below(8) {
@@ -169,7 +169,7 @@ async fn a_long_log_is_read_from_disk_and_memory_alike() {
     let disk = MemoryDisk::new(DEVICE_BYTES);
     let env = TestEnv::new(disk.clone());
     let mut log = open(&env, false, Bugs::NONE).await;
-    // Given more entries than memory keeps.
+    // Append more than the cache holds.
     let count = 2 * super::CACHE_BYTES_MAX as u64 / 10_000;
     for index in 0..count {
         append(&mut log, vec![entry(1, index, 10_000)]).await;
@@ -184,7 +184,7 @@ async fn a_long_log_is_read_from_disk_and_memory_alike() {
     let across = log.try_get_log_entries(edge - 3..edge + 3).await.unwrap();
     assert_eq!(across.len(), 6);
 
-    // When it is cut back into what only the disk has, and goes on otherwise.
+    // Truncate into the uncached part, then append different entries.
     log.truncate_after(Some(id(1, 9))).await.unwrap();
     assert_eq!(log.try_get_log_entries(..).await.unwrap().len(), 10);
     append(&mut log, vec![entry(2, 10, 10), entry(2, 11, 10)]).await;

@@ -1,9 +1,11 @@
-//! The state machine: committed entries applied to the state on the disk, one batch at a time.
+//! The Raft state machine, which applies committed entries to the metadata on disk in batches.
 //!
-//! A batch reads through `protocol::metadata::apply` and becomes one write: what it changed, and how far the log was
-//! applied, together. It is not synced: what a crash takes is applied again from the log, which is. Owns the map
-//! [`Map::Metadata`] and the progress. An entry that cannot be applied stops the peer; it is never skipped, because
-//! others may have applied it. Never: decides what a command does.
+//! Each batch runs through `protocol::metadata::apply` and becomes one write of its changes and the
+//! applied position. The write is not synced, because the synced log can replay it after a crash.
+//! An entry that cannot be applied stops the peer. Skipping it would diverge from peers that
+//! applied it.
+//!
+//! This module owns [`Map::Metadata`] and the applied position.
 
 use std::fmt;
 use std::io;
@@ -32,15 +34,15 @@ use super::types::{Applied, Entry, LeaderId, LogId, Payload, Seat, StoredMembers
 use super::watch::{FairReceiver, FairSender, channel};
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map, MapReader};
 
-/// Entries applied in one batch, and the bytes of commands after which no further one joins: what a reader may
-/// have to wait for, and what is held in memory meanwhile.
+/// Limits on the entries and command bytes in one batch. They bound a reader's wait and the memory
+/// used.
 const BATCH_ENTRIES_MAX: usize = 512;
 const BATCH_BYTES_MAX: usize = 2 << 20;
 
 type Meta = SnapshotMeta<LeaderId, u64, Seat>;
 type Snapshot<E> = openraft::Snapshot<LeaderId, u64, Seat, Contents<E>>;
 
-/// What others may know of the state machine while Raft owns it. Clones are handles to the same one.
+/// Shared access to the state machine's progress and effects while openraft owns it.
 #[derive(Clone, Debug)]
 pub(super) struct MachineView {
     applied: FairReceiver<u64>,
@@ -49,7 +51,8 @@ pub(super) struct MachineView {
 }
 
 impl MachineView {
-    /// Returns once the entry of `index` is applied; false when the state machine stopped before. Cancel-safe.
+    /// Waits until entry `index` is applied. Returns `false` if the state machine stops first.
+    /// Cancel-safe.
     pub(super) async fn wait_applied(&self, index: u64) -> bool {
         let mut applied = self.applied.clone();
         while *applied.value() <= index {
@@ -60,12 +63,12 @@ impl MachineView {
         true
     }
 
-    /// Returns how many entries are applied.
+    /// Returns the number of applied entries.
     pub(super) fn applied(&self) -> u64 {
         *self.applied.value()
     }
 
-    /// Returns the number of a generation that nothing was ever written under in this life of the peer.
+    /// Returns a generation number that has not been used since this peer started.
     pub(super) fn next_generation(&self) -> u32 {
         self.generations.fetch_add(1, Ordering::Relaxed)
     }
@@ -75,7 +78,7 @@ impl MachineView {
     }
 }
 
-/// The state machine of one peer.
+/// This peer's Raft state machine.
 pub(super) struct Machine<E: Env> {
     env: E,
     progress: Mutex<Progress>,
@@ -96,7 +99,7 @@ impl<E: Env> fmt::Debug for Machine<E> {
 /// Keys with their new values; `None` removes one.
 pub(super) type Changes = Vec<(Bytes, Option<Bytes>)>;
 
-/// What applying a batch of entries gave.
+/// The result of applying a batch of entries.
 struct Step {
     changes: Changes,
     /// One per entry.
@@ -105,10 +108,10 @@ struct Step {
 }
 
 impl<E: Env> Machine<E> {
-    /// Opens the state on the machine's disk, and removes what unfinished snapshots left there.
+    /// Opens the state on disk and deletes the remains of unfinished snapshots.
     ///
     /// # Errors
-    /// When the disk fails, or what lies there does not read.
+    /// If the disk fails or the state is corrupt.
     pub(super) async fn open(
         env: &E,
         failure: Failure,
@@ -148,7 +151,7 @@ impl<E: Env> Machine<E> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Applies entries that follow each other, and tells whoever waits for them.
+    /// Applies consecutive entries and sends the results to their responders.
     async fn step(
         &self,
         entries: Vec<Entry>,
@@ -178,7 +181,7 @@ impl<E: Env> Machine<E> {
                 })
             };
             match self.env.disk().transact(Home::Metadata, change).await {
-                // The state is as it was: what comes of the entries is the same the next time.
+                // Nothing was written, so a retry produces the same result.
                 Err(DiskError::Full) => wait_for_room(&self.env, &mut tries).await,
                 Err(error) => return Err(error.to_string()),
                 Ok(step) => break step?,
@@ -191,7 +194,8 @@ impl<E: Env> Machine<E> {
         let applied = progress.applied.map_or(0, |place| place.index + 1);
         *self.progress() = progress;
         self.metrics.entries_applied.inc_by(entries.len() as u64);
-        // Whoever sees how far this is finds all effects up to there in the queue.
+        // Publish the effects first, so that a reader of the applied index finds all effects up to
+        // it queued.
         self.view.teller.tell(&step.effects);
         self.applied.modify(|slot| {
             *slot = applied;
@@ -214,7 +218,7 @@ impl<E: Env> Machine<E> {
         })
     }
 
-    /// Makes a generation the state, and removes all before it, in one write.
+    /// Makes `generation` the current state and deletes all earlier ones, in one write.
     async fn take_over(&self, meta: &Meta, generation: u32) -> Result<(), DiskError> {
         check_level(&self.env, generation).await?;
         let progress = Progress {
@@ -227,7 +231,7 @@ impl<E: Env> Machine<E> {
         let mut batch = Batch::default();
         batch.put(Map::RaftState, PROGRESS, bytes);
         batch.delete_range(Map::Metadata, Bytes::new(), key_in(generation, &[]));
-        // The log up to here is purged next: the state must outlive it.
+        // Sync the state, because the log up to this point is purged next.
         write_when_there_is_room(&self.env, batch, Durability::Synced).await?;
         let applied = progress.applied.map_or(0, |place| place.index + 1);
         self.observer.installed(applied);
@@ -250,7 +254,7 @@ async fn check_level<E: Env>(env: &E, generation: u32) -> Result<(), DiskError> 
     level.check_supported().map_err(|error| DiskError::Failed { detail: error.to_string() })
 }
 
-/// Returns the batch of what entries changed in a generation, and how far they were applied.
+/// Returns the batch that writes `changes` to a generation, together with the applied position.
 pub(super) fn batch_of(generation: u32, changes: &Changes, progress: Bytes) -> Batch {
     let mut batch = Batch::default();
     for (key, value) in changes {
@@ -264,7 +268,7 @@ pub(super) fn batch_of(generation: u32, changes: &Changes, progress: Bytes) -> B
     batch
 }
 
-/// Applies entries to a draft over a state.
+/// Applies entries to an in-memory draft on top of `source`.
 fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
     let mut draft = Draft::new(source);
     let mut answers = Vec::with_capacity(entries.len());
@@ -349,8 +353,8 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
         })
     }
 
-    /// Freezes the state as it is now, which is at least as new as the snapshot that was built last: nothing is
-    /// held on the disk between building and sending.
+    /// Takes a disk snapshot of the current state, which is at least as new as the last built
+    /// snapshot. Nothing is therefore pinned on disk between building and sending.
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<E>>, io::Error> {
         let meta = self.meta()?;
         if meta.last_log_id.is_none() {
@@ -362,7 +366,7 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
     }
 }
 
-/// A snapshot that needs no building: the state on the disk is one.
+/// A snapshot builder that only records the position, because the state on disk is the snapshot.
 pub(super) struct Built<E> {
     meta: Result<Meta, io::Error>,
     _env: std::marker::PhantomData<fn() -> E>,

@@ -1,7 +1,8 @@
-//! Changing who votes and who learns, one change at a time, each on the condition that nothing changed before it.
+//! Raft membership changes, made by the leader one at a time.
 //!
-//! Only the leader can. Nobody is dropped by a change of the voters: who stops voting learns on. A joint
-//! configuration that a crash left behind is finished first. Never: decides who should vote.
+//! Each change is conditional on the membership that it was planned against. A demoted voter stays
+//! a learner. A joint configuration left by a crash is completed first. The caller decides which
+//! members should vote.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,10 +22,10 @@ use crate::env::Env;
 type Changed = Result<(), Fault>;
 
 impl<E: Env> Meta<E> {
-    /// Asks a member who has a seat in the group. Its answer may be behind or ahead of what this peer knows.
+    /// Fetches the Raft members from `peer`. Its list may be older or newer than this peer's.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when it does not answer in time, or is of another cluster by now.
+    /// [`Kind::Unavailable`] if it does not respond in time or is now in another cluster.
     pub async fn ask_seats(
         &self,
         peer: PeerId,
@@ -40,21 +41,22 @@ impl<E: Env> Meta<E> {
         Ok(seats.into_iter().map(|(id, key)| (RaftId(id), PeerId::from_public_key(key))).collect())
     }
 
-    /// Adds a member that learns, without waiting for it to catch up. One that is there already stays as it is.
+    /// Adds a learner without waiting for it to catch up. An existing member is left unchanged.
     ///
     /// # Errors
-    /// [`Kind::Conflict`] when another change is under way, [`Kind::Unavailable`] when this peer does not lead.
+    /// [`Kind::Conflict`] if another change is in progress, or [`Kind::Unavailable`] if this peer
+    /// is not the leader.
     pub async fn add_learner(&self, raft_id: RaftId, peer: PeerId) -> Changed {
         let seats = BTreeMap::from([(raft_id.0, Seat { peer })]);
         self.change(ChangeMembers::AddNodes(seats), None).await
     }
 
-    /// Makes `voters` the voters, if the membership is still `expected`. All must be members. Returns when the
-    /// change is committed and no joint configuration is left.
+    /// Replaces the voters, if the membership is still `expected`. Returns once the change is
+    /// committed and the joint configuration has ended.
     ///
     /// # Errors
-    /// [`Kind::Conflict`] when the membership is another by now, or a change is under way;
-    /// [`Kind::Invalid`] when a voter is no member; [`Kind::Unavailable`] when this peer does not lead.
+    /// [`Kind::Conflict`] if the membership has changed or is changing, [`Kind::Invalid`] if a
+    /// voter is not a member, or [`Kind::Unavailable`] if this peer is not the leader.
     pub async fn change_voters(
         &self,
         voters: &BTreeSet<RaftId>,
@@ -64,10 +66,10 @@ impl<E: Env> Meta<E> {
         self.change(ChangeMembers::ReplaceAllVoters(voters), Some(expected)).await
     }
 
-    /// Removes a member that does not vote.
+    /// Removes a learner.
     ///
     /// # Errors
-    /// As [`Meta::change_voters`]; [`Kind::Invalid`] when it votes.
+    /// As [`Meta::change_voters`], and [`Kind::Invalid`] if the member is a voter.
     pub async fn remove_node(&self, raft_id: RaftId, expected: MembershipAt) -> Changed {
         if self.status().voters().contains(&raft_id) {
             let detail = format!("member {raft_id} is a voter; demote it first");

@@ -1,4 +1,4 @@
-//! What is counted of agreement.
+//! Prometheus metrics of Raft and the metadata state machine.
 
 use std::sync::atomic::AtomicU64;
 
@@ -7,38 +7,39 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
-/// Bounds of the latency of a proposal, in seconds: from a sync of a fast disk to the patience of a client.
+/// Histogram buckets for proposal latency, in seconds: from a fast disk's sync to a client's
+/// timeout.
 const LATENCY_SECONDS: [f64; 12] =
     [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 3.0, 10.0];
 
-/// What is counted of agreement on one peer.
+/// One peer's Raft metrics.
 #[derive(Clone, Debug)]
 pub struct MetaMetrics {
     /// The current term.
     pub term: Gauge<u64, AtomicU64>,
-    /// Entries of the log that are applied.
+    /// The position up to which the log is applied.
     pub applied: Gauge<u64, AtomicU64>,
     /// Whether this peer leads.
     pub is_leader: Gauge<u64, AtomicU64>,
-    /// Other leaders than before that this peer saw.
+    /// Leader changes that this peer observed.
     pub leader_changes: Counter,
     /// Commands that this peer proposed, for its own clients.
     pub proposals: Counter,
-    /// Of these, attempts at another peer.
+    /// Attempts to forward a proposal to the leader.
     pub proposals_forwarded: Counter,
-    /// Of these, given up with an unknown outcome.
+    /// Proposals that ended with an unknown outcome.
     pub proposals_in_doubt: Counter,
-    /// Time from a proposal to its answer.
+    /// Proposal latency.
     pub proposal_seconds: Histogram,
-    /// Reads of the latest state.
+    /// Linearizable reads.
     pub reads_latest: Counter,
-    /// Questions to a quorum that answered these.
+    /// Read index requests, each of which can serve several reads.
     pub read_indexes: Counter,
-    /// Entries applied.
+    /// Entries applied since startup.
     pub entries_applied: Counter,
-    /// Snapshots taken over from others.
+    /// Snapshots installed from other peers.
     pub snapshots_installed: Counter,
-    /// Messages refused because they were meant for another directory or cluster, or came from somebody else.
+    /// Messages rejected for a wrong cluster, recipient or sender.
     pub messages_refused: Counter,
 }
 

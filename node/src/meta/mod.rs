@@ -1,10 +1,11 @@
-//! Agreement among the peers of a cluster: a Raft log of commands, and the state that they make.
+//! The cluster's replicated metadata: a Raft log of commands, and the state that they produce.
 //!
-//! The one home of the package `openraft`; nothing of it leaves this folder. [`Meta`] is the handle: it proposes
-//! commands, reads the state as it is here or the latest, changes who votes, and answers other peers. The commands and
-//! the state are `protocol::metadata`'s; what is here makes every peer apply the same ones in the same order.
-//! Owns the home of metadata on the disk. Never: decides what a command does, or who should vote.
-//! Source: Ongaro and Ousterhout, "In search of an understandable consensus algorithm", 2014.
+//! [`Meta`] proposes commands, reads local or linearizable state, changes the voters and serves
+//! other peers' Raft requests. `protocol::metadata` defines the commands and the state; this module
+//! makes every peer apply them in the same order. It owns the metadata database and is the only
+//! module that uses `openraft`.
+//!
+//! See Ongaro and Ousterhout, "In search of an understandable consensus algorithm", 2014.
 
 mod backup;
 mod bucket_scan;

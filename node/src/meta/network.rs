@@ -1,7 +1,8 @@
-//! Raft's questions to one other peer, over the peers' own requests.
+//! Sends openraft's requests to other members through the RPC layer.
 //!
-//! All go in the class `control`, which bulk bytes do not delay, and to those only that know of this run. Owns nothing. Every failure backs off, because each
-//! has taken its time already. Never: retries; Raft does.
+//! They use the control class, so block traffic does not delay them. A member gets them only after
+//! it has recorded this run's incarnation marker. Every failure is reported as unreachable, so that
+//! openraft backs off before it retries.
 
 use std::future::Future;
 use std::time::Duration;
@@ -36,13 +37,13 @@ use crate::rpc::Rpc;
 const APPEND_PATIENCE: Duration = Duration::from_millis(800);
 /// Timeout for one snapshot page, before the allowance for its size.
 const PAGE_PATIENCE: Duration = Duration::from_secs(5);
-/// How long taking over a whole snapshot may take: one synced write.
+/// Timeout for installing a complete snapshot, which is one synced write.
 const FINISH_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Approximate encoded size of a log entry without its command.
 const ENTRY_OVERHEAD_BYTES: usize = 24;
 
-/// How this peer reaches others of its agreement. Clones are handles to the same one.
+/// Sends Raft messages with this peer's identity. Clones share the RPC client.
 #[derive(Clone, Debug)]
 pub(super) struct Post<E: Env> {
     env: E,
@@ -59,7 +60,7 @@ impl<E: Env> Post<E> {
         &self.rpc
     }
 
-    /// Asks a peer and returns its answer. The timeout grows with the size of the request.
+    /// Sends a request and returns the response. The timeout grows with the size of the request.
     pub(super) async fn ask(
         &self,
         to: u64,
@@ -92,7 +93,7 @@ impl<E: Env> Post<E> {
     }
 }
 
-/// The ways to all other members.
+/// Creates openraft's client for each member.
 #[derive(Debug)]
 pub(super) struct Lines<E: Env> {
     post: Post<E>,
@@ -129,7 +130,7 @@ impl<E: Env> RaftNetworkFactory<Types> for Lines<E> {
     }
 }
 
-/// The way to one other member.
+/// openraft's client for one member.
 #[derive(Debug)]
 pub(super) struct Line<E: Env> {
     post: Post<E>,
@@ -189,7 +190,7 @@ impl<E: Env> Line<E> {
         Ok(VoteResponse::new(convert::vote(ballot), last.map(convert::log_id), granted))
     }
 
-    /// Sends all pages and has the receiver take them over.
+    /// Sends every page of a snapshot, then has the receiver install it.
     async fn send_snapshot(
         &mut self,
         vote: Vote,

@@ -1,7 +1,9 @@
-//! Proposing commands: to Raft where this peer leads, to the leader where it does not, until there is an answer.
+//! Proposes commands, locally on the leader or by forwarding them to it, and retries until one
+//! attempt has a result.
 //!
-//! A command keeps its request id over all attempts, so that trying again after an unknown outcome does nothing
-//! twice. Its time is the leader's. Never: answers before the command is committed and applied at the leader.
+//! All attempts use the same request id, so a retry after an unknown outcome never applies a
+//! command twice. The leader sets the command's timestamp. A result means that the leader has
+//! committed and applied it.
 
 use std::time::Duration;
 
@@ -16,28 +18,30 @@ use super::serve::failed;
 use super::types::{Applied, Proposal, Types};
 use crate::env::Env;
 
-/// Least and most pause before another attempt, where nothing tells of a change. The more attempts failed the
-/// longer: a cluster without a leader is asked ten times a second, not ten thousand.
+/// Backoff between attempts while the leader does not change. It limits a leaderless cluster to a
+/// few attempts per second.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// What became of one attempt.
+/// The outcome of one attempt.
 enum Attempt {
-    /// There is an answer.
+    /// The encoded result of the command.
     Done(Bytes),
-    /// Nothing was done; somebody else may lead.
+    /// The command was not proposed. Holds the current leader, if known.
     NotLeader(Option<(u64, PeerId)>),
-    /// Whether it was done is not known.
+    /// The outcome is unknown.
     InDoubt,
 }
 
 impl<E: Env> Meta<E> {
-    /// Has a command committed and applied, and returns what it did. Tries over changes of the leader until
-    /// `patience`, scaled by [`Meta::timeouts`], ends. Not cancel-safe in that a cancelled call may have been carried out.
+    /// Commits and applies a command, and returns its outcome.
+    ///
+    /// Retries across leader changes for up to `patience`, scaled by [`Meta::timeouts`]. A
+    /// cancelled call may still take effect.
     ///
     /// # Errors
-    /// What the state machine refused with. [`Kind::Unavailable`] at the end of patience: then it says whether the
-    /// outcome is unknown. [`Kind::Invalid`] when the command is too long.
+    /// The state machine's rejection, or [`Kind::Invalid`] if the command is too long. On timeout,
+    /// [`Kind::Unavailable`] with a message that says whether the outcome is unknown.
     pub async fn propose(
         &self,
         op: Op,
@@ -50,10 +54,10 @@ impl<E: Env> Meta<E> {
         self.submit(command, patience).await
     }
 
-    /// As [`Meta::propose`], for a command with a request id of the caller's.
+    /// Like [`Meta::propose`], for a command whose request id the caller has chosen.
     ///
     /// # Errors
-    /// As there.
+    /// As [`Meta::propose`].
     pub async fn submit(&self, command: Command, patience: Duration) -> Result<Outcome, Fault> {
         self.decide(command, patience).await?.map_err(Fault::from)
     }
@@ -72,10 +76,10 @@ impl<E: Env> Meta<E> {
         let bytes = bytes.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
         self.metrics().proposals.inc();
         let answer = tokio::select! {
-            biased; // whatever happened is better to know than not
+            biased; // prefer a known outcome
             answer = self.attempts(bytes, end) => answer,
             reason = self.failure().wait() => {
-                // Others may have carried it out all the same.
+                // Other members may still have committed it.
                 let detail = format!("{}: the outcome is unknown", failed(reason.detail).detail);
                 return Err(Fault::new(Kind::Unavailable, detail));
             }
@@ -105,7 +109,7 @@ impl<E: Env> Meta<E> {
             Fault::new(Kind::Unavailable, detail)
         };
         let room = tokio::select! {
-            biased; // a free place beats a deadline that has just passed
+            biased; // a permit beats a deadline that has just passed
             room = self.proposals().acquire() => room,
             () = self.env().sleep_until(end) => return Err(give_up(false)),
         };
@@ -113,12 +117,12 @@ impl<E: Env> Meta<E> {
         let mut hint = None;
         let mut pause = PAUSE_MIN;
         loop {
-            // Changes from here on end the pause below.
+            // Start watching now, so that a leader change during the attempt ends the backoff.
             let mut watch = self.watch_status();
             let leader = hint.take().or_else(|| self.known_leader());
-            // From the start of an attempt on, being cut off at the end leaves it in doubt.
+            // Once an attempt has started, a timeout leaves its outcome unknown.
             let attempt = tokio::select! {
-                biased; // an answer beats a deadline that has just passed
+                biased; // a result beats a deadline that has just passed
                 attempt = self.attempt(&command, leader, end) => attempt,
                 () = watch_successor(self, leader, &mut watch) => Attempt::InDoubt,
                 () = self.env().sleep_until(end) => return Err(give_up(true)),
@@ -132,7 +136,7 @@ impl<E: Env> Meta<E> {
             let resume = self.env().now().after(pause);
             pause = (2 * pause).min(PAUSE_MAX);
             tokio::select! {
-                biased; // a change of the leader saves the pause
+                biased; // a leader change ends the backoff
                 () = watch_leader(self, &mut watch) => {}
                 () = self.env().sleep_until(resume.min(end)) => {}
             }
@@ -142,7 +146,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Tries once, with whoever is thought to lead.
+    /// Makes one attempt at the presumed leader.
     async fn attempt(
         &self,
         command: &Bytes,
@@ -153,7 +157,7 @@ impl<E: Env> Meta<E> {
             Some((raft_id, _)) if raft_id == self.raft_id().0 => self.attempt_here(command).await,
             Some((raft_id, peer)) => {
                 self.metrics().proposals_forwarded.inc();
-                // A leader that does not answer for as long as an election takes is not one any more.
+                // A leader that is silent for an election timeout has been replaced.
                 let patience = self.settings().election.1.min(end.since(self.env().now()));
                 let ask = Ask::Propose(command.clone());
                 match self.post().ask(raft_id, peer, ask, patience).await {
@@ -169,7 +173,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Returns the leader that this peer knows of, if it knows where it is.
+    /// Returns the current leader, if both its Raft id and its peer are known.
     pub(super) fn known_leader(&self) -> Option<(u64, PeerId)> {
         let (raft_id, peer) = self.status().leader?;
         Some((raft_id.0, peer?))
@@ -180,7 +184,7 @@ impl<E: Env> Meta<E> {
             command.at = self.env().wall();
             command.encode()
         });
-        // It was read and written before: only a later release's command from elsewhere fails here.
+        // This fails only for a command forwarded by a newer release.
         let Ok(stamped) = stamped else { return Attempt::NotLeader(None) };
         let write = self.raft().client_write(Proposal(stamped));
         match self.on_host(write).await {
@@ -195,7 +199,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Proposes another peer's command, if this one leads.
+    /// Proposes a command that another peer forwarded, if this peer leads.
     pub(super) async fn propose_here(&self, command: &Bytes) -> Answer {
         match self.attempt_here(command).await {
             Attempt::Done(answer) => Answer::Proposed(answer),
@@ -207,12 +211,12 @@ impl<E: Env> Meta<E> {
     }
 }
 
-/// Returns who leads instead, if that is known.
+/// Returns the leader named in a redirect, if any.
 pub(super) fn leader_of(forward: &ForwardToLeader<Types>) -> Option<(u64, PeerId)> {
     Some((forward.leader_id?, forward.leader_node?.peer))
 }
 
-/// Returns once somebody else leads than when it was called.
+/// Waits until the known leader changes.
 pub(super) async fn watch_leader<E: Env>(meta: &Meta<E>, watch: &mut super::status::StatusWatch) {
     let before = meta.known_leader();
     while meta.known_leader() == before {
@@ -222,8 +226,8 @@ pub(super) async fn watch_leader<E: Env>(meta: &Meta<E>, watch: &mut super::stat
     }
 }
 
-/// Returns once somebody else is known to lead than the peer that is being asked: a leader that died does not say
-/// so, and its successor needs not wait until it should have answered. Never, while this peer itself is asked.
+/// Waits until a leader other than `asked` is known, so that a request to a dead leader need not
+/// time out. Never returns if `asked` is this peer.
 pub(super) async fn watch_successor<E: Env>(
     meta: &Meta<E>,
     asked: Option<(u64, PeerId)>,
@@ -233,7 +237,7 @@ pub(super) async fn watch_successor<E: Env>(
     let is_elsewhere = asked.is_some_and(|(raft_id, _)| raft_id != meta.raft_id().0);
     loop {
         let leader = meta.known_leader();
-        // Whoever was pointed to is known a little later.
+        // A leader named in a redirect becomes known here a little later, and is not a successor.
         if is_elsewhere && leader.is_some() && leader != before && leader != asked {
             return;
         }

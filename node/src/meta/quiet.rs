@@ -1,7 +1,8 @@
-//! A leader that is heard and gets no answers in time keeps quiet for a while, so that the others elect one who does.
+//! Pauses replication on a leader that gets no responses from a quorum, so that the followers elect
+//! another.
 //!
-//! It can neither commit nor read, and whoever hears it votes for nobody else. Owns whether it keeps quiet. Never: changes a vote or
-//! a role: to Raft this is a network that loses messages.
+//! Such a leader cannot commit or read, but followers that still receive its heartbeats refuse to
+//! vote. The pause changes no vote or role. To Raft it looks like message loss.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,10 +12,10 @@ use protocol::raft::keeps_quiet;
 use super::handle::Meta;
 use crate::env::Env;
 
-/// No leader's term.
+/// A value that matches no term.
 const NEVER: u64 = u64::MAX;
 
-/// The term in which nothing is to be sent now. Clones are handles to the same one.
+/// The term in which replication is paused, if any. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct Quiet(Arc<AtomicU64>);
 
@@ -25,13 +26,13 @@ impl Default for Quiet {
 }
 
 impl Quiet {
-    /// Says whether entries and signs of life of this term are held back.
+    /// Returns whether appends and heartbeats of this term are suppressed.
     pub(super) fn is_kept_in(&self, term: u64) -> bool {
         self.0.load(Ordering::Relaxed) == term
     }
 }
 
-/// Looks whether a quorum answers, for as long as this peer leads.
+/// Pauses and resumes replication according to the quorum's responses, while this peer leads.
 pub(super) async fn watch<E: Env>(meta: Meta<E>) {
     let env = meta.env();
     let since = env.now();

@@ -1,9 +1,10 @@
-//! Reading the state: as it is here, or at least as new as everything that was acknowledged before the question.
+//! Local and linearizable reads of the metadata.
 //!
-//! The latest state takes a read index: the leader asks a quorum whether it still leads, and says how far the log was
-//! committed; this peer waits until it has applied that much, then reads its own disk. Questions that wait at the same
-//! time share one. Never: answers from a leader's belief in itself.
-//! Source: Ongaro, "Consensus: bridging theory and practice", 2014, section 6.4.
+//! A linearizable read uses a read index. The leader confirms its role with a quorum and returns
+//! its commit index. This peer waits until it has applied that entry, then reads its own disk.
+//! Concurrent reads share one request. Leader leases are never used.
+//!
+//! See Ongaro, "Consensus: bridging theory and practice", 2014, section 6.4.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,26 +26,28 @@ use super::serve::failed;
 use super::source::Generation;
 use crate::env::{Disk, DiskError, Env, Home, MapReader};
 
-/// How long a read of the latest state looks for a leader: over one election, and what comes of it.
+/// Timeout of a linearizable read. It allows for one election and the catch-up after it.
 const READ_PATIENCE: Duration = Duration::from_secs(10);
-/// Least and most pause between two attempts.
+/// Backoff between attempts.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// How new what is read must be.
+/// The consistency that a read requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
-    /// Everything acknowledged before the question, anywhere, is in it. Takes a round trip to the leader and its quorum.
+    /// Linearizable: sees every write acknowledged by any peer before the read began. Costs a round
+    /// trip to the leader and its quorum.
     Latest,
-    /// What this peer has applied. Takes no other peer, and may be old.
+    /// Whatever this peer has applied. It needs no other peer and may be stale.
     Local,
-    /// The entry of this index is in it: what a command that was answered did. Takes no other peer.
+    /// Waits until this peer has applied the entry at this index, such as that of a completed
+    /// command. It sends no request.
     Since(u64),
 }
 
 type Waiting = oneshot::Sender<Result<u64, Fault>>;
 
-/// Who waits for the next read index.
+/// The reads that are waiting for a read index.
 #[derive(Debug, Default)]
 pub(super) struct ReadIndexes {
     state: Mutex<Queue>,
@@ -52,9 +55,10 @@ pub(super) struct ReadIndexes {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Whether a task is asking, for those who came before.
+    /// Whether the task that requests read indexes is running.
     is_asking: bool,
-    /// Who came since. Bounded by the callers, who each wait.
+    /// Reads that arrived after the current request was sent. Bounded by the number of waiting
+    /// callers.
     waiting: Vec<Waiting>,
 }
 
@@ -65,11 +69,12 @@ impl ReadIndexes {
 }
 
 impl<E: Env> Meta<E> {
-    /// Runs `question` over one state of the metadata, where it may take its time. It may be asked more than once.
+    /// Runs `question` on a consistent snapshot of the metadata. The closure may block, and may run
+    /// more than once.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when the latest state was asked for and no leader answers in time;
-    /// [`Kind::Internal`] when the disk fails.
+    /// [`Kind::Unavailable`] if the required state is not reached in time, or [`Kind::Internal`] if
+    /// the disk fails.
     pub async fn read<T: Send + 'static>(
         &self,
         freshness: Freshness,
@@ -78,7 +83,7 @@ impl<E: Env> Meta<E> {
         if freshness != Freshness::Local {
             let end = self.env().now().after(self.timeouts().scale(READ_PATIENCE));
             tokio::select! {
-                biased; // what is there beats a deadline that has just passed
+                biased; // a result beats a deadline that has just passed
                 caught_up = self.catch_up(freshness) => caught_up?,
                 reason = self.failure().wait() => return Err(failed(reason.detail)),
                 () = self.env().sleep_until(end) => {
@@ -110,8 +115,7 @@ impl<E: Env> Meta<E> {
         self.corruption_slot().get().map(String::as_str)
     }
 
-    /// Returns once this peer has applied what is asked for: for the latest, everything that was committed before the
-    /// call.
+    /// Waits until this peer's state satisfies `freshness`.
     async fn catch_up(&self, freshness: Freshness) -> Result<(), Fault> {
         let index = match freshness {
             Freshness::Local => return Ok(()),
@@ -128,7 +132,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Returns a read index that was asked for after this call began.
+    /// Returns a read index that was requested after this call began.
     pub(super) async fn read_index(&self) -> Result<u64, Fault> {
         let (reply, index) = oneshot::channel();
         let asks = {
@@ -137,7 +141,7 @@ impl<E: Env> Meta<E> {
             !std::mem::replace(&mut queue.is_asking, true)
         };
         if asks {
-            // A task of its own: whoever began it may go while others wait.
+            // Use a separate task, because this caller may be cancelled while others wait.
             let meta = self.clone();
             self.env().spawn("meta.read_index", async move { meta.ask_read_indexes().await });
         }
@@ -145,7 +149,8 @@ impl<E: Env> Meta<E> {
         index.await.map_err(gone)?
     }
 
-    /// Asks until nobody waits any more. Those who come while one is under way wait for the next.
+    /// Requests read indexes until no read is waiting. A read that arrives during a request waits
+    /// for the next one.
     async fn ask_read_indexes(&self) {
         loop {
             let waiting = {
@@ -160,13 +165,13 @@ impl<E: Env> Meta<E> {
             self.metrics().read_indexes.inc();
             let outcome = self.find_read_index().await;
             for reply in waiting {
-                // Whoever asked may have gone.
+                // The caller may have been cancelled.
                 reply.send(outcome.clone()).ok();
             }
         }
     }
 
-    /// Asks whoever leads, over changes of the leader.
+    /// Requests a read index from the leader, retrying across leader changes.
     async fn find_read_index(&self) -> Result<u64, Fault> {
         let end = self.env().now().after(self.timeouts().scale(READ_PATIENCE));
         let mut hint = None;
@@ -175,7 +180,7 @@ impl<E: Env> Meta<E> {
             let mut watch = self.watch_status();
             let leader = hint.take().or_else(|| self.known_leader());
             let answer = tokio::select! {
-                biased; // an answer is what is wanted
+                biased; // prefer a response
                 answer = self.ask_read_index(leader, end) => answer,
                 () = watch_successor(self, leader, &mut watch) => Answer::NotLeader(None),
             };
@@ -203,7 +208,7 @@ impl<E: Env> Meta<E> {
             let resume = self.env().now().after(pause);
             pause = (2 * pause).min(PAUSE_MAX);
             tokio::select! {
-                biased; // a change of the leader saves the pause
+                biased; // a leader change ends the backoff
                 () = watch_leader(self, &mut watch) => {}
                 () = self.env().sleep_until(resume) => {}
             }
@@ -262,7 +267,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Returns the read index, if this peer leads and a quorum says so.
+    /// Returns the read index, if a quorum confirms that this peer leads.
     pub(super) async fn read_index_here(&self) -> Answer {
         if self.bugs().has(Bug::StaleRead) && self.status().is_leader {
             return Answer::ReadIndex(self.status().applied.unwrap_or(0));

@@ -1,7 +1,8 @@
-//! The rows of the state that applying commands reads over and over: who asks, which bucket, how much there is.
+//! An LRU cache of the rows that the state machine reads repeatedly, such as users, buckets and
+//! usage counters.
 //!
-//! Keeps the newest values of the rows that were read last, in memory, bounded in bytes. Only the one task that changes
-//! the state uses it, so that it always says what the disk says. Never: keeps what is only written; serves readers.
+//! It is bounded in bytes. Only the state machine's task uses it, and that task is the only writer,
+//! so the cache always matches the disk. A write updates a cached row but does not insert one.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -11,12 +12,13 @@ use protocol::metadata::{Source, SourceError};
 
 use super::source::Generation;
 
-/// Bytes of rows kept. Those that every command reads are a few hundred bytes; those of a batch have to fit.
+/// Cache capacity. It must hold the rows of one batch; those that every command reads take a few
+/// hundred bytes.
 const KEPT_BYTES_MAX: usize = 4 << 20;
-/// What a row costs besides its bytes, about.
+/// Approximate overhead per cached row.
 const ROW_BYTES: usize = 128;
 
-/// Rows in memory.
+/// The row cache.
 #[derive(Debug)]
 pub(super) struct Rows {
     kept: Mutex<Kept>,
@@ -24,14 +26,14 @@ pub(super) struct Rows {
 
 #[derive(Debug)]
 struct Kept {
-    /// The generation whose rows these are.
+    /// The generation that the cached rows belong to.
     generation: u32,
-    /// `None`: there is no such row.
+    /// `None` caches the absence of a row.
     values: LruCache<Bytes, Option<Bytes>>,
     bytes: usize,
 }
 
-/// A generation, read through the rows in memory.
+/// A [`Source`] that reads a generation through the cache.
 pub(super) struct Remembering<'a> {
     disk: &'a Generation<'a>,
     rows: &'a Rows,
@@ -43,7 +45,8 @@ impl Rows {
         Self { kept: Mutex::new(kept) }
     }
 
-    /// Returns a generation, read through these rows. `disk` must have all that [`Self::changed`] was told.
+    /// Returns a cached reader of `disk`, which must include every write passed to
+    /// [`Self::changed`].
     pub(super) fn over<'a>(&'a self, disk: &'a Generation<'a>) -> Remembering<'a> {
         let mut kept = self.lock();
         if kept.generation != disk.number() {
@@ -53,7 +56,7 @@ impl Rows {
         Remembering { disk, rows: self }
     }
 
-    /// Takes over what was written to the generation that was read last.
+    /// Updates the cached rows after a write to the most recently read generation.
     pub(super) fn changed(&self, changes: Vec<(Bytes, Option<Bytes>)>) {
         let mut kept = self.lock();
         for (key, value) in changes {

@@ -1,4 +1,4 @@
-//! The rows in memory say what the disk says, whatever is read and written.
+//! Tests that the row cache matches the disk and stays within its limit.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::{KEPT_BYTES_MAX, Rows};
 use crate::env::{DiskError, Map, MapReader};
 use crate::meta::source::{Generation, key_in};
 
-/// A disk in memory that counts what is read of it.
+/// An in-memory disk that counts its reads.
 #[derive(Default)]
 struct Counted {
     rows: BTreeMap<Bytes, Bytes>,
@@ -52,7 +52,7 @@ fn what_is_read_is_what_was_written() {
         for step in 0..400 {
             let key = Bytes::from(vec![b'k', u8::try_from(prng.below(12)).unwrap_or(0)]);
             match prng.below(20) {
-                // A snapshot takes the place of the state: other rows, under another number.
+                // A snapshot install switches to a new generation with different rows.
                 0 => {
                     generation += 1;
                     disk.set(generation, &key, Some(Bytes::from(format!("snapshot {step}"))));
@@ -60,7 +60,7 @@ fn what_is_read_is_what_was_written() {
                 1..=8 => {
                     let put = Bytes::from(format!("value {step}"));
                     let value = prng.chance(1, 2).then_some(put);
-                    // Somebody reads before anything is written, in every step.
+                    // The state machine always reads before it writes.
                     rows.over(&Generation::new(&disk, generation)).get(b"settings").unwrap_or(None);
                     disk.set(generation, &key, value.clone());
                     rows.changed(vec![(key, value)]);

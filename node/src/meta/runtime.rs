@@ -1,9 +1,8 @@
-//! What Raft's tasks run on: the peer's own [`Env`], reached through a task-local host.
+//! An openraft async runtime backed by the peer's [`Env`], so that Raft runs in the simulator.
 //!
-//! openraft takes its runtime as a type without a value, so its clock, chance and tasks come from the host of the
-//! task that asks. Every call into Raft is therefore made inside [`MetaHost::scope`]; a call outside panics, which
-//! is an alarm: something would have escaped the simulator. Tasks end with the machine, like all others.
-//! Never: takes time or chance from anywhere else.
+//! openraft's runtime is a type with no instance, so the clock, RNG and task spawner come from a
+//! task-local host. Every call into openraft must run inside [`MetaHost::scope`]. Any other call
+//! panics, which exposes code that would escape the simulator. Raft's tasks stop with the peer.
 
 use std::fmt;
 use std::future::Future;
@@ -33,7 +32,7 @@ tokio::task_local! {
     static HOST: MetaHost;
 }
 
-/// The machine below Raft's tasks. Clones are handles to the same one.
+/// The environment of Raft's tasks. Clones share it.
 #[derive(Clone)]
 pub(super) struct MetaHost(Arc<dyn Host>);
 
@@ -43,7 +42,7 @@ impl fmt::Debug for MetaHost {
     }
 }
 
-/// An [`Env`] without its type.
+/// A type-erased [`Env`].
 trait Host: Send + Sync {
     fn now(&self) -> Instant;
     fn sleep_until(&self, at: Instant) -> Boxed;
@@ -97,7 +96,7 @@ impl<E: Env> Host for Machine<E> {
 }
 
 impl MetaHost {
-    /// Returns the host over a machine. No timeout that openraft sets is shorter than `timeout_min`.
+    /// Creates a host on `env`. No timeout that openraft sets is shorter than `timeout_min`.
     ///
     /// openraft allows a heartbeat only one heartbeat interval for its response, which would limit
     /// the round trip between voters to that interval. Its other requests use the election timeout.
@@ -127,11 +126,11 @@ impl MetaHost {
     }
 }
 
-/// The runtime type that Raft is told of.
+/// The runtime type in openraft's type configuration.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MetaRuntime;
 
-/// A point on the [`RaftClock`], with the arithmetic that Raft wants.
+/// A point on the [`RaftClock`], with the arithmetic that openraft requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct MetaInstant(Instant);
 
@@ -185,7 +184,7 @@ impl MetaInstant {
     }
 }
 
-/// The machine's chance, as Raft draws from it.
+/// The host's RNG, for openraft.
 #[derive(Debug)]
 pub(super) struct MetaChance(MetaHost);
 
@@ -193,7 +192,7 @@ impl TryRng for MetaChance {
     type Error = core::convert::Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Self::Error> {
-        // The upper half: every bit of the generator is as good as any other.
+        // Either half would do, because all bits are equally random.
         Ok(u32::try_from(self.0.0.next_u64() >> 32).unwrap_or(u32::MAX))
     }
 
@@ -210,17 +209,16 @@ impl TryRng for MetaChance {
     }
 }
 
-/// The task went away without a result: the machine stops.
+/// The task ended without a result, because the peer is stopping.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the task was cancelled at shutdown")]
 pub(super) struct TaskEnded;
 
-/// The time was up.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("timed out")]
 pub(super) struct Elapsed;
 
-/// What a task will have returned.
+/// The join handle of a spawned task.
 #[derive(Debug)]
 pub(super) struct MetaTask<T>(oneshot::Receiver<T>);
 
@@ -232,7 +230,7 @@ impl<T> Future for MetaTask<T> {
     }
 }
 
-/// A future that has until some time.
+/// A future with a deadline.
 pub(super) struct MetaTimeout<F> {
     future: Pin<Box<F>>,
     end: Boxed,
@@ -271,7 +269,7 @@ impl AsyncRuntime for MetaRuntime {
         let host = MetaHost::current();
         let inner = host.clone();
         host.0.spawn(Box::pin(async move {
-            // Whoever started it need not wait for it.
+            // The join handle may have been dropped.
             done.send(inner.scope(future).await).ok();
         }));
         MetaTask(result)
@@ -303,7 +301,7 @@ impl AsyncRuntime for MetaRuntime {
     }
 
     fn is_panic(_ended: &TaskEnded) -> bool {
-        // The machine itself looks after panics: it stops.
+        // `Env::spawn` handles a panic by stopping the peer.
         false
     }
 
@@ -324,7 +322,7 @@ impl AsyncRuntime for MetaRuntime {
         F: FnOnce() -> T + Send + 'static,
         T: Send + 'static,
     {
-        // What blocks goes to the disk driver; nothing of Raft's own does.
+        // Run it inline, because all blocking work goes through the disk driver.
         std::future::ready(Ok(call()))
     }
 }

@@ -1,7 +1,8 @@
-//! The answering side: letters of other members given to Raft, to the state, or refused.
+//! Handles Raft requests from other members.
 //!
-//! A letter for another directory or cluster is refused, and one whose sender is known to sit elsewhere. Votes and
-//! entries wait until this peer has checked in. Never: answers for the leader when it is not.
+//! A request is refused if it is addressed to another cluster or Raft id, or if its sender's Raft
+//! id belongs to a different peer. Votes and entries wait until this peer has passed its rollback
+//! check.
 
 use protocol::format::Blob;
 use protocol::format::FormatError;
@@ -22,10 +23,10 @@ use openraft::raft::{
 use openraft::{Snapshot, SnapshotMeta};
 
 impl<E: Env> Meta<E> {
-    /// Answers a message of another peer.
+    /// Handles an encoded Raft request and returns the encoded response.
     ///
     /// # Errors
-    /// [`Kind::Invalid`] when it is no message, [`Kind::Internal`] when this peer's agreement has failed.
+    /// [`Kind::Invalid`] if it is malformed, or [`Kind::Internal`] if Raft has failed on this peer.
     pub async fn serve(&self, from: PeerId, body: Bytes) -> Result<Bytes, Fault> {
         let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
         let letter: Letter = open("letter", &body).map_err(invalid)?;
@@ -40,7 +41,7 @@ impl<E: Env> Meta<E> {
 
     fn is_for_us(&self, from: PeerId, letter: &Letter) -> bool {
         let Identity { raft_id, cluster } = self.identity();
-        // Who is not known yet may be a leader that this peer has not heard of.
+        // Accept an unknown sender, because it may be a leader that joined recently.
         let seat = self.seat_of(letter.from);
         let is_for_anybody = letter.to == ANYBODY && letter.ask == Ask::Seats;
         letter.cluster == cluster
@@ -57,7 +58,7 @@ impl<E: Env> Meta<E> {
             Ask::Vote(_) | Ask::PreVote(_) | Ask::Transfer { .. } => {
                 self.ready_for(from, peer, false).await?;
             }
-            // These take no word from this peer that it might have forgotten.
+            // These do not depend on votes or entries that a rollback could have lost.
             Ask::Propose(_)
             | Ask::ReadIndex
             | Ask::ReadIndexAt(_)
@@ -161,7 +162,7 @@ fn malformed(error: FormatError) -> Fault {
     Fault::new(Kind::Invalid, error.to_string())
 }
 
-/// Returns the failure of this peer's own agreement.
+/// Returns the fault for a failure of this peer's Raft node.
 pub(super) fn failed(error: impl ToString) -> Fault {
     let detail = format!("Raft has failed on this peer: {}", error.to_string());
     Fault::new(Kind::Internal, detail)

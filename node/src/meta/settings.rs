@@ -1,4 +1,4 @@
-//! What a peer's part in agreement is started with, and the bounds it keeps.
+//! The settings of this peer's Raft node, and the simulator's hook for observing applied entries.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,23 +11,25 @@ use protocol::metadata::{Command, Op};
 use protocol::raft::{Content, Record, encode};
 use protocol::{ClusterId, Fault, Kind};
 
-/// How often the leader tells that it lives.
+/// Interval between the leader's heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(150);
-/// What a peer waits before it stands for election, drawn anew each time, after the leader's lease is over: openraft
-/// makes the lease as long as the most of it, and nobody votes before. So the first one stands after 1.5 s to 2 s of
-/// silence. Ten heartbeats, so that lost messages elect nobody; and early enough that writes go on in three seconds.
+/// Range of the random election timeout. It starts when the leader lease ends, and no peer votes
+/// before then. openraft sets the lease to the maximum timeout, so the first election starts after
+/// 1.5 to 2 s of silence. That is ten heartbeats, so a few lost messages cause no election, and
+/// writes still resume within three seconds.
 const ELECTION_MIN: Duration = Duration::from_millis(500);
 const ELECTION_MAX: Duration = Duration::from_millis(1_000);
 
-/// How often a running peer draws a mark: each costs a sync here and at every voter.
+/// Interval between incarnation markers. Each costs a sync on this peer and on every voter.
 const MARK_PAUSE: Duration = Duration::from_secs(60);
 
-/// Entries applied after which the log before them may go, once a snapshot can stand for them.
+/// Entries applied between snapshots. A snapshot allows the log before it to be purged.
 const SNAPSHOT_ENTRIES: u64 = 20_000;
-/// Entries kept for followers that were away briefly: some ten seconds of a busy cluster, or minutes of most.
+/// Entries retained for followers that were briefly offline: about ten seconds of a busy cluster,
+/// or minutes of a typical one.
 const LOG_ENTRIES_KEPT: u64 = 10_000;
 
-/// Who looks on while entries are applied: the checks of the simulator.
+/// A callback for applied entries and installed snapshots, used by the simulator's checks.
 #[derive(Clone, Default)]
 pub struct Observer(Option<Watcher>);
 
@@ -36,24 +38,23 @@ type Watcher = Arc<dyn Fn(Observed<'_>) + Send + Sync>;
 /// What an [`Observer`] sees.
 #[derive(Clone, Copy, Debug)]
 pub enum Observed<'a> {
-    /// The entry of an index was applied: its bytes, the same on every peer.
+    /// An entry was applied. Its bytes must be the same on every peer.
     Applied {
-        /// The entry's place in the log.
+        /// The entry's log index.
         index: u64,
-        /// All of it.
+        /// The encoded entry.
         bytes: &'a [u8],
-        /// What its command does, if it is one.
+        /// Its operation, if it is a command.
         op: Option<&'a Op>,
     },
-    /// A snapshot was taken over that has so many entries of the log applied.
+    /// A snapshot was installed.
     Installed {
-        /// The index of the last entry it has, plus one.
+        /// The index of its last entry, plus one.
         applied: u64,
     },
 }
 
 impl Observer {
-    /// Returns the observer that calls `watch`.
     pub fn new(watch: impl Fn(Observed<'_>) + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(watch)))
     }
@@ -86,35 +87,38 @@ impl fmt::Debug for Observer {
     }
 }
 
-/// What a peer's part in agreement is started with.
+/// The settings of a peer's Raft node.
 #[derive(Clone, Debug)]
 pub struct MetaSettings {
-    /// Its cluster. A directory of another one is refused.
+    /// The cluster id. A data directory of another cluster is rejected.
     pub cluster: ClusterId,
-    /// Time between two signs of life of the leader.
+    /// Interval between the leader's heartbeats.
     pub heartbeat: Duration,
-    /// Least and most silence before an election. The least is at least three heartbeats.
+    /// Minimum and maximum election timeout. The minimum must be at least three heartbeats.
     pub election: (Duration, Duration),
     /// Entries applied between two snapshots.
     pub snapshot_entries: u64,
-    /// Entries kept in the log although a snapshot has them.
+    /// Entries retained in the log after a snapshot covers them.
     pub log_entries_kept: u64,
-    /// Whether an append returns only when it is durable: slower, and safe under every setting of the library.
+    /// Whether an append waits for its sync before returning. This is slower, but safe with any
+    /// openraft configuration.
     pub sync_before_return: bool,
-    /// Time between two marks: how old a copy of a running peer's directory must be to be noticed when it is put back.
+    /// Interval between incarnation markers. Restoring a copy of a running peer's directory is
+    /// detected only if the copy is at least this old.
     pub mark_pause: Duration,
-    /// Whether the leader keeps voters, leases and due work by itself. Off in tests of single steps.
+    /// Whether the leader runs its background tasks, such as voter changes, lease expiry and
+    /// purging. Tests of single steps disable them.
     pub controller: bool,
-    /// Test-only defects.
+    /// Injected bugs, for tests.
     #[doc(hidden)]
     pub planted: super::Planted,
-    /// Test-only eyes.
+    /// The simulator's observer.
     #[doc(hidden)]
     pub observer: Observer,
 }
 
 impl MetaSettings {
-    /// Returns the settings of a daemon in a cluster.
+    /// Returns the daemon's default settings.
     #[must_use]
     pub fn new(cluster: ClusterId) -> Self {
         Self {
@@ -131,7 +135,7 @@ impl MetaSettings {
         }
     }
 
-    /// Returns the library's settings. Why each is as it is: `docs/design-decisions.md`.
+    /// Returns the openraft configuration. `docs/design-decisions.md` explains the choices.
     pub(super) fn config(&self) -> Result<Arc<Config>, Fault> {
         let config = Config {
             cluster_name: self.cluster.to_string(),
@@ -151,7 +155,7 @@ impl MetaSettings {
             backoff: "100ms 200ms ...1s".to_owned(),
             removed_leader_step_down: StepDownPolicy::After(150),
             enable_pre_vote: Some(true),
-            // Until this peer has checked in.
+            // Elections are enabled once the rollback check passes.
             enable_elect: false,
             enable_leader_restore: Some(self.bugs().has(Bug::LeaderRestoreOn)),
             allow_log_reversion: None,

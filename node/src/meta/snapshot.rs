@@ -1,9 +1,9 @@
-//! Snapshots: the state of one peer sent to another in pages, because the log before it is gone.
+//! Transfers the state in pages to a peer that needs log entries which have been purged.
 //!
-//! The sender freezes its state and reads pages of it while it goes on; the receiver writes them under a prefix
-//! that does not count yet, and takes it over in one write once all have come. A transfer that breaks off leaves
-//! only keys that nobody reads, which are removed by the next, or at the next start.
-//! Never: builds a copy; holds more than a page in memory.
+//! The sender reads a disk snapshot while it keeps applying entries, with no copy and only one page
+//! in memory. The receiver writes the pages to a new generation, and switches to it in one write
+//! once all have arrived. An interrupted transfer leaves unused keys, which the next transfer or
+//! restart deletes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,16 +17,17 @@ use super::machine::MachineView;
 use super::source::{PREFIX_BYTES, end_of, key_in};
 use crate::env::{Batch, Disk, DiskError, DiskView, Durability, Env, Map};
 
-/// Entries of one page, at most.
+/// Maximum rows per page.
 const PAGE_ENTRIES_MAX: usize = 4_096;
 
-/// What a snapshot is made of.
+/// The data of a Raft snapshot.
 pub(super) enum Contents<E: Env> {
-    /// A frozen state of this disk.
+    /// A snapshot of the local disk, to be sent.
     Frozen { view: <E::Disk as Disk>::View, generation: u32 },
-    /// What came from another peer, under its prefix on this disk.
+    /// A generation received from another peer and stored on this disk.
     Received { generation: u32 },
-    /// Whatever the state is when it is asked for.
+    /// A placeholder in a built snapshot. The data is read from the current state when it is
+    /// needed.
     Elsewhere,
 }
 
@@ -40,7 +41,7 @@ impl<E: Env> fmt::Debug for Contents<E> {
     }
 }
 
-/// Pages of a frozen state, one after the other.
+/// A cursor over the pages of one generation in a disk snapshot.
 pub(super) struct Pages<V> {
     view: V,
     next: Bytes,
@@ -52,7 +53,7 @@ impl<V: DiskView> Pages<V> {
         Self { view: view.clone(), next: key_in(generation, &[]), until: end_of(generation) }
     }
 
-    /// Returns the next page, its keys without their prefix; an empty one at the end.
+    /// Returns the next page without the generation prefix, or an empty page at the end.
     pub(super) async fn next(&mut self) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         self.next_within(META_PAGE_BYTES).await
     }
@@ -74,7 +75,7 @@ impl<V: DiskView> Pages<V> {
     }
 }
 
-/// Copies a frozen state to a generation of this disk.
+/// Copies generation `from` of a disk snapshot to generation `to` on the disk.
 pub(super) async fn copy_view<E: Env>(
     env: &E,
     view: &<E::Disk as Disk>::View,
@@ -103,17 +104,18 @@ async fn write_page<E: Env>(
     write_when_there_is_room(env, batch, Durability::Buffered).await
 }
 
-/// A snapshot on its way in.
+/// A snapshot transfer being received.
 #[derive(Clone, Copy, Debug)]
 struct Incoming {
-    /// Which transfer, by its sender's choice.
+    /// The transfer id, chosen by the sender.
     transfer: u64,
-    /// The page that is expected.
+    /// The number of the next page.
     next: u64,
     generation: u32,
 }
 
-/// The receiving end: one transfer at a time, the latest that began. Clones are handles to the same one.
+/// Receives snapshots one at a time. A new transfer replaces the current one. Clones share the
+/// state.
 #[derive(Clone, Debug)]
 pub(super) struct Receiver<E: Env> {
     env: E,
@@ -127,7 +129,8 @@ impl<E: Env> Receiver<E> {
         Self { env, machine, incoming: Arc::default() }
     }
 
-    /// Writes a page; says whether it was the expected one, or one that was written before.
+    /// Stores a page. Returns `true` if it is the next page or a duplicate, and `false` if it is
+    /// out of sequence.
     pub(super) async fn page(
         &self,
         transfer: u64,
@@ -161,7 +164,8 @@ impl<E: Env> Receiver<E> {
         Ok(true)
     }
 
-    /// Ends a transfer of so many pages and returns its contents; `None` when some are missing.
+    /// Completes a transfer of `pages` pages and returns its contents, or `None` if any are
+    /// missing.
     pub(super) async fn finish(&self, transfer: u64, pages: u64) -> Option<Contents<E>> {
         let mut slot = self.incoming.lock().await;
         let whole =

@@ -1,7 +1,7 @@
-//! The state of `protocol::metadata` as it lies on the disk: under the prefix of the generation that counts.
+//! Reads the metadata state from disk as a `protocol::metadata::Source`, without caching.
 //!
-//! Each snapshot that a peer takes over is written under a prefix of its own, so that it becomes the state by one
-//! small write. Never: caches.
+//! Keys are prefixed with a generation number. Each installed snapshot is written to a new
+//! generation, so one small write can make it the current state.
 
 use std::cell::OnceCell;
 
@@ -12,10 +12,10 @@ use protocol::raft::{Progress, decode};
 use super::log::PROGRESS;
 use crate::env::{DiskError, Map, MapReader};
 
-/// Bytes of a prefix.
+/// Length of the generation prefix.
 pub(super) const PREFIX_BYTES: usize = 4;
 
-/// One generation of the state, over one unchanging state of the disk.
+/// A reader of one generation in a disk snapshot.
 pub(super) struct Generation<'a> {
     reader: &'a dyn MapReader,
     number: u32,
@@ -24,12 +24,10 @@ pub(super) struct Generation<'a> {
 }
 
 impl<'a> Generation<'a> {
-    /// Returns a generation.
     pub(super) fn new(reader: &'a dyn MapReader, number: u32) -> Self {
         Self { reader, number, corruption: OnceCell::new() }
     }
 
-    /// Returns which one it is.
     pub(super) const fn number(&self) -> u32 {
         self.number
     }
@@ -46,7 +44,7 @@ impl<'a> Generation<'a> {
         SourceError { detail: error.to_string() }
     }
 
-    /// Returns the generation that counts.
+    /// Returns the current generation.
     ///
     /// # Errors
     /// [`DiskError`]
@@ -56,7 +54,7 @@ impl<'a> Generation<'a> {
     }
 }
 
-/// Returns how far the log was applied.
+/// Reads the applied position, the membership and the current generation.
 ///
 /// # Errors
 /// [`DiskError`]
@@ -75,11 +73,11 @@ pub(super) fn key_in(generation: u32, key: &[u8]) -> Bytes {
     prefixed.into()
 }
 
-/// Returns the first key behind a generation.
+/// Returns the exclusive upper bound of a generation's keys.
 pub(super) fn end_of(generation: u32) -> Bytes {
     match generation.checked_add(1) {
         Some(next) => key_in(next, &[]),
-        // No key of the last generation is this long and high.
+        // This sorts after every real key of the last generation.
         None => Bytes::from_static(&[0xFF; 4_096]),
     }
 }

@@ -1,6 +1,4 @@
-//! Where an agreement stands, as one peer sees it, and a way to wait until that changes.
-//!
-//! Never: asks another peer.
+//! This peer's local view of the Raft group, and a watcher for changes to it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,7 +11,7 @@ use super::convert;
 use super::types::{LogId, Metrics};
 use super::watch::FairReceiver;
 
-/// The id that a data directory got when it was formatted. No other directory ever has it.
+/// The unique random id that a data directory gets when it is initialised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RaftId(pub u64);
 
@@ -23,68 +21,62 @@ impl std::fmt::Display for RaftId {
     }
 }
 
-/// Names one state of the membership: every change of it makes another.
+/// Identifies one version of the membership. Every change produces a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MembershipAt(pub(super) Option<Place>);
 
 /// One member of the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seated {
-    /// Its id.
     pub raft_id: RaftId,
-    /// Who it is.
     pub peer: PeerId,
-    /// Whether it votes.
     pub is_voter: bool,
-    /// Entries of the leader's log that it lacks; known to the leader only.
+    /// The number of the leader's entries that it lacks. Known only on the leader.
     pub lag: Option<u64>,
-    /// How long ago the leader last had a sign of life of it; known to the leader only.
+    /// The time since it last responded to the leader. Known only on the leader.
     pub silent_for: Option<Duration>,
 }
 
-/// Where an agreement stands.
+/// This peer's view of the Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaStatus {
     /// This peer's id.
     pub raft_id: RaftId,
     /// The leader, if one is known.
     pub leader: Option<(RaftId, Option<PeerId>)>,
-    /// Whether this peer leads, as far as it knows: a cut-off leader may think so for a while.
+    /// Whether this peer believes that it leads. A partitioned leader may do so for a while.
     pub is_leader: bool,
-    /// The term.
     pub term: u64,
-    /// Index of the last entry applied here.
+    /// Index of the last entry that this peer has applied.
     pub applied: Option<u64>,
-    /// Index of the last entry of the log here.
+    /// Index of the last entry in this peer's log.
     pub last: Option<u64>,
-    /// Index up to which the log was purged here.
+    /// Index of the last entry that this peer has purged.
     pub purged: Option<u64>,
-    /// Who votes as far as that is committed: a change that is under way counts once the cluster relies on it.
+    /// The voters of the committed membership. In a joint configuration, only those in both sets.
     pub agreed_voters: BTreeSet<RaftId>,
-    /// All members.
+    /// All voters and learners.
     pub members: Vec<Seated>,
-    /// Which state of the membership this is.
+    /// The version of this membership.
     pub membership: MembershipAt,
-    /// Whether it is a joint configuration, half-way from one set of voters to another.
+    /// Whether it is a joint configuration, in transition between two sets of voters.
     pub is_joint: bool,
     /// Whether that membership is known to be committed.
     pub is_membership_committed: bool,
 }
 
 impl MetaStatus {
-    /// Returns the voters.
     #[must_use]
     pub fn voters(&self) -> BTreeSet<RaftId> {
         self.members.iter().filter(|seat| seat.is_voter).map(|seat| seat.raft_id).collect()
     }
 
-    /// Returns the learners.
     #[must_use]
     pub fn learners(&self) -> BTreeSet<RaftId> {
         self.members.iter().filter(|seat| !seat.is_voter).map(|seat| seat.raft_id).collect()
     }
 
-    /// Returns how long ago a majority of the voters answered this peer, if it leads and one has.
+    /// Returns the time since a majority of voters last responded, if this peer leads and one has.
     pub(super) fn quorum_silence(&self) -> Option<Duration> {
         let voters = self.members.iter().filter(|seat| seat.is_voter);
         quorum_silence(voters.map(|seat| seat.silent_for)).filter(|_| self.is_leader)
@@ -137,7 +129,7 @@ impl MetaStatus {
     }
 }
 
-/// Waits for changes of a [`MetaStatus`]. Any number of these may wait; they wake in their order.
+/// Waits for changes of the [`MetaStatus`]. Watchers wake in the order they began to wait.
 #[derive(Clone, Debug)]
 pub struct StatusWatch {
     metrics: FairReceiver<Metrics>,
@@ -148,7 +140,7 @@ impl StatusWatch {
         Self { metrics }
     }
 
-    /// Returns once something may have changed since the last call; false once this peer's agreement has
+    /// Waits until the status may have changed since the last call. Returns `false` once Raft has
     /// stopped. Cancel-safe.
     pub async fn changed(&mut self) -> bool {
         self.metrics.next().await.is_ok()

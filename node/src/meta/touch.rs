@@ -1,7 +1,7 @@
-//! Whether the cluster can agree as far as this peer knows: for whoever watches it.
+//! Tells health checks whether this peer can reach a Raft quorum.
 //!
-//! Owns the one question that is asked because somebody watches. Never: has whoever watches wait for an answer; asks while
-//! nobody watches.
+//! A check returns at once from what is known, and starts a read index probe in the background. No
+//! probe starts unless a check asks for one.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,20 +12,20 @@ use protocol::raft::{OutOfTouch, Touch};
 use super::handle::Meta;
 use crate::env::Env;
 
-/// How long an answer is good for: whoever looks more often learns nothing new.
+/// How long a successful probe stays valid. More frequent checks start no new one.
 const GOOD_FOR: Duration = Duration::from_secs(1);
 
-/// For how long a peer is taken to be in touch, in the most of what is drawn before an election: the leader's lease is as long
-/// as that, so an election begins within two of them, and another one makes up for a vote that nobody won.
+/// Maximum election timeouts without contact before the quorum counts as lost. The leader lease
+/// lasts one, so an election starts within two. The rest allows for a split vote.
 const PATIENCE_ELECTIONS: u32 = 4;
 
-/// A question to the leader that is asked until it is answered.
+/// The state of the read index probe, which is retried until it succeeds.
 #[derive(Debug, Default)]
 pub(super) struct Question(Mutex<Asked>);
 
 #[derive(Debug, Default)]
 struct Asked {
-    /// Since when, while one is asked.
+    /// When the running probe started, if there is one.
     since: Option<Instant>,
     answered: Option<Instant>,
 }
@@ -37,11 +37,12 @@ impl Question {
 }
 
 impl<E: Env> Meta<E> {
-    /// Says whether this peer can have its cluster agree, as far as it knows, at once; and has it find out more until it is
-    /// asked again.
+    /// Checks, without waiting, whether this peer appears to have a quorum. It also starts a probe
+    /// whose result a later call uses.
     ///
     /// # Errors
-    /// [`OutOfTouch`]: nobody was heard from, or nothing was answered, for longer than an election takes.
+    /// [`OutOfTouch`] if there was no contact, or a probe has not succeeded, for longer than an
+    /// election takes.
     pub fn in_touch(&self) -> Result<(), OutOfTouch> {
         let now = self.env().now();
         let quorum = self.status().quorum_silence();
@@ -63,7 +64,7 @@ impl<E: Env> Meta<E> {
     async fn ask_until_answered(&self) {
         loop {
             let is_answered = tokio::select! {
-                biased; // nobody answers any more then
+                biased; // after a failure, no probe can succeed
                 _ = self.failure().wait() => true,
                 answer = self.read_index() => answer.is_ok(),
             };

@@ -1,4 +1,4 @@
-//! The types that Raft is built from here, and short names for those of the library.
+//! The openraft type configuration, and aliases for openraft's generic types.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use protocol::PeerId;
 use super::machine::Machine;
 use super::runtime::MetaRuntime;
 
-/// A command as it lies in the log: the bytes of `protocol::metadata::Command`.
+/// An encoded `protocol::metadata::Command`, as stored in the log.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Proposal(pub(super) Bytes);
 
@@ -26,25 +26,24 @@ impl fmt::Debug for Proposal {
     }
 }
 
-/// What applying an entry gave: the bytes of the answer to a command, or nothing.
+/// The encoded result of a command. It is empty for other entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Applied(pub(super) Bytes);
 
-/// A member of the Raft group, as far as Raft knows it. Its id is the random one of its data directory.
+/// What openraft stores about a member. Its node id is the Raft id of its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Seat {
-    /// At whom it answers.
+    /// The peer to contact.
     pub(super) peer: PeerId,
 }
 
 impl Default for Seat {
-    /// Nobody: openraft's own tests of a store ask for it.
+    /// A placeholder that openraft's storage test suite requires.
     fn default() -> Self {
         Self { peer: PeerId::from_public_key([0; 32]) }
     }
 }
 
-/// The types of this agreement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Types;
 
@@ -54,7 +53,7 @@ impl RaftTypeConfig for Types {
     type NodeId = u64;
     type Node = Seat;
     type Term = u64;
-    // Term and id are compared: two candidates of one term never tie.
+    // Leader ids compare by term and node id, so two candidates in one term never tie.
     type LeaderId = leader_id_adv::LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
     type Payload = openraft::EntryPayload<Proposal, u64, Seat>;

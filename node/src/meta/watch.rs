@@ -1,7 +1,7 @@
-//! A value that many tasks watch, and that wakes them in the order in which they began to wait.
+//! A watch channel that wakes its receivers in the order they began to wait.
 //!
-//! Tokio's own watch spreads its waiters over lists that it picks by chance, which no seed decides; one run of
-//! the simulator would not be like the next. Never: keeps more than the latest value.
+//! Tokio's watch channel assigns waiters to lists with an unseeded RNG, which would make
+//! simulations irreproducible. Like it, this one keeps only the latest value.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -13,7 +13,7 @@ use std::task::{Context, Poll, Waker};
 use openraft::async_runtime::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft::{OptionalSend, OptionalSync};
 
-/// The kind of watch that Raft's tasks use here.
+/// The watch channel implementation for openraft.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FairWatch;
 
@@ -48,17 +48,17 @@ impl<T> Shared<T> {
     }
 
     fn wake_all(&self) {
-        // Woken outside the lock: a waker may run what takes it.
+        // Wake outside the lock, because a waker may run code that takes it.
         let queue = std::mem::take(&mut self.waiters().queue);
         queue.into_iter().for_each(|(_, waker)| waker.wake());
     }
 }
 
-/// The end that sets the value.
+/// The sending half.
 #[derive(Debug)]
 pub(super) struct FairSender<T>(Arc<Shared<T>>);
 
-/// An end that watches. Clones have seen what this one has.
+/// The receiving half. A clone starts with the same version marked as seen.
 #[derive(Debug)]
 pub(super) struct FairReceiver<T> {
     shared: Arc<Shared<T>>,
@@ -66,7 +66,7 @@ pub(super) struct FairReceiver<T> {
     seen: u64,
 }
 
-/// The value, for a moment: whoever sets it waits meanwhile.
+/// A read guard on the value. It blocks senders.
 pub(super) struct FairRef<'a, T>(RwLockReadGuard<'a, Versioned<T>>);
 
 impl<T> Deref for FairRef<'_, T> {
@@ -77,7 +77,7 @@ impl<T> Deref for FairRef<'_, T> {
     }
 }
 
-/// Returns the two ends over a first value, which counts as seen.
+/// Creates a channel whose initial value counts as seen.
 pub(super) fn channel<T>(init: T) -> (FairSender<T>, FairReceiver<T>) {
     let shared = Arc::new(Shared {
         value: RwLock::new(Versioned { value: init, version: 0 }),
@@ -90,7 +90,7 @@ pub(super) fn channel<T>(init: T) -> (FairSender<T>, FairReceiver<T>) {
 }
 
 impl<T> FairSender<T> {
-    /// Changes the value and, where `modify` says that it did, wakes all that wait.
+    /// Updates the value, and wakes the receivers if `modify` returns `true`.
     pub(super) fn modify(&self, modify: impl FnOnce(&mut T) -> bool) -> bool {
         let changed = {
             let mut slot = self.0.value.write().unwrap_or_else(PoisonError::into_inner);
@@ -130,18 +130,18 @@ impl<T> FairReceiver<T> {
         Self { shared: Arc::clone(shared), id, seen }
     }
 
-    /// Returns the value for a moment. Clone what is needed and let go.
+    /// Borrows the value. Drop the guard promptly, because it blocks senders.
     pub(super) fn value(&self) -> FairRef<'_, T> {
         FairRef(self.shared.read())
     }
 
-    /// Returns once the value is another than this receiver saw, and counts it as seen. Cancel-safe.
+    /// Waits for a value that this receiver has not seen, and marks it as seen. Cancel-safe.
     pub(super) async fn next(&mut self) -> Result<(), RecvError> {
         poll_fn(|context| self.poll_next(context)).await
     }
 
     fn poll_next(&mut self, context: &Context<'_>) -> Poll<Result<(), RecvError>> {
-        // The place is taken before the value is looked at: a change in between finds the waker.
+        // Register the waker before checking the version, so that no change is missed.
         let mut waiters = self.shared.waiters();
         match waiters.queue.iter_mut().find(|(id, _)| *id == self.id) {
             Some((_, waker)) => waker.clone_from(context.waker()),

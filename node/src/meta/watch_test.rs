@@ -1,4 +1,4 @@
-//! What a watch promises: the latest value, nobody forgotten, first come first woken.
+//! Tests the watch channel's wake order, change detection and closing.
 
 use std::sync::{Arc, Mutex};
 
