@@ -1,6 +1,6 @@
-//! The data directory of a daemon: its lock, its key, its place, the administrator's token.
+//! Locks the data directory and manages its peer key, admin token and copy detection.
 //!
-//! Owns the files `lock`, `key`, `place` and `admin-token`. Never: blocks and indexes, which the disk driver keeps.
+//! This module owns the files `lock`, `key`, `place` and `admin-token`.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::Write;
@@ -13,15 +13,15 @@ use node::access;
 use node::net::identity::{self, SecretKey};
 use rustix::fs::Mode;
 
-/// How often, and how far apart, a lock is tried that somebody holds: a second in all.
+/// Attempts to take a held lock. Together they last one second.
 const LOCK_TRIES: u32 = 20;
-/// The file of the administrator's token, which the client on this machine looks for.
+/// The admin token's file name. The client on this machine reads it too.
 pub(super) const ADMIN_TOKEN: &str = "admin-token";
 
-/// See [`LOCK_TRIES`].
+/// Delay between those attempts.
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
-/// A data directory that this process alone uses, for as long as the value lives.
+/// A data directory that this process has locked until the value is dropped.
 #[derive(Debug)]
 pub(super) struct DataDir {
     path: PathBuf,
@@ -29,10 +29,10 @@ pub(super) struct DataDir {
 }
 
 impl DataDir {
-    /// Takes a data directory, making it when it is missing.
+    /// Locks a data directory, creating it if necessary.
     ///
     /// # Errors
-    /// It cannot be made, or another daemon uses it.
+    /// It cannot be created, or another daemon is using it.
     pub(super) fn take(path: &Path) -> anyhow::Result<Self> {
         fs::DirBuilder::new()
             .recursive(true)
@@ -63,15 +63,14 @@ impl DataDir {
         }
     }
 
-    /// Returns the path.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Returns the key of this peer, made at the first call for this directory.
+    /// Returns this peer's key, generating it on first use.
     ///
     /// # Errors
-    /// The file cannot be read or written, or holds something else.
+    /// The file cannot be read or written, or is damaged.
     pub(super) fn key(&self) -> anyhow::Result<SecretKey> {
         if let Some(key) = node::peer_key::read(&self.path)? {
             return Ok(key);
@@ -81,7 +80,7 @@ impl DataDir {
         Ok(key)
     }
 
-    /// Returns the administrator's token of the cluster that this directory founds, made at the first call.
+    /// Returns the admin token for a cluster founded in this directory, generating it on first use.
     ///
     /// # Errors
     /// The file cannot be read or written.
@@ -106,11 +105,12 @@ impl DataDir {
         }
     }
 
-    /// Checks that this directory lies where its key was made, and takes note of the place at the first call.
+    /// Checks that this directory is not a copy, by comparing the key file's inode and creation
+    /// time with those recorded on first use.
     ///
-    /// Two peers with one identity would both vote in its name, and acknowledged writes would be lost; an old
-    /// copy would vote as if it had never promised what it promised since. `is_moved`: its owner says that
-    /// this is the only copy, and the latest.
+    /// Two peers with one identity would both vote under it, and an old copy would have forgotten
+    /// its later votes. Either can lose acknowledged writes. `is_moved` means that the operator has
+    /// confirmed that this is the only copy and is up to date.
     ///
     /// # Errors
     /// It is a copy of another directory, or its files cannot be read or written.
@@ -185,7 +185,7 @@ pub(super) fn sync_parents(path: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Locks a file, allowing a daemon that was just killed the moment in which the kernel ends its threads.
+/// Locks a file, retrying briefly because a daemon that was just killed may still be exiting.
 pub(super) fn lock_patiently(lock: &File) -> Result<(), TryLockError> {
     for _ in 0..LOCK_TRIES {
         match lock.try_lock() {
@@ -196,7 +196,7 @@ pub(super) fn lock_patiently(lock: &File) -> Result<(), TryLockError> {
     lock.try_lock()
 }
 
-/// Returns a name for a cluster that nobody named, so that two such never meet by accident.
+/// Generates a random cluster name, so that unnamed clusters do not collide.
 pub(super) fn new_cluster_name() -> String {
     let mut bytes = [0; 4];
     node::env::real::fill(&mut bytes);
@@ -250,7 +250,7 @@ mod tests {
         copy.check_place(true).unwrap();
         copy.check_place(false).unwrap();
         drop(copy);
-        // Renamed in place it is still the same one.
+        // A rename does not make it a copy.
         std::fs::rename(&old, dir.path().join("renamed")).unwrap();
         DataDir::take(&dir.path().join("renamed")).unwrap().check_place(false).unwrap();
     }

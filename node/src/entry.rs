@@ -1,6 +1,7 @@
-//! How a peer comes to be a member when it starts: by founding, by its ticket, or because it is one already.
+//! Makes a starting peer a member, by founding a cluster or joining one with a ticket.
 //!
-//! Each step is durable before the next, and all can be repeated. Never: runs once the peer is a member.
+//! Each step is durable before the next one starts, and all are safe to repeat after a crash. An
+//! existing member skips them.
 
 use std::time::Duration;
 
@@ -20,34 +21,34 @@ use crate::env::{Disk, DiskError, Env, Map};
 use crate::home::{Home, Stage};
 use crate::meta::{self, Freshness, Meta};
 
-/// How long the founder may take to agree with itself on the cluster's key.
+/// Timeout of each command that the founder proposes after the first.
 const KEY_PATIENCE: Duration = Duration::from_secs(30);
 
-/// What a peer may do when its directory belongs to no cluster yet.
+/// What to do at startup if the data directory is not yet a member of a cluster.
 #[derive(Clone, Debug)]
 pub enum Entry {
-    /// Found one.
+    /// Found a new cluster.
     Found(Founding),
-    /// Join the ticket's.
+    /// Join the ticket's cluster.
     Join(Ticket),
-    /// Nothing: it belongs to one already.
+    /// Neither: the directory must already be a member.
     Stay,
 }
 
-/// What a new cluster begins with.
+/// The initial settings of a new cluster.
 #[derive(Clone, Debug)]
 pub struct Founding {
-    /// Its name for people.
+    /// A human-readable name.
     pub cluster_name: DisplayName,
-    /// SHA-256 of its administrator's token.
+    /// SHA-256 of the admin token.
     pub admin_token_hash: [u8; 32],
-    /// Copies of a block.
+    /// The replication factor.
     pub replicas: ReplicaCount,
-    /// How long deleted content can be had back, in milliseconds.
+    /// How long deleted content can be restored, in milliseconds.
     pub grace_ms: u64,
 }
 
-/// What a peer says of itself when it enters.
+/// This peer's description of itself when it founds or joins a cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Newcomer {
     pub(crate) peer: PeerId,
@@ -59,7 +60,8 @@ pub(crate) struct Newcomer {
     pub(crate) timeouts: TimeoutPreset,
 }
 
-/// Says whether this disk belongs to a cluster that it did not found just now.
+/// Returns whether this directory is a member of a cluster or is joining one, as opposed to being
+/// new or still founding one.
 ///
 /// # Errors
 /// The disk fails.
@@ -67,18 +69,19 @@ pub async fn is_settled<E: Env>(env: &E) -> Result<bool, Fault> {
     Ok(Home::load(env).await?.is_some_and(|home| home.stage != Stage::Founding))
 }
 
-/// Returns the directory's record, made now if it has none.
+/// Loads the directory's membership record, or creates it.
 ///
 /// # Errors
-/// [`Kind::Conflict`] when it belongs to another cluster than the ticket's.
+/// [`Kind::Conflict`] if the directory's state contradicts `entry`, for example if the ticket is
+/// for another cluster.
 pub(crate) async fn home<E: Env>(env: &E, entry: &Entry) -> Result<Home, Fault> {
     let found = Home::load(env).await?;
     match (found, entry) {
         (Some(home), Entry::Join(ticket))
             if home.cluster != ticket.cluster && home.stage == Stage::Joining =>
         {
-            // It was refused there, or never heard. Should it have been let in all the same, then under an id
-            // that nobody bears any more: it enters this cluster under a new one.
+            // The earlier join was refused or got no response. In case it did succeed, use a new
+            // Raft id, so that the id admitted there stays unused.
             let home = Home { cluster: ticket.cluster, stage: Stage::Joining };
             home.save_with(env, meta::forget_identity()).await?;
             Ok(home)
@@ -127,7 +130,8 @@ pub(crate) async fn home<E: Env>(env: &E, entry: &Entry) -> Result<Home, Fault> 
     }
 }
 
-/// Says whether a member lived here: before it is one, a peer stores no block and takes note of no other peer.
+/// Returns whether this directory has belonged to a member. Only members store blocks or peer
+/// records.
 async fn was_member<E: Env>(env: &E) -> Result<bool, Fault> {
     let failed = |error: DiskError| Fault::new(Kind::Internal, error.to_string());
     for map in [Map::Blocks, Map::Peers] {
@@ -138,7 +142,7 @@ async fn was_member<E: Env>(env: &E) -> Result<bool, Fault> {
     Ok(!env.disk().list().await.map_err(failed)?.is_empty())
 }
 
-/// Makes this peer a member, and returns its record as one.
+/// Makes this peer a member and returns its updated record.
 ///
 /// # Errors
 /// The cluster's refusal, with its reason.
@@ -150,7 +154,7 @@ pub(crate) async fn enter<E: Env>(
     newcomer: Newcomer,
 ) -> Result<Home, Fault> {
     let Newcomer { peer, name, zone, capacity_bytes, rejoin, timeouts } = newcomer;
-    // It says where it listens once it knows.
+    // The peer publishes its addresses later, once it knows them.
     let addresses = Vec::new();
     let raft_id = meta.raft_id().0;
     match (&home.stage, entry) {
@@ -175,7 +179,7 @@ pub(crate) async fn enter<E: Env>(
                 meta.found(Command { request, at, actor, op }).await?;
                 info!(cluster = %founding.cluster_name, "cluster founded");
             }
-            // Before the founding is over, so that the secret is nowhere else when it is forgotten here.
+            // Commit the key before founding completes, because that deletes the only local copy.
             if let Some(seed) = Home::seed(env).await? {
                 let op = Op::SetCatalogKey { seed: ClusterSeed(seed) };
                 meta.propose(op, Actor::System, KEY_PATIENCE).await?;

@@ -1,32 +1,30 @@
-//! What clients wait for, counted so that repair can tell whether they wait longer than they do without it.
-//!
-//! Never: judges; that is [`protocol::repair`].
+//! Measures the latency of client requests, which [`protocol::repair`] uses to throttle repair.
 
 use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
 use protocol::repair::{Tally, square_of};
 
-/// What clients wait for: how often, and how long.
+/// The count and total latency of one kind of client request.
 #[derive(Clone, Debug, Default)]
 pub struct Served {
-    /// How often.
+    /// Number of requests.
     pub requests: Counter,
-    /// What that took, in microseconds.
+    /// Their total latency, in microseconds.
     pub micros: Counter,
     /// See [`Tally::squares`].
     squares: Counter,
 }
 
 impl Served {
-    /// Counts one that took so long.
+    /// Records a request and its latency.
     pub fn note(&self, took: Duration) {
         self.requests.inc();
         self.micros.inc_by(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
         self.squares.inc_by(square_of(took));
     }
 
-    /// Returns what was counted, as repair wants to know it.
+    /// Returns the totals in the form that the repair throttle takes.
     pub fn tally(&self) -> Tally {
         Tally { requests: self.requests.get(), squares: self.squares.get() }
     }

@@ -1,7 +1,8 @@
-//! Which cluster this peer's data directory belongs to, and how far it has come into it.
+//! The durable record of which cluster a data directory belongs to, and whether it has finished
+//! founding or joining it.
 //!
-//! Written before anything else is, so that a crash in the middle of founding or joining is gone on with, by
-//! the same cluster id and the same Raft id. Never: what the cluster decides; that is the metadata.
+//! The record is written before anything else, so that an interrupted attempt resumes with the same
+//! cluster id and Raft id.
 
 use bytes::Bytes;
 use protocol::format::{FORMAT_VERSION, FormatError, decode, encode};
@@ -12,35 +13,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Map};
 
-/// Where the record lies, beside what Raft keeps of this directory.
+/// The record's key in `Map::RaftState`.
 const KEY: &[u8] = b"home";
 
-/// Where the secret of a cluster lies while it is being founded.
+/// The key under which a cluster's secret seed is kept during founding.
 const SEED: &[u8] = b"seed";
 
 /// The record's version at feature level 2 and above. Its body is unchanged. Version 0.1 ignores the
 /// `format` file but reads this record before anything else, and so refuses the directory.
 const LOCKED_VERSION: u8 = 2;
 
-/// What errors call it.
+/// The record's name in error messages.
 const WHAT: &str = "the cluster membership record";
 
-/// Bytes of the record, at most: more than a welcome has.
+/// Size limit of the record. It exceeds that of a join response.
 const BYTES_MAX: usize = 2 * GUEST_ANSWER_BYTES_MAX;
 
-/// How far a peer has come into its cluster.
+/// How far a peer has got in becoming a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Stage {
-    /// It founds the cluster, and may have committed that.
+    /// It is founding the cluster, and may already have committed that.
     Founding,
-    /// It holds a ticket, and may have been let in.
+    /// It is joining with a ticket, and may already have been admitted.
     Joining,
-    /// It is a member. The peers it was told of when it joined, by their keys, with their addresses: until the
-    /// metadata has reached it, it knows nobody else.
+    /// It is a member. Holds the public keys and addresses from its join response, which are its
+    /// only contacts until it receives the metadata.
     Member(Vec<([u8; 32], Vec<String>)>),
 }
 
-/// The record.
+/// A data directory's membership record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Home {
     pub(crate) cluster: ClusterId,
@@ -48,10 +49,10 @@ pub(crate) struct Home {
 }
 
 impl Home {
-    /// Returns the record of this disk; `None` when it belongs to no cluster yet.
+    /// Loads the record, or returns `None` if the directory has no cluster yet.
     ///
     /// # Errors
-    /// The disk fails, or holds something else there.
+    /// The disk fails or the record is corrupt.
     pub(crate) async fn load<E: Env>(env: &E) -> Result<Option<Self>, Fault> {
         let found =
             env.disk().get(Map::RaftState, Bytes::from_static(KEY)).await.map_err(failed)?;
@@ -90,21 +91,22 @@ impl Home {
         Ok(())
     }
 
-    /// Returns the change that keeps the secret of a cluster that is being founded, until the cluster does.
+    /// Returns a batch that stores a new cluster's seed until it is committed to the metadata.
     pub(crate) fn with_seed(seed: &[u8; 32]) -> Batch {
         let mut batch = Batch::default();
         batch.put(Map::RaftState, SEED, Bytes::copy_from_slice(seed));
         batch
     }
 
-    /// Returns the change that forgets it.
+    /// Returns a batch that deletes the seed.
     pub(crate) fn without_seed() -> Batch {
         let mut batch = Batch::default();
         batch.delete(Map::RaftState, SEED);
         batch
     }
 
-    /// Returns the secret of the cluster that is being founded; `None` where an earlier build began to found it.
+    /// Returns the seed of the cluster being founded, or `None` if an older build started the
+    /// founding.
     ///
     /// # Errors
     /// The disk fails.
@@ -113,14 +115,14 @@ impl Home {
         Ok(found.map_err(failed)?.and_then(|bytes| bytes[..].try_into().ok()))
     }
 
-    /// Returns the record of a peer that was let in.
+    /// Returns the record of a peer that has been admitted.
     pub(crate) fn joined(cluster: ClusterId, welcome: &Welcome) -> Self {
         let peers = welcome.peers.iter();
         let peers = peers.map(|(peer, addresses)| (*peer.public_key(), addresses.clone()));
         Self { cluster, stage: Stage::Member(peers.collect()) }
     }
 
-    /// Returns the peers it was told of when it joined.
+    /// Returns the peers from the join response.
     pub(crate) fn first_peers(&self) -> Vec<(PeerId, Vec<String>)> {
         match &self.stage {
             Stage::Founding | Stage::Joining => Vec::new(),

@@ -1,6 +1,4 @@
-//! Whether a peer's misbehaviour is worth another line in the log.
-//!
-//! Never: logs, forgets to count; it only says whether to speak.
+//! Rate-limits log messages about misbehaving peers.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -8,13 +6,13 @@ use std::time::Duration;
 use lru::LruCache;
 use protocol::{Instant, PeerId};
 
-/// At most one line per peer in this time.
+/// Minimum interval between messages about one peer.
 const QUIET: Duration = Duration::from_secs(60);
 
-/// Peers remembered. With more offenders than this, the least recent may get a second line.
+/// Number of peers tracked. An evicted peer can be logged again early.
 const PEERS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("1024 is not zero");
 
-/// Remembers who was named in the log, and when.
+/// Tracks when each peer was last logged.
 #[derive(Debug)]
 pub(crate) struct LogLimiter {
     named: LruCache<PeerId, Instant>,
@@ -25,7 +23,7 @@ impl LogLimiter {
         Self { named: LruCache::new(PEERS_MAX) }
     }
 
-    /// Returns whether `peer` may be named in the log now, and remembers that it was.
+    /// Returns whether `peer` may be logged now, and if so records the time.
     pub(crate) fn may_log(&mut self, peer: PeerId, now: Instant) -> bool {
         if self.named.get(&peer).is_some_and(|at| now.since(*at) < QUIET) {
             return false;

@@ -1,7 +1,7 @@
-//! The daemon `shoald`: command line, process, signals.
+//! The entry point of `shoald`: parses the command line, sets up logging and runs the daemon or an
+//! offline command.
 //!
-//! Reads the settings, takes the data directory, starts the drivers and the node above them, and stops them
-//! in reverse. Never: what a peer does; that is [`node::Node`].
+//! `run` starts and stops the drivers and the [`node::Node`] above them.
 #![expect(clippy::disallowed_methods, reason = "the process stands outside the seam")]
 
 mod args;
@@ -21,8 +21,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use node::config::{Config, Settings, Source, redact};
 
-// Returns what transfers free to the system, where the C library's allocator keeps it. Its
-// options are in allocator.c.
+// jemalloc returns freed transfer buffers to the system, whereas the C library's allocator keeps
+// them. Its options are in allocator.c.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
@@ -30,7 +30,7 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
-    // What peers store is nobody else's business on this machine.
+    // Keep stored data private to this user.
     rustix::process::umask(Mode::from_raw_mode(0o077));
     let args = match args::Args::parse() {
         Ok(args) => args,
@@ -93,10 +93,11 @@ fn exit_status(outcome: anyhow::Result<()>) -> ExitCode {
 }
 
 fn log_by(settings: &Settings) {
-    // Kademlia warns every minute while a peer is alone, which is no fault, and questions of guests beyond
-    // their bound are a stranger's, who shall not fill the log. A filter that names them wins.
-    // s3s logs every client error as an error, and signatures at the debug level.
-    // `raft_inner` logs an error for each message that arrives during a normal shutdown.
+    // Silence noisy libraries, unless the operator's filter names them:
+    // - Kademlia warns every minute while a peer is alone, which is normal.
+    // - Guests that exceed their request limits must not be able to fill the log.
+    // - s3s logs every client error as an error, and signatures at the debug level.
+    // - `raft_inner` logs an error for each message that arrives during a normal shutdown.
     let quiet = "s3s=off,libp2p_kad=error,libp2p_request_response=error,openraft=error,\
                  openraft::raft::raft_inner=off";
     let filter = format!("{quiet},{}", settings.log);

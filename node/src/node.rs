@@ -1,7 +1,7 @@
-//! One whole peer: what the API and the simulator ask of it.
+//! [`Node`], a complete peer as the API and the simulator use it.
 //!
-//! Generic over the machine below, so that the simulator runs exactly this. [`Node::start`] wires its services to each other. Never: the
-//! API, the process, the command line.
+//! [`Node::start`] connects the services. It is generic over the `Env`, so the simulator runs the
+//! same code as the daemon.
 
 mod restricted;
 mod settings;
@@ -40,7 +40,7 @@ use crate::work::LetterWish;
 pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings, StartOptions};
 pub(crate) use subsystems::Subsystems;
 
-/// A running peer. Clones are handles to the same one.
+/// A handle to a running peer. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Node<E: Env> {
     cluster: ClusterId,
@@ -54,13 +54,13 @@ pub struct Node<E: Env> {
 }
 
 impl<E: Env> Node<E> {
-    /// Returns the cluster.
+    /// Returns the cluster id.
     #[must_use]
     pub fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
-    /// Returns what the cluster agrees on.
+    /// Returns the replicated metadata.
     #[must_use]
     pub fn meta(&self) -> &Meta<E> {
         &self.objects().meta
@@ -89,7 +89,7 @@ impl<E: Env> Node<E> {
         self.objects().state.lost.count()
     }
 
-    /// Returns how much this peer holds.
+    /// Returns this peer's storage usage.
     #[must_use]
     pub fn usage(&self) -> Usage {
         self.objects().store.usage()
@@ -117,47 +117,50 @@ impl<E: Env> Node<E> {
         self.objects().work.metrics().register(registry);
     }
 
-    /// Returns the work that waits here, and what moved between this peer and others.
+    /// Returns a summary of this peer's job queue, including work stealing and failed jobs.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::Unavailable`] during shutdown.
     pub async fn queue(&self) -> Result<api::Queue, Fault> {
         let (summary, letters) = self.objects().work.look().await?;
         let (own, now) = (self.objects().peers.view().own(), self.objects().env.wall());
         Ok(api::Queue::of(own, now, &summary, &letters))
     }
 
-    /// Tries a job of this peer's queue again that was given up, or forgets it.
+    /// Retries or discards a job in this peer's queue that failed permanently.
     ///
     /// # Errors
-    /// [`Kind::NotFound`] when there is no such job; [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::NotFound`] if there is no such job, or [`Kind::Unavailable`] during shutdown.
     pub async fn settle_letter(&self, number: u64, wish: LetterWish) -> Result<(), Fault> {
         self.objects().work.settle_letter(number, wish).await
     }
 
-    /// Searches the objects of this cluster and the public ones of others, as this peer knows them.
+    /// Searches this cluster's objects and other clusters' public ones, as this peer has indexed
+    /// them.
     ///
     /// # Errors
-    /// As [`Search`] says: a page too far behind, a cluster that is not known, no index.
+    /// If the page offset is too large, a named cluster is unknown or there is no index; see
+    /// [`Search`].
     pub async fn search(&self, query: Query, scope: Scope, page: Page) -> Result<Searched, Fault> {
         self.search_within(None, query, scope, page).await
     }
 
-    /// Returns what is known of other clusters.
+    /// Returns the registry of other clusters' catalogs.
     #[must_use]
     pub fn catalogs(&self) -> &Catalogs {
         &self.catalogs
     }
 
-    /// Returns how repair stands in the partitions that this peer sees to, and how its scrub stands.
+    /// Returns the repair status of the partitions that this peer coordinates, and its scrub
+    /// status.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::Unavailable`] during shutdown.
     pub async fn repair_status(&self) -> Result<RepairStatus, Fault> {
         repair::repair_status(&self.heal, &self.scrub, &self.objects().work).await
     }
 
-    /// Returns how repair and scrub stand in the whole cluster, as far as peers are there and answer.
+    /// Returns the combined repair and scrub status of all peers that respond.
     ///
     /// # Errors
     /// As [`Self::repair_status`].
@@ -166,18 +169,19 @@ impl<E: Env> Node<E> {
         Ok(repair::cluster_repair_status(&self.subsystems.repair, own).await)
     }
 
-    /// Begins to read everything again now, as fast as a scrub may.
+    /// Starts a full scrub now, at the maximum scrub rate.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::Unavailable`] during shutdown.
     pub async fn begin_scrub(&self) -> Result<(), Fault> {
         self.scrub.begin_pass().await
     }
 
-    /// Has every peer that is there look now for blocks that nothing refers to any more, and free them: a job for each.
+    /// Queues a garbage collection job for every online peer.
     ///
     /// # Errors
-    /// [`Kind::Busy`] when the queue is full; [`Kind::Unavailable`] when the peer shuts down.
+    /// [`Kind::Conflict`] if collection is paused, [`Kind::Busy`] if the queue is full, or
+    /// [`Kind::Unavailable`] during shutdown.
     pub async fn collect(&self) -> Result<(), Fault> {
         if self.meta().read(Freshness::Local, query::gc_paused).await? {
             let detail = "garbage collection is paused; resume it with `shoal gc --resume`";
@@ -193,10 +197,11 @@ impl<E: Env> Node<E> {
         Ok(())
     }
 
-    /// Returns a new ticket to this cluster and its secret. It opens nothing before its hash is committed.
+    /// Creates a secret and a join ticket that contains it. The ticket is valid only once the
+    /// secret's hash is committed.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] while no address is known by which others reach a peer.
+    /// [`Kind::Unavailable`] if no member's address is known yet.
     pub fn new_ticket(&self, expires: WallTime) -> Result<([u8; 32], Ticket), Fault> {
         let view = self.objects().peers.view();
         let own = view.own();
@@ -216,7 +221,7 @@ impl<E: Env> Node<E> {
     /// See [`objects::put_object`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn put_object(
         &self,
         change: Change,
@@ -230,7 +235,7 @@ impl<E: Env> Node<E> {
     /// See [`objects::edit_object`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn edit_object(
         &self,
         change: Change,
@@ -244,7 +249,7 @@ impl<E: Env> Node<E> {
     /// See [`objects::pin_content`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn pin_content(
         &self,
         actor: Actor,
@@ -258,7 +263,7 @@ impl<E: Env> Node<E> {
     /// See [`objects::begin_upload`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn begin_upload(&self, actor: Actor) -> Result<(OwnerId, Duration), Fault> {
         objects::begin_upload(self.objects(), actor).await
     }
@@ -274,7 +279,7 @@ impl<E: Env> Node<E> {
     /// See [`objects::end_upload`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn end_upload(&self, actor: Actor, upload: OwnerId) -> Result<(), Fault> {
         objects::end_upload(self.objects(), actor, upload).await
     }
@@ -282,7 +287,7 @@ impl<E: Env> Node<E> {
     /// See [`objects::upload_part`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn upload_part(
         &self,
         actor: &Actor,
@@ -296,7 +301,7 @@ impl<E: Env> Node<E> {
     /// See [`objects::put_block`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn put_block(
         &self,
         actor: &Actor,
@@ -310,7 +315,7 @@ impl<E: Env> Node<E> {
     /// See [`objects::refer`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn refer(&self, actor: Actor, request: RequestId, op: Op) -> Result<Outcome, Fault> {
         objects::refer(self.objects(), actor, request, op).await
     }
@@ -318,10 +323,10 @@ impl<E: Env> Node<E> {
     /// See [`objects::download()`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn download(&self, root: Root, range: ByteRange) -> Result<Download, Fault> {
         let opened = match objects::download(self.objects(), root, range).await {
-            // A bare root that nobody here holds may be another cluster's.
+            // A root that is not stored locally may be another cluster's public content.
             Err(fault)
                 if fault.kind == Kind::NotFound
                     && matches!(root, Root::Bare(_))
@@ -340,11 +345,12 @@ impl<E: Env> Node<E> {
         }
     }
 
-    /// Brings all of another cluster's public content into an upload of this one, and returns its size, and what its cluster says of
-    /// it where that is known.
+    /// Copies another cluster's public content into a local upload. Returns its size, and its
+    /// catalog entry if known.
     ///
     /// # Errors
-    /// [`Kind::NotFound`] when no cluster that is known has made it public; and as [`objects::put_block`].
+    /// [`Kind::NotFound`] if no known cluster has published it. Otherwise as
+    /// [`objects::put_block`].
     pub async fn import(
         &self,
         actor: Actor,
@@ -359,13 +365,13 @@ impl<E: Env> Node<E> {
     /// See [`objects::block`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as that function.
     pub async fn block(&self, block: Root) -> Result<Bytes, Fault> {
         objects::block(self.objects(), block).await
     }
 
-    /// Returns one whole block that a client asks for, of this cluster or of another's public content. `above`: the blocks that lead
-    /// to it, from the root on; none for a root.
+    /// Returns one block of local content or of another cluster's public content. `above` is the
+    /// path of blocks from the root to its parent, and is empty for a root.
     ///
     /// # Errors
     /// As [`Self::block`].
@@ -385,24 +391,24 @@ impl<E: Env> Node<E> {
         }
     }
 
-    /// Returns the machine below.
+    /// Returns the environment.
     #[must_use]
     pub fn env(&self) -> &E {
         &self.objects().env
     }
 
-    /// Returns once the disk or the agreement has failed, with the reason: the peer must stop then. [`Kind::Conflict`]
-    /// when its data directory is an older copy of what it had. Cancel-safe.
+    /// Waits for a fatal disk or Raft error, after which the peer must stop. It is a
+    /// [`Kind::Conflict`] if the data directory is an older copy. Cancel-safe.
     pub async fn failed(&self) -> Fault {
         tokio::select! {
-            biased; // either is reason enough
+            biased; // either failure stops the peer
             reason = self.objects().store.failed() => Fault::new(Kind::Internal, reason),
             reason = self.objects().meta.failed() => reason,
         }
     }
 
-    /// Finishes what was begun, hands leadership over where this peer has it, and returns when nothing is left
-    /// to do. The peer stays a member of its cluster: it may come back.
+    /// Transfers leadership if this peer has it, finishes queued writes and stops. The peer remains
+    /// a member and may restart.
     pub async fn stop(&self) {
         self.objects().meta.stop().await;
         self.objects().store.stop().await;

@@ -1,4 +1,5 @@
-//! One life of the daemon, from a free data directory to a clean end.
+//! Runs the daemon: locks the data directory, starts the drivers, the node and the HTTP servers,
+//! and shuts them down on a signal or failure.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -36,19 +37,20 @@ use crate::daemon::{admin_token, format, rejoin, s3_port, snapshots};
 use crate::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
 use crate::file_budget::FileBudget;
 
-/// Other clusters that are known at a time: some 2 KiB each.
+/// Number of other clusters tracked, at about 2 KiB each.
 const CLUSTERS_MAX: usize = 10_000;
 
 /// Anonymous memory, beyond the memory budget, above which connections to non-members are refused.
 const MEMORY_BYTES_MAX: usize = 1 << 30;
 
-/// How long a clean end may take before the process goes anyway. What is acknowledged is durable already.
+/// Timeout of a graceful shutdown. Exiting after it is safe, because acknowledged writes are
+/// already durable.
 const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Serves until a signal, and stops cleanly.
+/// Serves until a signal arrives, then shuts down gracefully.
 ///
 /// # Errors
-/// Whatever keeps the daemon from starting, and a failed disk or a defect that ends it.
+/// Any startup error, a disk failure or a panicked task.
 pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     let Config { settings, tls, print_admin_token, sources, .. } = config.clone();
     format::check(&settings.data_dir)?;
@@ -72,7 +74,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     let listener = TcpListener::bind(settings.http)
         .await
         .with_context(|| format!("cannot listen for HTTP on {} (set by --http)", settings.http))?;
-    // Where any port would do, the one that was taken.
+    // The configured port may be 0, so read the actual one.
     let http = listener.local_addr().context("the HTTP listener has no address")?;
     let set_aside = match &settings.join {
         Some(ticket) if config.rejoin => rejoin::prepare(data_dir.path(), ticket)?,
@@ -236,7 +238,8 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
     };
     if tokio::time::timeout(STOP_TIMEOUT, clean).await.is_err() {
         warn!("graceful shutdown timed out");
-        // A disk that hangs may keep the process: to others it must be gone.
+        // A stalled disk can keep the process alive, so stop the network to appear offline to other
+        // peers.
         tokio::time::timeout(STOP_TIMEOUT, net.stop()).await.ok();
     }
     drop(data_dir);
@@ -254,15 +257,14 @@ pub(super) async fn capacity_of(settings: &Settings, disk: &RealDisk) -> anyhow:
         * 9)
 }
 
-/// Returns at the first signal, or with the reason why this daemon cannot go on. After a signal, the next
-/// one ends the process at once.
+/// Waits for a signal or a fatal error. After a signal, a second one exits the process at once.
 async fn until_the_end(node: &Node<RealEnv>, failed: &CancellationToken) -> anyhow::Result<()> {
     let mut terminate =
         signal(SignalKind::terminate()).context("cannot install signal handlers")?;
     let mut interrupt =
         signal(SignalKind::interrupt()).context("cannot install signal handlers")?;
     tokio::select! {
-        biased; // a failure matters more than the wish to stop
+        biased; // report a failure ahead of a signal
         reason = node.failed() => bail!(told(&reason)),
         () = failed.cancelled() => bail!("a task panicked; its message is in the log"),
         _ = terminate.recv() => {}
@@ -271,7 +273,7 @@ async fn until_the_end(node: &Node<RealEnv>, failed: &CancellationToken) -> anyh
     info!("stopping after active requests finish; send a second signal to exit immediately");
     tokio::spawn(async move {
         tokio::select! {
-            biased; // either will do
+            biased; // either signal exits
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
@@ -280,7 +282,7 @@ async fn until_the_end(node: &Node<RealEnv>, failed: &CancellationToken) -> anyh
     Ok(())
 }
 
-/// Returns what the owner is told of why the peer cannot go on.
+/// Describes a fatal error for the operator.
 fn told(reason: &Fault) -> String {
     let Fault { kind, detail, .. } = reason;
     if *kind == Kind::Conflict || detail.contains("is newer than this build") {
@@ -292,7 +294,7 @@ fn told(reason: &Fault) -> String {
     format!("the disk failed: {detail}; check the device before restarting")
 }
 
-/// Returns a name that people gave.
+/// Validates a peer or cluster name.
 fn named(text: &str) -> anyhow::Result<DisplayName> {
     DisplayName::new(text).map_err(|error| anyhow::anyhow!("{error}"))
 }
