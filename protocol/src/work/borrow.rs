@@ -1,6 +1,6 @@
-//! What a peer takes from others, and gives up again.
+//! The thief's side of a grant: accepts stolen jobs and drops those whose lease was lost.
 //!
-//! A part of [`Queue`]. Never: takes what answers no open question.
+//! Jobs are accepted only in response to an open request.
 
 use super::interface::Output;
 use super::message::{LeaseName, Lent, Outcome};
@@ -24,7 +24,7 @@ impl Queue {
         }
         self.moves.got(from, &jobs);
         for lent in jobs {
-            // What is still running under a lease that was lost cannot begin again yet.
+            // The job may still be running here under a lost lease, so it cannot start again yet.
             let id = lent.job.id;
             if id.origin == self.own {
                 continue;
@@ -42,8 +42,9 @@ impl Queue {
         true
     }
 
-    /// Gives back what answers no open question, as after a restart: it would lie there until its leases end. What came once before,
-    /// and is here under the same lease, stays.
+    /// Returns the jobs of a grant that matches no open request, for example after a restart.
+    /// Otherwise they would be stuck until their leases expire. Jobs already held under the same
+    /// lease came from a duplicate of this grant and are kept.
     fn decline(&mut self, now: Instant, jobs: &[Lent]) {
         for lent in jobs {
             let id = lent.job.id;
@@ -54,7 +55,7 @@ impl Queue {
         }
     }
 
-    /// Gives up a job whose lease is over, by the word of the peer in whose queue it is.
+    /// Drops a stolen job after its origin reports that the lease has ended.
     pub(super) fn lose(&mut self, from: PeerId, lease: LeaseName, out: &mut Vec<Output>) {
         let id = lease.job;
         let is_held = self.taken.get(id).is_some_and(|loan| loan.lent.token == lease.token);

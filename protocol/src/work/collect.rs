@@ -1,16 +1,16 @@
-//! The job of a peer to look now for blocks that nothing refers to any more, and to free them.
+//! The job that tells one peer to run a garbage collection sweep now.
 //!
-//! Peers do so by themselves too. Never: says what is free.
+//! Peers also collect on their own. This module only encodes the job.
 
 use super::{JobKind, JobSpec, Priority, Subject, Suits};
 use crate::PeerId;
 
-/// Who is to look among its own blocks.
+/// A garbage collection job for the given peer's blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Collect(pub PeerId);
 
 impl Collect {
-    /// Returns the job. It is for that peer alone: nobody else has its blocks.
+    /// Returns the job, reserved for the peer that holds the blocks.
     #[must_use]
     pub fn job(self) -> JobSpec {
         JobSpec {
@@ -23,7 +23,7 @@ impl Collect {
         }
     }
 
-    /// Reads what [`Self::job`] wrote; `None` for a job that it did not.
+    /// Decodes a job built by [`Self::job`]. Returns `None` for any other job.
     #[must_use]
     pub fn of(spec: &JobSpec) -> Option<Self> {
         let (JobKind::Collect, Subject::Everything) = (spec.kind, spec.subject) else {
@@ -33,7 +33,7 @@ impl Collect {
         Some(Self(PeerId::from_public_key(peer)))
     }
 
-    /// Says whether a peer should do it.
+    /// Returns whether `peer` can run the job.
     #[must_use]
     pub fn suits(self, peer: PeerId) -> Suits {
         if self.0 == peer { Suits::Well } else { Suits::Not }

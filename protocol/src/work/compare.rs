@@ -1,35 +1,37 @@
-//! When this peer tells another one how much work waits here, so that each gets as much.
+//! Schedules load comparisons, which even out the queues of busy peers.
 //!
-//! Owned by [`super::Queue`]. Where work begins at several peers, their shares add up by chance, to much at some peers and little
-//! at others. Whoever is idle finds the rich ones by chance too, at the end, when everybody searches. So whoever got a share compares with
-//! some others drawn at random, ever later. Never: moves a job.
-//! Source: Rudolph, Slivkin-Allalouf and Upfal, "A simple load balancing scheme for task allocation in parallel machines", 1991.
+//! When work starts at several peers, their shares pile up unevenly, and idle peers would find the
+//! long queues only by chance, near the end. A peer that receives a share therefore compares its
+//! load with a few random peers, at growing intervals.
+//!
+//! Source: Rudolph, Slivkin-Allalouf and Upfal, "A simple load balancing scheme for task allocation
+//! in parallel machines", 1991.
 
 use core::time::Duration;
 
 use crate::{Instant, Prng};
 
-/// From a share to the first comparison. Each of the others comes when twice as much time has passed since the share. Guess: all
-/// shares of a burst are there by then.
+/// Delay from a share to the first comparison. Each later one doubles the time since the share. An
+/// estimate of how long all shares of a burst take to arrive.
 const FIRST: Duration = Duration::from_millis(200);
 
-/// The comparisons that are due.
+/// The schedule of load comparisons.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Comparisons {
     next: Option<Instant>,
-    /// How many were made since the last share.
+    /// Comparisons made since the last share.
     made: u32,
 }
 
 impl Comparisons {
-    /// Notes that this peer got a share.
+    /// Restarts the schedule after this peer receives a share.
     pub(super) fn begin(&mut self, now: Instant, prng: &mut Prng) {
         self.made = 0;
         let first = now.after(prng.about(FIRST));
         self.next = Some(self.next.map_or(first, |next| next.min(first)));
     }
 
-    /// Says whether one is due, and when the next one is, of `most` altogether.
+    /// Returns whether a comparison is due, and if so schedules the next, up to `most` in total.
     pub(super) fn is_due(&mut self, now: Instant, most: u32, prng: &mut Prng) -> bool {
         if self.next.is_none_or(|next| next > now) {
             return false;
@@ -45,8 +47,8 @@ impl Comparisons {
     }
 }
 
-/// Says whether one has so much more than another that it gives him of it: half more, below which a message costs more than it
-/// evens out.
+/// Returns whether `one` exceeds `other` by more than half. Below that, balancing is not worth a
+/// message.
 pub(super) const fn is_richer(one: u64, other: u64) -> bool {
     one / 3 > other / 2
 }

@@ -1,5 +1,5 @@
-//! Queues under faults: messages lost, repeated, late and out of order; peers that crash at any moment and start again from
-//! what was synced, or never.
+//! Randomised tests of several queues under faults. Messages are lost, duplicated, delayed and
+//! reordered. Peers crash at any point and either restart from synced state or stay down.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +14,9 @@ use crate::limits::WORK_LEASE;
 use crate::{Instant, PeerId, Prng};
 
 const SEEDS: u64 = 2_000;
-/// Until when there are faults and new jobs.
+/// Faults and new jobs stop at this time.
 const STORM: Duration = Duration::from_secs(60);
-/// By when all must be done: leases and pauses end, whoever lives works.
+/// All jobs must be done by this time, which allows for lease expiry and retry backoff.
 const END: Duration = Duration::from_secs(1_200);
 
 #[derive(Debug)]
@@ -41,25 +41,25 @@ enum Event {
     Start {
         peer: usize,
     },
-    /// All hear who is left.
+    /// Tells every peer the current membership.
     Notice,
 }
 
-/// What the origin of a job last said who may do it.
+/// The latest lease that a job's origin issued.
 #[derive(Clone, Copy, Debug)]
 struct LiveLease {
     token: u64,
-    /// Until when it holds at least, without a word of whoever has it.
+    /// The earliest expiry if the holder does not renew it.
     until: Option<Instant>,
     life: u32,
 }
 
 struct Peer {
     queue: Option<Queue>,
-    /// Counts the starts, so that what a former life began ends with it.
+    /// Incremented on each start, so that jobs of an earlier incarnation never finish.
     life: u32,
     stored: Stored,
-    /// Changes that are written and not synced: a crash keeps some of the first.
+    /// Changes written but not synced. A crash keeps a random prefix.
     unsynced: Vec<Change>,
     is_gone: bool,
 }
@@ -70,12 +70,12 @@ struct World {
     peers: Vec<Peer>,
     events: BTreeMap<(Instant, u64), Event>,
     order: u64,
-    /// Jobs that were accepted, by peers that come back.
+    /// Jobs accepted by peers that have not failed permanently.
     accepted: BTreeSet<JobId>,
-    /// Jobs that had their effect. To do one again changes nothing: a block is put, or a reference added.
+    /// Jobs that took effect. Repeating one is harmless, like storing a block or a reference.
     effects: BTreeSet<JobId>,
     leases: BTreeMap<JobId, LiveLease>,
-    /// Who began a job under which token: nobody else may.
+    /// The peer and incarnation that started each lease. A lease may start only once.
     begun: BTreeMap<LeaseName, (usize, u32)>,
     violations: Vec<String>,
     stolen: u64,
@@ -146,7 +146,7 @@ impl World {
         self.tell_peers(peer);
     }
 
-    /// Tells a peer who is not gone.
+    /// Sends `peer` the list of peers that have not failed permanently.
     fn tell_peers(&mut self, peer: usize) {
         let others = (0..self.peers.len()).filter(|other| *other != peer);
         let left = others.filter(|other| !self.peers[*other].is_gone);
@@ -154,7 +154,7 @@ impl World {
         self.input(peer, Input::Peers { peers });
     }
 
-    /// A crash: of what is not synced some of the first changes reached the disk.
+    /// Crashes a peer, keeping a random prefix of its unsynced changes.
     fn crash(&mut self, peer: usize) {
         let is_last = self.peers.iter().filter(|peer| !peer.is_gone).count() <= 1;
         let forever = !is_last && self.prng.chance(1, 4);
@@ -166,7 +166,7 @@ impl World {
         let unsynced = core::mem::take(&mut state.unsynced);
         unsynced.iter().take(kept).for_each(|change| state.stored.apply(change));
         let own = id(peer.try_into().unwrap());
-        // Leases end with the process that gave them.
+        // Leases end with the process that issued them.
         self.leases.retain(|job, _| job.origin != own);
         if forever {
             state.is_gone = true;
@@ -202,7 +202,7 @@ impl World {
             self.later(delay, Event::Tick { peer });
         }
         if is_gone {
-            // Whoever was lent something may have passed it on; the lease is over all the same.
+            // The failed thief may have passed the job on, but the lease ends regardless.
             let own = id(peer.try_into().unwrap());
             self.leases.iter_mut().filter(|(job, _)| job.origin == own).for_each(|(_, lease)| {
                 lease.until = lease.until.map(|_| Instant::ZERO);
@@ -210,13 +210,13 @@ impl World {
         }
         let own = id(peer.try_into().unwrap());
         for lease in &ended {
-            // Only a word under the live token ends a lease.
+            // Only a report with the current token ends a lease.
             let live = self.leases.get(&lease.job).is_some_and(|live| live.token == lease.token);
             if lease.job.origin == own && live {
                 self.leases.remove(&lease.job);
             }
         }
-        // Those that ended before their thief spoke of them are not renewed, and it is told so.
+        // A lease that ended before the report arrived is not renewed; the thief gets `Lost`.
         for output in &out {
             if let Output::Send { message: Message::Lost { leases }, .. } = output {
                 renewed.retain(|lease| !leases.contains(lease));
@@ -289,7 +289,7 @@ impl World {
         self.later(delay, Event::Finish { peer, life, lease });
     }
 
-    /// A queue gave a lease: the one before must be over, and the token is higher than any before.
+    /// Records a new lease. The previous one must have ended, and the token must be higher.
     fn lease(&mut self, peer: usize, lease: LeaseName, until: Option<Instant>) {
         if let Some(before) = self.leases.get(&lease.job) {
             let is_live = before.until.is_none_or(|until| until > self.now);
@@ -365,7 +365,7 @@ impl World {
                 }
                 Event::Enqueue => {
                     tag += 1;
-                    // Most come to one peer.
+                    // Most jobs go to one peer.
                     let pick = self.prng.index(self.peers.len()).unwrap();
                     let peer = if self.prng.chance(3, 4) { 0 } else { pick };
                     let holder = self.prng.index(self.peers.len()).unwrap();
@@ -409,12 +409,12 @@ fn each_job_is_done_once_in_effect_whoever_crashes() {
         stolen += world.stolen;
         jobs += world.accepted.len();
     }
-    // The faults did not stop what they are to disturb.
+    // Check that the run did enough work and stealing to be meaningful.
     assert!(stolen > SEEDS * 5 && jobs as u64 > 30 * SEEDS, "{stolen} of {jobs} moved");
 }
 
 fn is_found(bug: Bug) -> bool {
-    // A panic is a find too: the ledger takes no number twice.
+    // A panic also counts as detection, because the job table rejects a reused number.
     let is_clean = |seed| outcome(seed, Some(bug)).violations.is_empty();
     (1..=300).any(|seed| !std::panic::catch_unwind(|| is_clean(seed)).unwrap_or(false))
 }

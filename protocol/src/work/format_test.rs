@@ -1,7 +1,7 @@
-//! The bytes of what a queue stores and sends, and what is refused of them.
+//! Golden vectors and validation tests for queue rows and messages.
 //!
-//! `golden.txt` has a line for each kind of message and row. A change of a line is a change of the format: it takes a new
-//! version, and an entry in `docs/design-decisions.md`. Lines are only added.
+//! `golden.txt` has one line for each kind of message and row. Only add lines: changing one changes
+//! the format, which needs a new version and an entry in `docs/design-decisions.md`.
 
 use super::testing::{Desk, id, lent};
 use super::{

@@ -1,4 +1,4 @@
-//! Work that is found again: the same job twice, its dead letters, and places of its own in the background.
+//! Tests for background jobs: deduplication, dead letters and separate execution slots.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use super::{
 use crate::limits::{WORK_DEAD_MAX, WORK_RETRY_PAUSE_MAX};
 use crate::{Cid, Codec};
 
-/// Returns a job about one block.
+/// Returns a job whose subject is `block`.
 fn about(block: &[u8], kind: JobKind, payload: u8) -> JobSpec {
     let subject = Subject::Block(Cid::of(Codec::Raw, block));
     JobSpec { subject, payload: vec![payload], ..spec(kind, Priority::Normal, 1) }
@@ -38,7 +38,7 @@ fn what_is_in_the_queue_already_is_the_same_job() {
         let job = accepted(&desk.step(enqueue(2, about(block, kind, payload))));
         assert_eq!((job == first, desk.stored.rows.len() == rows), (is_same, is_same));
     }
-    // Also after a restart, and not once it is done.
+    // Deduplication survives a restart and ends when the job completes.
     desk.restart();
     assert_eq!(accepted(&desk.step(enqueue(3, about(b"x", JobKind::Repair, 1)))), first);
     while desk.stored.rows.contains_key(&first) {
@@ -57,13 +57,13 @@ fn what_has_become_more_urgent_comes_before_what_has_not() {
     let second = accepted(&desk.step(enqueue(3, about(b"y", JobKind::Repair, 1))));
     let urgent = JobSpec { priority: Priority::Urgent, ..about(b"y", JobKind::Repair, 1) };
     assert_eq!(accepted(&desk.step(enqueue(4, urgent))), second);
-    // Nor does it fall back.
+    // Resubmitting never lowers the priority.
     assert_eq!(accepted(&desk.step(enqueue(5, about(b"y", JobKind::Repair, 1)))), second);
     lease = begun(&desk.finish(lease, Outcome::Done)).unwrap();
     assert_eq!(lease.job, second);
 }
 
-/// Fails a job until it is given up, and returns what came of the last time.
+/// Fails the running job until it fails permanently, and returns the last outputs.
 fn give_up(desk: &mut Desk) -> Vec<Output> {
     loop {
         let (job, run) = desk.queue.running.first_key_value().expect("one is running");
@@ -85,12 +85,12 @@ fn of_what_is_found_again_there_is_one_dead_letter_which_the_next_success_takes_
     let died = Output::Died { job: first, reason: "no such luck".to_owned() };
     assert!(give_up(&mut desk).contains(&died));
     assert_eq!(letters(&desk), [first]);
-    // Another attempt at the same block takes the place of the first.
+    // Another job for the same block replaces the dead letter.
     let second = accepted(&desk.step(enqueue(2, about(b"x", JobKind::Repair, 2))));
     give_up(&mut desk);
     assert_eq!(letters(&desk), [second]);
     assert_eq!(desk.stored.rows.len(), 1);
-    // The same one is tried again.
+    // An identical job revives the dead letter.
     assert_eq!(accepted(&desk.step(enqueue(3, about(b"x", JobKind::Repair, 2)))), second);
     assert_eq!(letters(&desk), []);
     give_up(&mut desk);
@@ -164,7 +164,7 @@ fn a_peer_busy_in_the_background_searches_for_nothing_and_still_comes_for_what_i
     assert_eq!(asks(&desk.wait(Duration::from_secs(60))), 0);
     let load = Load { jobs: 1, bytes: 1, bytes_per_s: 0 };
     assert_eq!(asks(&desk.hear(2, Message::Load { ask: 0, load })), 1);
-    // Busy with both it does not.
+    // With both kinds of slot busy, it ignores the hint.
     let mut desk = Desk::new();
     desk.step(Input::Peers { peers: vec![id(2)] });
     desk.step(enqueue(1, about(b"x", JobKind::Repair, 1)));
@@ -177,7 +177,7 @@ fn whoever_is_idle_again_has_its_jobs_back_from_one_that_is_slow() {
     let mut desk = Desk::new();
     desk.step(Input::Peers { peers: vec![id(2)] });
     desk.wait(Duration::from_secs(1));
-    // Given a peer that took jobs of another one, of which it does one at a time.
+    // Given a thief that holds five jobs and runs one at a time.
     let ask = desk.wait(Duration::from_secs(60)).iter().find_map(|output| {
         let Output::Send { message: Message::Wait { ask } | Message::Seek { ask, .. }, .. } =
             output
@@ -189,7 +189,7 @@ fn whoever_is_idle_again_has_its_jobs_back_from_one_that_is_slow() {
     let jobs: Vec<Lent> = (1..=5).map(lent).collect();
     desk.hear(2, Message::Grant { ask: ask.expect("it is idle"), number: 0, jobs, reach: 1 });
     assert_eq!(desk.queue.taken.len(), 5);
-    // When that other one asks for work, then it is told at once of what it has back: more each time.
+    // Each steal request from the origin makes the thief return more jobs at once.
     let mut left = 5;
     for ask in [7, 8, 9] {
         let out = desk.hear(2, Message::Steal { ask });

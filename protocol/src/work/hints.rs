@@ -1,8 +1,8 @@
-//! Whom this peer tells, unasked, that there is work for him alone.
+//! Notifies peers of jobs that only they can run.
 //!
-//! Owned by [`super::Queue`]. Whoever holds what a job needs is told that there is something, not what: it comes for it when
-//! it has time. Told once for all that gathers, and again only when it came, or did not for a while. Never: gives a job
-//! away.
+//! A hint only says that jobs are waiting; the peer steals them when it has a free slot. Jobs that
+//! arrive close together share one hint. Another is sent after the peer has fetched its jobs, or if
+//! it has not done so within [`WORK_HINT`].
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -10,39 +10,39 @@ use std::collections::BTreeMap;
 use crate::limits::WORK_HINT;
 use crate::{Instant, PeerId};
 
-/// What a peer was told.
+/// Progress of the hint for one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Told {
-    /// Nothing yet of what there is.
+    /// Jobs are waiting and no hint is scheduled.
     Nothing,
-    /// Nothing yet; it is at this time.
+    /// The first hint is due at this time.
     Soon(Instant),
-    /// It was told, and is again at this time.
+    /// A hint was sent, and is repeated at this time.
     Already(Instant),
 }
 
-/// The peers that there is work for, at most one entry for each.
+/// The peers that have reserved jobs waiting here.
 #[derive(Debug, Default)]
 pub(super) struct Hints(BTreeMap<PeerId, Told>);
 
 impl Hints {
-    /// Notes that there is work for a peer.
+    /// Records that a job is waiting for `peer`.
     pub(super) fn work_for(&mut self, peer: PeerId) {
         self.0.entry(peer).or_insert(Told::Nothing);
     }
 
-    /// Notes that a peer came for its work: of what comes from now on it has not been told.
+    /// Records that `peer` requested its jobs, so later jobs need a new hint.
     pub(super) fn came(&mut self, peer: PeerId) {
         self.0.remove(&peer);
     }
 
-    /// Notes that a peer was told.
+    /// Records that a hint was sent, and schedules its repetition.
     pub(super) fn told(&mut self, now: Instant, peer: PeerId) {
         self.0.insert(peer, Told::Already(now.after(WORK_HINT)));
     }
 
-    /// Returns whom to tell now, and lets what is new gather for a while. Whoever is not told, because there is nothing left
-    /// for him, is forgotten.
+    /// Schedules new hints after `gather`, then removes and returns the peers whose hint is due. A
+    /// peer stays tracked only if the caller then records a hint as sent.
     pub(super) fn due(&mut self, now: Instant, gather: Duration) -> Vec<PeerId> {
         for told in self.0.values_mut() {
             if *told == Told::Nothing {

@@ -1,4 +1,4 @@
-//! What goes into a queue and what comes out, and its settings.
+//! The inputs, outputs and settings of the work queue.
 
 use core::time::Duration;
 
@@ -6,19 +6,18 @@ use super::job::{Job, JobId, JobSpec, Row};
 use super::message::{LeaseName, Message, Outcome};
 use crate::{Fault, PeerId, WallTime};
 
-/// Whether a job suits a peer.
+/// How well a peer is placed to run a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Suits {
-    /// It holds the block already, or part of the partition: less has to be moved.
+    /// The peer has the block or part of the partition, so less data has to move.
     Well,
-    /// It could do it.
+    /// The peer can run the job.
     Enough,
-    /// It must not have it, or could do nothing with it.
+    /// The peer cannot or must not run the job.
     Not,
 }
 
-/// Says whether a job suits a peer, going by the placement. Asked for each waiting job when a peer
-/// asks for work.
+/// Rates a peer for a job, based on placement. Called for each ready job when a peer requests work.
 pub type Fit<'a> = &'a dyn Fn(PeerId, &JobSpec) -> Suits;
 
 /// How much of the waiting work a thief gets.
@@ -26,35 +25,39 @@ pub type Fit<'a> = &'a dyn Fn(PeerId, &JobSpec) -> Suits;
 pub enum Share {
     /// One job.
     One,
-    /// Half of the bytes.
+    /// Half of the waiting bytes.
     Half,
 }
 
-/// How a peer looks for work, and hands it over. The defaults are what simulation chose: see
+/// Concurrency and work-stealing settings. The defaults were chosen by simulation; see
 /// `docs/design-decisions.md`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// Jobs worked on at a time that somebody waits for: 1..=[`WORK_SLOTS_MAX`](crate::limits::WORK_SLOTS_MAX).
+    /// Concurrent foreground jobs, from 1 to [`WORK_SLOTS_MAX`](crate::limits::WORK_SLOTS_MAX).
     pub slots: usize,
-    /// Jobs in the background worked on at a time, beside those: 1..=[`WORK_SLOTS_MAX`](crate::limits::WORK_SLOTS_MAX).
+    /// Concurrent background jobs, in addition to `slots` and with the same range.
     pub background_slots: usize,
-    /// Peers that a search reaches, one after the other, until one of them has something: at most [`WORK_SEEK_PEERS_MAX`](crate::limits::WORK_SEEK_PEERS_MAX);
-    /// 0 for a peer that never searches. A second makes up for many that have nothing; a third adds messages and little else.
+    /// Peers that a search visits in turn until one has work, at most
+    /// [`WORK_SEEK_PEERS_MAX`](crate::limits::WORK_SEEK_PEERS_MAX). 0 disables searching. A second
+    /// peer helps when many are idle; a third adds little but messages.
     pub asked: u8,
-    /// What a thief gets.
+    /// How much a thief gets.
     pub share: Share,
-    /// Pauses in a row, one before each search and one after the last, after which a peer says that it waits for work, and searches
-    /// no more; 0 for one that never does. Without it, work that all comes to one peer of many is found by chance. Too soon costs messages
-    /// where the work of all comes to its end.
+    /// Consecutive backoff pauses after which an idle peer stops searching and registers as a
+    /// waiter. There is one pause before each search and one after the last. 0 disables waiting.
+    ///
+    /// Without waiters, work that arrives at one peer of many is found only by chance. Too low a
+    /// value wastes messages when all peers finish at about the same time.
     pub wait_after: u32,
-    /// With how many others a peer compares what it has after it got a share; 0 for one that never does.
+    /// Load comparisons that a peer makes after receiving a share. 0 disables them.
     pub comparisons: u32,
-    /// How long a peer that ran out of work waits before it searches, as others soon run out too; and for an answer before it searches
-    /// again, twice as long each time. Guess: a tenth of a second for a block over a slow link; measured at that.
+    /// Initial search backoff, doubled after each failed search. It also precedes the first search,
+    /// because other peers tend to run out of work at the same time. The default is tuned for an
+    /// estimated 100 ms per block on a slow link.
     pub pause: Duration,
-    /// Longest pause, after it was doubled again and again: what an idle peer costs others.
+    /// Maximum search backoff, which bounds the traffic that an idle peer causes.
     pub pause_max: Duration,
-    /// How long the answer of a peer is waited for that said that it has work.
+    /// Timeout for a steal request to a peer that announced work.
     pub patience: Duration,
 }
 
@@ -74,72 +77,58 @@ impl Default for Policy {
     }
 }
 
-/// Something that happened.
+/// An event for the queue to handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// Put a job into the queue. Answered by [`Output::Accepted`] or [`Output::Refused`]. What the queue has already is the
-    /// same job; a dead letter of [what is found again](super::JobKind::is_found_again) is tried anew.
+    /// Submits a job. The queue responds with [`Output::Accepted`] or [`Output::Refused`].
+    ///
+    /// A duplicate of a queued job gets that job's id. If it matches a dead letter of a
+    /// [rediscoverable kind](super::JobKind::is_found_again), the dead letter is retried.
     Enqueue {
-        /// Comes back with the answer.
+        /// Echoed in the response.
         tag: u64,
-        /// What is to be done.
         spec: JobSpec,
-        /// The time of day.
+        /// Wall-clock time of submission.
         created: WallTime,
     },
-    /// A job of [`Output::Run`] came to an end, or was cut short.
+    /// A job started by [`Output::Run`] finished or was interrupted.
     Finished {
-        /// As in the output.
+        /// The job id and token from [`Output::Run`].
         lease: LeaseName,
-        /// How.
         outcome: Outcome,
     },
-    /// Take a job out of this peer's queue, whatever it is doing. If it is running, it may still have its effect.
-    Cancel {
-        /// Which.
-        job: JobId,
-    },
-    /// Try a dead letter again, from its first attempt.
-    Revive {
-        /// Which.
-        job: JobId,
-    },
-    /// Another peer said something.
-    Message {
-        /// Who.
-        from: PeerId,
-        /// What.
-        message: Message,
-    },
-    /// These peers may be asked for work: the members that are alive. Replaces those before.
+    /// Removes one of this peer's jobs, in any state. A running job may still take effect.
+    Cancel { job: JobId },
+    /// Retries a dead letter with its attempt count reset.
+    Revive { job: JobId },
+    /// A message arrived from another peer.
+    Message { from: PeerId, message: Message },
+    /// Replaces the list of live members that may be asked for work.
     Peers {
-        /// Who, this peer aside.
+        /// Excludes this peer.
         peers: Vec<PeerId>,
     },
-    /// A peer is gone, or has started again: what it was lent is to be done again without waiting for the leases.
-    Gone {
-        /// Who.
-        peer: PeerId,
-    },
-    /// The time of [`super::Queue::next_deadline`] has come.
+    /// A peer went offline or restarted. Its leases end now and their jobs become ready again.
+    Gone { peer: PeerId },
+    /// [`super::Queue::next_deadline`] was reached.
     Tick,
 }
 
-/// A change of what is stored.
+/// A change to the queue's persistent state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// A new row. To be synced.
+    /// Inserts a row. Must be synced.
     Add(Row),
-    /// Another value of a row. Need not be synced: the former one is as true, only older.
+    /// Replaces a row. Needs no sync, because the older row is still valid.
     Update(Row),
-    /// Takes a row out. Need not be synced: a job that comes back is done again, to the same effect.
+    /// Deletes a row. Needs no sync, because repeating a job is harmless.
     Remove(JobId),
-    /// From here on numbers are drawn after a restart. To be synced.
+    /// The first job or token number to use after a restart. Must be synced.
     Numbers(u64),
 }
 
 impl Change {
-    /// Says whether outputs that follow must wait until this one is durable.
+    /// Returns whether later outputs must wait until this change is durable.
     #[must_use]
     pub const fn needs_sync(&self) -> bool {
         match self {
@@ -149,57 +138,43 @@ impl Change {
     }
 }
 
-/// What is to be done, in this order: nothing after a [`Output::Store`] whose change
-/// [needs a sync](Change::needs_sync) may begin before that change is durable.
+/// An action for the caller to perform, in order. If a stored change [needs a
+/// sync](Change::needs_sync), no later output may start until it is durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Change what is stored. Changes reach the disk in their order.
+    /// Persist a change. Changes must reach the disk in order.
     Store(Change),
-    /// A job is in the queue, and will be done whoever crashes.
+    /// The job is queued and will survive crashes.
     Accepted {
-        /// Of the input.
+        /// The tag from [`Input::Enqueue`].
         tag: u64,
-        /// The job's name.
         job: JobId,
     },
-    /// A job was not taken.
+    /// The job was rejected.
     Refused {
-        /// Of the input.
+        /// The tag from [`Input::Enqueue`].
         tag: u64,
-        /// Why; busy when the queue is full.
+        /// The reason; `busy` if the queue is full.
         fault: Fault,
     },
-    /// Begin a job. Report [`Input::Finished`].
+    /// Start a job, then report [`Input::Finished`].
     Run {
-        /// What.
         job: Job,
-        /// The token of its lease: where the effect is, whoever comes with a lower one than was seen before is
-        /// refused.
+        /// The lease's fencing token. The resource that the job changes rejects a token lower than
+        /// one it has already seen.
         token: u64,
     },
-    /// The lease of a running job is not valid any more. Whether it is stopped does not matter to others;
-    /// [`Input::Finished`] is due in any case.
-    Abandon {
-        /// Which.
-        lease: LeaseName,
-    },
-    /// A job was done, here or elsewhere, and is out of the queue.
-    Done {
-        /// Which.
-        job: JobId,
-    },
-    /// A job was given up.
+    /// A running job lost its lease. Stopping it is optional, but [`Input::Finished`] must still be
+    /// reported.
+    Abandon { lease: LeaseName },
+    /// A job completed, here or on a thief, and left the queue.
+    Done { job: JobId },
+    /// A job failed permanently.
     Died {
-        /// Which.
         job: JobId,
         /// Why its last attempt failed.
         reason: String,
     },
-    /// Send a message; it may get lost.
-    Send {
-        /// To whom.
-        to: PeerId,
-        /// What.
-        message: Message,
-    },
+    /// Send a message. Delivery is not required.
+    Send { to: PeerId, message: Message },
 }

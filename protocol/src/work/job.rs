@@ -1,6 +1,7 @@
-//! A job: one unit of work that can wait, and the form in which a queue stores it.
+//! Job definitions and their stored form.
 //!
-//! Never: knows how a job is done. What its kind needs beyond the subject is its payload, opaque here but for who gets a block.
+//! The queue does not know how to run a job. It treats the payload as opaque, except for reading
+//! the target of a block copy.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,51 +15,50 @@ use crate::limits::{
 use crate::placement::Partition;
 use crate::{Cid, OwnerId, PeerId, WallTime};
 
-/// Bytes of a peer's name in a payload.
+/// Size of a peer id in a payload.
 const PEER_BYTES: usize = 32;
-/// Bytes of an owner's.
+/// Size of an owner id in a payload.
 const OWNER_BYTES: usize = 16;
 
-/// Sources that the payload of a job has room for.
+/// Source peers that fit in a payload.
 pub(crate) const SOURCES_MAX: usize =
     (JOB_PAYLOAD_BYTES_MAX - OWNER_BYTES - PEER_BYTES) / PEER_BYTES;
 
-/// What any job costs beside its bytes, as bytes: so that a thousand jobs without bytes are not nothing.
-/// Guess: some requests take as long as 16 KiB.
+/// Fixed cost of a job, in bytes, so that jobs that move no data still count as load. An estimate:
+/// a few requests take about as long as sending 16 KiB.
 const WEIGHT_OF_ANY: u64 = 16 << 10;
 
-/// A job of some peer's queue. Never given to two jobs: numbers are drawn once, in rising order.
+/// Identifies a job in the cluster. Numbers only increase, so an id is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct JobId {
-    /// The peer in whose queue it is.
+    /// The peer whose queue owns the job.
     pub origin: PeerId,
-    /// Its number there.
+    /// Unique within the origin's queue.
     pub number: u64,
 }
 
-/// What is to be done.
+/// The operation that a job performs.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 pub enum JobKind {
-    /// Bring another copy of a new block to its holder.
+    /// Send another replica of a newly uploaded block to its assigned peer.
     Replicate,
-    /// Restore copies that were lost.
+    /// Restore lost replicas.
     Repair,
-    /// Move copies after a change of the topology.
+    /// Move replicas after a topology change.
     Rebalance,
-    /// Hash what is stored again.
+    /// Verify stored blocks against their hashes.
     Scrub,
-    /// Free what nothing refers to.
+    /// Delete unreferenced blocks.
     Collect,
 }
 
 impl JobKind {
-    /// Every kind.
     pub const ALL: [Self; 5] =
         [Self::Replicate, Self::Repair, Self::Rebalance, Self::Scrub, Self::Collect];
 
-    /// Returns the name: lower case, one word.
+    /// Returns the kind as one lowercase word.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -70,8 +70,8 @@ impl JobKind {
         }
     }
 
-    /// Says whether nobody waits for such a job: it is done beside those that somebody waits for, in places of its own, so
-    /// that neither keeps the other from beginning.
+    /// Returns whether no client waits for jobs of this kind. Background and foreground jobs have
+    /// separate slots, so neither blocks the other.
     #[must_use]
     pub const fn is_background(self) -> bool {
         match self {
@@ -80,7 +80,8 @@ impl JobKind {
         }
     }
 
-    /// Says whether such work is found again by whoever looks for it, for as long as it is to be done.
+    /// Returns whether this kind is *rediscoverable*: a periodic scan submits the job again for as
+    /// long as it is needed.
     #[must_use]
     pub const fn is_found_again(self) -> bool {
         match self {
@@ -89,41 +90,41 @@ impl JobKind {
         }
     }
 
-    /// Returns how often such a job is tried. What is found again fails soon, so that whoever found it looks anew.
+    /// Returns the attempt limit. Rediscoverable jobs fail sooner, so that the next scan can plan
+    /// them with fresh information.
     #[must_use]
     pub const fn attempts_max(self) -> u32 {
         if self.is_found_again() { WORK_ATTEMPTS_FOUND_MAX } else { WORK_ATTEMPTS_MAX }
     }
 }
 
-/// Which jobs come first. In the order of urgency.
+/// Scheduling priority, most urgent first.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 pub enum Priority {
-    /// Data is at risk, or somebody waits.
+    /// Data is at risk, or a client is waiting.
     Urgent,
     /// Should be done soon.
     Normal,
-    /// When there is nothing else.
+    /// Runs only when no other job is ready.
     Idle,
 }
 
-/// What a job is about.
+/// The data that a job operates on.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
 )]
 pub enum Subject {
-    /// A block.
     Block(Cid),
     /// All blocks of a partition, by its index.
     Partition(u32),
-    /// All that the peer has.
+    /// The peer's whole store.
     Everything,
 }
 
 impl Subject {
-    /// Returns the partition that placement goes by, or `None` where there is none.
+    /// Returns the partition that determines placement, if the subject has one.
     #[must_use]
     pub fn partition(&self) -> Option<Partition> {
         match self {
@@ -134,57 +135,52 @@ impl Subject {
     }
 }
 
-/// What whoever wants something done says of it.
+/// The description of a job, as its submitter provides it.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct JobSpec {
-    /// What is to be done.
     pub kind: JobKind,
-    /// How urgently.
     pub priority: Priority,
-    /// With what.
     pub subject: Subject,
-    /// The peer that has what the job needs. It is for that peer alone, for as long as it is a member that is alive; then
-    /// it is for whom it suits.
+    /// The peer that has the job's input. The job is reserved for it while it is a live member.
+    /// After that, any suitable peer may run it.
     pub holder: Option<PeerId>,
-    /// Bytes to be moved or read, as far as is known; at most [`JOB_MOVES_BYTES_MAX`].
+    /// Estimated bytes to move or read; at most [`JOB_MOVES_BYTES_MAX`].
     pub bytes: u64,
-    /// What the kind needs beyond the subject; at most [`JOB_PAYLOAD_BYTES_MAX`] bytes.
+    /// Arguments specific to the kind; at most [`JOB_PAYLOAD_BYTES_MAX`] bytes.
     pub payload: Vec<u8>,
 }
 
-/// A block that a job has a peer hold.
+/// The decoded arguments of a job that copies a block.
 pub(crate) struct Moved {
     pub(crate) cid: Cid,
-    /// On whose behalf.
+    /// The owner of the reference to add at the target.
     pub(crate) owner: OwnerId,
-    /// Who gets it.
+    /// The peer that receives the block.
     pub(crate) target: PeerId,
-    /// Who is known to have it, best first.
+    /// Peers known to have the block, best first.
     pub(crate) sources: Vec<PeerId>,
 }
 
-/// A job.
+/// A job that a queue has accepted.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Job {
-    /// Its name.
     pub id: JobId,
-    /// What is to be done.
     pub spec: JobSpec,
-    /// How often it failed.
+    /// Failed attempts so far.
     pub attempts: u32,
-    /// When it was put into its queue. Among jobs of one priority the oldest come first; clocks that
-    /// disagree make that a little unfair, and nothing worse.
+    /// When the job was queued. Within a priority, older jobs run first. Clock skew affects only
+    /// fairness.
     pub created: WallTime,
 }
 
 impl Job {
-    /// Returns what the job is expected to cost, in bytes.
+    /// Returns the job's estimated cost, in bytes.
     #[must_use]
     pub const fn weight(&self) -> u64 {
         self.spec.bytes.saturating_add(WEIGHT_OF_ANY)
     }
 
-    /// Says whether all fields are within their bounds.
+    /// Returns whether all fields are within their limits.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.spec.is_valid()
@@ -192,8 +188,8 @@ impl Job {
 }
 
 impl JobSpec {
-    /// Returns the payload of a job that has `target` hold a block on behalf of `owner`: the owner, the target and those who have the
-    /// block, the first [`SOURCES_MAX`] of them, each in its own bytes.
+    /// Encodes the payload of a job that copies a block to `target`: the ids of `owner`, `target`
+    /// and the first [`SOURCES_MAX`] sources, concatenated.
     pub(crate) fn payload(owner: OwnerId, target: PeerId, sources: &[PeerId]) -> Vec<u8> {
         let mut payload = owner.as_bytes().to_vec();
         payload.extend_from_slice(target.public_key());
@@ -203,7 +199,7 @@ impl JobSpec {
         payload
     }
 
-    /// Returns the block that the job has a peer hold, and what [`Self::payload`] wrote of it; `None` for a job that moves none.
+    /// Decodes the subject and a [`Self::payload`]. Returns `None` if the job copies no block.
     pub(crate) fn moved(&self) -> Option<Moved> {
         let Subject::Block(cid) = self.subject else { return None };
         let (owner, peers) = self.payload.split_first_chunk::<OWNER_BYTES>()?;
@@ -220,13 +216,13 @@ impl JobSpec {
             && (1..REPAIR_SMALL_BLOCK_BYTES).contains(&self.bytes)
     }
 
-    /// Returns who gets the block that the job moves, or `None` for one that moves none.
+    /// Returns the peer that receives the block, or `None` if the job copies no block.
     #[must_use]
     pub fn target(&self) -> Option<PeerId> {
         self.moved().map(|moved| moved.target)
     }
 
-    /// Says whether all fields are within their bounds.
+    /// Returns whether all fields are within their limits.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         let subject = match self.subject {
@@ -237,40 +233,39 @@ impl JobSpec {
     }
 }
 
-/// What is stored of a job's fate. Leases are not: after a crash whatever was under way is to be done again.
+/// The persistent state of a job. Leases are not stored, so jobs in progress run again after a
+/// crash.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum RowState {
-    /// To be done.
+    /// Not yet completed.
     Waiting,
-    /// Given up.
+    /// Failed permanently.
     Dead {
         /// Why its last attempt failed; at most [`WORK_REASON_BYTES_MAX`] bytes.
         reason: String,
     },
 }
 
-/// A job as a queue stores it.
+/// The stored form of a job.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Row {
-    /// The job.
     pub job: Job,
-    /// What became of it.
     pub state: RowState,
 }
 
 impl Row {
-    /// Returns the stored form.
+    /// Encodes the row.
     ///
     /// # Errors
-    /// [`FormatError::TooLong`] for a row with a field beyond its bound.
+    /// [`FormatError::TooLong`] if a field exceeds its limit.
     pub fn encode(&self) -> Result<Bytes, FormatError> {
         encode("job", self, JOB_ROW_BYTES_MAX)
     }
 
-    /// Returns the row of its stored form.
+    /// Decodes a row, allocating no more than the length of `bytes`.
     ///
     /// # Errors
-    /// Any [`FormatError`]. Nothing is allocated beyond the length of `bytes`.
+    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         let row: Self = decode("job", bytes, JOB_ROW_BYTES_MAX)?;
         let reason_bytes = match &row.state {
@@ -287,7 +282,7 @@ impl Row {
     }
 }
 
-/// Returns as much of a reason as is kept.
+/// Truncates a failure reason to [`WORK_REASON_BYTES_MAX`], at a character boundary.
 pub(super) fn clipped(mut reason: String) -> String {
     let mut end = reason.len().min(WORK_REASON_BYTES_MAX);
     while !reason.is_char_boundary(end) {

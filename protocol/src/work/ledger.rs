@@ -1,24 +1,23 @@
-//! The jobs of one peer's own queue: what each is doing, and until when.
+//! The table of a peer's own jobs, with their states and deadlines.
 //!
-//! Owned by [`super::Queue`], which decides; keeps the deadlines in step with the states. Never: emits outputs.
+//! It keeps its indexes consistent with the states. [`super::Queue`] makes the decisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::job::{Job, JobId, JobKind, JobSpec, Row, RowState, Subject};
 use crate::{Instant, PeerId};
 
-/// What a job is doing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum State {
     /// Waiting to be started or granted.
     Ready,
-    /// Failed, and left alone for a while.
+    /// Backing off after a failed attempt.
     Pausing { until: Instant },
-    /// Running on this peer. Ends with the word of whoever runs it, or with the process.
+    /// Running on this peer. The lease lasts until the job finishes or the process exits.
     Running { token: u64 },
-    /// Lent to another peer.
+    /// Leased to another peer.
     Granted { token: u64, to: PeerId, until: Instant },
-    /// Given up.
+    /// Failed permanently.
     Dead { reason: String },
 }
 
@@ -41,13 +40,13 @@ impl Entry {
     }
 }
 
-/// The jobs of a queue.
+/// The jobs that originate at this peer.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     entries: BTreeMap<JobId, Entry>,
-    /// When pauses and leases end.
+    /// When backoffs and leases expire.
     deadlines: BTreeSet<(Instant, JobId)>,
-    /// What each job is about.
+    /// Index by kind and subject, for deduplication.
     subjects: BTreeSet<(JobKind, Subject, JobId)>,
     dead: usize,
 }
@@ -60,7 +59,7 @@ impl Ledger {
         assert!(before.is_none(), "job numbers must be unique");
     }
 
-    /// Gives a job another state. Ignored for one that is not here.
+    /// Sets a job's state. Does nothing if the job is unknown.
     pub(super) fn set(&mut self, id: JobId, state: State) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let before = core::mem::replace(&mut entry.state, state.clone());
@@ -75,7 +74,7 @@ impl Ledger {
         Some(entry)
     }
 
-    /// Returns the jobs of one kind that are about the same. Cost: O(log jobs), and O(1) for each.
+    /// Returns the jobs with this kind and subject. Cost: O(log jobs), plus O(1) per result.
     pub(super) fn about(
         &self,
         kind: JobKind,
@@ -88,7 +87,8 @@ impl Ledger {
         ids.filter_map(|(_, _, id)| self.entries.get(id))
     }
 
-    /// Returns the job that does just this, if there is one: a dead letter only of what is found again.
+    /// Returns the job that `spec` duplicates, if any. Dead letters match only if the kind is
+    /// rediscoverable.
     pub(super) fn same(&self, spec: &JobSpec) -> Option<&Entry> {
         let may_be_dead = spec.kind.is_found_again();
         let counts = |entry: &&Entry| may_be_dead || !matches!(entry.state, State::Dead { .. });
@@ -96,7 +96,7 @@ impl Ledger {
         about.find(|entry| entry.job.spec.payload == spec.payload)
     }
 
-    /// Returns the dead letters among the jobs of one kind that are about the same.
+    /// Returns the dead letters with this kind and subject.
     pub(super) fn letters(&self, kind: JobKind, subject: Subject) -> Vec<JobId> {
         let dead = self.about(kind, subject);
         let dead = dead.filter(|entry| matches!(entry.state, State::Dead { .. }));
@@ -143,7 +143,7 @@ impl Ledger {
         self.dead
     }
 
-    /// Returns the jobs whose pause or lease has ended.
+    /// Returns the jobs whose backoff or lease has expired.
     pub(super) fn due(&self, now: Instant) -> Vec<JobId> {
         let due = self.deadlines.iter().take_while(|(at, _)| *at <= now);
         due.map(|(_, id)| *id).collect()
@@ -153,7 +153,7 @@ impl Ledger {
         self.deadlines.first().map(|(at, _)| *at)
     }
 
-    /// Returns the jobs that are lent to a peer. Cost: O(jobs).
+    /// Returns the jobs leased to `peer`. Cost: O(jobs).
     pub(super) fn lent_to(&self, peer: PeerId) -> Vec<JobId> {
         let is_lent =
             |entry: &&Entry| matches!(&entry.state, State::Granted { to, .. } if *to == peer);

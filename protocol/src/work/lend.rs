@@ -1,7 +1,8 @@
-//! What a peer gives to others: half to whoever asks, shares to those that wait, part of what it has more; and what is said of it later.
+//! The granting side of work stealing: hands jobs to other peers and processes their reports.
 //!
-//! A part of [`Queue`]. Own jobs go under a new lease, those of others under the one they came with, or back to where they
-//! belong. Never: gives a job that runs.
+//! A thief gets half of the ready work, waiters get equal shares, and a less loaded peer gets half
+//! of the difference. This peer's own jobs leave under a new lease. Stolen jobs keep their lease,
+//! or return to their origin. Running jobs never move.
 
 use super::compare::is_richer;
 use super::interface::{Change, Fit, Output, Suits};
@@ -19,30 +20,32 @@ use crate::limits::{
 };
 use crate::{Instant, PeerId};
 
-/// Jobs that a peer which waits is to get on average: a grant and its report are two messages, and who waited
-/// has to say so again.
+/// Minimum average jobs per waiter. A share costs a grant, a report and a new wait request, so
+/// smaller ones are not worthwhile.
 pub(super) const SHARE_JOBS_MIN: u64 = 8;
 
-/// What is to be shared with those that wait.
+/// Work to divide among waiters.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pile {
-    /// For how many peers it is, this one included.
+    /// Number of peers that it is meant for, including this one.
     pub reach: u64,
-    /// Jobs that may move.
+    /// Number of jobs that may move.
     pub jobs: u64,
-    /// Their weight.
+    /// Their total weight.
     pub bytes: u64,
 }
 
-/// Returns what jobs are expected to cost, in bytes.
+/// Returns the total estimated cost of `jobs`, in bytes.
 pub(super) fn weight_of(jobs: &[Lent]) -> u64 {
     jobs.iter().map(|lent| lent.job.weight()).fold(0, u64::saturating_add)
 }
 
 impl Queue {
-    /// Shares a pile with those that wait and are among the peers it is for, in equal shares for each of these peers: the
-    /// farthest gets what is for all from it on. So few that each gets [`SHARE_JOBS_MIN`] on average. What waits here
-    /// besides is not part of it: it was shared when it came.
+    /// Divides `pile` equally among the next `reach` peers in id order.
+    ///
+    /// Each waiter, farthest first, gets the shares of all remaining peers from itself onwards, and
+    /// distributes them in turn. The reach is reduced until a share averages [`SHARE_JOBS_MIN`]
+    /// jobs. Other ready jobs do not count, because they were shared when they arrived.
     pub(super) fn serve(&mut self, now: Instant, pile: Pile, fit: Fit<'_>, out: &mut Vec<Output>) {
         if self.ready.is_empty() {
             return;
@@ -76,7 +79,7 @@ impl Queue {
         }
     }
 
-    /// Gives a peer part of what waits, as the answer to its question. Says whether there was anything.
+    /// Responds to a request with `part` of the ready work. Returns whether any job was granted.
     pub(super) fn give(
         &mut self,
         now: Instant,
@@ -97,7 +100,7 @@ impl Queue {
         true
     }
 
-    /// Tells a peer drawn at random what waits here, if there is enough to give of it.
+    /// Sends this peer's load to a random peer, if there is enough work to split.
     pub(super) fn compare(&mut self, now: Instant, out: &mut Vec<Output>) {
         if self.ready.len() > 1
             && let Some(peer) = self.thief.anybody()
@@ -112,7 +115,8 @@ impl Queue {
         out.push(Output::Send { to: peer, message });
     }
 
-    /// Takes what a peer said that it has: gives it half of the difference, or asks for it in the same way.
+    /// Handles another peer's load. If this peer has much more, it grants half of the difference.
+    /// If it has much less, it responds with its own load.
     pub(super) fn compared(
         &mut self,
         now: Instant,
@@ -124,7 +128,8 @@ impl Queue {
         let own = self.ready.bytes();
         if is_richer(own, theirs) {
             let half = (own - theirs) / 2;
-            // Of less than a job of the usual size the other one would have more afterwards, and give it back.
+            // Moving an average job for a smaller difference would reverse the imbalance, and the
+            // job would come back.
             if half >= own / (self.ready.len() as u64).max(1) {
                 self.give(now, (with, ask), Part { numerator: half, denominator: own }, fit, out);
             }
@@ -142,7 +147,7 @@ impl Queue {
         }
     }
 
-    /// Takes out what a peer gets that is to have `part` of what waits.
+    /// Removes about `part` of the ready work and returns the jobs to grant to `to`.
     pub(super) fn lend(
         &mut self,
         now: Instant,
@@ -152,7 +157,7 @@ impl Queue {
         out: &mut Vec<Output>,
     ) -> Vec<Lent> {
         let suits = |id: JobId| match self.job(id) {
-            // What is for this peer alone is not for others.
+            // The job is reserved for this peer.
             Some(job) if job.spec.holder == Some(self.own) => Suits::Not,
             Some(job) => fit(to, &job.spec),
             None => Suits::Not,
@@ -185,7 +190,7 @@ impl Queue {
                 }
                 lent.push(Lent { job, token, lease_ms });
             } else if id.origin == to {
-                // Whoever is idle again does its own jobs rather than wait for one that is slow.
+                // An idle origin takes its own jobs back instead of waiting for a slow thief.
                 if let Some(loan) = self.taken.give_back(now, id) {
                     self.ready.remove(&loan.job);
                 }
@@ -221,7 +226,7 @@ impl Queue {
     ) {
         let mut lost = Vec::new();
         for done in done {
-            // Running here, it is somebody else's no more, whatever the token.
+            // A report counts only for jobs that originate here.
             if done.lease.job.origin == self.own {
                 self.conclude(now, done, out);
             }

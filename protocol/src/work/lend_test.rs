@@ -1,4 +1,5 @@
-//! What one queue lends and borrows: leases, tokens across restarts, searches, grants, reports.
+//! Tests of work stealing on one queue: leases, tokens across restarts, searches, grants and
+//! reports.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -17,7 +18,7 @@ use crate::{Cid, Codec, Instant, PeerId, Prng};
 
 // ---- Leases --------------------------------------------------------------------------------
 
-/// Returns a queue that runs one job and has lent another to the peer 2.
+/// Returns a report that `lease` completed.
 fn done(lease: LeaseName) -> Message {
     Message::Report { done: vec![Done { lease, outcome: Outcome::Done }], held: Vec::new() }
 }
@@ -29,7 +30,7 @@ fn what_ran_or_was_lent_before_a_crash_is_done_again_under_higher_tokens() {
 
     desk.restart();
     let first = begun(&desk.wait(Duration::ZERO)).expect("what ran begins again");
-    // The word of whoever had it before the crash counts for nothing.
+    // A report from the lease holder before the crash is ignored.
     desk.hear(2, done(lease));
     assert_eq!(desk.stored.rows, rows);
     let second = begun(&desk.finish(first, Outcome::Done)).expect("so does what was lent");
@@ -47,7 +48,7 @@ fn what_ran_or_was_lent_before_a_crash_is_done_again_under_higher_tokens() {
 fn a_word_under_an_old_token_changes_nothing() {
     let (mut desk, lease) = with_one_lent();
     let running = LeaseName { job: *desk.stored.rows.keys().next().unwrap(), token: 1 };
-    // The lease ends, and the job runs here.
+    // The lease expires and the job runs here.
     desk.wait(WORK_LEASE);
     let again = begun(&desk.finish(running, Outcome::Done)).expect("it is next");
     assert!(again.job == lease.job && again.token > lease.token);
@@ -91,7 +92,8 @@ fn piles_that_come_within_a_moment_are_all_shared_with_whoever_waited() {
     }
 }
 
-/// Returns a queue that finds nothing at the peer 2 until it says that it waits, and under what name it did.
+/// Returns a queue that has searched until it registered as a waiter at peer 2, and the id of that
+/// request.
 fn waiting() -> (Desk, u64) {
     let mut desk = Desk::new();
     desk.step(Input::Peers { peers: vec![id(2)] });
@@ -113,7 +115,7 @@ fn each_answer_counts_once() {
         desk.hear(2, grant(number, job));
         assert_eq!(desk.queue.summary().taken, taken, "{number}");
     }
-    // Nor does anybody else's answer.
+    // A grant from a different peer is rejected too.
     desk.hear(3, grant(2, 6));
     assert_eq!(desk.queue.summary().taken, 3);
 }
@@ -123,7 +125,7 @@ fn what_comes_for_a_question_of_before_a_restart_goes_back_at_once() {
     let (mut desk, ask) = waiting();
     let grant = Message::Grant { ask, number: 0, jobs: vec![lent(1), lent(2)], reach: 1 };
     let held = begun(&desk.hear(2, grant.clone())).expect("it begins at once");
-    // The same once more changes nothing.
+    // A duplicate grant changes nothing.
     desk.hear(2, grant);
     assert_eq!(desk.queue.summary().taken, 2);
     let late = Message::Grant { ask: ask ^ 1, number: 0, jobs: vec![lent(3)], reach: 1 };
@@ -177,7 +179,7 @@ fn a_peer_that_waits_searches_no_more() {
     let is_search = |sent: &[Message]| matches!(sent, [Message::Seek { .. }]);
     let searches = rounds.iter().take_while(|sent| is_search(sent)).count();
     assert_eq!(u32::try_from(searches), Ok(Policy::default().wait_after), "{rounds:?}");
-    // One, two and four places before it.
+    // It registers with the peers one, two and four positions before it.
     let is_wait = |sent: &[Message]| {
         sent.len() == 3 && sent.iter().all(|message| matches!(message, Message::Wait { .. }))
     };
@@ -190,7 +192,7 @@ fn a_question_goes_on_until_somebody_has_something() {
     let seek = |more| Message::Seek { ask: 9, thief, more };
     let mut desk = Desk::new();
     desk.step(Input::Peers { peers: vec![thief, id(3), id(4)] });
-    // With nothing it is passed on as often as it says, and never to whoever asks.
+    // An idle peer forwards the search while hops remain, but never to the thief.
     let mut reached = BTreeSet::new();
     for _ in 0..40 {
         let out = desk.hear(4, seek(2));
@@ -200,7 +202,7 @@ fn a_question_goes_on_until_somebody_has_something() {
     }
     assert_eq!(reached, BTreeSet::from([id(3), id(4)]));
     assert_eq!(desk.hear(4, seek(0)), []);
-    // With something it is answered, to whoever asks.
+    // A peer with work responds directly to the thief.
     desk.begin();
     desk.step(enqueue(1, replicate(1)));
     let stranger = Message::Seek { ask: 9, thief: id(7), more: 2 };
@@ -228,7 +230,7 @@ fn a_search_is_answered_once_by_anybody_who_is_known() {
 
 #[test]
 fn what_is_given_is_of_all_priorities_and_of_few_queues() {
-    // Given eight jobs of each of four queues, half of them urgent.
+    // Given eight jobs from each of four origins, half of them urgent.
     let mut desk = Desk::new();
     let out = desk.step(Input::Peers { peers: vec![id(2)] });
     let Some(Output::Send { message: Message::Seek { ask, .. }, .. }) = out.last() else {
@@ -249,7 +251,7 @@ fn what_is_given_is_of_all_priorities_and_of_few_queues() {
 
     let (_, _, given) = granted(&out).expect("there is enough");
     let urgent = given.iter().filter(|lent| lent.job.spec.priority == Priority::Urgent).count();
-    // One of the urgent ones runs.
+    // One of the urgent jobs is running.
     assert!((15..=16).contains(&given.len()) && (7..=8).contains(&urgent), "{urgent} of {given:?}");
     let queues: BTreeSet<PeerId> = given.iter().map(|lent| lent.job.id.origin).collect();
     assert!(queues.len() <= 3, "{queues:?}");
@@ -270,7 +272,7 @@ fn whoever_has_half_more_gives_half_of_the_difference() {
         assert_eq!(jobs, given, "{theirs}");
         assert_eq!(out.is_empty(), given == 0, "{theirs}: {out:?}");
     }
-    // Who has less asks in the same way, unless it takes nothing from others.
+    // The less loaded peer responds with its own load, unless comparisons are disabled.
     for (comparisons, answers) in [(1, 1), (0, 0)] {
         let mut desk = Desk::new();
         let policy = Policy { comparisons, ..Policy::default() };
@@ -356,7 +358,7 @@ fn a_new_share_is_compared_as_soon_as_the_first() {
     while made < 3 {
         made += sent(desk.wait(Duration::from_millis(10))).iter().filter(|m| is_compare(m)).count();
     }
-    // The fourth one would come in 0.4 s at the earliest.
+    // Without a new share, the fourth comparison would be at least 0.4 s away.
     desk.hear(2, grant(1));
     let out = sent(desk.wait(Duration::from_millis(310)));
     assert!(out.iter().any(is_compare), "{out:?}");
@@ -380,7 +382,7 @@ fn a_job_for_its_holder_waits_for_it_and_is_done_by_others_once_it_is_gone() {
     desk.step(Input::Peers { peers: vec![id(2), id(3)] });
     let spec = JobSpec { holder: Some(id(2)), ..replicate(1) };
     assert_eq!(begun(&desk.step(enqueue(1, spec))), None, "the peer itself has time");
-    // Whom it is for is told, once it had time to gather more, and nobody else is.
+    // Only the holder gets a hint, after the coalescing delay.
     let told = desk.wait(Duration::from_millis(5));
     let is_hint = |output: &Output| matches!(output, Output::Send { to, message: Message::Load { load, .. } } if *to == id(2) && load.jobs == 1);
     assert_eq!(told.iter().filter(|output| is_hint(output)).count(), 1, "{told:?}");
@@ -394,7 +396,7 @@ fn a_job_for_its_holder_waits_for_it_and_is_done_by_others_once_it_is_gone() {
     };
     assert_eq!(jobs(&desk.hear(3, Message::Steal { ask: 1 })), Some(0));
     assert_eq!(jobs(&desk.hear(2, Message::Steal { ask: 1 })), Some(1));
-    // The holder does not come back, and its lease ends.
+    // The holder goes offline, which ends its lease.
     desk.step(Input::Gone { peer: id(2) });
     assert_eq!(jobs(&desk.hear(3, Message::Steal { ask: 2 })), Some(0), "it may come back");
     assert!(begun(&desk.step(Input::Peers { peers: vec![id(3)] })).is_some());
@@ -433,7 +435,7 @@ fn whoever_waits_searches_anew_when_there_is_another_peer() {
     };
     desk.step(Input::Peers { peers: vec![id(2)] });
     (0..100).for_each(|_| drop(desk.wait(Duration::from_millis(100))));
-    // The same again, or one less, is no reason.
+    // An unchanged or smaller peer list does not restart it.
     assert!(!asked(&desk.step(Input::Peers { peers: vec![id(2)] }), 2));
     assert!(!asked(&desk.step(Input::Peers { peers: vec![] }), 2));
     assert!(asked(&desk.step(Input::Peers { peers: vec![id(3)] }), 3));

@@ -1,31 +1,32 @@
-//! How much work waits at a peer, as peers tell it to each other.
+//! A compact description of a peer's backlog and throughput.
 //!
-//! Small, so that it can travel with whatever is said anyway. Always a little old: a reason to ask, never a fact.
+//! It is small enough to attach to other messages. It is always slightly stale, so peers treat it
+//! only as a reason to request work.
 
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// What a peer is thought to do before it did anything, in bytes a second.
-/// Guess: a slow disk or a link of 100 Mbit/s.
+/// Assumed throughput before any job has finished, in bytes per second. An estimate for a slow disk
+/// or a 100 Mbit/s link.
 const BYTES_PER_S_UNKNOWN: u64 = 10_000_000;
 
-/// How much of the measured rate is that of the last job, as a fraction: 1 in this many.
+/// The latest job has a weight of one over this in the moving average of throughput.
 const MEMORY_JOBS: u64 = 8;
 
-/// What waits at a peer, and how fast it works.
+/// A peer's backlog and throughput.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Load {
-    /// Jobs that wait to be started and could be done elsewhere.
+    /// Ready jobs that another peer could run.
     pub jobs: u32,
-    /// Their weight in bytes.
+    /// Their total weight in bytes.
     pub bytes: u64,
-    /// Bytes done a second; 0 when unknown.
+    /// Throughput; 0 if unknown.
     pub bytes_per_s: u64,
 }
 
 impl Load {
-    /// Returns how long the last of the waiting jobs will wait, were nothing to come or go.
+    /// Returns the time needed to clear the backlog if no jobs are added or stolen.
     #[must_use]
     pub fn wait(&self) -> Duration {
         let rate = if self.bytes_per_s == 0 { BYTES_PER_S_UNKNOWN } else { self.bytes_per_s };
@@ -40,7 +41,7 @@ pub(super) struct Meter {
 }
 
 impl Meter {
-    /// Notes that a job of `weight` was done in `took`.
+    /// Records that a job of `weight` bytes completed in `took`.
     pub(super) fn note(&mut self, weight: u64, took: Duration) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX).max(1);
         let rate = (weight.saturating_mul(1_000_000) / micros).max(1);
@@ -51,7 +52,7 @@ impl Meter {
         .max(1);
     }
 
-    /// Returns the bytes done a second with `slots` jobs at a time; 0 when unknown.
+    /// Returns the throughput with `slots` concurrent jobs; 0 if unknown.
     pub(super) const fn bytes_per_s(&self, slots: usize) -> u64 {
         self.bytes_per_s.saturating_mul(slots as u64)
     }

@@ -1,7 +1,7 @@
-//! What two peers say to each other about work.
+//! Work-stealing messages and their versioned, size-limited encoding.
 //!
-//! Plain values with one versioned, bounded form of bytes. None of them needs to arrive: what is lost ends with a lease or a
-//! pause. All of them may arrive twice or late: an ask is answered once, a token counts once.
+//! Any message may be lost, duplicated or delayed. Lease expiry and search backoff recover from
+//! losses. Request ids and fencing tokens make duplicates harmless.
 
 use core::time::Duration;
 
@@ -18,133 +18,120 @@ use crate::limits::{
     WORK_REPORT_JOBS_MAX, WORK_SEEK_PEERS_MAX,
 };
 
-/// The right to do a job, by its name: the job, and the fencing token under which it was lent.
+/// Identifies a lease by its job and fencing token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LeaseName {
-    /// The job.
     pub job: JobId,
-    /// Its token.
     pub token: u64,
 }
 
-/// A job that is lent.
+/// A job together with the lease under which another peer may run it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lent {
-    /// The job.
     pub job: Job,
-    /// Higher than that of every lease of this job before.
+    /// Higher than the token of every earlier lease of this job.
     pub token: u64,
-    /// How long the lease is valid, in milliseconds, unless it is renewed; at most [`WORK_LEASE`].
+    /// Time until the lease expires unless renewed; at most [`WORK_LEASE`].
     pub lease_ms: u32,
 }
 
-/// What became of a job that was lent.
+/// The result of a leased job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// Its effect is there.
+    /// The job took effect.
     Done,
-    /// An attempt failed.
-    Failed {
-        /// Why.
-        reason: String,
-    },
-    /// Nobody tried.
+    /// The attempt failed and may be retried.
+    Failed { reason: String },
+    /// The job was given back without an attempt.
     Returned,
-    /// An attempt failed, and another one soon would fail like it: what is found again dies of it at once.
-    Refused {
-        /// Why.
-        reason: String,
-    },
+    /// The attempt failed and an early retry would too. A rediscoverable job fails permanently at
+    /// once.
+    Refused { reason: String },
 }
 
-/// A job that came to an end at a thief.
+/// The outcome of one lease, as a thief reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Done {
-    /// Which, under which token.
     pub lease: LeaseName,
-    /// How.
     pub outcome: Outcome,
 }
 
-/// A message between two peers.
+/// A work-stealing message between two peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// A peer tells another one how much work waits here: one that waits for it, or is told unasked.
+    /// Announces the sender's backlog, in response to [`Message::Wait`] or as an unsolicited hint.
     Load {
-        /// The question that is answered, 0 where there was none.
+        /// The id of the request, or 0 for a hint.
         ask: u64,
-        /// What waits here.
         load: Load,
     },
-    /// An idle peer asks for half of what waits.
+    /// An idle peer requests half of the receiver's ready work.
     Steal {
-        /// Names the question. Never used twice by one peer.
+        /// Request id, which the sender never reuses.
         ask: u64,
     },
-    /// A peer that has been idle for a while asks for a share of what comes. Answered by a [`Message::Grant`] when there is
-    /// something, within [`WORK_WAIT`](crate::limits::WORK_WAIT), or not at all.
+    /// A peer that has been idle for a while requests a share of future work. The receiver sends a
+    /// [`Message::Grant`] if work arrives within [`WORK_WAIT`](crate::limits::WORK_WAIT).
     Wait {
-        /// Names the question.
+        /// Request id.
         ask: u64,
     },
-    /// Jobs for a peer that asked, none if there are none.
+    /// Leases jobs, possibly none, to a peer that requested work.
     Grant {
-        /// Which question is answered.
+        /// The id of the request.
         ask: u64,
-        /// Counts the grants that answer this question, from 0; below [`WORK_ANSWERS_MAX`].
+        /// Sequence number among the grants for this request, from 0; below [`WORK_ANSWERS_MAX`].
         number: u32,
-        /// The jobs, at most [`WORK_GRANT_JOBS_MAX`].
+        /// At most [`WORK_GRANT_JOBS_MAX`].
         jobs: Vec<Lent>,
-        /// For how many peers they are meant, counted from the receiver on in the order of ids: it shares them with those that
-        /// wait at it and are among these.
+        /// Number of peers that the jobs are meant for, starting at the receiver in id order. The
+        /// receiver shares them with its waiters in that range.
         reach: u32,
     },
-    /// A thief tells the queue that a job belongs to what became of it, and which others it still has. That
-    /// renews the leases of the latter.
+    /// A thief reports outcomes to the jobs' origin and renews the leases that it still holds.
     Report {
-        /// What came to an end. With `held` at most [`WORK_REPORT_JOBS_MAX`].
+        /// Finished leases. At most [`WORK_REPORT_JOBS_MAX`] together with `held`.
         done: Vec<Done>,
-        /// What is still held.
+        /// Leases to renew.
         held: Vec<LeaseName>,
     },
-    /// These leases are not valid any more, whatever a report said.
-    Lost {
-        /// Which.
-        leases: Vec<LeaseName>,
-    },
-    /// An idle peer asks for half of what waits, wherever that is. Answered by a [`Message::Grant`] to the thief from
-    /// whoever has something; who has nothing passes the question on, and the last one drops it.
+    /// Tells a thief that leases it tried to renew have ended.
+    Lost { leases: Vec<LeaseName> },
+    /// An idle peer's search for work, as a random walk. A peer with work sends half of it to the
+    /// thief in a [`Message::Grant`]. A peer without work forwards the request, or drops it on the
+    /// last hop.
     Seek {
-        /// Names the question.
+        /// Request id.
         ask: u64,
-        /// Who is idle.
+        /// The peer that started the search.
         thief: PeerId,
-        /// How many more may be asked; below [`WORK_SEEK_PEERS_MAX`].
+        /// Remaining hops; below [`WORK_SEEK_PEERS_MAX`].
         more: u8,
     },
-    /// A peer that has work tells another one how much, so that each gets as much. Answered by a [`Message::Grant`] from who has
-    /// half more, in the same way by who has a third less, and by nobody else.
+    /// A busy peer sends its load to even out two queues. A receiver with 50% more work responds
+    /// with a [`Message::Grant`], and one with a third less responds with its own `Compare`.
+    /// Otherwise there is no response.
     Compare {
-        /// Names the question.
+        /// Request id.
         ask: u64,
-        /// The weight in bytes of what waits at the sender.
+        /// Total weight of the sender's ready jobs.
         bytes: u64,
     },
 }
 
 impl Message {
-    /// Returns the bytes of this message.
+    /// Encodes the message.
     ///
     /// # Errors
-    /// [`FormatError::TooLong`] for one with more than the bounds allow.
+    /// [`FormatError::TooLong`] if it exceeds the size limit.
     pub fn encode(&self) -> Result<Bytes, FormatError> {
         encode("work message", self, FRAME_BODY_BYTES_MAX as usize)
     }
 
-    /// Returns the message of bytes.
+    /// Decodes a message, using memory proportional to the length of `bytes`.
     ///
     /// # Errors
-    /// Any [`FormatError`]. Memory is in proportion to the length of `bytes`.
+    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         let what = "work message";
         let message: Self = decode(what, bytes, FRAME_BODY_BYTES_MAX as usize)?;
@@ -154,7 +141,7 @@ impl Message {
         Err(FormatError::Malformed { what, detail: "a field exceeds its size limit".to_owned() })
     }
 
-    /// Says whether all fields are within their bounds.
+    /// Returns whether all fields are within their limits.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         let lease_max = Duration::from_millis;

@@ -1,13 +1,18 @@
-//! Work that can wait: the queue of one peer, and how jobs move to idle peers.
+//! A durable job queue per peer, balanced by work stealing.
 //!
-//! A [`Queue`] is one peer's part in it: its own jobs, which outlive crashes, and those it took from others,
-//! which do not: a job stays in the queue where it was put until it is done, and is only lent, under a lease
-//! with a fencing token. An idle peer asks, and those that are not compare what they have; nobody pushes to one that did not ask. What is done twice must have the effect of once: a
-//! token says whose word counts, not who worked.
-//! Never: does a job; knows placement (the caller says what suits whom).
-//! Source: Blumofe and Leiserson, "Scheduling multithreaded computations by work stealing", 1999 (pull);
-//! Graham, "Bounds on multiprocessing timing anomalies", 1969 (largest first); Saraswat et al., "Lifeline-based global load
-//! balancing", 2011 (whoever asked in vain is served when there is work).
+//! A job stays in the [`Queue`] of its *origin*, the peer that accepted it, until it completes.
+//! Another peer, the *thief*, only borrows it under a lease with a fencing token, and does not
+//! store it. Idle peers request work and busy peers compare loads. Jobs are never pushed to a peer
+//! that did not request them.
+//!
+//! Jobs must be idempotent. A token decides whose report counts, but cannot prevent a job from
+//! running twice. The caller runs the jobs and supplies all knowledge of placement.
+//!
+//! Sources:
+//! - Stealing: Blumofe and Leiserson, "Scheduling multithreaded computations by work stealing",
+//!   1999.
+//! - Largest job first: Graham, "Bounds on multiprocessing timing anomalies", 1969.
+//! - Waiters: Saraswat et al., "Lifeline-based global load balancing", 2011.
 
 mod borrow;
 mod collect;

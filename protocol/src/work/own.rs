@@ -1,6 +1,8 @@
-//! The jobs of a peer's own queue: how they come, fail, end, and are tried again.
+//! The lifecycle of a peer's own jobs: admission, completion, retries, dead letters and
+//! cancellation.
 //!
-//! A part of [`Queue`]. Every change of a job goes out as a change of its row. Never: takes the word of whoever lost the lease.
+//! Each persistent change is emitted as a change to the job's row. Outcomes count only under the
+//! current lease.
 
 use core::time::Duration;
 
@@ -41,7 +43,7 @@ impl Queue {
         self.ledger.insert(job, State::Ready);
     }
 
-    /// Puts an own job among those that may be started: here, or by the peer that it is for.
+    /// Adds a local job to the ready set, reserving it for its holder if that is another live peer.
     pub(super) fn wait(&mut self, job: &Job) {
         match job.spec.holder.filter(|holder| self.is_elsewhere(*holder)) {
             Some(holder) => {
@@ -55,7 +57,7 @@ impl Queue {
         }
     }
 
-    /// Says whether a peer is another one than this, and there.
+    /// Returns whether `peer` is a live member other than this peer.
     pub(super) fn is_elsewhere(&self, peer: PeerId) -> bool {
         peer != self.own && self.thief.knows(peer)
     }
@@ -64,7 +66,8 @@ impl Queue {
         if !spec.is_valid() {
             return Some(Fault::new(Kind::Invalid, "a job field exceeds its size limit"));
         }
-        // What is found again leaves room for what is urgent or is not: one peer that stands still may have ever more to be brought.
+        // Non-urgent rediscoverable jobs may fill only half of the queue. One stalled peer can
+        // cause any number of them, and they must not crowd out other jobs.
         let can_wait = spec.kind.is_found_again() && spec.priority != Priority::Urgent;
         let most = if can_wait { WORK_JOBS_MAX / 2 } else { WORK_JOBS_MAX };
         let detail =
@@ -76,7 +79,7 @@ impl Queue {
         })
     }
 
-    /// Takes the word of whoever has a job. Says whether its lease was valid.
+    /// Applies the outcome of a lease. Returns whether the lease was valid.
     pub(super) fn conclude(&mut self, now: Instant, done: Done, out: &mut Vec<Output>) -> bool {
         let id = done.lease.job;
         if !self.is_live(done.lease) {
@@ -97,7 +100,7 @@ impl Queue {
                 if let Some(job) = self.ledger.get_mut_job(id)
                     && job.spec.kind.is_found_again()
                 {
-                    // This attempt is the last one.
+                    // Make this the last attempt.
                     job.attempts = job.spec.kind.attempts_max() - 1;
                 }
                 self.fail(now, id, clipped(reason), out);
@@ -126,7 +129,7 @@ impl Queue {
         self.ready.remove(&job);
         let is_last = attempts >= job.spec.kind.attempts_max();
         if is_last {
-            // Of what was found again the latest says enough.
+            // Keep only the latest dead letter of a rediscoverable job.
             self.forget_letters(&job.spec, out);
         }
         let has_room = self.ledger.dead() < WORK_DEAD_MAX;
@@ -141,7 +144,7 @@ impl Queue {
             let doublings = attempts.saturating_sub(1).min(16);
             let pause = (WORK_RETRY_PAUSE * 2u32.pow(doublings)).min(WORK_RETRY_PAUSE_MAX);
             let millis = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
-            // Up to a half more: what failed together does not come back together.
+            // Add up to 50% jitter, so that jobs that failed together do not retry together.
             let jitter = Duration::from_millis(self.prng.below(millis / 2 + 1));
             self.ledger.set(id, State::Pausing { until: now.after(pause + jitter) });
         }
@@ -150,7 +153,7 @@ impl Queue {
         }
     }
 
-    /// Makes a job that waits as urgent as it has become.
+    /// Raises a ready job's priority to `priority`, if that is more urgent.
     fn hasten(&mut self, id: JobId, priority: Priority, out: &mut Vec<Output>) {
         let is_later =
             |entry: &&Entry| entry.state == State::Ready && priority < entry.job.spec.priority;
@@ -169,7 +172,7 @@ impl Queue {
         }
     }
 
-    /// Forgets the dead letters that say what a later job of what is found again said anew, or made up for.
+    /// Removes the dead letters that a newer rediscoverable job with the same subject supersedes.
     fn forget_letters(&mut self, spec: &JobSpec, out: &mut Vec<Output>) {
         if !spec.kind.is_found_again() {
             return;
@@ -180,7 +183,7 @@ impl Queue {
         }
     }
 
-    /// Ends a pause or a lease.
+    /// Ends a job's backoff or lease.
     pub(super) fn make_ready(&mut self, id: JobId) {
         let Some(entry) = self.ledger.get(id) else { return };
         match entry.state {

@@ -1,8 +1,8 @@
-//! The machine: one peer's queue, what it lends, what it borrows.
+//! The work queue's state machine, which dispatches inputs and starts jobs.
 //!
-//! Owns the jobs of this peer ([`Ledger`]), those of others ([`Taken`]), the order of both ([`Ready`]) and the search for
-//! more ([`Thief`]). A lease begins with a token that was never drawn before, and ends by the word of whoever has
-//! it, by time, or with this process. Never: stores anything itself; believes a word without its token.
+//! It combines this peer's jobs ([`Ledger`]), stolen jobs ([`Taken`]), their execution order
+//! ([`Ready`]) and the search for more work ([`Thief`]). Every lease has a fresh token. It ends
+//! when its holder reports an outcome, when it expires, or when this process exits.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -25,11 +25,11 @@ use crate::fault_injection::{Bug, Bugs};
 use crate::limits::{WORK_NUMBERS_RESERVED, WORK_SLOTS_MAX};
 use crate::{Instant, PeerId, Prng};
 
-/// How long jobs gather before those that wait for work get their shares: a burst divided as a whole ends in larger
-/// parts. Guess: some jobs of an upload come within it, and nobody notices it.
+/// How long new jobs accumulate before waiters get their shares. Dividing a whole burst gives
+/// larger shares. Estimated to cover several jobs of an upload without a noticeable delay.
 const GATHER: Duration = Duration::from_millis(5);
 
-/// A job that runs on this peer.
+/// A job running on this peer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
     pub token: u64,
@@ -38,14 +38,14 @@ pub(super) struct Run {
     slot: u64,
 }
 
-/// One peer's part in the work of its cluster.
+/// One peer's job queue and work-stealing state.
 #[derive(Debug)]
 pub struct Queue {
     pub(super) own: PeerId,
     pub(super) policy: Policy,
     pub(crate) bugs: Bugs,
     pub(super) prng: Prng,
-    /// The next number for a job or a token, and the first that may not be drawn yet.
+    /// The next job or token number. Numbers below `numbers_end` are durably reserved.
     next_number: u64,
     numbers_end: u64,
     pub(super) ledger: Ledger,
@@ -56,9 +56,9 @@ pub struct Queue {
     /// Whether small copy jobs start in batches.
     batches: bool,
     pub(super) waiters: Waiters,
-    /// Whether there are jobs that those who wait have not been offered.
+    /// Whether there are jobs that waiters have not been offered.
     pub(super) has_news: bool,
-    /// When they are.
+    /// When to offer them.
     serve_at: Option<Instant>,
     comparisons: Comparisons,
     pub(super) hints: Hints,
@@ -68,8 +68,9 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Returns the queue of the peer `own`, as it was stored: its rows, and the last [`Change::Numbers`], or 0. What was
-    /// running or lent is to be done again. Rows of other peers are passed over.
+    /// Restores the queue of peer `own` from its stored rows and the last [`Change::Numbers`],
+    /// which is 0 for a new queue. Jobs that were running or leased become ready again. Rows from
+    /// other origins are ignored.
     #[must_use]
     pub fn new(
         own: PeerId,
@@ -85,7 +86,7 @@ impl Queue {
                 continue;
             }
             match row.state {
-                // Who is there is not known yet: jobs that are for somebody wait for him until it is.
+                // Membership is not known yet, so jobs stay reserved for their holders.
                 RowState::Waiting => {
                     match row.job.spec.holder.filter(|holder| *holder != own) {
                         Some(holder) => ready.insert_for(holder, &row.job),
@@ -120,9 +121,9 @@ impl Queue {
         }
     }
 
-    /// Takes one input. `fit` says what suits whom.
+    /// Handles one input. `fit` rates peers for jobs.
     ///
-    /// Cost: O(log jobs); for a grant O(its jobs · log jobs).
+    /// Cost: O(log jobs), or O(granted jobs · log jobs) for a grant.
     pub fn handle(&mut self, now: Instant, input: Input, fit: Fit<'_>, out: &mut Vec<Output>) {
         match input {
             Input::Enqueue { tag, spec, created } => self.enqueue(tag, spec, created, out),
@@ -180,7 +181,7 @@ impl Queue {
         deadlines.into_iter().flatten().min()
     }
 
-    /// Returns what waits here, to be told to others.
+    /// Returns the load to announce to other peers.
     #[must_use]
     pub fn load(&self) -> Load {
         Load {
@@ -190,7 +191,7 @@ impl Queue {
         }
     }
 
-    /// Returns what waits here that a peer could have.
+    /// Returns the load including the jobs reserved for `peer`.
     fn load_for(&self, peer: PeerId) -> Load {
         let load = self.load();
         let (jobs, bytes) =
@@ -204,7 +205,7 @@ impl Queue {
         }
     }
 
-    /// Has jobs that were for peers which are not there any more done by whom they suit.
+    /// Makes the jobs reserved for offline peers available to any suitable peer.
     fn take_back_from_absent(&mut self) {
         for holder in self.ready.holders() {
             if self.is_elsewhere(holder) {
@@ -230,7 +231,7 @@ impl Queue {
         self.policy.background_slots.clamp(1, WORK_SLOTS_MAX)
     }
 
-    /// Begins what can be begun, gives to those who wait, and looks for more.
+    /// Runs after every input: starts jobs, serves waiters, sends due messages and looks for work.
     fn settle(&mut self, now: Instant, fit: Fit<'_>, out: &mut Vec<Output>) {
         self.begin(now, out);
         match self.serve_at {
@@ -240,7 +241,7 @@ impl Queue {
                 let bytes = self.ready.bytes();
                 self.serve(now, Pile { reach: u64::MAX, jobs, bytes }, fit, out);
             }
-            // What comes together is shared as one.
+            // Wait briefly, so that a burst is divided as a whole.
             None if self.has_news && !self.waiters.is_empty() => {
                 self.serve_at = Some(now.after(GATHER));
             }
@@ -254,7 +255,7 @@ impl Queue {
             let load = self.load_for(peer);
             if load.jobs > 0 {
                 self.hints.told(now, peer);
-                // An answer to no question: whoever has time comes for it.
+                // Request id 0 marks a hint. The peer steals the jobs when it has a free slot.
                 out.push(Output::Send { to: peer, message: Message::Load { ask: 0, load } });
             }
         }
@@ -268,7 +269,7 @@ impl Queue {
     fn begin(&mut self, now: Instant, out: &mut Vec<Output>) {
         for is_background in [false, true] {
             while self.has_slot(is_background) {
-                // A peer that is slow would soon have all slots, and what others are to get would wait for it.
+                // Count slots per target, so that one slow target cannot occupy all of them.
                 let mut under_way: BTreeMap<PeerId, usize> = BTreeMap::new();
                 for target in self.occupied.targets(is_background).flatten() {
                     *under_way.entry(target).or_default() += 1;
@@ -286,7 +287,7 @@ impl Queue {
         }
     }
 
-    /// Says whether one more job in the background, or one that somebody waits for, may begin.
+    /// Returns whether a background or foreground slot is free.
     fn has_slot(&self, is_background: bool) -> bool {
         self.occupied.targets(is_background).count() < self.slots_of(is_background)
     }
@@ -354,7 +355,7 @@ impl Queue {
                 Outcome::Refused { reason } => Outcome::Refused { reason: clipped(reason) },
                 Outcome::Done | Outcome::Returned => outcome,
             };
-            // Without its loan it was lost, and whoever has it now reports.
+            // If the lease was lost, the job's new holder reports instead.
             if self.taken.get(id).is_some_and(|loan| loan.lent.token == lease.token) {
                 self.taken.end(now, lease, outcome);
             }
@@ -388,7 +389,7 @@ impl Queue {
                 }
             }
             Message::Seek { ask, thief, more } => {
-                // Who passed it on may know others than this peer does.
+                // The forwarding peer's view of the membership may differ from ours.
                 let is_known = thief == from || self.thief.knows(thief);
                 if thief != self.own
                     && is_known
@@ -402,7 +403,8 @@ impl Queue {
                 if load.jobs == 0 {
                     self.waiters.insert(now, from, ask);
                 } else {
-                    // Not a grant: it says so to several at once, and would get something of each.
+                    // Do not grant yet: a waiter registers with several peers and would get jobs
+                    // from all of them.
                     out.push(Output::Send { to: from, message: Message::Load { ask, load } });
                 }
             }
@@ -416,7 +418,7 @@ impl Queue {
                 if is_taken && reach > 1 {
                     self.begin(now, out);
                     self.serve(now, pile, fit, out);
-                    // With the others that wait here it is for somebody else to share.
+                    // Waiters outside this grant's reach are served by other peers.
                     self.waiters.fade(now);
                 }
             }

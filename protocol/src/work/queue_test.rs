@@ -1,4 +1,4 @@
-//! One queue at a time: order, bounds, attempts, and jobs that are taken out.
+//! Tests of a single queue: ordering, limits, retries and cancellation.
 
 use super::testing::{Desk, begun, enqueue, id, replicate, spec, with_one_lent};
 use super::{
@@ -16,7 +16,7 @@ use crate::{Kind, PeerId, Prng};
 #[test]
 fn jobs_begin_by_priority_and_then_by_age() {
     for seed in 1..=100 {
-        // Given jobs in any order behind one that runs.
+        // Given jobs queued in random order behind a running job.
         let (mut prng, mut desk) = (Prng::new(seed), Desk::new());
         let mut lease = desk.begin();
         for _ in 0..50 {
@@ -24,7 +24,7 @@ fn jobs_begin_by_priority_and_then_by_age() {
             let priority = all[prng.index(3).unwrap()];
             desk.step(enqueue(prng.below(20), spec(JobKind::Replicate, priority, 1)));
         }
-        // When one ends after the other, then they begin in their order.
+        // When each one finishes, the next starts in order.
         let mut places = Vec::new();
         loop {
             let out = desk.finish(lease, Outcome::Done);
@@ -58,7 +58,7 @@ fn a_full_queue_refuses_and_drops_nothing() {
     assert_eq!((fault.kind, fault.retry_after), (Kind::Busy, Some(WORK_BUSY_PAUSE)));
     assert!(desk.stored.rows == rows);
     assert_eq!(desk.queue.summary().ready + 1, WORK_JOBS_MAX);
-    // One that ends makes room for one.
+    // A completed job makes room for exactly one more.
     desk.finish(lease, Outcome::Done);
     let is_accepted = |out: &[Output]| out.iter().any(|o| matches!(o, Output::Accepted { .. }));
     assert!(is_accepted(&desk.step(enqueue(8, replicate(1)))));
@@ -94,7 +94,7 @@ fn a_job_beyond_its_bounds_is_invalid() {
 fn of_jobs_that_come_together_the_largest_begin_first() {
     let mut desk = Desk::new();
     let mut lease = desk.begin();
-    // The last one is older than the others by enough to come first.
+    // The last job is in an earlier age bucket, so it starts first.
     for (created, bytes) in [(1_000, 2), (1_300, 9), (1_999, 5), (2_000, 99), (999, 1)] {
         desk.step(enqueue(created, replicate(bytes << 20)));
     }
@@ -128,7 +128,7 @@ fn what_a_slow_peer_is_to_get_holds_up_nothing_for_others() {
             });
             begun.collect()
         };
-        // What the peer 2 is to get never ends. Alone it has all slots but one, which ends once others wait.
+        // Jobs for peer 2 stall. They take every slot only while no other target has jobs waiting.
         let mut running = Vec::new();
         for _ in 0..20 {
             running.extend(targets(&desk.step(to(2, Priority::Normal))));
@@ -145,7 +145,7 @@ fn what_a_slow_peer_is_to_get_holds_up_nothing_for_others() {
             assert_eq!(target, id(3));
             ended = lease;
         }
-        // What is urgent comes first, but for the last slot.
+        // Urgent jobs go first, except into the last free slot.
         desk.step(to(3, Priority::Idle));
         (0..2).for_each(|_| drop(desk.step(to(2, Priority::Urgent))));
         for (ends, begins) in [(running.pop().expect("one of three").1, 2), (ended, 3)] {
@@ -187,7 +187,7 @@ fn pauses_grow_until_the_last_attempt_makes_a_dead_letter() {
     let dead: Vec<_> = desk.queue.dead_letters().map(|dead| (dead.job.id, dead.reason)).collect();
     assert_eq!(dead, [(lease.job, reason())]);
     assert_eq!(desk.stored.rows()[0].state, RowState::Dead { reason: reason() });
-    // It stays dead, over a restart too.
+    // The dead letter survives a restart.
     desk.restart();
     assert_eq!(begun(&desk.wait(WORK_RETRY_PAUSE_MAX * 2)), None);
     assert_eq!(desk.queue.summary().dead, 1);
@@ -221,7 +221,7 @@ fn what_would_fail_again_dies_at_once_if_it_is_found_again() {
     let lease = begun(&desk.step(enqueue(0, spec(JobKind::Repair, Priority::Normal, 1))))
         .expect("nothing else is running");
     assert!(died(&desk.finish(lease, refused())));
-    // Nobody would look for this one again.
+    // No scan would resubmit a replication job, so it is retried.
     let mut desk = Desk::new();
     let lease = desk.begin();
     assert!(!died(&desk.finish(lease, refused())));
@@ -256,7 +256,7 @@ fn a_cancelled_job_is_gone_whatever_it_was_doing() {
     assert_eq!(out, [removed, Output::Abandon { lease: running }]);
 
     assert!(desk.stored.rows.is_empty());
-    // What it still comes to changes nothing, nor does a second word.
+    // A late outcome and a second cancellation change nothing.
     assert_eq!(desk.finish(running, Outcome::Done), []);
     assert_eq!(desk.step(Input::Cancel { job: running.job }), []);
     assert_eq!(desk.stored.rows.len(), 0);

@@ -1,6 +1,6 @@
-//! The jobs that may be started, in the order in which they are, and the choice of those that a thief gets.
+//! Orders the jobs that are ready to start, and selects the ones to grant to a thief.
 //!
-//! Owned by [`super::Queue`]; holds jobs of this peer and of others alike. Never: knows leases.
+//! It holds local and stolen jobs alike and knows nothing about leases.
 
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,24 +10,24 @@ use super::job::{Job, JobId, Priority};
 use crate::limits::{REPAIR_BATCH_BLOCKS_MAX, REPAIR_BATCH_BYTES_MAX, WORK_GRANT_JOBS_MAX};
 use crate::{PeerId, WallTime};
 
-/// Jobs that are looked at for one grant: by bytes, half of them are a full grant.
+/// Jobs examined for one grant. Half of them make a full grant.
 const SCAN_JOBS_MAX: usize = 2 * WORK_GRANT_JOBS_MAX;
 
-/// Jobs that come within this time, in milliseconds, count as equally old, and the largest of them begin first: all work
-/// ends when the last job does, and a small one left for the end delays that less. Clocks of peers differ by as much.
+/// Jobs created within the same interval count as equally old, and the largest starts first,
+/// because a small job left for last delays completion less. Peer clocks differ by about this much.
 const AGE_MILLIS: u64 = 1_000;
 
-/// Jobs that one may overtake because they are for a peer that has enough under way: as many as a grant has.
+/// How far ahead to look for a job whose target is not saturated. Equal to the size of a grant.
 const OVERTAKEN_MAX: usize = WORK_GRANT_JOBS_MAX;
 
-/// Where a job stands in the order.
+/// A job's position in the execution order.
 ///
 /// Source: Graham, "Bounds on multiprocessing timing anomalies", 1969 (largest first).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     is_background: bool,
     priority: Priority,
-    /// When it was created, in [`AGE_MILLIS`].
+    /// Creation time, in units of [`AGE_MILLIS`].
     age: u64,
     bytes: Reverse<u64>,
     created: WallTime,
@@ -35,7 +35,7 @@ struct Place {
 }
 
 impl Place {
-    /// Before every other.
+    /// Sorts before every job.
     const FIRST: Self = Self {
         is_background: false,
         priority: Priority::Urgent,
@@ -57,7 +57,7 @@ impl Place {
     }
 }
 
-/// A part of the work, as a fraction.
+/// A fraction of the ready work.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Part {
     pub numerator: u64,
@@ -77,20 +77,20 @@ impl Part {
 #[derive(Clone, Copy, Debug)]
 struct Waiting {
     weight: u64,
-    /// Who gets the block that it moves.
+    /// The peer that receives the job's block.
     target: Option<PeerId>,
     /// The size of that block, if the job may run in a batch.
     batch_bytes: Option<u64>,
 }
 
-/// The jobs that may be started.
+/// The jobs that are ready to start.
 #[derive(Debug, Default)]
 pub(super) struct Ready {
-    /// Those that this peer may start, and whom they suit.
+    /// Jobs that this peer may start or grant to a suitable peer.
     jobs: BTreeMap<Place, Waiting>,
-    /// Those that only another peer may start, by it.
+    /// Weights of the jobs reserved for other peers, by peer.
     elsewhere: BTreeMap<(PeerId, Place), u64>,
-    /// The weights of `jobs` together.
+    /// Total weight of `jobs`.
     bytes: u64,
 }
 
@@ -104,13 +104,13 @@ impl Ready {
         self.bytes = self.bytes.saturating_add(job.weight());
     }
 
-    /// Notes a job that is for `holder` alone.
+    /// Adds a job that only `holder` may run.
     pub(super) fn insert_for(&mut self, holder: PeerId, job: &Job) {
         let before = self.elsewhere.insert((holder, Place::of(job)), job.weight());
         assert!(before.is_none(), "a job must be queued only once");
     }
 
-    /// Takes a job out. Says whether it was there.
+    /// Removes a job. Returns whether it was present.
     pub(super) fn remove(&mut self, job: &Job) -> bool {
         let place = Place::of(job);
         if let Some(Waiting { weight, .. }) = self.jobs.remove(&place) {
@@ -120,7 +120,7 @@ impl Ready {
         job.spec.holder.is_some_and(|holder| self.elsewhere.remove(&(holder, place)).is_some())
     }
 
-    /// Returns the jobs that are for one peer alone, in their order: how many there are, and their weight.
+    /// Returns the id and weight of each job reserved for `peer`, in execution order.
     pub(super) fn for_alone(&self, peer: PeerId) -> impl Iterator<Item = (JobId, u64)> {
         let of_peer = self
             .elsewhere
@@ -129,16 +129,19 @@ impl Ready {
         of_peer.map(|((_, place), weight)| (place.id, *weight))
     }
 
-    /// Returns the peers that jobs are for alone.
+    /// Returns the peers that have reserved jobs.
     pub(super) fn holders(&self) -> Vec<PeerId> {
         let mut holders: Vec<PeerId> = self.elsewhere.keys().map(|(holder, _)| *holder).collect();
         holders.dedup();
         holders
     }
 
-    /// Takes the first job out that is in the background, or the first that is not. Those for a peer that has enough under way are
-    /// overtaken by others: by those of the same priority once it has half of the `slots`, and by all once it has all but one. `under_way`:
-    /// the slots that each peer has which gets something. With `batches`, a small copy job is followed by the rest of its batch.
+    /// Removes and returns the next background or foreground job. With `batches`, a small copy job
+    /// is followed by the rest of its batch.
+    ///
+    /// `under_way` counts the occupied slots per target. Once a target has half of the `slots`,
+    /// other targets' jobs of the same priority go first. Once it has all but one, other targets'
+    /// jobs of any priority do.
     pub(super) fn pop(
         &mut self,
         is_background: bool,
@@ -197,13 +200,13 @@ impl Ready {
         Some(equal.or_else(any).map_or(*first, |(place, _)| *place))
     }
 
-    /// Returns the jobs in the background, or those that are not, in their order.
+    /// Returns the background or foreground jobs, in execution order.
     fn of_kind(&self, is_background: bool) -> impl Iterator<Item = (&Place, &Waiting)> {
         let from = Place { is_background, ..Place::FIRST };
         self.jobs.range(from..).take_while(move |(place, _)| place.is_background == is_background)
     }
 
-    /// Says whether somebody waits for a job that may be started.
+    /// Returns whether a foreground job is ready.
     pub(super) fn has_foreground(&self) -> bool {
         self.of_kind(false).next().is_some()
     }
@@ -220,10 +223,13 @@ impl Ready {
         self.bytes
     }
 
-    /// Returns the jobs that somebody gets who is to have `part` of the bytes: those that suit
-    /// him well before others, of either evenly from the urgent to the idle ones, so that both sides begin
-    /// with what is urgent, and those of few queues, since each of them wants a report. At least one, if any suits.
-    /// Cost: O(jobs looked at · log queues).
+    /// Selects about `part` of the ready bytes for a thief, and at least one job if any suits it.
+    ///
+    /// Jobs that suit the thief well are preferred. The selection is spread evenly over priorities,
+    /// so that both peers start with urgent work. It covers few origins, because each needs its own
+    /// reports.
+    ///
+    /// Cost: O(jobs examined · log origins).
     pub(super) fn choose(
         &self,
         share: Share,
@@ -258,11 +264,11 @@ impl Ready {
     }
 }
 
-/// A job that somebody may get.
+/// A job that may be granted.
 #[derive(Clone, Copy, Debug)]
 struct Candidate {
     id: JobId,
-    /// What begins before others, whatever their age.
+    /// The part of the execution order that takes precedence over age.
     rank: (bool, Priority),
     bytes: u64,
 }
@@ -271,15 +277,15 @@ fn total_of(candidates: &[Candidate]) -> i128 {
     candidates.iter().map(|candidate| i128::from(candidate.bytes)).sum()
 }
 
-/// Chooses jobs worth about `quota` bytes of a class: as much of each priority, and of that all jobs of one queue before
-/// any of the next. Returns what is left of the quota.
+/// Selects about `quota` bytes from `class` and returns the unused quota. It takes the same
+/// fraction of each priority, exhausting one origin before moving to the next.
 fn divide(class: &[Candidate], quota: u64, chosen: &mut Vec<JobId>) -> u64 {
     let total = total_of(class);
     if total == 0 {
         return quota;
     }
     let wanted = i128::from(quota).min(total);
-    // What the thief is owed so far, and what it got.
+    // Bytes still owed to the thief, and bytes selected so far.
     let (mut owed, mut given) = (0i128, 0i128);
     for equals in class.chunk_by(|one, next| one.rank == next.rank) {
         owed += total_of(equals) * wanted / total;
@@ -296,11 +302,11 @@ fn divide(class: &[Candidate], quota: u64, chosen: &mut Vec<JobId>) -> u64 {
     quota.saturating_sub(u64::try_from(given).unwrap_or(u64::MAX))
 }
 
-/// Chooses jobs worth about `wanted` bytes, evenly from all, in their order. Returns what they come to.
+/// Selects about `wanted` bytes, evenly spaced over `candidates`. Returns the bytes selected.
 fn spread(candidates: &[Candidate], wanted: i128, chosen: &mut Vec<JobId>) -> i128 {
     let total = total_of(candidates);
     let wanted = wanted.clamp(0, total);
-    // What the thief is owed so far, times `total`. A job goes to whom that brings closer to even.
+    // `owed` is scaled by `total`. A job is selected if that brings `owed` closer to zero.
     let (mut owed, mut given) = (0i128, 0i128);
     for candidate in candidates {
         let bytes = i128::from(candidate.bytes);

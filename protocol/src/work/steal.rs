@@ -1,10 +1,12 @@
-//! The thief: whom an idle peer asks for work, when, and when it stops asking.
+//! Decides when an idle peer requests work, and from which peer.
 //!
-//! Owned by [`super::Queue`], which says whether this peer is hungry. Once it ran out of work it waits a moment, then asks a peer drawn
-//! at random, which passes the question on when it has nothing, and pauses for ever longer while nobody answers. After a few searches it says to some that it
-//! waits, and searches no more: who waits is served when work comes, and would take of the shares of others. An answer
-//! counts if it is to a question of this process that is open, and once by its number: so what is granted is at one
-//! place, however often the grant arrives. Never: touches jobs.
+//! After running out of work, a peer pauses briefly and then sends a search to a random peer, which
+//! forwards it if it has no work. Failed searches back off exponentially. After a few, the peer
+//! registers as a waiter and stops searching, because it would otherwise steal the shares meant for
+//! other waiters.
+//!
+//! A grant is accepted only for an open request of this process, and only once per sequence number.
+//! A duplicated grant therefore cannot put a job in two places.
 
 use std::collections::BTreeMap;
 
@@ -14,63 +16,61 @@ use super::message::Message;
 use crate::limits::{CLUSTER_PEERS_MAX, WORK_ASKS_MAX, WORK_SEEK_PEERS_MAX, WORK_WAIT};
 use crate::{Instant, PeerId, Prng};
 
-/// Doublings of the pause.
+/// Maximum number of times the backoff doubles.
 const DOUBLINGS_MAX: u32 = 16;
 
-/// What the thief is about.
+/// The state of the search for work.
 #[derive(Debug)]
 enum Phase {
-    /// Not looking: it had work when it was last looked.
+    /// The peer had work at the last check.
     Content,
-    /// Waiting for what a peer gives that has work.
+    /// Waiting for a grant from a peer that announced work.
     Asking { ask: u64, until: Instant },
-    /// Waiting for an answer to a search, if there is one, or for the time of the next.
+    /// Backing off until the next search. `search` is the outstanding search request, if any.
     Pausing { search: Option<u64>, until: Instant },
 }
 
 impl Phase {
-    /// To search as soon as there is time.
+    /// Search as soon as the peer is idle.
     const SEARCH: Self = Self::Pausing { search: None, until: Instant::ZERO };
 }
 
-/// What a peer could begin now.
+/// The kinds of job that this peer could start now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hunger {
-    /// Nothing.
     None,
-    /// What somebody waits for, beside what it has in the background: it comes if it is told of some.
+    /// Only foreground jobs. The peer follows hints but does not search.
     Waited,
-    /// Anything.
     Any,
 }
 
-/// Which answer to which question a grant is.
+/// Identifies a grant by its request id and sequence number.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Answer {
     pub ask: u64,
     pub number: u32,
 }
 
-/// What a question is for. Where there are too many, the first of these is forgotten before the others: what has one answer has had
-/// it by now, or it is lost; who waits has nothing else.
+/// The kind of an open request, in eviction order. A request with a single response has probably
+/// been answered or lost by the time it is evicted, whereas a waiter has no other way to get work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Purpose {
-    /// To have as much as the other one. There is one such question to a peer, however often it says that it has more.
+    /// A load comparison. At most one is open per peer.
     Compare,
-    /// To have something now.
+    /// A search or steal request, for work now.
     Search,
-    /// To have something whenever it comes: the only one that has several answers.
+    /// A request for future work. Only this kind can receive several grants.
     Wait,
 }
 
-/// A question that may be answered.
+/// A request that may still receive a grant.
 #[derive(Clone, Copy, Debug)]
 struct Ask {
-    /// Who may answer; `None` for whoever is known.
+    /// The peer that may respond, or `None` for any known peer.
     peer: Option<PeerId>,
     until: Instant,
     purpose: Purpose,
-    /// Which of its answers came, a bit for each.
+    /// Bit set of the grant numbers received.
     answered: u32,
 }
 
@@ -80,13 +80,14 @@ pub(super) struct Thief {
     policy: Policy,
     prng: Prng,
     own: PeerId,
-    /// The other peers, in the order of ids.
+    /// The other live peers, sorted by id.
     peers: Vec<PeerId>,
     asks: BTreeMap<u64, Ask>,
     phase: Phase,
-    /// Pauses in a row after which nothing was found, the present one included. The most that count while this peer waits.
+    /// Consecutive pauses without finding work, including the current one. At least
+    /// [`DOUBLINGS_MAX`] while this peer is a waiter.
     misses: u32,
-    /// Who told of work, unasked, and until when that counts.
+    /// The sender of the latest hint, and when the hint expires.
     hint: Option<(PeerId, Instant)>,
 }
 
@@ -104,7 +105,8 @@ impl Thief {
         }
     }
 
-    /// Takes who may be asked from now on. Whoever is new has not heard that this peer waits, so that it searches anew.
+    /// Replaces the list of live peers. A new peer does not know that this one is waiting, so the
+    /// search restarts.
     pub(super) fn set_peers(&mut self, mut peers: Vec<PeerId>) {
         peers.truncate(CLUSTER_PEERS_MAX);
         peers.sort_unstable();
@@ -117,12 +119,12 @@ impl Thief {
         self.peers = peers;
     }
 
-    /// Says whether a peer is among those that may be asked.
+    /// Returns whether `peer` is another live member.
     pub(super) fn knows(&self, peer: PeerId) -> bool {
         self.peers.binary_search(&peer).is_ok()
     }
 
-    /// Says what this peer could begin.
+    /// Advances the search, given what this peer could start now.
     pub(super) fn hunger(&mut self, now: Instant, hunger: Hunger, out: &mut Vec<Output>) {
         let is_asking = matches!(&self.phase, Phase::Asking { .. });
         let is_hungry = hunger == Hunger::Any;
@@ -134,7 +136,7 @@ impl Thief {
             return self.steal(now, peer, out);
         }
         match &self.phase {
-            // Where work was shared others run out as well, and have nothing to give.
+            // Pause first: peers that got equal shares run out of work at about the same time.
             Phase::Content if is_hungry => self.pause(now, None),
             Phase::Pausing { until, .. } if *until <= now && is_hungry => self.search(now, out),
             Phase::Pausing { .. } if !is_hungry => {
@@ -156,7 +158,7 @@ impl Thief {
     fn search(&mut self, now: Instant, out: &mut Vec<Output>) {
         let Policy { asked, wait_after, .. } = self.policy;
         let search = if wait_after > 0 && (asked == 0 || self.misses >= wait_after) {
-            // The longest pause follows: whoever waits is told when there is work.
+            // Use the longest backoff, because waiters are served when work arrives.
             self.misses = self.misses.max(DOUBLINGS_MAX);
             self.wait(now, out);
             None
@@ -170,13 +172,12 @@ impl Thief {
         self.pause(now, search);
     }
 
-    /// Draws a peer at random.
     pub(super) fn anybody(&mut self) -> Option<PeerId> {
         let pick = self.prng.index(self.peers.len())?;
         self.peers.get(pick).copied()
     }
 
-    /// Asks a peer drawn at random for `thief`, if `more` may be asked.
+    /// Sends the search of `thief` to a random other peer, unless `more` is 0.
     pub(super) fn pass_on(&mut self, ask: u64, thief: PeerId, more: u8, out: &mut Vec<Output>) {
         let Some(more) = more.checked_sub(1) else { return };
         let place = self.peers.binary_search(&thief).ok();
@@ -187,7 +188,7 @@ impl Thief {
         out.push(Output::Send { to, message: Message::Seek { ask, thief, more } });
     }
 
-    /// Names a question, to `peer` or to whoever is known.
+    /// Opens a request that `peer`, or any known peer if `None`, may respond to. Returns its id.
     pub(super) fn ask(&mut self, now: Instant, peer: Option<PeerId>, purpose: Purpose) -> u64 {
         let is_again =
             |ask: &Ask| purpose == Purpose::Compare && ask.purpose == purpose && ask.peer == peer;
@@ -203,7 +204,7 @@ impl Thief {
         name
     }
 
-    /// Takes a peer's word that it has work: as the answer to one that waits, or unasked.
+    /// Handles a load announcement, either a response to a wait request or a hint.
     pub(super) fn told(
         &mut self,
         now: Instant,
@@ -220,7 +221,7 @@ impl Thief {
         if is_ours && is_hungry && matches!(self.phase, Phase::Pausing { .. }) {
             self.steal(now, from, out);
         } else if !is_ours && self.knows(from) {
-            // It is taken up as soon as there is time for it.
+            // Follow the hint when a slot is free.
             self.hint = Some((from, now.after(self.policy.patience)));
         }
     }
@@ -231,7 +232,8 @@ impl Thief {
         self.phase = Phase::Asking { ask, until: now.after(self.policy.patience) };
     }
 
-    /// Takes a grant. Says whether it answers an open question; the same one does not a second time.
+    /// Records a grant. Returns whether it has jobs, matches an open request and is not a
+    /// duplicate.
     pub(super) fn granted(
         &mut self,
         now: Instant,
@@ -257,7 +259,7 @@ impl Thief {
             Phase::Content => None,
         };
         if is_empty {
-            // The question stays open: there may be work later.
+            // An empty grant does not close a wait request, because work may arrive later.
             if awaited == Some(ask) {
                 self.pause(now, None);
             }
@@ -270,21 +272,22 @@ impl Thief {
         true
     }
 
-    /// Returns how many peers from this one on, in the order of ids, `peer` is; `None` for a peer that is not known.
+    /// Returns how many positions `peer` is after this peer on the ring of ids, or `None` if it is
+    /// unknown.
     pub(super) fn distance(&self, peer: PeerId) -> Option<u64> {
         let rank = self.peers.binary_search(&peer).ok()? as u64;
         let own = self.peers.partition_point(|other| *other < self.own) as u64;
-        // Ranks above the own one leave its place out.
+        // `peers` omits this peer, so later ranks shift by one.
         let (rank, count) = (rank + u64::from(rank >= own), self.peers.len() as u64 + 1);
         Some((rank + count - own) % count)
     }
 
-    /// Returns how many peers there are, this one included.
+    /// Returns the number of live peers, including this one.
     pub(super) fn count(&self) -> u64 {
         self.peers.len() as u64 + 1
     }
 
-    /// Returns the peer that is `distance` peers before this one.
+    /// Returns the peer `distance` positions before this one on the ring.
     fn before(&self, distance: usize) -> Option<PeerId> {
         let count = self.peers.len() + 1;
         let own = self.peers.partition_point(|other| *other < self.own);
@@ -292,7 +295,7 @@ impl Thief {
         self.peers.get(if rank > own { rank - 1 } else { rank }).copied()
     }
 
-    /// Says to some that this peer waits.
+    /// Registers as a waiter with the peers 1, 2, 4, … positions before this one.
     fn wait(&mut self, now: Instant, out: &mut Vec<Output>) {
         let count = self.peers.len();
         let distances = (0..usize::BITS).map(|bit| 1usize << bit);
@@ -304,11 +307,11 @@ impl Thief {
         }
     }
 
-    /// Pauses for ever longer, until something is found.
+    /// Starts a pause that doubles with each failed search.
     fn pause(&mut self, now: Instant, search: Option<u64>) {
         let pause = self.policy.pause * 2u32.pow(self.misses.min(DOUBLINGS_MAX));
         self.misses = self.misses.saturating_add(1);
-        // So that those who found nothing together part.
+        // Jitter keeps peers that became idle together from searching in lockstep.
         let until = now.after(self.prng.about(pause.min(self.policy.pause_max)));
         self.phase = Phase::Pausing { search, until };
     }

@@ -1,6 +1,6 @@
-//! What people see of a queue: depth, age, rate, and who took what from whom.
+//! Queue statistics for status reports: depth, age, throughput and steals per peer.
 //!
-//! Never: part of what is decided.
+//! Scheduling does not depend on them.
 
 use std::collections::BTreeMap;
 
@@ -11,54 +11,51 @@ use super::queue::Queue;
 use crate::limits::CLUSTER_PEERS_MAX;
 use crate::{PeerId, WallTime};
 
-/// Jobs that went one way.
+/// A count of jobs and their bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// How many.
     pub jobs: u64,
-    /// Their bytes.
     pub bytes: u64,
 }
 
-/// A job that was given up.
+/// A job that failed permanently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetter {
-    /// The job.
     pub job: Job,
     /// Why its last attempt failed.
     pub reason: String,
 }
 
-/// A queue at one moment.
+/// A snapshot of a queue's statistics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Own jobs that wait to be started.
+    /// Own jobs waiting to start.
     pub ready: usize,
-    /// Own jobs that failed and wait to be tried again.
+    /// Own jobs backing off after a failure.
     pub pausing: usize,
-    /// Own jobs that run here.
+    /// Own jobs running here.
     pub running: usize,
-    /// Own jobs that others have.
+    /// Own jobs leased to other peers.
     pub granted: usize,
-    /// Own jobs that were given up.
+    /// Own jobs that failed permanently.
     pub dead: usize,
-    /// Jobs of others that are here.
+    /// Jobs stolen from other peers and held here.
     pub taken: usize,
-    /// Own jobs that are not dead, by kind.
+    /// Own jobs by kind, excluding dead letters.
     pub by_kind: BTreeMap<JobKind, usize>,
-    /// Bytes of own jobs that are not dead.
+    /// Bytes of own jobs, excluding dead letters.
     pub bytes: u64,
-    /// When the oldest own job that is not dead came.
+    /// Creation time of the oldest own job, excluding dead letters.
     pub oldest: Option<WallTime>,
-    /// Bytes worked off a second, one job at a time; 0 when unknown.
+    /// Throughput of one slot; 0 if unknown.
     pub bytes_per_s: u64,
-    /// What others took from here since the start, whosever it was.
+    /// Jobs of any origin granted to each peer since startup.
     pub given: BTreeMap<PeerId, Tally>,
-    /// What was taken from others since the start.
+    /// Jobs received from each peer since startup.
     pub got: BTreeMap<PeerId, Tally>,
 }
 
-/// Who took what from whom.
+/// Jobs granted to and received from each peer.
 #[derive(Debug, Default)]
 pub(super) struct Moves {
     given: BTreeMap<PeerId, Tally>,
@@ -80,7 +77,7 @@ fn count(tallies: &mut BTreeMap<PeerId, Tally>, peer: PeerId, jobs: &[Lent]) {
         return;
     }
     if tallies.len() >= CLUSTER_PEERS_MAX && !tallies.contains_key(&peer) {
-        // As many as there can be members: whoever was removed since is the first to go.
+        // Bound the map by the maximum cluster size. Only removed members can overflow it.
         tallies.pop_first();
     }
     let tally = tallies.entry(peer).or_default();
@@ -90,13 +87,13 @@ fn count(tallies: &mut BTreeMap<PeerId, Tally>, peer: PeerId, jobs: &[Lent]) {
 }
 
 impl Queue {
-    /// Returns how many own jobs there are that are not dead. Cost: none.
+    /// Returns the number of own jobs, excluding dead letters. Cost: O(1).
     #[must_use]
     pub fn depth(&self) -> usize {
         self.ledger.len() - self.ledger.dead()
     }
 
-    /// Returns what people see of this queue. Cost: O(jobs).
+    /// Returns the queue's statistics. Cost: O(jobs).
     #[must_use]
     pub fn summary(&self) -> Summary {
         let mut summary = Summary {
@@ -125,13 +122,13 @@ impl Queue {
         summary
     }
 
-    /// Says whether a job of this peer was given up.
+    /// Returns whether one of this peer's jobs has failed permanently.
     #[must_use]
     pub fn is_dead_letter(&self, job: JobId) -> bool {
         self.ledger.get(job).is_some_and(|entry| matches!(entry.state, State::Dead { .. }))
     }
 
-    /// Returns the jobs that were given up, in the order of their names. Cost: O(jobs).
+    /// Returns the dead letters in id order. Cost: O(jobs).
     pub fn dead_letters(&self) -> impl Iterator<Item = DeadLetter> + '_ {
         self.ledger.iter().filter_map(|entry| match &entry.state {
             State::Dead { reason } => {

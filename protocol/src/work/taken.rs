@@ -1,7 +1,7 @@
-//! The jobs that this peer took from others: what it still has of them, and what is to be reported.
+//! Tracks the jobs stolen from other peers, and reports their outcomes and lease renewals.
 //!
-//! Owned by [`super::Queue`]. Nothing of it is stored: a crash leaves the leases to end, and the queues where the
-//! jobs belong have them still. Never: drops a job without a word to its queue.
+//! Nothing here is persistent. After a crash the leases expire, and the origins still have the
+//! jobs.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -11,15 +11,15 @@ use super::message::{Done, LeaseName, Lent, Message, Outcome};
 use crate::limits::{WORK_LEASE, WORK_REPORT_JOBS_MAX, WORK_TAKEN_MAX};
 use crate::{Instant, PeerId};
 
-/// How long what is done may wait for more to be reported with it. Until then a crash has it done again.
+/// How long an outcome waits to be batched with others. A crash during this time repeats the job.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
-/// The same for a job that somebody waits for, and for the last one of a queue: as long as others that end together may take
-/// to be noted.
+/// The report delay for an urgent job or an origin's last job. It is just long enough to batch jobs
+/// that finish together.
 const URGENT_REPORT_DELAY: Duration = Duration::from_millis(2);
-/// How often a lease is renewed: three reports may be lost.
+/// Lease renewal interval, which tolerates three lost reports.
 const RENEW_EVERY: Duration = Duration::from_secs(WORK_LEASE.as_secs() / 4);
 
-/// A job of somebody else.
+/// A job leased from another peer.
 #[derive(Debug)]
 pub(super) struct Loan {
     pub lent: Lent,
@@ -27,7 +27,7 @@ pub(super) struct Loan {
     until: Instant,
 }
 
-/// What is to be told to one queue, and when.
+/// The next report to one origin.
 #[derive(Debug, Default)]
 struct Account {
     done: Vec<Done>,
@@ -35,7 +35,7 @@ struct Account {
     report_at: Option<Instant>,
 }
 
-/// The jobs that were taken.
+/// The jobs that this peer holds under other peers' leases.
 #[derive(Debug, Default)]
 pub(super) struct Taken {
     loans: BTreeMap<JobId, Loan>,
@@ -43,8 +43,8 @@ pub(super) struct Taken {
 }
 
 impl Taken {
-    /// Takes a job over. Returns false if it goes back: there is no room, or it is here already under another
-    /// token.
+    /// Accepts a stolen job. Returns false and gives it back if the table is full or already has
+    /// the job.
     pub(super) fn accept(&mut self, now: Instant, lent: Lent) -> bool {
         let id = lent.job.id;
         let lease = LeaseName { job: id, token: lent.token };
@@ -55,7 +55,7 @@ impl Taken {
         let until = now.after(Duration::from_millis(lent.lease_ms.into()).min(WORK_LEASE));
         let account = self.accounts.entry(id.origin).or_default();
         account.held += 1;
-        // In the middle of what is left, and no later than any other renewal.
+        // Renew halfway through the remaining lease, or at the regular interval if that is sooner.
         let renew_at = now.after(until.since(now) / 2).min(now.after(RENEW_EVERY));
         account.report_at = Some(account.report_at.map_or(renew_at, |at| at.min(renew_at)));
         self.loans.insert(id, Loan { lent, is_running: false, until });
@@ -76,7 +76,7 @@ impl Taken {
         self.loans.len()
     }
 
-    /// Takes a job out without a word: it was passed on, or its lease is over.
+    /// Removes a job without reporting it, because it was passed on or its lease ended.
     pub(super) fn remove(&mut self, id: JobId) -> Option<Loan> {
         let loan = self.loans.remove(&id)?;
         if let Some(account) = self.accounts.get_mut(&id.origin) {
@@ -85,7 +85,8 @@ impl Taken {
         Some(loan)
     }
 
-    /// Takes a job out that is passed on, with what is left of its lease; `None` if that is too little.
+    /// Removes a job to pass it to another thief with its remaining lease. Returns `None` if too
+    /// little of the lease remains.
     pub(super) fn pass_on(&mut self, now: Instant, id: JobId) -> Option<Lent> {
         let left = self.loans.get(&id)?.until.since(now);
         if left < RENEW_EVERY {
@@ -95,7 +96,7 @@ impl Taken {
         Some(Lent { lease_ms: u32::try_from(left.as_millis()).unwrap_or(u32::MAX), ..loan.lent })
     }
 
-    /// Takes a job out that goes back to its queue, which is told at once.
+    /// Removes a job and schedules an immediate report that returns it to its origin.
     pub(super) fn give_back(&mut self, now: Instant, id: JobId) -> Option<Lent> {
         let lent = self.loans.get(&id)?.lent.clone();
         self.end(now, LeaseName { job: id, token: lent.token }, Outcome::Returned);
@@ -105,7 +106,7 @@ impl Taken {
         Some(lent)
     }
 
-    /// Notes what is to be reported of a job, and takes it out.
+    /// Removes a job and queues its outcome for the next report.
     pub(super) fn end(&mut self, now: Instant, lease: LeaseName, outcome: Outcome) {
         let id = lease.job;
         let mut delay = REPORT_DELAY;
@@ -118,7 +119,8 @@ impl Taken {
         let account = self.accounts.entry(id.origin).or_default();
         account.done.push(Done { lease, outcome });
         if account.held == 0 {
-            // Nothing else is to be reported with it, and its queue may wait for it to begin more.
+            // No other outcome can join this report, and the origin may be waiting for it to start
+            // more jobs.
             delay = URGENT_REPORT_DELAY;
         }
         let report_at =
@@ -126,7 +128,7 @@ impl Taken {
         account.report_at = Some(account.report_at.map_or(report_at, |at| at.min(report_at)));
     }
 
-    /// Returns the reports that are due, with whom they go to, and renews what they hold.
+    /// Returns the due reports with their recipients, and extends the leases that they renew.
     pub(super) fn reports(&mut self, now: Instant) -> Vec<(PeerId, Message)> {
         let is_due = |account: &Account| account.report_at.is_some_and(|at| at <= now);
         let due = self.accounts.iter().filter(|(_, account)| is_due(account));
@@ -161,7 +163,7 @@ impl Taken {
         }
     }
 
-    /// Returns when a report is due.
+    /// Returns when the next report is due.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.accounts.values().filter_map(|account| account.report_at).min()
     }

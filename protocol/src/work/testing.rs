@@ -1,4 +1,4 @@
-//! What the tests of work share: peers, jobs, a queue's stored rows, and a queue with a clock.
+//! Fixtures for the work queue tests.
 
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
@@ -23,8 +23,8 @@ pub(super) fn replicate(bytes: u64) -> JobSpec {
     spec(JobKind::Replicate, Priority::Normal, bytes)
 }
 
-/// Returns the input that puts a job into a queue. One about everything is about a block of its own instead: there are no
-/// two jobs that are the same.
+/// Returns the input that submits `spec`. [`Subject::Everything`] is replaced with a unique block,
+/// so that the job is not deduplicated.
 pub(super) fn enqueue(tag: u64, mut spec: JobSpec) -> Input {
     static BLOCKS: AtomicU64 = AtomicU64::new(0);
     if spec.subject == Subject::Everything {
@@ -34,7 +34,7 @@ pub(super) fn enqueue(tag: u64, mut spec: JobSpec) -> Input {
     Input::Enqueue { tag, spec, created: WallTime::from_unix_millis(tag) }
 }
 
-/// What a peer has stored, in its encoded form.
+/// A queue's persistent state, with its rows encoded.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stored {
     pub rows: BTreeMap<JobId, Vec<u8>>,
@@ -59,7 +59,7 @@ impl Stored {
     }
 }
 
-/// A queue of the peer 1, what it stored, and the time.
+/// Peer 1's queue, with its storage and clock.
 pub(super) struct Desk {
     pub queue: Queue,
     pub stored: Stored,
@@ -77,7 +77,7 @@ impl Desk {
         Self { queue, stored, now: Instant::ZERO }
     }
 
-    /// Ends the process and starts it again from what was stored.
+    /// Restarts the queue from its stored state.
     pub(super) fn restart(&mut self) {
         *self = Self::from_stored(core::mem::take(&mut self.stored));
     }
@@ -110,7 +110,7 @@ impl Desk {
         self.step(Input::Tick)
     }
 
-    /// Puts a job into the queue, which is to begin at once.
+    /// Submits a job that must start immediately.
     pub(super) fn begin(&mut self) -> LeaseName {
         begun(&self.step(enqueue(0, replicate(1)))).expect("nothing else is running")
     }
@@ -143,7 +143,7 @@ pub(super) fn lent(number: u64) -> Lent {
     Lent { job, token: 300 + number, lease_ms: 30_000 }
 }
 
-/// Returns a queue with a job that runs, and one that peer 2 has, with its lease.
+/// Returns a queue with one running job and one leased to peer 2, and that lease.
 pub(super) fn with_one_lent() -> (Desk, LeaseName) {
     let mut desk = Desk::new();
     desk.begin();

@@ -1,39 +1,44 @@
-//! Who waits for work at this peer.
+//! Tracks the idle peers that are waiting for a share of this peer's future work.
 //!
-//! Owned by [`super::Queue`]. A peer that has been idle for a while says so to those whose distance behind it, in the order of ids,
-//! is a power of two. Whoever gets work shares it with those that wait at it: the farthest gets what is for all peers
-//! from it on, and so on, as a broadcast along the fingers of a ring. So work that comes to one peer of a thousand reaches all
-//! within ten hops, in equal shares, at one message for each. Whoever was served goes on being served for a moment: where work comes to
-//! several peers at a time, the first would otherwise use up those that wait for the others. Never: promises anything; a peer that finds no place asks
-//! elsewhere.
-//! Source: Saraswat et al., "Lifeline-based global load balancing", 2011; El-Ansary et al., "Efficient broadcast in
-//! structured P2P networks", 2003.
+//! Peers form a ring in id order. An idle peer registers with those that precede it by a power of
+//! two. New work spreads along these links like a broadcast: each waiter gets the shares of a whole
+//! range of peers and divides them further. Work that arrives at one of a thousand peers reaches
+//! all of them in equal shares within ten hops, with one message each.
+//!
+//! A served waiter stays registered briefly. Otherwise, when work arrives at several peers at once,
+//! the first burst would use up the waiters. Registration is best effort: a peer that finds the
+//! list full relies on its other registrations.
+//!
+//! Sources: Saraswat et al., "Lifeline-based global load balancing", 2011; El-Ansary et al.,
+//! "Efficient broadcast in structured P2P networks", 2003.
 
 use std::collections::VecDeque;
 
 use crate::limits::{WORK_ANSWERS_MAX, WORK_FADE, WORK_WAIT, WORK_WAITERS_MAX};
 use crate::{Instant, PeerId};
 
-/// A peer that waits.
+/// An idle peer that requested future work.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Waiter {
     pub peer: PeerId,
     pub ask: u64,
-    /// How often it was answered.
+    /// Grants sent for this request.
     pub answers: u32,
     until: Instant,
 }
 
-/// The peers that wait, in the order in which they asked.
+/// The waiters, in arrival order.
 #[derive(Debug, Default)]
 pub(super) struct Waiters(VecDeque<Waiter>);
 
 impl Waiters {
-    /// Notes a peer; its latest question counts. When there is no place the first that came goes on waiting.
+    /// Registers a waiter, replacing its earlier request. If the list is full, the new waiter is
+    /// dropped.
     pub(super) fn insert(&mut self, now: Instant, peer: PeerId, ask: u64) {
         self.0.retain(|waiter| waiter.until > now);
         if self.0.iter().any(|waiter| waiter.peer == peer && waiter.ask == ask) {
-            // Said twice. Its answers are counted on: one number for two would lose the second.
+            // A duplicate must keep its grant count, or the thief would reject the next grant as a
+            // repeat.
             return;
         }
         self.remove(peer);
@@ -42,24 +47,23 @@ impl Waiters {
         }
     }
 
-    /// Forgets a peer.
     pub(super) fn remove(&mut self, peer: PeerId) {
         self.0.retain(|waiter| waiter.peer != peer);
     }
 
-    /// Takes all out that may still be answered.
+    /// Removes and returns all unexpired waiters.
     pub(super) fn take(&mut self, now: Instant) -> VecDeque<Waiter> {
         let mut waiters = core::mem::take(&mut self.0);
         waiters.retain(|waiter| waiter.until > now);
         waiters
     }
 
-    /// Notes one again that was taken out and got nothing.
+    /// Reinserts a waiter that received nothing.
     pub(super) fn put_back(&mut self, waiter: Waiter) {
         self.0.push_back(waiter);
     }
 
-    /// Notes one again that was answered: for a moment it gets more.
+    /// Reinserts a waiter that received a grant. It expires within [`WORK_FADE`].
     pub(super) fn put_back_served(&mut self, now: Instant, waiter: Waiter) {
         let answers = waiter.answers + 1;
         if answers < WORK_ANSWERS_MAX {
@@ -68,7 +72,7 @@ impl Waiters {
         }
     }
 
-    /// Forgets all in a moment.
+    /// Makes all waiters expire within [`WORK_FADE`].
     pub(super) fn fade(&mut self, now: Instant) {
         let end = now.after(WORK_FADE);
         self.0.iter_mut().for_each(|waiter| waiter.until = waiter.until.min(end));
