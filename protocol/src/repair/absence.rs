@@ -1,9 +1,8 @@
-//! Who has been away for how long, by this peer's own clock.
+//! Tracks how long members have been offline, and decides when to substitute for them.
 //!
-//! A short absence is a restart: nothing moves for it. From [`REPAIR_AWAY`] on others stand in for whoever is
-//! away, and when it comes back it gets its place back. One that does nothing but start again for as long is replaced too, and so is one that
-//! has been away that much more than it was there. Never: says who is a member; compares times of
-//! two peers.
+//! A short absence is treated as a restart and moves no data. After [`REPAIR_AWAY`], other peers
+//! substitute for the member until it returns. A peer is also replaced if it crash-loops for that
+//! long, or if its downtime exceeds its uptime by that much. All times come from the local clock.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -13,14 +12,16 @@ use crate::limits::{CLUSTER_PEERS_MAX, REPAIR_ABSENT_MAX, REPAIR_AWAY};
 use crate::topology::Epoch;
 use crate::{Instant, PeerId};
 
-/// The peers that are away, and how long they are waited for.
+/// The offline peers and their grace periods.
 #[derive(Clone, Debug)]
 pub struct Absences {
-    /// When each of those who are away is replaced, or was.
+    /// When each offline peer's grace period ends or ended.
     deadlines: BTreeMap<PeerId, Instant>,
-    /// When a peer came back lately, and how much longer it would have been waited for. It earns the rest back by staying as long.
+    /// When a peer recently returned, and how much of its grace period was left. It regains the
+    /// rest one second per second of uptime.
     returns: BTreeMap<PeerId, (Instant, Duration)>,
-    /// The first and the last of a peer's restarts that came in a row: each within half of `away` of the one before.
+    /// The first and last of a peer's consecutive restarts, each within half of `away` of the
+    /// previous one.
     restarts: BTreeMap<PeerId, (Instant, Instant)>,
     away: Duration,
 }
@@ -32,7 +33,7 @@ impl Default for Absences {
 }
 
 impl Absences {
-    /// Returns that everybody is there; who is away longer than `away` is replaced.
+    /// Returns a tracker with every peer online and a grace period of `away`.
     #[must_use]
     pub const fn new(away: Duration) -> Self {
         Self {
@@ -43,8 +44,8 @@ impl Absences {
         }
     }
 
-    /// Notes that a peer is not there, unless that is known already. A peer that nobody has heard of since
-    /// this one started is away since then. Beyond [`CLUSTER_PEERS_MAX`] it is passed over.
+    /// Records that a peer is offline, unless that is already known. A peer never seen counts as
+    /// offline since this process started. Peers beyond [`CLUSTER_PEERS_MAX`] are ignored.
     pub fn lost(&mut self, now: Instant, peer: PeerId) {
         if self.deadlines.len() < CLUSTER_PEERS_MAX {
             let earned = |(back, left): (Instant, Duration)| left.saturating_add(now.since(back));
@@ -53,7 +54,7 @@ impl Absences {
         }
     }
 
-    /// Notes that a peer is there, or no member any more. Cost: O(peers that came back lately).
+    /// Records that a peer is online or no longer a member. Cost: O(recently returned peers).
     pub fn seen(&mut self, now: Instant, peer: PeerId) {
         let Some(deadline) = self.deadlines.remove(&peer) else { return };
         self.returns.retain(|_, (back, _)| now.since(*back) < self.away);
@@ -62,7 +63,7 @@ impl Absences {
         }
     }
 
-    /// Notes that a peer has started again. Cost: O(peers that did so lately).
+    /// Records that a peer restarted. Cost: O(recently restarted peers).
     pub fn restarted(&mut self, now: Instant, peer: PeerId) {
         self.restarts.retain(|_, (_, last)| now.since(*last) < self.away / 2);
         if self.restarts.len() < CLUSTER_PEERS_MAX {
@@ -70,15 +71,15 @@ impl Absences {
         }
     }
 
-    /// Returns who has been starting again and again for as long as one may be away, and has not come to rest.
+    /// Returns the peers that have kept restarting for a whole grace period and still are.
     fn crash_looping(&self, now: Instant) -> impl Iterator<Item = PeerId> {
         self.restarts.iter().filter_map(move |(peer, (first, last))| {
             (last.since(*first) >= self.away && now.since(*last) < self.away / 2).then_some(*peer)
         })
     }
 
-    /// Returns what to compare by at an epoch: who is absent, those who are replaced first, at most
-    /// [`REPAIR_ABSENT_MAX`]; of more than that nobody knows, and they are found unreachable.
+    /// Returns the comparison scope for `epoch`. It lists at most [`REPAIR_ABSENT_MAX`] offline
+    /// peers, replaced ones first. Any others count as online, and requests to them fail.
     #[must_use]
     pub fn scope(&self, now: Instant, epoch: Epoch) -> Scope {
         let absence = |deadline| if now >= deadline { Absence::Replaced } else { Absence::Brief };
@@ -92,7 +93,7 @@ impl Absences {
         Scope { epoch, absent: absent.map(|(absence, peer)| (peer, absence)).collect() }
     }
 
-    /// Returns when somebody who is away is replaced next, if anybody is.
+    /// Returns when the next grace period ends.
     #[must_use]
     pub fn next_deadline(&self, now: Instant) -> Option<Instant> {
         self.deadlines.values().copied().filter(|at| *at > now).min()

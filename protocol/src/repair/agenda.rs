@@ -1,9 +1,10 @@
-//! In which order a steward looks into the partitions that differ: where the fewest holders agree with it first.
+//! Orders the differing partitions so that a repair coordinator examines the least replicated
+//! first.
 //!
-//! How many copies a block has is known only once rows were compared, and of those that lack only so many are remembered. So whole
-//! partitions are ranked by what their sums tell: a holder with the same sum has every block. A survey that found as much as is
-//! remembered goes on from there the next time, so that what cannot be repaired now keeps nothing else waiting.
-//! Owns who differs where. Never: looks at rows.
+//! A block's replica count is known only after its rows are compared, and a survey records a
+//! limited number of differences. Whole partitions are therefore ranked by their digests: a replica
+//! whose digest matches the coordinator's has all of its blocks. A survey that reaches the limit
+//! resumes there next time, so that unrepairable blocks do not starve the rest.
 
 use std::collections::BTreeMap;
 
@@ -12,41 +13,42 @@ use crate::PeerId;
 use crate::limits::INVENTORY_PARTITIONS_MAX;
 use crate::placement::{Partition, Placement};
 
-/// A place in the order. Those with the fewest copies come first.
+/// A position in the survey order, which has the least replicated partitions first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// Holders that are there and have all that the steward has, itself and former ones among them: so many copies there are at least,
-    /// unless it lacks something itself.
+    /// Live replicas, including the coordinator and former holders, that have everything the
+    /// coordinator has. A lower bound on the replica count, except for blocks that the coordinator
+    /// lacks.
     pub agreeing: usize,
-    /// Which partition.
     pub partition: Partition,
 }
 
-/// Partitions to be looked into together.
+/// A batch of partitions whose rows are compared together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// Where it begins.
+    /// The position of the first partition.
     pub first: Place,
-    /// All of them, in order: at most [`INVENTORY_PARTITIONS_MAX`].
+    /// Sorted; at most [`INVENTORY_PARTITIONS_MAX`].
     pub partitions: Vec<Partition>,
-    /// Those in which a peer differs, in order.
+    /// For each peer, the sorted partitions in which it differs from the coordinator.
     pub differing: BTreeMap<PeerId, Vec<Partition>>,
 }
 
-/// See the module. Memory: some 100 bytes for each partition that differs.
+/// The peers that differ from the coordinator, by partition. Uses about 100 bytes per differing
+/// partition.
 #[derive(Clone, Debug, Default)]
 pub struct Agenda(BTreeMap<Partition, Vec<PeerId>>);
 
 impl Agenda {
-    /// Notes in which partitions a peer differs from the steward.
+    /// Records the partitions in which `peer` differs from the coordinator.
     pub fn differs(&mut self, peer: PeerId, partitions: &[Partition]) {
         for partition in partitions {
             self.0.entry(*partition).or_default().push(peer);
         }
     }
 
-    /// Returns what to look into, in order: from this place on, and what comes before it at the end. `before`: the placement before this
-    /// one, if there was one. Cost: O(partitions that differ).
+    /// Returns the batches in survey order, starting at `from` and wrapping around. `before` is the
+    /// previous placement, if any. Cost: O(differing partitions).
     #[must_use]
     pub fn parts(
         self,
@@ -93,7 +95,7 @@ mod tests {
     use crate::repair::Desired;
     use crate::repair::testing::{desired, peer, placement};
 
-    /// Returns partitions of which peer 1 is the steward, with the two others who should hold them.
+    /// Returns the partitions that peer 1 coordinates, each with its two other replicas.
     fn own(desired: &Desired) -> Vec<(Partition, [PeerId; 2])> {
         let others = |partition| {
             let mut live = desired.live(partition);
@@ -102,7 +104,7 @@ mod tests {
         Partition::all().filter_map(|partition| Some((partition, others(partition)?))).collect()
     }
 
-    /// Returns the partitions in the order in which they are looked into.
+    /// Returns the partitions in survey order.
     fn order(agenda: &Agenda, desired: &Desired, from: Option<Place>) -> Vec<Partition> {
         let parts = agenda.clone().parts(desired, None, from);
         assert!(parts.iter().all(|part| part.partitions.len() <= INVENTORY_PARTITIONS_MAX));
@@ -115,7 +117,7 @@ mod tests {
         let desired = desired(&placement(5, 3), &[]);
         let own = own(&desired);
         let mut agenda = Agenda::default();
-        // One of the holders lacks everything, and the other one some of the last.
+        // One replica differs in every partition, and the other in the last three.
         own.iter().for_each(|(partition, [one, _])| agenda.differs(*one, &[*partition]));
         let urgent = &own[own.len() - 3..];
         urgent.iter().for_each(|(partition, [_, other])| agenda.differs(*other, &[*partition]));
@@ -137,7 +139,7 @@ mod tests {
         let at = all.len() / 3;
         let from = Place { agreeing: 2, partition: all[at] };
         assert!(order(&agenda, &desired, Some(from)) == [&all[at..], &all[..at]].concat());
-        // Behind the last one it begins anew.
+        // A cursor past the end starts from the beginning.
         let behind = Place { agreeing: 3, ..from };
         assert!(order(&agenda, &desired, Some(behind)) == all);
     }

@@ -1,11 +1,12 @@
-//! When the next repair may start: bytes and requests per second, fewer while clients wait longer than they do without.
+//! Rate-limits repair in bytes and requests per second, and backs off when client latency rises.
 //!
-//! A bucket of tokens for each. Its rate halves while clients are found again and again to wait longer than in calm times, grows by a
-//! thirty-second while they are not, and doubles while nobody is there; down to a least rate at which repair always ends, and never
-//! beyond what repair makes use of. Large blocks go into debt, so that a small bucket never stops one for good. Owns no
-//! repair. Never: reads a clock; measures what clients see (whoever serves them tells).
-//! Source: Chiu and Jain, "Analysis of the increase and decrease algorithms for congestion avoidance", 1989; RFC 6817 (see
-//! [`super::foreground`]); RFC 7661 (no growth without use).
+//! Each limit is a token bucket. The rate halves while latency stays above its baseline, grows by
+//! 1/32 while latency is normal, and doubles while there are no clients. It has a floor, so repair
+//! always finishes, and it grows only while repair uses all of it. A bucket may go into debt, so a
+//! block larger than the bucket can still be copied.
+//!
+//! Sources: Chiu and Jain, "Analysis of the increase and decrease algorithms for congestion
+//! avoidance", 1989; RFC 6817 (see [`super::foreground`]); RFC 7661 (no growth without use).
 
 use core::time::Duration;
 
@@ -13,52 +14,54 @@ use super::foreground::{Foreground, Verdict, Watcher};
 use crate::Instant;
 use crate::limits::REPAIR_RATE;
 
-/// Nanoseconds of a second.
+/// Nanoseconds per second.
 const SECOND: u64 = 1_000_000_000;
 
-/// The part of the rate that it grows by at a time, while clients do not notice: the slowest of a hundred requests show what is
-/// too fast later than most do, and a rate that grows fast is too fast often.
+/// While latency is normal, the rate grows by one over this per sample. Growth is slow because tail
+/// latency reveals overload late, so a fast-growing rate would often overshoot.
 const GROWTH: u64 = 32;
 
 /// Blocks of a batch that are charged as one request, because they share round trips and a sync.
 const BLOCKS_PER_REQUEST: u64 = 4;
 
-/// How long repair rests at most, to learn how clients fare without it.
+/// How long repair pauses to measure the baseline latency.
 const REST: Duration = Duration::from_secs(3);
-/// How often it rests for that at most.
+/// Minimum interval between such pauses.
 const REST_EVERY: Duration = Duration::from_secs(60);
 
-/// After so long without a repair, the rate that was reached says nothing of the clients of now (RFC 7661, 4.4.3).
+/// After this long without a repair, the rate is stale and returns to its floor (RFC 7661, 4.4.3).
 const IDLE: Duration = Duration::from_secs(300);
 
-/// Bounds of the rate of repair.
+/// Limits on the repair rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BudgetSettings {
-    /// Bytes per second while nobody is served.
+    /// The highest rate, reached when there are no clients.
     pub bytes_per_second_max: u64,
-    /// Bytes per second however busy the peer is; at least 1, so that repair ends.
+    /// The lowest rate, however busy the peer is. At least 1, so that repair finishes.
     pub bytes_per_second_min: u64,
-    /// The same for what is urgent: blocks that may be lost with one more peer.
+    /// The lowest rate for urgent repairs: blocks that one more failure could destroy.
     pub bytes_per_second_urgent: u64,
-    /// Requests per second while nobody is served: small blocks cost what bytes do not show. Falls and rises
-    /// with the bytes, to no less than one per second, and is reached at [`REPAIR_RATE`] at the latest.
+    /// The highest request rate, which accounts for the overhead of small blocks. The request rate
+    /// scales with the byte rate, is at least 1, and reaches this value at or before
+    /// [`REPAIR_RATE`].
     pub requests_per_second_max: u64,
-    /// How much may be saved up, in time at the present rate: so much begins at once after a pause.
+    /// Bucket capacity, as time at the current rate. This much can start at once after a pause.
     pub burst: Duration,
 }
 
 impl Default for BudgetSettings {
-    /// As [`Self::at_most`] the usual rate.
+    /// Returns [`Self::at_most`] with [`REPAIR_RATE`].
     fn default() -> Self {
         Self::at_most(REPAIR_RATE)
     }
 }
 
 impl BudgetSettings {
-    /// Returns the bounds where nothing may be faster than `bytes_per_second_max`.
+    /// Returns the default limits, capped at `bytes_per_second_max`.
     ///
-    /// Guess: a terabyte in a day and a half while always busy, in five hours where each block has one copy left.
-    /// Measured beside readers: `testnet bench --only repair`.
+    /// The floors are estimates: a constantly busy peer repairs a terabyte in a day and a half, or
+    /// in five hours if every block has one replica left. `testnet bench --only repair` measures
+    /// the effect on readers.
     #[must_use]
     pub fn at_most(bytes_per_second_max: u64) -> Self {
         Self {
@@ -71,22 +74,22 @@ impl BudgetSettings {
     }
 }
 
-/// One bucket: tokens times 2^30 or so would do; nanoseconds of the rate are exact.
+/// A token bucket. It counts billionths of a token, so that refills per nanosecond are exact.
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
-    /// Tokens, in billionths. Negative: in debt.
+    /// Negative when in debt.
     saved: i128,
 }
 
-/// Returns what a rate brings in a time, in billionths of a token.
+/// Returns the billionths of a token that accrue at `rate` during `time`.
 fn earned(rate: u64, time: Duration) -> i128 {
     i128::from(rate).saturating_mul(i128::try_from(time.as_nanos()).unwrap_or(i128::MAX))
 }
 
 impl Bucket {
-    /// Adds billionths of tokens, up to what the rate brings in `burst`.
+    /// Adds billionths of a token, up to a capacity of `burst` at `rate`.
     fn add(&mut self, billionths: i128, rate: u64, burst: Duration) {
-        // What is saved already stays, when a lower rate makes the burst smaller.
+        // Keep the existing balance if a lower rate has reduced the capacity.
         let most = earned(rate, burst).max(self.saved);
         self.saved = self.saved.saturating_add(billionths).min(most);
     }
@@ -95,7 +98,7 @@ impl Bucket {
         self.saved = self.saved.saturating_sub(i128::from(tokens) * i128::from(SECOND));
     }
 
-    /// Returns how long it takes until the debt is paid.
+    /// Returns the time until the debt is paid off.
     fn wait(&self, rate: u64) -> Duration {
         let debt = u128::try_from(-self.saved.min(0)).unwrap_or(0);
         let nanos = debt.div_ceil(u128::from(rate.max(1)));
@@ -103,33 +106,34 @@ impl Bucket {
     }
 }
 
-/// The budget of one peer's repairs.
+/// One peer's repair rate limiter.
 #[derive(Clone, Debug)]
 pub struct Budget {
     settings: BudgetSettings,
-    /// Bytes per second at present.
+    /// The current rate, in bytes per second.
     rate: u64,
     bytes: Bucket,
     requests: Bucket,
     at: Instant,
     watcher: Watcher,
-    /// When a repair was to start last.
+    /// When a repair last tried to start.
     asked_at: Instant,
-    /// Whether what was to start last is urgent.
+    /// Whether that repair was urgent.
     is_urgent: bool,
-    /// Whether a repair had to wait since the rate was last changed.
+    /// Whether a repair was throttled since the last latency sample.
     was_short: bool,
-    /// Whether clients were found to wait longer when it was last looked.
+    /// Whether the last sample showed raised latency.
     was_disturbed: bool,
-    /// Until when repair rests.
+    /// End of the current pause for measuring the baseline.
     rest_until: Instant,
-    /// When it may rest again.
+    /// Earliest start of the next pause.
     next_rest: Instant,
 }
 
 impl Budget {
-    /// Returns a budget that begins at the least rate: sources and targets of one copy have a budget each, and begin together,
-    /// before anybody knows what clients notice. Bounds that contradict each other are brought into order.
+    /// Returns a budget that starts at the lowest rate, because the source and target of a copy
+    /// start together, before either knows the effect on clients. Inconsistent limits are
+    /// corrected.
     #[must_use]
     pub fn new(now: Instant, mut settings: BudgetSettings) -> Self {
         settings.bytes_per_second_min = settings.bytes_per_second_min.max(1);
@@ -153,20 +157,20 @@ impl Budget {
         }
     }
 
-    /// Takes what clients have seen. Tell it several times a second.
+    /// Adjusts the rate to the client latency counters. Call it several times a second.
     pub fn foreground(&mut self, now: Instant, seen: &Foreground) {
         let Some(verdict) = self.watcher.look(now, seen) else { return };
         self.pass(now);
         let BudgetSettings { bytes_per_second_max: max, bytes_per_second_min: min, .. } =
             self.settings;
-        // What it had no use for says nothing of what clients would notice.
+        // An unused rate says nothing about its effect on clients, so it must not grow.
         let is_used = core::mem::take(&mut self.was_short);
         let grown =
             |more: u64| if is_used { self.rate.saturating_add(more).min(max) } else { self.rate };
-        // A request of hundreds that takes long by chance makes one look bad, and not the next one.
+        // One slow request can spoil a sample by chance, so require two in a row.
         let is_disturbed = verdict == Verdict::Disturbed;
         let is_again = core::mem::replace(&mut self.was_disturbed, is_disturbed) && is_disturbed;
-        // What is urgent may be faster than the rate, which is not to blame then.
+        // Urgent repairs may run above `rate`. The latency that they cause must not lower it.
         let urgent = self.settings.bytes_per_second_urgent.clamp(min, self.rate);
         let floor = if self.is_urgent { urgent } else { min };
         self.rate = match verdict {
@@ -182,19 +186,19 @@ impl Budget {
         }
     }
 
-    /// Lets a repair of so many bytes start, and charges it, if it may start now. What is urgent is not stopped by clients
-    /// who wait longer.
+    /// Charges a repair of `bytes` if it may start now. Urgent repairs have a higher floor and
+    /// ignore baseline pauses.
     ///
     /// # Errors
-    /// When to try again.
+    /// The time at which to try again.
     pub fn start(&mut self, now: Instant, bytes: u64, is_urgent: bool) -> Result<(), Instant> {
         self.start_batch(now, 1, bytes, is_urgent)
     }
 
-    /// Like [`Self::start`], for `blocks` blocks of `bytes` bytes in total that are copied together.
+    /// Like [`Self::start`], for a batch of `blocks` blocks with `bytes` bytes in total.
     ///
     /// # Errors
-    /// When to try again.
+    /// The time at which to try again.
     pub fn start_batch(
         &mut self,
         now: Instant,
@@ -220,8 +224,8 @@ impl Budget {
         Ok(())
     }
 
-    /// Takes how many bytes a repair moved that was charged so many when it started: the next one waits for what was more, and has what
-    /// was less, as where the block was there and lacked a reference only.
+    /// Corrects the charge for a finished repair to the bytes that it moved. There is a refund if,
+    /// for example, the target had the block and lacked only a reference.
     pub fn settle(&mut self, now: Instant, charged: u64, moved: u64) {
         self.pass(now);
         self.bytes.pay(moved.saturating_sub(charged));
@@ -235,7 +239,7 @@ impl Budget {
         self.watcher.is_idle(now)
     }
 
-    /// Returns when the next repair may start, at the present rate.
+    /// Returns when the next repair may start at the current rate.
     #[must_use]
     pub fn next_deadline(&self) -> Instant {
         let rate = self.bytes_per_second();
@@ -244,7 +248,7 @@ impl Budget {
         if self.is_urgent { at } else { at.max(self.rest_until) }
     }
 
-    /// Returns the bytes per second that it allows at present.
+    /// Returns the rate currently allowed.
     #[must_use]
     pub fn bytes_per_second(&self) -> u64 {
         if self.is_urgent {
@@ -257,7 +261,7 @@ impl Budget {
 
     fn request_rate(&self) -> u64 {
         let max = u128::from(self.settings.requests_per_second_max);
-        // Or a higher bound of bytes would mean fewer requests at every rate below it.
+        // Without this cap, raising the byte limit would lower the request rate at every byte rate.
         let full = self.settings.bytes_per_second_max.min(REPAIR_RATE);
         let rate = max * u128::from(self.bytes_per_second().min(full)) / u128::from(full);
         u64::try_from(rate).unwrap_or(u64::MAX).max(1)

@@ -1,4 +1,5 @@
-//! Repair gets its rate, yields to clients that wait longer than they do without it, and always ends.
+//! Tests that repair reaches its rate, yields to clients whose latency rises, and always
+//! progresses.
 
 use core::time::Duration;
 
@@ -16,10 +17,10 @@ const SETTINGS: BudgetSettings = BudgetSettings {
     burst: Duration::from_millis(250),
 };
 
-/// How often the foreground is told.
+/// How often the budget receives the latency counters.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// A peer that repairs blocks of one size whenever it may, and its clients.
+/// A peer that serves clients and repairs equal-sized blocks as fast as its budget allows.
 struct Peer {
     budget: Budget,
     now: Instant,
@@ -27,7 +28,7 @@ struct Peer {
     seen: Foreground,
     bytes: u64,
     is_urgent: bool,
-    /// What was repaired in the last second, by tenths.
+    /// Bytes repaired in each tenth of the last second.
     lately: [u64; 10],
     tenth: usize,
 }
@@ -46,8 +47,9 @@ impl Peer {
         }
     }
 
-    /// Goes on for so many seconds, with so many requests of clients a second, each of which takes so many microseconds at
-    /// this rate of repair. Repairs blocks of so many bytes; none of 0. Returns how many it began.
+    /// Runs for `seconds` with `requests` client requests per second, and returns the number of
+    /// repairs started. `micros` maps the repair rate to a request's latency. `bytes` is the block
+    /// size, or 0 for no repair.
     fn go_on(
         &mut self,
         seconds: u64,
@@ -160,7 +162,7 @@ fn clients_who_notice_nothing_slow_nobody_down() {
     }
 }
 
-/// What one request in ten, or in five hundred, waits for is no sign of repair when it was so before.
+/// Outliers in one request of 10 or 500 are not blamed on repair if the baseline had them too.
 #[test]
 fn requests_that_take_many_times_as_long_by_chance_slow_nobody_down() {
     for (seed, (times, of)) in (0..20).flat_map(|seed| [(seed, (10, 10)), (seed, (20, 500))]) {
@@ -168,17 +170,17 @@ fn requests_that_take_many_times_as_long_by_chance_slow_nobody_down() {
         let mut micros = |_| if prng.chance(1, of) { 5_000 * times } else { 5_000 };
         let mut peer = Peer::new();
         peer.go_on(20, 40, &mut micros, 0);
-        // So long that nothing is known any more of the calm time before.
+        // Run long enough for the first baseline to expire.
         peer.go_on(900, 40, &mut micros, 50_000);
         let count = peer.go_on(300, 40, &mut micros, 50_000);
         assert!(count >= 4_800, "{count} of 6,000 with seed {seed} at one in {of}");
     }
 }
 
-/// Of what clients wait longer, at most about as much as they are thought to notice.
+/// The added latency stays near or below the threshold.
 #[test]
 fn the_rate_settles_where_clients_begin_to_notice() {
-    // Two fifths more time at 80,000 bytes a second, and a millisecond more at 100,000.
+    // Latency is 40% higher at 80,000 bytes per second, and another millisecond higher at 100,000.
     let micros = |rate: u64| 10_000 + rate / 20;
     let mut peer = Peer::new();
     peer.go_on(10, 40, micros, 0);
@@ -204,7 +206,7 @@ fn what_is_urgent_is_repaired_whatever_clients_notice() {
     let micros = |rate: u64| if rate > 0 { 50_000 } else { 1_000 };
     let mut peer = Peer::new();
     peer.is_urgent = true;
-    // Also while it is being learned how clients fare in calm times.
+    // It also continues while the baseline is being measured.
     let count = peer.go_on(5, 40, micros, 20_000);
     assert!(count >= 45, "{count} in the first seconds");
     peer.go_on(60, 40, micros, 20_000);
@@ -216,7 +218,7 @@ fn what_is_urgent_is_repaired_whatever_clients_notice() {
     assert!(count <= 150, "{count} that are not");
 }
 
-/// What they noticed was the urgent rate, and says nothing of one far below.
+/// Latency caused at the urgent rate says nothing about a much lower rate.
 #[test]
 fn what_was_urgent_leaves_the_rate_as_it_was() {
     let micros = |rate: u64| if rate > 150_000 { 50_000 } else { 1_000 };
@@ -247,13 +249,13 @@ fn the_rate_comes_back_when_clients_are_calm_again() {
 fn repair_rests_for_a_moment_where_nobody_knows_how_clients_fare_without() {
     let micros = |rate: u64| 10_000 + rate / 20;
     let mut peer = Peer::new();
-    // From the first moment on there are clients and repairs.
+    // Clients and repairs both run from the start.
     peer.go_on(90, 40, micros, 20_000);
     let before = peer.bytes;
     peer.go_on(120, 40, micros, 20_000);
     let rate = (peer.bytes - before) / 120;
     assert!((50_000..=90_000).contains(&rate), "{rate} bytes a second");
-    // What is known fades: clients who became slower for good are not made up for by resting for ever.
+    // The baseline expires, so permanently slower clients do not throttle repair forever.
     let slower = |rate: u64| 30_000 + rate / 20;
     peer.go_on(700, 40, slower, 20_000);
     let before = peer.bytes;
@@ -323,7 +325,7 @@ proptest! {
                             bytes += size;
                             last = size;
                         }
-                        // The longest wait: the largest block at the least rate.
+                        // The longest wait is for the largest block at the lowest rate.
                         Err(at) => prop_assert!(at.since(now) <= Duration::from_secs(24)),
                     }
                 }

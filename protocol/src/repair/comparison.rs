@@ -1,10 +1,11 @@
-//! Comparing two inventories: which partitions differ.
+//! Finds the partitions in which two peers' inventories differ, by comparing digests.
 //!
-//! The asker sends the sum of all partitions whose steward it is and that the other should hold too. If the other's
-//! is the same, that was all. Otherwise come the sums of groups, then of the partitions of the groups that
-//! differ. Beside that, a peer may ask about partitions by name ([`check`]): those that it should not hold any more.
-//! Owns how far a comparison has come; reads a [`View`]. What changes on the way is found by the next one.
-//! Never: looks at rows, see [`super::RowComparison`].
+//! The requester sends one digest of all partitions that it coordinates and that the other peer
+//! should also hold. If that differs, they compare the digests of groups, then of the partitions in
+//! each differing group. A peer can also [`check`] specific partitions before it drops them.
+//!
+//! Changes made during a comparison are found by the next one. [`super::RowComparison`] compares
+//! the rows themselves.
 
 use std::collections::BTreeMap;
 
@@ -23,19 +24,19 @@ use crate::topology::Epoch;
 /// Partitions in a group.
 const GROUP_PARTITIONS: u32 = PARTITIONS / INVENTORY_GROUPS;
 
-/// What a peer knows when it asks or answers.
+/// The local state that a peer needs to send or answer an inventory request.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// This peer.
+    /// This peer's id.
     pub own: PeerId,
-    /// Who should hold what: in its own view when it asks, in the asker's when it answers.
+    /// The replica assignment, always computed from the requester's scope.
     pub desired: &'a Desired,
-    /// What it holds.
+    /// The digests of this peer's inventory.
     pub summary: &'a Summary,
 }
 
 impl View<'_> {
-    /// Returns the partitions of a range that two peers compare and that have rows here.
+    /// Returns the non-empty partitions in a range that the two peers compare.
     fn compared(
         &self,
         asker: PeerId,
@@ -47,7 +48,7 @@ impl View<'_> {
         self.summary.between(first, last).filter(move |(partition, _)| is_compared(*partition))
     }
 
-    /// Returns the sums of groups that have rows. Cost: O(partitions with rows).
+    /// Returns the digests of the non-empty groups. Cost: O(non-empty partitions).
     fn groups(&self, asker: PeerId, asked: PeerId) -> BTreeMap<u16, u128> {
         let mut groups: BTreeMap<u16, Bucket> = BTreeMap::new();
         let (first, last) = (partition(0), partition(PARTITIONS - 1));
@@ -76,32 +77,32 @@ impl View<'_> {
     }
 }
 
-/// What to do next.
+/// The next step of a [`Comparison`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Ask this.
+    /// Send this request.
     Ask(Question),
-    /// These partitions differ, in order; the comparison is over.
+    /// Finished. These partitions, in sorted order, differ.
     Done(Vec<Partition>),
-    /// The other peer is at another epoch; the comparison is over.
+    /// Aborted, because the other peer is at this epoch.
     OtherEpoch(Epoch),
-    /// The answer does not belong to the question: the other peer is at fault, and the comparison is over.
+    /// Aborted, because the other peer's response does not match the request.
     Nonsense,
 }
 
-/// One comparison of this peer with another, as its asker.
+/// The requester's side of a digest comparison with one peer.
 #[derive(Clone, Debug)]
 pub struct Comparison {
     peer: PeerId,
-    /// Groups that differ and have not been asked for; `None` before they are known.
+    /// Differing groups not yet requested. `None` until the group digests arrive.
     groups: Option<Vec<u16>>,
-    /// Groups asked for.
+    /// The groups in the outstanding request.
     asked: Vec<u16>,
     differing: Vec<Partition>,
 }
 
 impl Comparison {
-    /// Returns a comparison with `peer` and its first question.
+    /// Starts a comparison with `peer` and returns its first request.
     #[must_use]
     pub fn new(view: &View<'_>, peer: PeerId) -> (Self, Question) {
         let sum = sum_of(&view.groups(view.own, peer));
@@ -109,7 +110,8 @@ impl Comparison {
         (begun, Question::All { scope: view.desired.scope().clone(), sum })
     }
 
-    /// Takes an answer. The view must be of the scope it began with. Cost: O(partitions with rows).
+    /// Handles a response. `view` must have the scope that the comparison started with. Cost:
+    /// O(non-empty partitions).
     pub fn answered(&mut self, view: &View<'_>, answer: &Answer) -> Step {
         match (answer, &self.groups) {
             (Answer::Equal, None) => Step::Done(Vec::new()),
@@ -157,8 +159,9 @@ impl Comparison {
     }
 }
 
-/// Returns the question by which a peer finds out in which of `partitions`, at most
-/// [`INVENTORY_PARTITIONS_MAX`] in order, another one holds something else. Answered by [`Answer::Differing`].
+/// Returns a request that asks another peer in which of `partitions` it differs. They must be
+/// sorted, and only the first [`INVENTORY_PARTITIONS_MAX`] are included. The response is
+/// [`Answer::Differing`].
 #[must_use]
 pub fn check(view: &View<'_>, partitions: &[Partition]) -> Question {
     let partitions = partitions.get(..INVENTORY_PARTITIONS_MAX).unwrap_or(partitions);
@@ -166,24 +169,24 @@ pub fn check(view: &View<'_>, partitions: &[Partition]) -> Question {
     Question::Check { epoch: view.desired.epoch(), sums: partitions.iter().map(sum).collect() }
 }
 
-/// How a question is to be answered.
+/// How to respond to an inventory request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answering {
-    /// With this.
+    /// Send this response.
     Now(Answer),
-    /// With a page of at most [`INVENTORY_ROWS_MAX`] rows of these partitions.
+    /// Read up to [`INVENTORY_ROWS_MAX`] rows from the store and send them as a page.
     Read {
-        /// Which, in order.
+        /// The partitions to read, sorted.
         partitions: Vec<Partition>,
-        /// The row that it begins behind.
+        /// Start after this row.
         after: Option<RowKey>,
     },
 }
 
-/// Returns how to answer a question of `asker`.
+/// Decides how to respond to a request from `asker`.
 ///
-/// `view.desired` must be of the question's scope, or of any at this peer's epoch for questions without one.
-/// Cost: O(partitions with rows).
+/// `view.desired` must match the request's scope. For a request without one, any scope at this
+/// peer's epoch will do. Cost: O(non-empty partitions).
 #[must_use]
 pub fn answer(view: &View<'_>, asker: PeerId, question: Question) -> Answering {
     let epoch = view.desired.epoch();
@@ -216,8 +219,8 @@ pub fn answer(view: &View<'_>, asker: PeerId, question: Question) -> Answering {
 }
 
 impl Page {
-    /// Returns the page of these rows, which begin where it does and are in order; more than a page tell that
-    /// there are more. A reader that takes one row too many says so best.
+    /// Builds a page from sorted rows. Supply one row more than fits, if there is one, so that
+    /// `is_last` is correct.
     #[must_use]
     pub fn of(rows: impl IntoIterator<Item = Row>) -> Self {
         let mut rows = rows.into_iter();
@@ -226,7 +229,7 @@ impl Page {
     }
 }
 
-/// Returns what has another sum on the other side, or is on one side only, in order.
+/// Returns the sorted keys whose digests differ or that only one side has.
 #[must_use]
 pub fn differing<K: Copy + Ord>(ours: &BTreeMap<K, u128>, theirs: &BTreeMap<K, u128>) -> Vec<K> {
     let mut differing: Vec<K> = ours
@@ -247,7 +250,7 @@ fn group_of(partition: Partition) -> u16 {
     u16::try_from(partition.index() / GROUP_PARTITIONS as usize).unwrap_or(u16::MAX)
 }
 
-/// Returns the partition of an index that stays below their number.
+/// Converts an index that is known to be in range.
 fn partition(index: u32) -> Partition {
     Partition::new(index).expect("the index is below the number of partitions")
 }

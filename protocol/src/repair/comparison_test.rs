@@ -1,4 +1,4 @@
-//! Comparisons of two peers find what differs, all of it and nothing else.
+//! Tests that a comparison of two peers finds exactly the rows that differ.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::placement::Partition;
 use crate::topology::Epoch;
 use crate::{Cid, Prng};
 
-/// Returns what the other peer says, and the bytes that went both ways.
+/// Returns the response to a request, and the size of both in bytes.
 pub(super) fn told(view: &View<'_>, rows: &[Row], question: Question) -> (Answer, usize) {
     let asked = question.encode().len();
     let answer = match answer(view, peer(1), question) {
@@ -31,7 +31,7 @@ pub(super) fn told(view: &View<'_>, rows: &[Row], question: Question) -> (Answer
     (answer, bytes)
 }
 
-/// What a whole comparison found and cost.
+/// The result and cost of a complete comparison.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     pub(super) differing: Vec<Partition>,
@@ -40,7 +40,7 @@ pub(super) struct Outcome {
     pub(super) bytes: usize,
 }
 
-/// Compares the rows of peer 1 with those of peer 2, all in order.
+/// Compares the sorted rows of peers 1 and 2.
 pub(super) fn compared(desired: &Desired, ours: &[Row], theirs: &[Row]) -> Outcome {
     let (our_summary, their_summary) = (summary(ours), summary(theirs));
     let here = View { own: peer(1), desired, summary: &our_summary };
@@ -102,7 +102,7 @@ proptest! {
         let (mut ours, mut theirs): (Vec<Row>, Vec<Row>) = (Vec::new(), Vec::new());
         for number in 0..count {
             let found = row(&mut prng, number % 5);
-            // Some blocks have two owners, of whom each side may know one.
+            // Each block has two owners, and either side may know only one.
             let other = Row { owner: super::testing::owner(77), ..found };
             for found in [found, other] {
                 let side = prng.below(common + 2);
@@ -186,7 +186,7 @@ fn answers_that_do_not_belong_to_the_question_end_a_comparison() {
     for answer in [Answer::Groups(vec![]), Answer::Equal, Answer::Partitions(vec![(far, 1)])] {
         assert_eq!(asked.clone().answered(&view, &answer), Step::Nonsense, "{answer:?}");
     }
-    // A page of other partitions, of rows that were seen, or without end.
+    // Reject pages of other partitions, empty non-final pages and repeated rows.
     let here = rows[0].partition();
     let mut merge = RowComparison::new(Epoch(1), vec![here]);
     let strange = Row { cid: Cid::of(crate::Codec::Raw, b"elsewhere"), ..rows[0] };
@@ -195,7 +195,7 @@ fn answers_that_do_not_belong_to_the_question_end_a_comparison() {
     assert!(!merge.page(Side::There, page(&[], false)));
     assert!(merge.page(Side::There, page(&rows, false)));
     assert!(!merge.page(Side::There, page(&rows, false)));
-    // And whoever is at another epoch says so, whatever was asked.
+    // A peer at another epoch responds with its epoch.
     let there = View { own: peer(2), desired: &desired, summary: &nothing };
     let Question::Check { sums, .. } = check(&view, &[here]) else { panic!() };
     let question = Question::Check { epoch: Epoch(9), sums };

@@ -1,8 +1,9 @@
-//! Who should hold a partition now: its replica set, with others in the places of those who are away for long.
+//! Computes the peers that should hold each partition: its replica set, with substitutes for
+//! members that have been offline too long.
 //!
-//! Each peer judges by its own clock who is away, so two peers may see different sets. Whoever asks sends
-//! its own judgement along ([`Scope`]), and both sides compute from that. Peers that disagree copy something
-//! twice at worst: what is dropped depends on the committed placement alone, see [`super::may_drop`].
+//! Peers judge liveness by their own clocks and may disagree. A requester therefore sends its view,
+//! a [`Scope`], and both sides compute from that. At worst, disagreement copies a block twice,
+//! because [`super::may_drop`] relies only on the committed placement.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,24 +13,23 @@ use crate::limits::PARTITIONS;
 use crate::placement::{Partition, Placement};
 use crate::topology::{Epoch, Zone};
 
-/// An index that no peer of a topology has.
+/// Padding in the table of substitutes.
 const NOBODY: u16 = u16::MAX;
 
-/// How a peer is away. Those who are replaced come first in their order.
+/// The state of an offline peer. `Replaced` sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Absence {
-    /// For so long that others take its place.
+    /// Offline beyond the grace period, so a substitute takes its place.
     Replaced,
-    /// Since a short time: it keeps its place, and nothing moves.
+    /// Within the grace period, so no data moves.
     Brief,
 }
 
-/// What a comparison goes by, as its asker sees it.
+/// The topology epoch and offline peers that a comparison assumes, as the requester sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Scope {
-    /// The topology's epoch.
     pub epoch: Epoch,
-    /// Who is not there; at most [`crate::limits::REPAIR_ABSENT_MAX`].
+    /// The offline peers; at most [`crate::limits::REPAIR_ABSENT_MAX`].
     pub absent: BTreeMap<PeerId, Absence>,
 }
 
@@ -39,21 +39,23 @@ impl Scope {
     }
 }
 
-/// Who should hold each partition, in one peer's view. Keep it while the scope stays the same.
+/// The peers that should hold each partition under one [`Scope`]. Reuse it until the scope changes.
 ///
-/// Memory: 256 KiB for each peer that is replaced, and never more than the placement takes.
+/// Memory: 256 KiB per replaced peer, and never more than the placement uses.
 #[derive(Clone, Debug)]
 pub struct Desired {
     placement: Arc<Placement>,
     scope: Scope,
-    /// Peers by their index in the topology, as many for each partition: who stands in, best first, then [`NOBODY`].
+    /// A fixed-width row per partition with the topology indexes of its substitutes, best first,
+    /// padded with [`NOBODY`].
     stand_ins: Vec<u16>,
 }
 
 impl Desired {
-    /// Returns who should hold what by a placement and who is absent.
+    /// Computes the assignment.
     ///
-    /// Cost: O(peers); with replaced peers O(partitions), and O(peers · log peers) for each of theirs.
+    /// Cost: O(peers) if no peer is replaced. Otherwise O(partitions), plus O(peers · log peers)
+    /// for each partition of a replaced peer.
     #[must_use]
     pub fn new(placement: Arc<Placement>, scope: Scope) -> Self {
         let (topology, mut stand_ins) = (placement.topology(), Vec::new());
@@ -74,25 +76,22 @@ impl Desired {
         Self { placement, scope, stand_ins }
     }
 
-    /// Returns the placement behind it.
     #[must_use]
     pub fn placement(&self) -> &Placement {
         &self.placement
     }
 
-    /// Returns what it was computed from.
     #[must_use]
     pub const fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// Returns the epoch.
     #[must_use]
     pub const fn epoch(&self) -> Epoch {
         self.scope.epoch
     }
 
-    /// Returns who should hold a partition, best first: the replica set, those who stand in behind it.
+    /// Returns the peers that should hold a partition, in rank order with substitutes last.
     pub fn peers(&self, partition: Partition) -> impl Iterator<Item = PeerId> + '_ {
         let width = self.stand_ins.len() / PARTITIONS as usize;
         let row = self.stand_ins.iter().skip(partition.index() * width).take(width);
@@ -102,20 +101,22 @@ impl Desired {
         placed.filter(|peer| !self.scope.is_replaced(*peer)).chain(stand_ins)
     }
 
-    /// Says whether a peer is thought to be there.
+    /// Returns whether the scope considers `peer` online.
     #[must_use]
     pub fn is_live(&self, peer: PeerId) -> bool {
         !self.scope.absent.contains_key(&peer)
     }
 
-    /// Returns who of those who should hold a partition is there, best first.
+    /// Returns the online peers among [`Self::peers`].
     pub fn live(&self, partition: Partition) -> impl Iterator<Item = PeerId> + '_ {
         self.peers(partition).filter(|peer| self.is_live(*peer))
     }
 
-    /// Returns how many copies of a partition there are beside those of who should hold it and does not lack it, as far as that can be
-    /// told from the placement `before` this one: those who made room for `lacking` keep what they held until all others have it. None
-    /// where somebody lacks it who held it before; a hint, since who got a place may have lost later what it had.
+    /// Estimates how many replicas remain on former holders, which keep a partition until all new
+    /// holders have it. `before` is the previous placement.
+    ///
+    /// Returns 0 if a peer in `lacking` already held the partition then, because that indicates
+    /// loss instead of a move. This is only a hint: a new holder may also have lost data since.
     #[must_use]
     pub fn former(&self, partition: Partition, before: &Placement, lacking: &[PeerId]) -> usize {
         let held = || before.replica_set(partition);
@@ -125,21 +126,22 @@ impl Desired {
         held().filter(|peer| self.is_live(*peer) && !self.should_hold(partition, *peer)).count()
     }
 
-    /// Says whether a peer should hold a partition.
+    /// Returns whether `peer` should hold a partition, as a replica or a substitute.
     #[must_use]
     pub fn should_hold(&self, partition: Partition, peer: PeerId) -> bool {
         self.peers(partition).any(|holder| holder == peer)
     }
 
-    /// Returns who sees to it that all holders of a partition hold the same: the first that is there. So nothing
-    /// is copied twice.
+    /// Returns the partition's repair coordinator: its first online holder. Having only one avoids
+    /// duplicate copies.
     #[must_use]
     pub fn steward(&self, partition: Partition) -> Option<PeerId> {
         self.live(partition).next()
     }
 
-    /// Says whether what `own` planned for a partition in another role is up to the steward of now. Not while a holder is replaced: a steward
-    /// that has just started would wait for that one anew.
+    /// Returns whether `own` can leave its planned repairs of a partition to the current
+    /// coordinator. It cannot while a holder is replaced, because a coordinator that has just
+    /// started would wait out that holder's grace period again.
     #[must_use]
     pub fn is_up_to_another(&self, partition: Partition, own: PeerId) -> bool {
         self.should_hold(partition, own)
@@ -147,7 +149,7 @@ impl Desired {
             && self.peers(partition).eq(self.placement.replica_set(partition))
     }
 
-    /// Says whether a comparison of two peers includes a partition: `asker` is its steward, and both should
+    /// Returns whether a comparison covers a partition: `asker` coordinates it and `asked` should
     /// hold it.
     #[must_use]
     pub fn is_compared(&self, partition: Partition, asker: PeerId, asked: PeerId) -> bool {
@@ -155,8 +157,8 @@ impl Desired {
     }
 }
 
-/// Returns who takes the places of those of a replica set who are replaced: as many others in their order, from zones that have no copy
-/// yet, while there are such.
+/// Returns a substitute for each replaced replica. They are the next peers in rank order,
+/// preferring zones that have no replica yet.
 fn stand_ins_of(placement: &Placement, partition: Partition, scope: &Scope) -> Vec<PeerId> {
     let is_replaced = |peer: &PeerId| scope.is_replaced(*peer);
     if !placement.replica_set(partition).any(|peer| is_replaced(&peer)) {

@@ -1,5 +1,5 @@
-//! What comparisons cost. Prints the figures in `docs/benchmarks.md`:
-//! `cargo test --release -p protocol --lib repair::figures -- --nocapture`.
+//! Measures the traffic of inventory comparisons. To print the figures for `docs/benchmarks.md`,
+//! run `cargo test --release -p protocol --lib repair::figures -- --nocapture`.
 
 use super::Row;
 use super::comparison_test::compared;
@@ -7,7 +7,7 @@ use super::testing::{desired, placement, row};
 use crate::Prng;
 use crate::repair::testing::peer;
 
-/// Rows that both peers should hold and that peer 1 sees to.
+/// Returns rows that peer 1 coordinates and peer 2 should also hold.
 fn rows(count: usize, desired: &super::Desired) -> Vec<Row> {
     let mut prng = Prng::new(1);
     let mut rows = Vec::with_capacity(count);

@@ -1,11 +1,12 @@
-//! From what comparisons found to what is to be copied.
+//! Turns the differences found by inventory comparisons into repairs.
 //!
-//! The steward of some partitions compares itself with everybody who should hold them, collects here who lacks what, and
-//! draws the conclusions at the end: a row that it lacks itself may be lacked by others too, which no
-//! single comparison tells. A peer that should not hold a partition any more hands over only what none of
-//! those who should has; the rest is the steward's task, so that nothing is copied twice.
-//! Bounded by [`REPAIR_ROWS_MAX`] rows: the first ones, in the order of blocks, of the partitions that are looked into together; the rest
-//! comes when those are repaired. Never: says when a repair starts.
+//! A repair coordinator collects the results from all replicas before it plans, because no single
+//! comparison shows which other peers lack a row that it lacks itself. A peer with a surplus
+//! partition hands over only the rows that no assigned peer has. The coordinator copies the rest,
+//! so nothing is copied twice.
+//!
+//! Only the first [`REPAIR_ROWS_MAX`] rows of a batch are kept, in block order. The others are
+//! found after those are repaired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,35 +17,35 @@ use crate::PeerId;
 use crate::limits::REPAIR_ROWS_MAX;
 use crate::placement::{Partition, Placement};
 
-/// A row that a peer lacks.
+/// A block reference to copy to a peer that lacks it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repair {
-    /// What is to be there: the block, referred to by the owner.
     pub row: Row,
-    /// Who has it, best first: this peer, if it has. If that is another one than the target, the bytes pass
-    /// through this peer.
+    /// Peers that have the block, best first, starting with this peer if it does. If this peer is
+    /// neither a source nor the target, the bytes pass through it.
     pub sources: Vec<PeerId>,
-    /// Who lacks it.
+    /// The peer that lacks the row.
     pub target: PeerId,
-    /// Copies that there will be before this one, as far as is known, those included that former holders keep: fewer is more urgent.
+    /// Replicas known to exist before this copy is made, including those on former holders. Fewer
+    /// is more urgent.
     pub copies: u8,
 }
 
-/// Who lacks a row.
+/// A row on which this peer and some others differ.
 #[derive(Clone, Debug)]
 struct Finding {
     row: Row,
     is_here: bool,
-    /// If it is here, who lacks it; otherwise, who has it.
+    /// The peers that lack the row if `is_here`, otherwise the peers that have it.
     peers: Vec<PeerId>,
 }
 
-/// What comparisons with several peers found.
+/// The combined results of comparisons with several peers.
 #[derive(Clone, Debug)]
 pub struct Findings {
     rows: BTreeMap<(RowKey, bool), Finding>,
     rows_max: usize,
-    /// Rows from here on are not remembered.
+    /// Rows from this key onwards were dropped because of the limit.
     cut: Option<RowKey>,
     compared: BTreeSet<PeerId>,
 }
@@ -56,13 +57,13 @@ impl Default for Findings {
 }
 
 impl Findings {
-    /// Returns findings of at most `rows_max` rows.
+    /// Returns an empty set that keeps at most `rows_max` rows.
     #[must_use]
     pub const fn new(rows_max: usize) -> Self {
         Self { rows: BTreeMap::new(), rows_max, cut: None, compared: BTreeSet::new() }
     }
 
-    /// Notes what a comparison with `peer` found.
+    /// Records a difference from `peer`.
     pub fn missing(&mut self, peer: PeerId, missing: Missing) {
         let Missing { row, side } = missing;
         if self.cut.is_some_and(|cut| cut <= row.key()) {
@@ -72,7 +73,7 @@ impl Findings {
         let fresh = || Finding { row, is_here, peers: Vec::new() };
         let finding = self.rows.entry((row.key(), row.root)).or_insert_with(fresh);
         if finding.is_here != is_here {
-            // It came or went between two comparisons: the later one is right.
+            // The local row changed between two comparisons. Trust the later one.
             *finding = fresh();
         }
         if !finding.peers.contains(&peer) {
@@ -86,24 +87,26 @@ impl Findings {
         }
     }
 
-    /// Notes that all rows that matter were compared with `peer`: what was not found missing is there.
+    /// Records that the comparison with `peer` completed, so it matches this peer on all other
+    /// rows.
     pub fn compared(&mut self, peer: PeerId) {
         self.compared.insert(peer);
     }
 
-    /// Says whether there were more rows than are remembered.
+    /// Returns whether any rows were dropped because of the limit.
     #[must_use]
     pub const fn is_cut(&self) -> bool {
         self.cut.is_some()
     }
 
-    /// Says whether all that was found in a partition is remembered.
+    /// Returns whether every difference found in `partition` was kept.
     #[must_use]
     pub fn covers(&self, partition: Partition) -> bool {
         self.cut.is_none_or(|cut| partition < Partition::of(&cut.cid))
     }
 
-    /// Returns what this peer, as the steward, has to copy. `before`: the placement before this one, if there was one. Cost: O(rows · copies).
+    /// Returns the repairs for the partitions that this peer coordinates. `before` is the previous
+    /// placement, if any. Cost: O(rows · replicas).
     #[must_use]
     pub fn repairs(&self, view: &View<'_>, before: Option<&Placement>) -> Vec<Repair> {
         self.rows.values().flat_map(|finding| self.repairs_of(view, before, finding)).collect()
@@ -139,10 +142,11 @@ impl Findings {
                 targets.push(peer);
             }
         }
-        // Its own copy costs no reading over the network, and who passes bytes on keeps them first.
+        // This peer goes first: a local source saves a network read, and a local target can serve
+        // the remaining copies.
         sources.sort_by_key(|peer| *peer != view.own);
         targets.sort_by_key(|peer| *peer != view.own);
-        // The last copy of those who should have one is urgent, whatever others may have.
+        // The last assigned replica is urgent even if former holders have the block.
         let before = before.filter(|_| sources.len() > 1);
         let former = before.map_or(0, |before| view.desired.former(partition, before, &targets));
         let copies = u8::try_from(sources.len() + former).unwrap_or(u8::MAX);
@@ -158,8 +162,8 @@ impl Findings {
         (copies..).zip(targets).map(repair).collect()
     }
 
-    /// Returns what this peer has to give to the stewards of partitions that it should not hold: what nobody of
-    /// those who should, and are there, has. Cost: O(rows · copies).
+    /// Returns the copies from this peer's surplus partitions to their coordinators. They cover
+    /// only rows that no online assigned peer has. Cost: O(rows · replicas).
     #[must_use]
     pub fn hand_overs(&self, view: &View<'_>) -> Vec<Repair> {
         let hand_over = |finding: &Finding| {

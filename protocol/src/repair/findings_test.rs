@@ -1,4 +1,4 @@
-//! What follows from what several holders said.
+//! Tests for deriving repairs from the comparisons with several replicas.
 
 use super::{Findings, Repair};
 use crate::placement::{Partition, Placement};
@@ -8,7 +8,7 @@ use crate::{PeerId, Prng};
 
 const OWN: u64 = 1;
 
-/// Returns a row that `steward` sees to, and the others who should hold it, best first.
+/// Returns a row in a partition that satisfies `is_wanted` and has a coordinator.
 fn row_of(desired: &Desired, is_wanted: impl Fn(Partition) -> bool) -> Row {
     let mut prng = Prng::new(1);
     loop {
@@ -64,7 +64,7 @@ fn what_the_steward_lacks_is_lacked_by_those_who_are_as_it_is() {
     let mut findings = Findings::default();
     findings.missing(others[0], Missing { row, side: Side::Here });
     findings.compared(others[0]);
-    // Of one that was not asked to the end nobody knows.
+    // Nothing is known about a peer whose comparison is incomplete.
     let first = (vec![others[0]], peer(OWN), 1);
     assert_eq!(repairs(&desired, &findings), std::slice::from_ref(&first));
     findings.compared(others[1]);
@@ -163,7 +163,7 @@ fn copies_of_former_holders_count_and_what_was_lost_comes_before_what_moves() {
         findings.repairs(&view, before).into_iter().map(|repair| repair.copies).collect::<Vec<_>>()
     };
     assert_eq!((copies(&desired, None), copies(&desired, Some(&before))), (vec![2], vec![3]));
-    // Where one lacks it that held it before, the latest change says nothing.
+    // If a previous holder lacks the row, it was lost and former holders do not count.
     let held = |found: &PeerId| ![peer(OWN), newcomer].contains(found);
     let other = desired.peers(row.partition()).find(held).unwrap();
     let mut lost = Findings::default();
@@ -173,7 +173,7 @@ fn copies_of_former_holders_count_and_what_was_lost_comes_before_what_moves() {
     let view = View { own: peer(OWN), desired: &desired, summary: &summary };
     let repairs = lost.repairs(&view, Some(&before));
     assert_eq!(repairs.iter().map(|repair| repair.copies).collect::<Vec<_>>(), [2]);
-    // One that is away keeps nothing for anybody.
+    // An offline former holder does not count.
     let number = (1..=5).find(|number| peer(*number) == former[0]).unwrap();
     let gone = testing::desired(&now, &[(number, Absence::Brief)]);
     assert_eq!(copies(&gone, Some(&before)), [2]);

@@ -1,49 +1,51 @@
-//! Whether clients notice what goes on in the background: how long their requests take, beside how long they take while
-//! the background rests.
+//! Detects whether background repair is raising client latency.
 //!
-//! Of each kind of request the mean of a moment is compared with that of calm times, in which this peer did nothing in the
-//! background: of the calmest of the last minutes, as others may have been busy in the rest. The mean is that of squares: what
-//! repair does to a few requests is far worse than what it does to most. An absolute bound would starve repair where peers are far apart, and
-//! let clients wait where they are near. Owns the windows. Never: measures; whoever serves clients counts.
-//! Source: RFC 6817 (LEDBAT: a base delay over minutes, and yielding to whatever lies above it).
+//! For each type of request, the latency of a short window is compared with a baseline measured
+//! while this peer was not repairing. The baseline is the best of the last few minutes, because
+//! other peers may have been repairing during the rest. Latency is a quadratic mean, since repair
+//! delays a few requests far more than most. A fixed threshold would starve repair between distant
+//! peers and hurt clients of nearby ones.
+//!
+//! Source: RFC 6817 (LEDBAT), which also yields to any delay above a base measured over minutes.
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
 use crate::Instant;
 
-/// Requests that make a window whole.
+/// A window closes once it has this many requests of one type.
 const WINDOW_REQUESTS: u64 = 32;
-/// After this long a window is judged by what it has.
+/// A window also closes after this long.
 const WINDOW: Duration = Duration::from_secs(1);
 /// A peer that has served no client request for this long is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(3);
 /// The window of an idle peer, which has no latency samples to wait for.
 const IDLE_WINDOW: Duration = Duration::from_millis(200);
-/// With fewer requests a window says nothing: so few clients notice little.
+/// A window with fewer requests is ignored, since so few clients are affected.
 const WINDOW_REQUESTS_MIN: u64 = 4;
 
-/// What is remembered of calm times: the requests of each minute together, for so many minutes.
+/// Baseline samples are pooled in periods of this length.
 const MINUTE: Duration = Duration::from_secs(60);
-/// See [`MINUTE`].
+/// Number of periods kept.
 const MINUTES: u32 = 10;
-/// With fewer requests a minute is not over: the calmest of several would be one that was lucky, where some requests take many
-/// times as long as most.
+/// A baseline period stays open until it has this many requests. With fewer, the best period would
+/// just be one that happened to miss the outliers.
 const CALM_REQUESTS_MIN: u64 = 512;
 
-/// A mean is noticed from two fifths more than it is in calm times, and so many tenths of a millisecond more: below it lies chance.
+/// Latency counts as raised when it exceeds the baseline by 40% plus this many tenths of a
+/// millisecond. Smaller differences are noise.
 const NOTICED_MORE_TENTHS: u64 = 10;
 
-/// Requests of one kind, since the peer began.
+/// Cumulative latency counters for one type of request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Requests answered.
+    /// Requests completed.
     pub requests: u64,
-    /// The [squares](square_of) of what they took, together.
+    /// Sum of their [squared latencies](square_of).
     pub squares: u64,
 }
 
-/// Returns the square of what a request took, as tallies have it: in units of a hundredth of a square millisecond.
+/// Returns the square of a latency in the unit of [`Tally::squares`], (0.1 ms)².
 #[must_use]
 pub fn square_of(took: Duration) -> u64 {
     let tenths = u64::try_from(took.as_micros() / 100).unwrap_or(u64::MAX);
@@ -56,16 +58,16 @@ impl Tally {
         self.squares = self.squares.saturating_add(other.squares);
     }
 
-    /// Returns what a request took: the square root of the mean of squares, in tenths of a millisecond.
+    /// Returns the quadratic mean latency, in tenths of a millisecond.
     fn mean(self) -> u64 {
         (self.squares / self.requests.max(1)).isqrt()
     }
 }
 
-/// What clients of this peer have seen, since the peer began.
+/// Latency counters for client requests since the peer started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Foreground {
-    /// Blocks fetched for clients of this peer, from wherever they lie.
+    /// Blocks fetched from any peer for this peer's clients.
     pub fetched: Tally,
     /// Blocks read for clients of other peers.
     pub read: Tally,
@@ -73,31 +75,31 @@ pub struct Foreground {
     pub written: Tally,
 }
 
-/// How clients fare.
+/// The classification of one latency window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Nobody is there.
+    /// There were too few client requests.
     Nobody,
-    /// This is how it is in calm times: nothing was done in the background.
+    /// No repair ran, so the window was added to the baseline.
     Rested,
-    /// They wait no longer than in calm times.
+    /// Latency is close to the baseline.
     Calm,
-    /// They wait longer.
+    /// Latency is above the baseline.
     Disturbed,
-    /// Nobody knows how it is in calm times.
+    /// There is no baseline yet.
     Unknown,
 }
 
-/// One kind of request.
+/// The latency history of one type of request.
 #[derive(Clone, Debug, Default)]
 struct RequestKind {
-    /// What was told last.
+    /// The cumulative counters at the last update.
     told: Tally,
-    /// Of this window.
+    /// The current window.
     open: Tally,
-    /// Those of calm windows, by the minute in which the first of them ended.
+    /// Baseline periods, each with the time at which its first window closed.
     calm: VecDeque<(Instant, Tally)>,
-    /// Whether the last window was held against too few calm requests, or against none.
+    /// Whether the last window was compared with too small a baseline, or none.
     is_unsure: bool,
 }
 
@@ -110,7 +112,7 @@ impl RequestKind {
         self.told = told;
     }
 
-    /// Judges the window and begins the next one.
+    /// Classifies the current window and starts the next.
     fn judge(&mut self, now: Instant, is_calm: bool) -> Option<Verdict> {
         let window = core::mem::take(&mut self.open);
         self.is_unsure = false;
@@ -135,7 +137,7 @@ impl RequestKind {
         let is_whole = |minute: &&Tally| minute.requests >= CALM_REQUESTS_MIN;
         let least = minutes().filter(is_whole).map(|minute| minute.mean()).min();
         self.is_unsure = least.is_none();
-        // With few clients, or right after the first rest, there is no whole one.
+        // With few clients, or just after the first pause, no period is complete.
         let Some(least) = least.or_else(|| minutes().map(|minute| minute.mean()).min()) else {
             return Some(Verdict::Unknown);
         };
@@ -144,20 +146,20 @@ impl RequestKind {
     }
 }
 
-/// Compares how clients fare with how they do in calm times.
+/// Compares client latency with its baseline.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watcher {
     kinds: [RequestKind; 3],
     since: Instant,
     /// When a client request was last seen.
     active_at: Instant,
-    /// Whether something was begun in the background within this window, and within the one before it, whose ends
-    /// reach into this one.
+    /// Whether a repair started in this window, and whether one started in the previous window and
+    /// may still be running.
     is_disturbed: [bool; 2],
 }
 
 impl Watcher {
-    /// Notes that something is done in the background.
+    /// Records that a repair started.
     pub(super) const fn disturb(&mut self) {
         self.is_disturbed[0] = true;
     }
@@ -167,12 +169,12 @@ impl Watcher {
         now.since(self.active_at) >= IDLE_AFTER
     }
 
-    /// Says whether calm times are known too little: a rest would tell more.
+    /// Returns whether repair should pause so that the baseline can be measured.
     pub(super) fn is_unsure(&self) -> bool {
         self.kinds.iter().any(|kind| kind.is_unsure)
     }
 
-    /// Takes what clients saw, and says how they fare once there is enough to tell.
+    /// Updates the counters, and returns a verdict if that closes a window.
     pub(super) fn look(&mut self, now: Instant, seen: &Foreground) -> Option<Verdict> {
         let Foreground { fetched, read, written } = *seen;
         for (kind, told) in self.kinds.iter_mut().zip([fetched, read, written]) {
@@ -190,7 +192,8 @@ impl Watcher {
         let is_calm = self.is_disturbed == [false; 2];
         self.is_disturbed = [false, self.is_disturbed[0]];
         let verdicts = self.kinds.iter_mut().filter_map(|kind| kind.judge(now, is_calm));
-        // The worst counts: whoever waits for one kind is not helped by the others.
+        // Use the worst verdict, because fast requests of one type do not make up for slow ones of
+        // another.
         let worst = |verdict: &Verdict| match verdict {
             Verdict::Nobody => 0,
             Verdict::Rested => 1,

@@ -1,10 +1,9 @@
-//! When a peer may let go of a partition that it should no longer hold.
+//! Decides when a peer may delete a partition that is no longer assigned to it.
 //!
-//! Only the committed placement counts here, never who is thought to be alive: the word of a peer is worth something
-//! if it may not let go itself, and at one epoch that is so for the members of the replica set and for nobody
-//! else. So two peers never let go in reliance on each other. While a member is away for long, those who stand in for
-//! it keep what they have: more copies than wanted, until the member is back or removed.
-//! Never: removes anything; asks anybody.
+//! Only members of the committed replica set can confirm that they hold the data. They are the only
+//! peers that cannot drop it at the same epoch, so two peers never drop a partition by relying on
+//! each other. While a member is offline, its substitutes and former holders keep their surplus
+//! replicas until it returns or is removed.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +15,7 @@ use crate::placement::Partition;
 use crate::topology::Epoch;
 use crate::{Instant, PeerId};
 
-/// Who said that it holds all that this peer holds of a partition.
+/// The peers that confirmed that they hold everything this peer has in a partition.
 #[derive(Clone, Debug, Default)]
 pub struct Confirmations {
     epoch: Epoch,
@@ -24,15 +23,16 @@ pub struct Confirmations {
 }
 
 impl Confirmations {
-    /// Returns that nobody said anything.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Notes that `peer`, asked at `epoch`, holds everything that this peer held of a partition, which was at `stamp`
-    /// before `peer` was asked, at the time `asked`. Of a new epoch on, what was said at earlier ones is
-    /// forgotten. Beyond [`REPAIR_CONFIRMED_MAX`] partitions nothing is noted: let go of some first.
+    /// Records that `peer` holds all of this peer's rows of a partition. `asked` and `epoch` are
+    /// those of the request, and `stamp` must have been read before sending it.
+    ///
+    /// A different epoch discards all earlier confirmations. Partitions beyond
+    /// [`REPAIR_CONFIRMED_MAX`] are ignored until some are forgotten.
     pub fn confirm(
         &mut self,
         asked: Instant,
@@ -48,46 +48,46 @@ impl Confirmations {
         }
     }
 
-    /// Forgets a partition.
+    /// Discards the confirmations for a partition.
     pub fn forget(&mut self, partition: Partition) {
         self.by.remove(&partition);
     }
 }
 
-/// Why a peer may let go of a partition.
+/// The conditions under which a partition may be dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Evidence {
-    /// The epoch for which it holds. At another one it is void.
+    /// The only epoch at which the drop is allowed.
     pub epoch: Epoch,
-    /// The state of the partition for which it holds: what came later must be kept.
+    /// The confirmed state of the partition. If it has changed since, it must be kept.
     pub stamp: Stamp,
-    /// Who holds everything.
+    /// The peers that confirmed.
     pub holders: Vec<PeerId>,
-    /// Until when it holds.
+    /// When the oldest confirmation expires.
     pub until: Instant,
 }
 
-/// Why a peer must keep a partition.
+/// The reason that a peer must keep a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
-    /// It is in the replica set.
+    /// This peer is in the replica set.
     Member,
-    /// It stands in for somebody who is away.
+    /// This peer substitutes for an offline replica.
     StandsIn,
-    /// This peer, who should hold it and is there, has not confirmed that it does: ask it.
+    /// The given online replica has no valid confirmation. Request one.
     Unconfirmed(PeerId),
-    /// Too few of those who should hold it are there.
+    /// Too few members of the replica set are online.
     TooFew,
 }
 
-/// Says whether this peer may remove all rows of a partition, in the state that the evidence names.
+/// Decides whether this peer may delete all rows of a partition.
 ///
-/// Every member of the replica set that is there must have confirmed to hold everything, at this epoch, within
-/// [`REPAIR_CONFIRMED_FOR`], since when nothing changed here; and those must be as many as copies are wanted.
-/// Whoever carries it out looks at the epoch and the stamp again in the moment in which it does.
+/// Every online member of the replica set must have confirmed the partition's current stamp, at
+/// this epoch and within [`REPAIR_CONFIRMED_FOR`]. There must be as many of them as the replica
+/// count. The caller must check the epoch and stamp again at the moment of deletion.
 ///
 /// # Errors
-/// [`Keep`]
+/// The reason to [`Keep`] the partition.
 pub fn may_drop(
     view: &View<'_>,
     now: Instant,

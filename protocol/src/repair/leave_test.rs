@@ -1,4 +1,4 @@
-//! A peer lets go only of what others surely hold.
+//! Tests that a peer drops a partition only when its replicas are known to hold it.
 
 use super::{Confirmations, Keep, may_drop};
 use crate::limits::REPAIR_CONFIRMED_FOR;
@@ -10,7 +10,7 @@ use crate::{PeerId, Prng};
 
 const OWN: u64 = 1;
 
-/// A peer with a row that three others should hold, all of whom confirmed.
+/// A peer with one surplus row, which all three assigned replicas have confirmed.
 struct Case {
     row: Row,
     summary: Summary,
@@ -74,7 +74,7 @@ fn what_came_later_is_not_confirmed() {
     let later = Row { owner: crate::repair::testing::owner(9), ..case.row };
     case.summary.insert(&later);
     assert_eq!(case.asked_with(15, &[]), Err(Keep::Unconfirmed(case.holders[0])));
-    // Nor when it went again: something may have been read in between.
+    // Undoing the change does not help, because the comparison may have read the state in between.
     case.summary.remove(&later);
     assert_eq!(case.asked_with(15, &[]), Err(Keep::Unconfirmed(case.holders[0])));
 }

@@ -1,8 +1,8 @@
-//! What two peers say to each other when they compare inventories, and its bytes.
+//! The requests and responses of an inventory comparison, and their encoding.
 //!
-//! A message is a version (1), a kind and fields, big-endian; lists are a count (u16) and elements that only
-//! rise, so that every value has one form. A decoder checks each count before it allocates for it.
-//! Never: decides what to ask.
+//! A message is a version (1), a kind and big-endian fields. A list is a `u16` count followed by
+//! strictly ascending elements, so every value has exactly one encoding. The decoder checks each
+//! count before allocating.
 
 use std::collections::BTreeMap;
 
@@ -19,96 +19,87 @@ use crate::record::{codec_byte, codec_of};
 use crate::topology::Epoch;
 use crate::{Cid, OwnerId, PeerId};
 
-/// Version of questions and answers.
+/// Format version of requests and responses.
 pub(super) const REPAIR_VERSION: u8 = 1;
 
-/// What one peer asks of another.
+/// A request for part of another peer's inventory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// Is this the sum of all that is compared between us? Answered by [`Answer::Equal`] or
+    /// Compares one digest of all shared partitions. The response is [`Answer::Equal`] or
     /// [`Answer::Groups`].
     All {
-        /// Which partitions are compared.
+        /// Determines the partitions to compare.
         scope: Scope,
-        /// The asker's sum.
+        /// The requester's digest.
         sum: u128,
     },
-    /// What are the sums of the partitions of these groups? Answered by [`Answer::Partitions`].
+    /// Requests the partition digests of some groups. The response is [`Answer::Partitions`].
     Groups {
-        /// Which partitions are compared.
+        /// Determines the partitions to compare.
         scope: Scope,
-        /// Groups, at most [`INVENTORY_GROUPS_ASKED_MAX`].
+        /// At most [`INVENTORY_GROUPS_ASKED_MAX`].
         groups: Vec<u16>,
     },
-    /// Of which of these partitions is your sum another? Answered by [`Answer::Differing`].
+    /// Compares the digests of specific partitions. The response is [`Answer::Differing`].
     Check {
-        /// The asker's epoch.
+        /// The requester's epoch.
         epoch: Epoch,
-        /// Partitions and the asker's sums, at most [`INVENTORY_PARTITIONS_MAX`].
+        /// The requester's digests; at most [`INVENTORY_PARTITIONS_MAX`].
         sums: Vec<(Partition, u128)>,
     },
-    /// Which rows do these partitions have? Answered by [`Answer::Rows`].
+    /// Requests a page of rows. The response is [`Answer::Rows`].
     Rows {
-        /// The asker's epoch.
+        /// The requester's epoch.
         epoch: Epoch,
-        /// Partitions, at most [`INVENTORY_PARTITIONS_MAX`].
+        /// At most [`INVENTORY_PARTITIONS_MAX`].
         partitions: Vec<Partition>,
-        /// The row that the page begins behind.
+        /// Start after this row.
         after: Option<RowKey>,
     },
 }
 
-/// What the other one answers.
+/// The response to a [`Question`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// All that is compared is equal.
+    /// The overall digests match.
     Equal,
-    /// It cannot be compared: the other peer is at this epoch.
+    /// The responder is at this different epoch and cannot compare.
     Epoch(Epoch),
-    /// The sums of all groups that have rows.
+    /// The digests of all non-empty groups.
     Groups(Vec<(u16, u128)>),
-    /// The sums of all partitions that have rows, of the groups asked for.
+    /// The digests of the non-empty partitions in the requested groups.
     Partitions(Vec<(Partition, u128)>),
-    /// The partitions whose sums differ.
+    /// The partitions whose digests differ.
     Differing(Vec<Partition>),
     /// A page of rows.
     Rows(Page),
 }
 
-/// Rows in the order of their keys.
+/// A page of rows in key order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
     /// At most [`INVENTORY_ROWS_MAX`].
     pub rows: Vec<Row>,
-    /// Whether there are no more behind them.
+    /// Whether no more rows follow.
     pub is_last: bool,
 }
 
-/// Why bytes are no message.
+/// An inventory message could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RepairFormatError {
-    /// Of a later version.
+    /// The format version is not supported.
     #[error("repair message has version {found}, expected {REPAIR_VERSION}")]
-    Version {
-        /// The version.
-        found: u8,
-    },
-    /// More bytes than a message may have.
+    Version { found: u8 },
+    /// The message exceeds the size limit.
     #[error("repair message has {bytes} bytes, at most {INVENTORY_MESSAGE_BYTES_MAX} are allowed")]
-    TooLong {
-        /// How many.
-        bytes: usize,
-    },
-    /// A field has a value that this version never writes, or is missing.
+    TooLong { bytes: usize },
+    /// A field is missing or has a value that this version never writes.
     #[error("repair message has no valid {field}")]
-    Field {
-        /// Which.
-        field: &'static str,
-    },
+    Field { field: &'static str },
 }
 
 impl Question {
-    /// Returns what a question with a scope goes by: whoever answers computes [`super::Desired`] from it.
+    /// Returns the request's scope, from which the responder computes a [`super::Desired`].
     #[must_use]
     pub const fn scope(&self) -> Option<&Scope> {
         match self {
@@ -117,8 +108,7 @@ impl Question {
         }
     }
 
-    /// Returns the bytes of this question. Lists beyond their bounds are cut; whoever made the question kept
-    /// to them.
+    /// Encodes the request. The caller must respect the list limits; longer lists are truncated.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = vec![REPAIR_VERSION];
@@ -154,7 +144,7 @@ impl Question {
         out.into()
     }
 
-    /// Returns the question of these bytes.
+    /// Decodes a request.
     ///
     /// # Errors
     /// Any [`RepairFormatError`].
@@ -179,8 +169,7 @@ impl Question {
 }
 
 impl Answer {
-    /// Returns the bytes of this answer. Lists beyond their bounds are cut; whoever made the answer kept to
-    /// them.
+    /// Encodes the response. The caller must respect the list limits; longer lists are truncated.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = vec![REPAIR_VERSION];
@@ -213,7 +202,7 @@ impl Answer {
         out.into()
     }
 
-    /// Returns the answer of these bytes.
+    /// Decodes a response.
     ///
     /// # Errors
     /// Any [`RepairFormatError`].
@@ -266,7 +255,7 @@ fn put_scope(out: &mut Vec<u8>, scope: &Scope) {
     });
 }
 
-/// Blocks with their owners, so that a block that many share is named once.
+/// Groups the rows by block, so that a CID with many owners is written once.
 fn put_page(out: &mut Vec<u8>, page: &Page) {
     let rows = page.rows.get(..INVENTORY_ROWS_MAX).unwrap_or(&page.rows);
     let blocks: Vec<&[Row]> = rows.chunk_by(|one, next| one.cid == next.cid).collect();

@@ -1,4 +1,4 @@
-//! The bytes of questions and answers.
+//! Encoding tests for inventory requests and responses.
 
 use proptest::prelude::*;
 
@@ -16,7 +16,7 @@ fn key() -> RowKey {
     RowKey { cid, owner: OwnerId::from_bytes([0xCD; 16]) }
 }
 
-/// Returns some of each kind of message.
+/// Returns one request of each kind.
 fn questions(prng: &mut Prng) -> Vec<Question> {
     let absent = (0..prng.below(4))
         .map(|n| (peer(n), if prng.chance(1, 2) { Absence::Brief } else { Absence::Replaced }));
@@ -51,7 +51,7 @@ fn answers(prng: &mut Prng) -> Vec<Answer> {
 
 #[test]
 fn the_bytes_of_messages_are_fixed() {
-    // Given one of each kind; a change of these bytes is another version.
+    // One message of each kind. Changing these bytes needs a new version.
     let scope = Scope {
         epoch: Epoch(7),
         absent: [(PeerId::from_public_key([9; 32]), Absence::Brief)].into(),
@@ -132,7 +132,7 @@ fn what_this_version_never_writes_is_refused() {
     let too_long = RepairFormatError::TooLong { bytes: long.len() };
     assert_eq!((Question::decode(&long), Answer::decode(&long)), (Err(too_long), Err(too_long)));
     assert!(refused(&[]) && refused(&[1]) && refused(&[1, 9]));
-    // A count beyond its bound is refused although the bytes for it are not there.
+    // An oversized count is rejected before any element is read.
     let mut counts = vec![1, 5, 0xFF, 0xFF];
     assert_eq!(Answer::decode(&counts), Err(RepairFormatError::Field { field: "partitions" }));
     counts[2..].copy_from_slice(&[0, 2]);

@@ -1,10 +1,19 @@
-//! How a cluster finds out which blocks lack copies, and in which order and at which rate they are restored.
+//! Anti-entropy repair: finds under-replicated blocks, and decides the order and rate at which they
+//! are restored.
 //!
-//! Two peers compare [`Summary`]s ([`Comparison`]), then the rows of what differs ([`RowComparison`]) in the order of an [`Agenda`];
-//! [`Findings`] turn the answers of all holders into repairs, a [`Plan`] orders them, each becomes a job ([`Restore`]) of the queue of
-//! work, a [`Budget`] says when the next may start, [`Rounds`] when the next comparison may. [`may_drop`] says when a peer that should no longer hold a partition may let go of it,
-//! [`Scrub`] what to read again. Why it is done so: `docs/design-decisions.md`.
-//! Never: IO, clocks; moves a block; decides which owners are dead (the metadata does).
+//! Each partition has a *repair coordinator*, its first online replica. [`Rounds`] schedules its
+//! *surveys*, which proceed as follows:
+//!
+//! - A [`Comparison`] of two peers' [`Summary`] digests finds the partitions that differ.
+//! - A [`RowComparison`] finds the missing block references, visiting partitions in [`Agenda`]
+//!   order.
+//! - [`Findings`] combines the results from all replicas into repairs, and a [`Plan`] prioritises
+//!   them.
+//! - Each repair becomes a [`Restore`] job in the work queue, throttled by a [`Budget`].
+//!
+//! [`may_drop`] decides when a surplus partition can be deleted, and [`Scrub`] paces the
+//! verification of stored blocks. The metadata decides which block owners are dead. See
+//! `docs/design-decisions.md` for the rationale.
 
 mod absence;
 mod agenda;

@@ -1,5 +1,5 @@
-//! A cluster that repairs itself: peers come, go, die, forget and rot, and in the end every row is where it
-//! should be.
+//! Model tests: after crashes, disk loss, corruption and topology changes, repair puts every row on
+//! exactly its assigned peers.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -14,17 +14,17 @@ use crate::limits::REPAIR_AWAY;
 use crate::placement::{Partition, moved};
 use crate::topology::Epoch;
 
-/// Seeds of the histories with faults of all kinds.
+/// Number of random fault histories.
 const SEEDS: u64 = 30;
 
-/// Ticks after the last fault in which everything must be in its place.
+/// Ticks after the last fault within which repair must converge.
 const QUIET_TICKS: u32 = 400;
 
 fn settings(peers: u64) -> WorldSettings {
     WorldSettings { peers, copies: 3, rows: 400 }
 }
 
-/// Lives through a history of faults, and says what went wrong.
+/// Runs one random fault history and returns the first violation.
 fn history(seed: u64, peers: u64, faults: u32, bug: Option<Bug>) -> Result<(), String> {
     let mut prng = Prng::new(seed);
     let rows = 100 + prng.below(300);
@@ -74,7 +74,7 @@ fn equal_inventories_cost_one_question_and_one_small_answer_for_each_pair() {
     let mut world = World::new(Prng::new(3), settings(5));
     world.tick().unwrap();
     let sent = world.take_traffic();
-    // Each peer asks each of the four others, once.
+    // Each peer sends one request to each of the four others.
     assert_eq!((sent.questions, sent.answers), (20, 20));
     assert!(sent.message_bytes_max <= 64, "{sent:?}");
 }
@@ -100,7 +100,7 @@ fn a_long_absence_is_made_up_for_and_undone_without_a_second_copy() {
     for _ in 0..2 * REPAIR_AWAY.as_secs() / World::TICK.as_secs() {
         world.tick().unwrap();
     }
-    // Each row that lost a copy got one, elsewhere.
+    // Each row that lost a replica got one on a substitute.
     assert_eq!(world.take_traffic().copies, held);
     world.bring_up(peer(2));
     world.settle(QUIET_TICKS).unwrap();
@@ -130,9 +130,9 @@ fn a_join_moves_little_more_than_it_must() {
     world.settle(QUIET_TICKS).unwrap();
     let copies = world.take_traffic().copies;
     assert!(least > 500, "{least}");
-    // Below 1.10 is wanted; no row travels twice.
+    // The target is under 1.10 times the minimum. In fact no row is copied twice.
     assert_eq!(copies, least);
-    // And the old holders let go of what they gave away.
+    // The former holders dropped their surplus replicas.
     assert_eq!(world.copies_held(), 3 * world.wanted_rows().count() as u64);
 }
 

@@ -1,13 +1,15 @@
-//! The order of repairs: the least redundant first.
+//! A priority queue of repairs: fewest replicas first, then oldest, then by block.
 //!
-//! Fewest copies first, then whatever has been lacking for the longest, then by block. A difference is repaired
-//! once it has lasted for [`REPAIR_SETTLE`]: most are writes on their way. Owns the repairs that wait, at most
-//! [`REPAIR_ROWS_MAX`]; of more, the least urgent are found by a later comparison. Knows which are under way, at most
-//! [`REPAIRS_UNDER_WAY_MAX`], so that none begins twice and one that is not wanted any more ends. Never: starts one.
+//! A difference is repaired only after it has lasted for [`REPAIR_SETTLE`], because most are writes
+//! in flight. At most [`REPAIR_ROWS_MAX`] repairs wait; the least urgent are dropped and found
+//! again by a later survey. The plan also tracks up to [`REPAIRS_UNDER_WAY_MAX`] started repairs,
+//! so that none starts twice and obsolete ones are cancelled.
 //!
-//! A peer that is slow and lacks much would soon have all places. So nobody has more than are free: one peer has half of them, and
-//! with a second one that is as slow each has a third.
-//! Source: Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998.
+//! A target can start another repair only while it uses fewer slots than remain free. One slow
+//! target therefore takes at most half of the slots, and two take a third each.
+//!
+//! Source: Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet
+//! switches", 1998.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -20,28 +22,27 @@ use crate::limits::{
 use crate::placement::Partition;
 use crate::{Cid, Codec, Instant, OwnerId, PeerId};
 
-/// What is repaired where.
+/// Identifies a repair by its block reference and target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RepairId {
-    /// The reference.
     pub row: RowKey,
-    /// Whether it is a root.
+    /// Whether the reference marks the root of an upload.
     pub root: bool,
-    /// Who lacks it.
+    /// The peer that lacks the reference.
     pub target: PeerId,
 }
 
 impl RepairId {
-    /// Returns the least one of a reference.
+    /// Returns the smallest id for `row`, as a range bound.
     const fn first(row: RowKey) -> Self {
         Self { row, root: false, target: PeerId::from_public_key([0; 32]) }
     }
 }
 
-/// The least owner.
+/// The smallest owner id, as a range bound.
 const OWNER_FIRST: OwnerId = OwnerId::from_bytes([0; 16]);
 
-/// How urgent a repair is: lower is more so.
+/// The sort key of a repair. Lower is more urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     copies: u8,
@@ -49,22 +50,23 @@ struct Rank {
     id: RepairId,
 }
 
-/// What came of a comparison, beside what is to be repaired.
+/// The side effects of [`Plan::update`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Updated {
-    /// Those under way that are to be stopped: they are not wanted any more, or have become more urgent and begin anew.
+    /// Started repairs to cancel. They are either obsolete or requeued at a higher priority.
     pub stopped: Vec<RepairId>,
-    /// Bytes that waited to be copied and do not lack any more: others brought them, or nobody wants them now.
+    /// Bytes of waiting repairs that became obsolete, because another peer copied the block or it
+    /// is no longer needed.
     pub bytes_brought: u64,
 }
 
-/// The repairs that wait, and those that are under way.
+/// The waiting and started repairs of one peer.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// By who lacks it.
+    /// Keyed by target.
     waiting: BTreeMap<PeerId, BTreeMap<Rank, Repair>>,
     ranks: BTreeMap<RepairId, Rank>,
-    /// Each with when it began to lack.
+    /// Started repairs, each with the time its difference was first seen.
     under_way: BTreeMap<RepairId, (Instant, Repair)>,
     /// The number of entries in `under_way` for each target that has any.
     under_way_to: BTreeMap<PeerId, usize>,
@@ -79,7 +81,7 @@ impl Default for Plan {
 }
 
 impl Plan {
-    /// Returns a plan without repairs: at most so many, each of which waits for `settle` first.
+    /// Returns an empty plan that holds up to `repairs_max` repairs and delays each by `settle`.
     #[must_use]
     pub const fn new(settle: Duration, repairs_max: usize) -> Self {
         Self {
@@ -92,8 +94,8 @@ impl Plan {
         }
     }
 
-    /// Takes what was found to lack, and forgets what lacked before in the partitions that were looked at and
-    /// does not any more. What lacked before keeps its age.
+    /// Replaces the repairs in the surveyed partitions with `repairs`. A repair that was already
+    /// known keeps its age.
     pub fn update(
         &mut self,
         now: Instant,
@@ -103,7 +105,7 @@ impl Plan {
         let is_old = |id: &RepairId| was_looked_at(Partition::of(&id.row.cid));
         let before: BTreeMap<RepairId, Rank> =
             self.ranks.extract_if(.., |id, _| is_old(id)).collect();
-        // A copy serves all owners of a block.
+        // One copy serves all owners of a block.
         let mut lacked: BTreeMap<(Cid, PeerId), u32> = BTreeMap::new();
         for rank in before.values() {
             if let Some(repair) = self.remove(rank) {
@@ -139,8 +141,9 @@ impl Plan {
         Updated { stopped, bytes_brought }
     }
 
-    /// Notes that a repair that was under way came to its end. Returns the bytes that lack for it alone: none while the same
-    /// block lacks at the same peer for another owner, whose repair ends with the same copy.
+    /// Records that a started repair ended, and returns the bytes that it accounts for. That is 0
+    /// while another owner's repair of the same block and target remains, because they share one
+    /// copy.
     pub fn ended(&mut self, id: RepairId) -> u64 {
         let Some((_, repair)) = self.under_way.remove(&id) else { return 0 };
         if let Some(count) = self.under_way_to.remove(&id.target).filter(|count| *count > 1) {
@@ -170,7 +173,7 @@ impl Plan {
         }
     }
 
-    /// Takes out what waits at a rank.
+    /// Removes the waiting repair with this rank.
     fn remove(&mut self, rank: &Rank) -> Option<Repair> {
         let repairs = self.waiting.get_mut(&rank.id.target)?;
         let repair = repairs.remove(rank);
@@ -180,7 +183,7 @@ impl Plan {
         repair
     }
 
-    /// Forgets repairs of rows that nobody wants any more: those of dead owners.
+    /// Drops the waiting repairs of unwanted rows, such as those of dead owners.
     pub fn retain(&mut self, is_wanted: impl Fn(&Row) -> bool) {
         for repairs in self.waiting.values_mut() {
             for (rank, _) in repairs.extract_if(.., |_, repair| !is_wanted(&repair.row)) {
@@ -190,8 +193,8 @@ impl Plan {
         self.waiting.retain(|_, repairs| !repairs.is_empty());
     }
 
-    /// Returns the most urgent repair that has settled and may begin, and since when it has been waiting. It is under way from now
-    /// on. Cost: O(peers that lack something · log repairs).
+    /// Starts the most urgent repair that has settled and has a slot. Returns it with the time it
+    /// was first seen. Cost: O(targets · log repairs).
     pub fn take(&mut self, now: Instant) -> Option<(Instant, Repair)> {
         let has_settled = |rank: &Rank| rank.since.after(self.settle) <= now;
         let rank = self.eldest().into_iter().filter(has_settled).min()?;
@@ -203,13 +206,14 @@ impl Plan {
         Some((rank.since, repair))
     }
 
-    /// Returns when the next repair may begin, a time gone by if one may now, or `None` if none waits that has a place.
+    /// Returns when the next repair can start, which may be in the past. Returns `None` if no
+    /// waiting repair has a slot.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         self.eldest().into_iter().map(|rank| rank.since.after(self.settle)).min()
     }
 
-    /// Returns the eldest repair for each number of copies, for each peer that has a place left.
+    /// Returns the oldest repair per replica count, for each target that can use another slot.
     fn eldest(&self) -> Vec<Rank> {
         let taken = &self.under_way_to;
         let free = REPAIRS_UNDER_WAY_MAX.saturating_sub(self.under_way.len());
@@ -227,27 +231,28 @@ impl Plan {
         eldest
     }
 
-    /// Returns the repairs that wait, and then those under way, each in the order of blocks.
+    /// Returns the waiting repairs, then the started ones, each in block order.
     pub fn repairs(&self) -> impl Iterator<Item = &Repair> {
         let of = |rank: &Rank| self.waiting.get(&rank.id.target)?.get(rank);
         let waiting = self.ranks.values().filter_map(of);
         waiting.chain(self.under_way.values().map(|(_, repair)| repair))
     }
 
-    /// Says whether there is room for all that another survey may find: more would be passed over.
+    /// Returns whether the plan can hold everything that another survey might find.
     #[must_use]
     pub fn has_room(&self) -> bool {
         self.ranks.len() + self.under_way.len() + REPAIR_SURVEYED_MAX <= self.repairs_max
     }
 
-    /// Says whether it is time for another survey: nothing is left to be done, or the last one left something over that there is room
-    /// for by now. What it finds settles while the rest is repaired.
+    /// Returns whether to start another survey: the plan is empty, or the last survey was
+    /// incomplete and there is now room. New findings then settle while the current ones are
+    /// repaired.
     #[must_use]
     pub fn wants_survey(&self, is_left_over: bool) -> bool {
         self.is_empty() || (is_left_over && self.has_room())
     }
 
-    /// Says whether nothing waits, and nothing is under way.
+    /// Returns whether no repair is waiting or started.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.under_way.is_empty()
@@ -255,7 +260,6 @@ impl Plan {
 }
 
 impl Repair {
-    /// Returns what tells this repair from others.
     #[must_use]
     pub const fn id(&self) -> RepairId {
         RepairId { row: self.row.key(), root: self.row.root, target: self.target }

@@ -1,4 +1,4 @@
-//! The order in which repairs are taken.
+//! Tests of repair ordering, settling and slot limits.
 
 use core::time::Duration;
 
@@ -66,7 +66,7 @@ fn a_difference_is_repaired_once_it_has_lasted() {
     let due = secs(10).after(REPAIR_SETTLE);
     assert_eq!(plan.next_deadline(), Some(due));
     assert_eq!(plan.take(Instant::from_nanos(due.as_nanos() - 1)), None);
-    // What is more urgent and has not settled does not hold up what has.
+    // A more urgent repair that has not settled does not block one that has.
     assert_eq!(plan.take(due), Some((secs(10), old)));
     let later = secs(20).after(REPAIR_SETTLE);
     assert_eq!(plan.take(later), Some((secs(20), young)));
@@ -104,7 +104,7 @@ fn what_is_under_way_does_not_begin_twice_and_ends_when_nobody_lacks_it() {
     assert_eq!(core::iter::from_fn(|| plan.take(secs(1))).count(), 4);
     assert_eq!(plan.repairs().count(), 4);
 
-    // One lacks still, one does not, and of one there are fewer copies by now.
+    // One is still missing, one is not, and one now has fewer replicas.
     let was_looked_at = |partition| partition != elsewhere.row.partition();
     let urgent = Repair { copies: 1, ..urgent };
     let updated = plan.update(secs(2), was_looked_at, vec![stays.clone(), urgent.clone()]);
@@ -113,7 +113,7 @@ fn what_is_under_way_does_not_begin_twice_and_ends_when_nobody_lacks_it() {
     stopped.sort_unstable();
     expected.sort_unstable();
     assert_eq!(stopped, expected);
-    // It has waited long enough already.
+    // The requeued repair keeps its age.
     assert_eq!(plan.take(secs(2)), Some((secs(1), urgent.clone())));
     assert_eq!((plan.take(secs(2)), plan.repairs().count()), (None, 3));
 
@@ -149,7 +149,7 @@ fn what_waited_and_lacks_no_more_was_brought_once_for_all_its_owners() {
     plan.update(secs(1), |_| true, vec![one.clone(), shared.clone(), other, stays.clone()]);
     let brought = |plan: &mut Plan, left| plan.update(secs(2), |_| true, left).bytes_brought;
     let bytes = u64::from(one.row.bytes);
-    // For one owner of two it lacks still; at the other peer it does not.
+    // Peer 2 still lacks the block for one of two owners. Peer 3 no longer lacks it.
     assert_eq!(brought(&mut plan, vec![shared, stays.clone()]), bytes);
     assert_eq!(brought(&mut plan, vec![stays.clone()]), bytes);
     assert_eq!(brought(&mut plan, vec![stays]), 0);
@@ -163,7 +163,7 @@ fn one_peer_that_is_slow_leaves_places_to_what_others_lack() {
         let of_one = |_| Repair { target: peer(target), ..repair(&mut prng, 2) };
         (0..2 * REPAIRS_UNDER_WAY_MAX).map(of_one).collect::<Vec<_>>()
     };
-    // Nothing that the first one lacks ever ends.
+    // Repairs for the first target never finish.
     plan.update(secs(1), |_| false, lacks(2));
     let slow = core::iter::from_fn(|| plan.take(secs(1))).count();
     assert_eq!(slow, REPAIRS_UNDER_WAY_MAX / 2);
@@ -190,7 +190,7 @@ fn there_is_room_for_a_survey_while_half_of_the_last_one_waits() {
     assert!(!plan.wants_survey(true));
     plan.ended(one.id());
     assert!(plan.has_room());
-    // Where everything was looked into, another survey shows what the repairs came to.
+    // After a complete survey, the next one waits for the repairs so that it can verify them.
     assert!(plan.wants_survey(true) && !plan.wants_survey(false));
     while let Some((_, repair)) = plan.take(secs(1)) {
         plan.ended(repair.id());

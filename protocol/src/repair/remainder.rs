@@ -1,17 +1,17 @@
-//! What a survey leaves to the next one: the partitions that it did not look into as a whole, and where the next one goes on.
+//! Tracks the partitions that a survey did not finish, and where the next survey resumes.
 //!
-//! A survey goes through its parts in order. It passes over the rest once it has found as much as is remembered, and asks nobody any more who
-//! took all the time that it had. Owns what was passed over. Never: looks at rows.
+//! A survey processes its batches in order. It skips the rest once it has found as many differences
+//! as it can hold, and it stops querying a peer that has used up its time.
 
 use std::collections::BTreeSet;
 
 use super::agenda::{Part, Place};
 use crate::placement::Partition;
 
-/// See the module.
+/// The unfinished part of one survey.
 #[derive(Clone, Debug, Default)]
 pub struct Remainder {
-    /// Where the survey was to begin, and the first part that it looked into.
+    /// The position at which this survey was told to start.
     from: Option<Place>,
     begun: Option<Place>,
     is_short: bool,
@@ -20,26 +20,26 @@ pub struct Remainder {
 }
 
 impl Remainder {
-    /// Begins with nothing left. `from`: what [`Self::goes_on`] said of the survey before.
+    /// Starts tracking a survey. `from` is the previous survey's [`Self::goes_on`].
     #[must_use]
     pub fn new(from: Option<Place>) -> Self {
         Self { from, ..Self::default() }
     }
 
-    /// Returns what is left of a survey that does not take place: all of it.
+    /// Returns the remainder of a skipped survey: every partition.
     #[must_use]
     pub fn all(from: Option<Place>) -> Self {
         Self { partitions: Partition::all().collect(), goes_on: from, ..Self::new(from) }
     }
 
-    /// Notes a part for which there is no room.
+    /// Records a batch that was skipped for lack of room.
     pub fn pass_over(&mut self, part: &Part) {
         self.goes_on = self.goes_on.or(Some(part.first));
         self.partitions.extend(&part.partitions);
     }
 
-    /// Notes a part that was looked into. `is_short`: somebody who was asked before is asked no more. `is_covered` says of which
-    /// partitions all that was found is remembered.
+    /// Records a surveyed batch. `is_short` means that a peer queried earlier has been dropped from
+    /// the survey. `is_covered` returns whether all of a partition's differences were kept.
     pub fn look_into(
         &mut self,
         part: &Part,
@@ -48,32 +48,34 @@ impl Remainder {
     ) {
         let begun = *self.begun.get_or_insert(part.first);
         self.is_short |= is_short;
-        // The next survey goes on with what somebody was not asked for, and not where it took all its time in this one.
+        // Resume where a peer was skipped, but after the first batch, which could use up its time
+        // again.
         if self.is_short && part.first != begun {
             self.goes_on = self.goes_on.or(Some(part.first));
         }
         let left = part.partitions.iter().copied().filter(|partition| !is_covered(*partition));
         for partition in left {
-            // Not where this survey began: one partition with more than is remembered would end them all.
+            // Never resume where this survey started, or one oversized partition would stall every
+            // survey.
             let place = Some(Place { partition, ..part.first });
             self.goes_on = self.goes_on.or(place.filter(|_| place != self.from));
             self.partitions.insert(partition);
         }
     }
 
-    /// Says whether nothing is left.
+    /// Returns whether every partition was finished.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
 
-    /// Says whether a partition was not looked into as a whole.
+    /// Returns whether `partition` is unfinished.
     #[must_use]
     pub fn contains(&self, partition: Partition) -> bool {
         self.partitions.contains(&partition)
     }
 
-    /// Returns where the next survey goes on; `None` if it begins anew.
+    /// Returns where the next survey resumes, or `None` to start from the beginning.
     #[must_use]
     pub const fn goes_on(&self) -> Option<Place> {
         self.goes_on
@@ -92,7 +94,7 @@ mod tests {
         Place { agreeing: 1, partition: Partition::all().nth(partition).unwrap() }
     }
 
-    /// Returns a part of four partitions.
+    /// Returns a batch of four partitions.
     fn part(first: usize) -> Part {
         let partitions = Partition::all().skip(first).take(4).collect();
         Part { first: place(first), partitions, differing: BTreeMap::new() }
@@ -132,7 +134,7 @@ mod tests {
     #[test]
     fn whoever_took_all_its_time_is_asked_next_time_for_what_came_behind() {
         let mut rest = Remainder::new(None);
-        // It was slow in the first part already, where the next survey would be stuck again.
+        // The peer timed out in the first batch, so resuming there would stall again.
         rest.look_into(&part(0), true, |_| true);
         assert_eq!(rest.goes_on(), None);
         rest.look_into(&part(4), false, |_| true);

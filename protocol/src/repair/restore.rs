@@ -1,6 +1,4 @@
-//! A job that has a peer hold a block: what it says, and whom it suits.
-//!
-//! Never: finds out what lacks, see [`super::Findings`]; moves a block.
+//! Encodes a repair as a work queue job, and decides which peers may run it.
 
 use super::desired::Desired;
 use super::findings::Repair;
@@ -8,14 +6,15 @@ use crate::placement::Partition;
 use crate::work::{JobKind, JobSpec, Moved, Priority, Subject, Suits};
 use crate::{Cid, OwnerId, PeerId};
 
-/// What a job needs to know besides the block that is to be held.
+/// The arguments of a job that copies a block to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
-    /// On whose behalf; [`OwnerId::REPAIR`] to write a corrupt copy anew, whose references stand.
+    /// The owner of the reference to add. [`OwnerId::REPAIR`] rewrites a corrupt block and keeps
+    /// its existing references.
     pub owner: OwnerId,
-    /// Who is to hold it.
+    /// The peer that receives the block.
     pub target: PeerId,
-    /// Who has it, best first.
+    /// Peers that have the block, best first.
     pub sources: Vec<PeerId>,
 }
 
@@ -27,8 +26,8 @@ impl From<&Repair> for Restore {
 }
 
 impl Restore {
-    /// Returns the job for a block of `bytes_len` bytes of which there are `copies` copies: the fewer, the more urgent.
-    /// Sources beyond the first few are left out: each was seen to have the block, so that one is enough nearly always.
+    /// Returns the job for a block that has `copies` replicas; fewer is more urgent. Only the first
+    /// few sources are kept. Each was seen to have the block, so one is almost always enough.
     #[must_use]
     pub fn job(&self, kind: JobKind, cid: Cid, bytes_len: u32, copies: u8) -> JobSpec {
         let payload = JobSpec::payload(self.owner, self.target, &self.sources);
@@ -41,7 +40,7 @@ impl Restore {
         JobSpec { kind, priority, subject, holder: None, bytes: bytes_len.into(), payload }
     }
 
-    /// Reads what [`Self::job`] wrote; `None` for a job that it did not.
+    /// Decodes a job built by [`Self::job`]. Returns `None` for any other job.
     #[must_use]
     pub fn of(spec: &JobSpec) -> Option<(Cid, Self)> {
         if !matches!(spec.kind, JobKind::Repair | JobKind::Rebalance | JobKind::Scrub) {
@@ -51,8 +50,9 @@ impl Restore {
         Some((cid, Self { owner, target, sources }))
     }
 
-    /// Says whether a copy that `own` gave up, on behalf of an upload, say, is seen to by another peer, whose own dead letter tells of it for as
-    /// long as it lacks: nobody would tell `own` that it came back.
+    /// Returns whether another peer coordinates a repair that failed permanently at `own`, for
+    /// example after an upload. The coordinator keeps its own dead letter while the replica is
+    /// missing, whereas `own` would never learn that it was restored.
     #[must_use]
     pub fn is_left_to_another(spec: &JobSpec, desired: &Desired, own: PeerId) -> bool {
         let of = Self::of(spec).filter(|_| spec.kind == JobKind::Repair);
@@ -60,7 +60,8 @@ impl Restore {
         steward.is_some_and(|steward| steward != own)
     }
 
-    /// Says whether a peer should do it: one that has the block or gets it moves its bytes once, any other twice.
+    /// Returns whether `peer` should run the job. A source or the target moves the bytes once; any
+    /// other peer would move them twice.
     #[must_use]
     pub fn suits(&self, peer: PeerId) -> Suits {
         let takes_part = self.target == peer || self.sources.contains(&peer);

@@ -1,81 +1,82 @@
-//! When a peer compares itself with the others: at intervals, soon after something has changed and once more when that has
-//! settled, and again, less and less often, for as long as a round does not come to its end.
+//! Schedules repair rounds and the time that each peer gets in one.
 //!
-//! Owns the time of the next round, and how long each of the others may take with it. Never: compares; says what changes call for one.
+//! A round runs periodically, shortly after a change, and again once that change has settled. An
+//! incomplete round is retried with exponential backoff.
 
 use core::time::Duration;
 
 use crate::Instant;
 
-/// How long a round waits for others to learn what called for it.
+/// Delay before a triggered round, so that other peers can learn of the same change.
 const SOON: Duration = Duration::from_secs(1);
 
-/// After what time a change is looked at once more: until then copies may arrive that were on their way to whoever held the
-/// places before.
+/// Delay before the second round after a change. Until then, writes in flight may still arrive at
+/// the previous holders.
 const SETTLED: Duration = Duration::from_secs(60);
 
-/// How long a peer rests between rounds at least, and how many times longer than its last scan took: scans of a large
-/// store take a fifth of the time at most, whatever happens.
+/// Minimum pause between rounds.
 const REST_MIN: Duration = Duration::from_secs(1);
-/// See [`REST_MIN`].
+/// The pause is also at least this multiple of the last scan's duration, so that scanning a large
+/// store never takes more than a fifth of the time.
 const REST_SCANS: u32 = 4;
 
-/// After what time a round is tried again that did not reach everybody, or whose repairs failed: doubled each time.
+/// Initial backoff after an incomplete round or a failed repair. It doubles each time.
 const RETRY_MIN: Duration = Duration::from_secs(2);
-/// See [`RETRY_MIN`].
+/// Maximum backoff.
 const RETRY_MAX: Duration = Duration::from_secs(64);
 
-/// How long another peer may take with its part of a round at least, and how many times longer than the scan of the own store took: it
-/// may have to scan first, too. What others lack waits for whoever is slow no longer.
+/// Minimum time that another peer gets for its part of a round. The timeout bounds how long a slow
+/// peer delays the repair of others.
 const PATIENCE_MIN: Duration = Duration::from_secs(10);
-/// See [`PATIENCE_MIN`].
+/// The timeout is also at least this multiple of the local scan's duration, because the other peer
+/// may have to scan too.
 const PATIENCE_SCANS: u32 = 4;
 
-/// How long others may take with a round; see [`Rounds::patience`].
+/// The per-peer timeout of a round; see [`Rounds::patience`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RoundPatience(Duration);
 
 impl RoundPatience {
-    /// Returns how long each may take with its part of a round that began with a scan of that length.
+    /// Returns the timeout for a round whose local scan took `scan`.
     #[must_use]
     pub fn beside(self, scan: Duration) -> Duration {
         self.0.max(scan * PATIENCE_SCANS)
     }
 }
 
-/// How a round ended.
+/// The result of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RoundEnd {
-    /// How long the scan of the own store took.
+    /// Duration of the local store scan.
     pub scan: Duration,
-    /// Whether it found nothing to do, or did something: the next one has a reason to come soon.
+    /// Whether the round made progress or found nothing to do. This resets the backoff.
     pub has_advanced: bool,
-    /// Whether there is more to ask or to let go of.
+    /// Whether comparisons or drops remain.
     pub is_unfinished: bool,
 }
 
-/// When the next round begins.
+/// The schedule of one peer's repair rounds.
 #[derive(Clone, Debug)]
 pub struct Rounds {
     interval: Duration,
     next: Instant,
-    /// When the last change has settled, while there was no round since.
+    /// When the follow-up round for the last change is due, if it has not run yet.
     settled: Option<Instant>,
-    /// Until when there is none, whatever calls for it.
+    /// No round starts before this time, whatever triggers it.
     resting: Instant,
     is_due: bool,
     retry: Duration,
 }
 
 impl Rounds {
-    /// Returns that the first one is due soon, and others `interval` after each other.
+    /// Returns a schedule with a first round soon and later ones every `interval`.
     #[must_use]
     pub fn new(now: Instant, interval: Duration) -> Self {
         let next = now.after(SOON);
         Self { interval, next, settled: None, resting: now, is_due: true, retry: RETRY_MIN }
     }
 
-    /// Begins a round, if it is time for one. Not while another one is under way.
+    /// Starts a round if one is due, and returns whether it did. Do not call it during a round.
     pub fn begin(&mut self, now: Instant) -> bool {
         let next = self.settled.map_or(self.next, |settled| settled.min(self.next));
         let is_time = now >= next.max(self.resting);
@@ -87,27 +88,27 @@ impl Rounds {
         is_time
     }
 
-    /// Returns how long each other peer may take with its part of the next round: longer after one that came to nothing, since whoever
-    /// was too slow then would never be compared with.
+    /// Returns the per-peer timeout for the next round. It grows after rounds without progress,
+    /// because a slow peer would otherwise never be compared.
     #[must_use]
     pub fn patience(&self) -> RoundPatience {
         RoundPatience(PATIENCE_MIN.max(self.retry))
     }
 
-    /// Has one soon, and another one later: something has changed. Whoever did not answer before may do so now, so pauses begin
-    /// anew.
+    /// Schedules a round soon after a change, and another once it has settled. The backoff is
+    /// reset, because unreachable peers may now respond.
     pub fn call(&mut self, now: Instant) {
         self.retry = RETRY_MIN;
         self.settled = Some(now.after(SETTLED));
         self.hasten(now.after(SOON));
     }
 
-    /// Has one at once, for it to show that what was repaired is there.
+    /// Schedules an immediate round to verify completed repairs.
     pub fn confirm(&mut self, now: Instant) {
         self.hasten(now);
     }
 
-    /// Takes how the last one ended.
+    /// Records the result of the current round.
     pub fn ended(&mut self, now: Instant, end: RoundEnd) {
         self.resting = now.after(REST_MIN.max(end.scan * REST_SCANS));
         if end.has_advanced {
@@ -118,19 +119,20 @@ impl Rounds {
         }
     }
 
-    /// Notes that a repair came to something.
+    /// Records a successful repair, which resets the backoff.
     pub const fn repaired(&mut self) {
         self.retry = RETRY_MIN;
     }
 
-    /// Notes that a repair failed: if it still lacks, the next round finds it. One is enough for all that fail until then.
+    /// Records a failed repair and schedules a retry round. One round covers all failures until
+    /// then.
     pub fn repair_failed(&mut self, now: Instant) {
         if !self.is_due {
             self.try_again(now);
         }
     }
 
-    /// Says whether something calls for a round before its time.
+    /// Returns whether a round is pending ahead of the regular interval.
     #[must_use]
     pub const fn is_due(&self) -> bool {
         self.is_due

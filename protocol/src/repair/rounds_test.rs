@@ -1,4 +1,4 @@
-//! Pauses between rounds.
+//! Tests of the repair round schedule.
 
 use core::time::Duration;
 
@@ -12,7 +12,7 @@ const FINISHED: RoundEnd =
     RoundEnd { scan: Duration::ZERO, has_advanced: true, is_unfinished: false };
 const UNFINISHED: RoundEnd = RoundEnd { has_advanced: false, is_unfinished: true, ..FINISHED };
 
-/// Runs rounds of no duration until a second, and returns when each began.
+/// Runs instantaneous rounds over a range of seconds and returns their start times.
 fn run(
     rounds: &mut Rounds,
     seconds: core::ops::RangeInclusive<u64>,
@@ -45,7 +45,7 @@ fn however_long_a_round_was_tried_in_vain_it_is_tried_soon_and_often_after_a_cha
     let mut rounds = Rounds::new(secs(0), INTERVAL);
     run(&mut rounds, 0..=1_000, |_| UNFINISHED);
     rounds.call(secs(1_000));
-    // The others learn of the change later than this peer.
+    // Other peers learn of the change later than this one.
     let end = |at| if at < secs(1_002) { UNFINISHED } else { FINISHED };
     assert_eq!(run(&mut rounds, 1_001..=1_500, end), [1_001, 1_003, 1_060]);
     assert!(!rounds.is_due());
@@ -85,6 +85,6 @@ fn whoever_was_too_slow_may_take_longer_while_nothing_else_comes_of_it() {
     assert_eq!(seconds(&rounds), 64);
     rounds.repaired();
     assert_eq!(seconds(&rounds), 10, "others need this peer's time");
-    // Theirs are as large as this one's, and may have to be scanned first.
+    // Other peers' stores are as large as this one and may need a scan first.
     assert_eq!(beside(&rounds, 20), Duration::from_secs(80));
 }

@@ -1,51 +1,45 @@
-//! Rows of an inventory: who refers to which block.
+//! Inventory rows, each of which is one owner's reference to a stored block.
 //!
-//! A holder has one row for each owner that refers to a block whose bytes it has. A block without its
-//! references would be freed, or kept for ever, so what is compared and restored is the reference, and the
-//! bytes with it. Never in an inventory: a block found corrupt, whose references stand but whose bytes do not;
-//! [`OwnerId::REPAIR`], by which a peer that lost its index keeps what it cannot tell about.
+//! Repair compares and restores references, and copies the bytes along with them. A block without
+//! its references would be freed or never collected.
+//!
+//! An inventory omits corrupt blocks, although their references remain. It also omits
+//! [`OwnerId::REPAIR`], under which a peer that lost its index keeps blocks of unknown ownership.
 
 use crate::placement::Partition;
 use crate::record::codec_byte;
 use crate::{Cid, Codec, OwnerId};
 
-/// What tells a row from others, and their order: by block, as partitions and stores go, then by owner.
+/// A row's identity. Keys sort by block, like partitions and stores, and then by owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RowKey {
-    /// The block.
     pub cid: Cid,
-    /// Who refers to it.
     pub owner: OwnerId,
 }
 
-/// One reference to a block that is held.
+/// One owner's reference to a stored block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Row {
-    /// The block.
     pub cid: Cid,
-    /// Who refers to it.
     pub owner: OwnerId,
-    /// Whether it is the root of what the owner uploaded.
+    /// Whether the block is the root of the owner's upload.
     pub root: bool,
-    /// Bytes of the block: what a copy costs. Follows from the block, so it is compared with nobody's.
+    /// The block's size. It follows from the CID, so it is not compared.
     pub bytes: u32,
 }
 
 impl Row {
-    /// Returns what tells this row from others.
     #[must_use]
     pub const fn key(&self) -> RowKey {
         RowKey { cid: self.cid, owner: self.owner }
     }
 
-    /// Returns the partition of its block.
     #[must_use]
     pub fn partition(&self) -> Partition {
         Partition::of(&self.cid)
     }
 
-    /// Returns 128 bits of SHA-256 over what is compared. Cost: one round of the hash, since it all fits
-    /// one of its blocks.
+    /// Returns 128 bits of the SHA-256 of the compared fields. They fit in a single hash block.
     pub(super) fn digest(&self) -> u128 {
         let mut bytes = [0; 50];
         bytes[..32].copy_from_slice(self.cid.digest());

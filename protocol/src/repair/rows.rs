@@ -1,7 +1,7 @@
-//! Comparing rows: what one peer has of some partitions and another one lacks.
+//! Finds the rows that only one of two peers has in a set of partitions.
 //!
-//! Both sides are streams of rows in the same order, read page by page, and merged. Owns at most one page of each.
-//! Never: reads a store; decides what is copied.
+//! It merges two sorted streams of rows and holds at most one page of each. The caller supplies the
+//! pages.
 
 use std::collections::VecDeque;
 
@@ -11,41 +11,40 @@ use crate::limits::INVENTORY_PARTITIONS_MAX;
 use crate::placement::Partition;
 use crate::topology::Epoch;
 
-/// One of the two that compare.
+/// One side of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     /// This peer.
     Here,
-    /// The other one.
+    /// The remote peer.
     There,
 }
 
-/// A row that one side has and the other has not.
+/// A row that only one side has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Missing {
-    /// What is missing.
     pub row: Row,
-    /// Who lacks it.
+    /// The side that lacks the row.
     pub side: Side,
 }
 
-/// What to do next.
+/// The next step of a [`RowComparison`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RowStep {
-    /// Ask the other peer for a page.
+    /// Request a page from the remote peer.
     Ask(Question),
-    /// Read a page of this peer's rows of these partitions, behind a row.
+    /// Read a page from the local store.
     Read {
-        /// Which, in order.
+        /// The partitions to read, sorted.
         partitions: Vec<Partition>,
-        /// The row that the page begins behind.
+        /// Start after this row.
         after: Option<RowKey>,
     },
-    /// Everything is compared.
+    /// All rows have been compared.
     Done,
 }
 
-/// Rows of one side that were read and not compared yet.
+/// One side's buffered rows and read position.
 #[derive(Clone, Debug, Default)]
 struct Stream {
     rows: VecDeque<Row>,
@@ -54,13 +53,13 @@ struct Stream {
 }
 
 impl Stream {
-    /// Takes the next page; says whether it can be the next one.
+    /// Appends a page. Returns false if it is not a valid continuation.
     fn take(&mut self, partitions: &[Partition], page: Page) -> bool {
         let first = page.rows.first().map(Row::key);
         let goes_on = first.is_none_or(|first| self.after.is_none_or(|after| after < first));
         let rises = page.rows.is_sorted_by(|one, next| one.key() < next.key());
         let asked = |row: &Row| partitions.binary_search(&row.partition()).is_ok();
-        // An empty page that promises more would be asked for without end.
+        // An empty page that is not the last would be requested forever.
         let ends = page.is_last || !page.rows.is_empty();
         if !goes_on || !rises || !ends || self.is_last || !page.rows.iter().all(asked) {
             return false;
@@ -76,7 +75,7 @@ impl Stream {
     }
 }
 
-/// The comparison of the rows of some partitions of this peer and another.
+/// A row-by-row comparison of some partitions with another peer.
 #[derive(Clone, Debug)]
 pub struct RowComparison {
     epoch: Epoch,
@@ -86,16 +85,16 @@ pub struct RowComparison {
 }
 
 impl RowComparison {
-    /// Returns the comparison of `partitions`, which are in order and at most [`INVENTORY_PARTITIONS_MAX`]; more
-    /// are left out.
+    /// Starts a comparison. `partitions` must be sorted, and is truncated to
+    /// [`INVENTORY_PARTITIONS_MAX`].
     #[must_use]
     pub fn new(epoch: Epoch, mut partitions: Vec<Partition>) -> Self {
         partitions.truncate(INVENTORY_PARTITIONS_MAX);
         Self { epoch, partitions, here: Stream::default(), there: Stream::default() }
     }
 
-    /// Compares what was read, pushes what is missing (two pages of rows at most), and returns what it needs
-    /// next. Of a row that only one side takes for a root, the root is what the other one lacks.
+    /// Compares the buffered rows, appends at most two pages of differences to `out`, and returns
+    /// the next step. If only one side marks a row as a root, the other side lacks that row.
     pub fn next(&mut self, out: &mut Vec<Missing>) -> RowStep {
         loop {
             if self.there.is_empty() {
@@ -132,8 +131,8 @@ impl RowComparison {
         }
     }
 
-    /// Takes the page of a side that was asked for. Says whether it could be that: a page of the other peer that
-    /// cannot is that peer's fault, and ends the comparison.
+    /// Supplies a requested page and returns whether it is valid. An invalid remote page is a
+    /// protocol error that ends the comparison.
     #[must_use]
     pub fn page(&mut self, side: Side, page: Page) -> bool {
         match side {
@@ -142,7 +141,7 @@ impl RowComparison {
         }
     }
 
-    /// Returns the partitions of which a stream has not seen the end, and where it goes on.
+    /// Returns a stream's unfinished partitions and its cursor.
     fn rest(&self, stream: &Stream) -> (Vec<Partition>, Option<RowKey>) {
         let begun = stream.after.map(|after| Partition::of(&after.cid));
         let is_left = |partition: &&Partition| begun.is_none_or(|begun| begun <= **partition);

@@ -1,11 +1,12 @@
-//! In which order, and how fast, a peer reads again what it holds, to find what rotted.
+//! Paces the scrub, which rereads every stored block to detect corruption.
 //!
-//! Blocks are read in the order of their digests: that order stays while they move between files, the place in it
-//! is one number, and as digests are spread evenly that number is also the part that is done. The speed is what
-//! it takes to end a pass in time, within bounds. Time counts while the peer runs: a peer that is switched
-//! off is not in haste afterwards. A pass that somebody asked for is read at the highest speed. Owns the
-//! place, which is kept across restarts ([`Scrub::encode`]); the shell reads and hashes. Never: reads a block;
-//! repairs one (what it finds is no longer in the inventory, so that the next comparison does at the latest).
+//! Blocks are read in digest order, which is stable across compaction. Digests are uniformly
+//! distributed, so the cursor also measures progress. The rate is whatever finishes the pass on
+//! time, within limits. Only uptime counts, so a peer does not rush after being switched off. A
+//! manually requested pass runs at the maximum rate.
+//!
+//! The caller reads and hashes the blocks, and persists the cursor with [`Scrub::encode`]. A
+//! corrupt block leaves the inventory, so the next comparison repairs it at the latest.
 
 use core::time::Duration;
 
@@ -15,21 +16,21 @@ use crate::limits::{BLOCK_BYTES_MAX, SCRUB_PASS};
 use crate::record::{codec_byte, codec_of};
 use crate::{Cid, Instant};
 
-/// Version of a scrub's place on disk.
+/// Format version of the stored cursor.
 const VERSION: u8 = 1;
 
-/// Bytes of a scrub's place on disk.
+/// Size of the stored cursor.
 const ENCODED_BYTES: usize = 1 + 1 + 33 + 4 * 8;
 
-/// Passes over little data, or none, in the time of one.
+/// Maximum passes per configured pass duration, which limits the scrub of a nearly empty store.
 const PASSES_MAX: u32 = 100;
 
-/// How fast to scrub.
+/// Scrub rate settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubSettings {
-    /// In how much time everything is read once.
+    /// Target duration of one pass over all blocks.
     pub pass: Duration,
-    /// Bytes per second at most, however late a pass is.
+    /// The maximum rate, even if the pass is late.
     pub bytes_per_second_max: u64,
 }
 
@@ -39,10 +40,10 @@ impl Default for ScrubSettings {
     }
 }
 
-/// How far a scrub has come: for `shoal repair status`.
+/// The progress of the current pass, for `shoal repair status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubStatus {
-    /// The part of the pass that is done, in millionths.
+    /// Completed fraction of the pass, in millionths.
     pub done_millionths: u32,
     /// Blocks read in this pass.
     pub blocks: u64,
@@ -50,31 +51,31 @@ pub struct ScrubStatus {
     pub bytes: u64,
     /// Blocks found corrupt in this pass.
     pub found: u64,
-    /// Bytes per second that it reads at.
+    /// The current read rate.
     pub bytes_per_second: u64,
-    /// Until the end of the pass.
+    /// Estimated time until the pass ends.
     pub left: Duration,
 }
 
-/// The scrub of one peer.
+/// One peer's scrub cursor and pacing.
 #[derive(Clone, Debug)]
 pub struct Scrub {
     settings: ScrubSettings,
-    /// The block that was read last in this pass.
+    /// The last block read in this pass.
     after: Option<Cid>,
-    /// Running time since this pass began, up to `at`.
+    /// Uptime from the start of this pass until `at`.
     elapsed: Duration,
     blocks: u64,
     bytes: u64,
     found: u64,
-    /// Whether somebody asked for this pass, and waits for its end.
+    /// Whether an operator requested this pass.
     is_hurried: bool,
     at: Instant,
     due: Instant,
 }
 
 impl Scrub {
-    /// Returns a scrub at the beginning of a pass.
+    /// Returns a scrub at the start of a pass.
     #[must_use]
     pub fn new(now: Instant, settings: ScrubSettings) -> Self {
         Self {
@@ -90,8 +91,8 @@ impl Scrub {
         }
     }
 
-    /// Returns the scrub that goes on where the one that was encoded stopped; at the beginning if those bytes
-    /// are none that this version writes, since a place can always be found again.
+    /// Resumes from an encoded cursor. Invalid bytes start a new pass, since losing the cursor is
+    /// harmless.
     #[must_use]
     pub fn resume(now: Instant, settings: ScrubSettings, encoded: &[u8]) -> Self {
         decode(encoded).map_or_else(
@@ -103,13 +104,12 @@ impl Scrub {
         )
     }
 
-    /// Begins a pass now, at the highest speed, wherever the last one stood. After a restart it goes on at the
-    /// usual speed.
+    /// Starts a new pass at the maximum rate. After a restart, it continues at the normal rate.
     pub fn hurry(&mut self, now: Instant) {
         *self = Self { is_hurried: true, ..Self::new(now, self.settings) };
     }
 
-    /// Returns its place, to be kept: some times an hour is often enough.
+    /// Encodes the cursor. Persisting it a few times an hour is enough.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = vec![VERSION];
@@ -125,7 +125,7 @@ impl Scrub {
         out.into()
     }
 
-    /// Returns the block behind which the next one to read lies, in the order of CIDs. `None`: read the first.
+    /// Returns the CID after which to read next, or `None` to start with the first block.
     #[must_use]
     pub const fn after(&self) -> Option<Cid> {
         self.after
@@ -137,9 +137,9 @@ impl Scrub {
         self.due
     }
 
-    /// Notes that the next block was read, of so many bytes on the disk, and whether its bytes hash to its CID.
-    /// `held_bytes`: all that the peer holds, by which the next one is timed. A block that is not behind the last
-    /// one is passed over.
+    /// Records that a block of `bytes` on disk was read, and whether it matched its CID.
+    /// `held_bytes`, the size of the store, paces the next read. A block at or before the cursor is
+    /// ignored.
     pub fn read(&mut self, now: Instant, cid: Cid, bytes: u64, is_sound: bool, held_bytes: u64) {
         if self.after.is_some_and(|after| cid <= after) {
             return;
@@ -152,16 +152,18 @@ impl Scrub {
         self.due = now.after(time_of(bytes, self.bytes_per_second(held_bytes)));
     }
 
-    /// Notes that there was no block behind the last one: the pass is over, and the next one begins. It does so soon, since
-    /// it comes to a block as late as it may: were it to wait for the rest of the time, a block could be left alone for twice as
-    /// long. Little data is read a hundred times in the time of a pass at most.
+    /// Ends the pass after its last block and schedules the next.
+    ///
+    /// The next pass starts without waiting out the remaining time, because it already reaches each
+    /// block as late as allowed. Waiting could leave a block unread for twice the pass duration. A
+    /// small store is read at most a hundred times per pass duration.
     pub fn ended(&mut self, now: Instant) {
         self.pass_time(now);
         let due = now.after((self.settings.pass / PASSES_MAX).saturating_sub(self.elapsed));
         *self = Self { at: due, due, ..Self::new(due, self.settings) };
     }
 
-    /// Returns how far it has come.
+    /// Returns the progress of the current pass.
     #[must_use]
     pub fn status(&self, held_bytes: u64) -> ScrubStatus {
         let part = (u128::from(self.position()) * 1_000_000) >> 64;
@@ -176,7 +178,7 @@ impl Scrub {
         }
     }
 
-    /// Returns the place in the order of digests, in parts of 2^64.
+    /// Returns the cursor as a fraction of 2^64.
     fn position(&self) -> u64 {
         let digest = self.after.map_or([0; 32], |cid| *cid.digest());
         digest.first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
@@ -187,16 +189,16 @@ impl Scrub {
         u64::try_from(left).unwrap_or(u64::MAX)
     }
 
-    /// Returns the speed that ends the pass in time.
+    /// Returns the rate that finishes the pass on time.
     fn bytes_per_second(&self, held_bytes: u64) -> u64 {
         let time_left = self.settings.pass.saturating_sub(self.elapsed);
         let max = self.settings.bytes_per_second_max.max(1);
-        // Within the last thousandth, and beyond the time, at the highest speed.
+        // Use the maximum rate in the last thousandth of the time, and when overdue.
         if self.is_hurried || time_left <= self.settings.pass / 1000 {
             return max;
         }
         let seconds = time_left.as_secs().max(1);
-        // Not slower than a block in an hour, so that little data does not make a pass endless.
+        // Read at least one full block an hour, so that a pass over a small store ends.
         let min = (u64::from(BLOCK_BYTES_MAX) / 3600).min(max);
         self.bytes_left(held_bytes).div_ceil(seconds).clamp(min, max)
     }

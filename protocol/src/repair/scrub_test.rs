@@ -1,4 +1,4 @@
-//! A scrub reads everything in its time, and goes on after a restart.
+//! Tests that a scrub reads every block on time and resumes after a restart.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ fn blocks(count: usize) -> BTreeSet<Cid> {
     (0..count).map(|_| row(&mut prng, 1).cid).collect()
 }
 
-/// Scrubs until the pass ends; restarts from its bytes now and then. Returns the time and what was read.
+/// Runs one pass with random restarts. Returns its duration and the blocks read.
 fn pass(blocks: &BTreeSet<Cid>, prng: &mut Prng) -> (Duration, Vec<Cid>) {
     let held = BYTES * blocks.len() as u64;
     let (mut now, mut read) = (secs(7), Vec::new());
@@ -68,7 +68,7 @@ fn no_block_is_left_alone_for_longer_than_a_pass_and_a_little() {
     let mut read: std::collections::BTreeMap<Cid, Instant> = std::collections::BTreeMap::new();
     let (mut now, mut longest, mut passes) = (secs(0), Duration::ZERO, 0);
     let mut scrub = Scrub::new(now, SETTINGS);
-    // Somebody asks for the second one, which is over soon.
+    // The second pass is requested manually and ends early.
     while passes < 5 {
         now = now.max(scrub.next_deadline());
         let next = blocks.iter().find(|cid| scrub.after().is_none_or(|after| after < **cid));
@@ -95,7 +95,7 @@ fn a_pass_that_was_asked_for_begins_at_once_and_is_read_at_the_highest_speed() {
     scrub.hurry(secs(30));
     assert_eq!((scrub.next_deadline(), scrub.after()), (secs(30), None));
     assert_eq!(scrub.status(BYTES).bytes_per_second, SETTINGS.bytes_per_second_max);
-    // The next one takes its time again.
+    // The next pass runs at the normal rate.
     scrub.ended(secs(40));
     assert_eq!(scrub.next_deadline(), secs(30).after(SETTINGS.pass / 100));
     assert!(scrub.status(BYTES).bytes_per_second < SETTINGS.bytes_per_second_max);
@@ -108,7 +108,7 @@ fn a_status_tells_place_rate_and_time() {
     let status = scrub.status(held);
     assert_eq!((status.done_millionths, status.bytes_per_second), (0, 40_000));
     assert!(status.left.abs_diff(SETTINGS.pass) < Duration::from_secs(2), "{status:?}");
-    // Given that a quarter of the digests is done in no time: what is left has all of it.
+    // A quarter of the digest space is done instantly, leaving the full duration for the rest.
     let mut digest = [0; 32];
     digest[0] = 0x40;
     let quarter = Cid::from_digest(crate::Codec::Raw, digest);
@@ -140,7 +140,7 @@ proptest! {
         prop_assert_eq!(Scrub::resume(secs(1), SETTINGS, &bytes).after(), None);
         let mut flipped = encoded.to_vec();
         flipped[at] ^= 1 << bit;
-        // Never worse than another place.
+        // At worst, a flipped bit gives another valid position.
         let status = Scrub::resume(secs(1), SETTINGS, &flipped).status(10);
         prop_assert!(status.done_millionths <= 1_000_000);
     }

@@ -1,7 +1,8 @@
-//! What `GET repair` shows: how many blocks lack how many copies, the rate, the time left, and how the scrub stands.
+//! The repair status that `GET repair` reports: under-replicated blocks, repair rate, time left and
+//! scrub progress.
 //!
-//! One peer's view of the partitions whose steward it is, or the sum of several peers' views. Counts what waits in
-//! a [`Plan`]; the scrub is told by the shell. Never: decides anything.
+//! Each peer counts the repairs in its own [`Plan`], and the statuses of several peers can be added
+//! up. The caller supplies the scrub figures.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -15,70 +16,71 @@ use crate::format::{FormatError, decode, encode};
 use crate::limits::REPLICAS_MAX;
 use crate::{Cid, Instant, PeerId};
 
-/// Longest time over which the rate is the mean.
+/// The window over which the repair rate is averaged.
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// Parts of the window that are counted apart.
+/// Number of buckets in the window.
 const PARTS: u32 = 12;
 
-/// Bytes of a status: some numbers, and one for each number of copies that may lack.
+/// Size limit of an encoded status, which holds a few numbers and one count per replica.
 const STATUS_BYTES_MAX: usize = 1 << 10;
 
-/// What is read, in errors.
+/// The name of this format in error messages.
 const WHAT: &str = "repair status";
 
-/// How repair stands: answer to `GET repair`.
+/// Repair progress; the response to `GET repair`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RepairStatus {
-    /// Blocks with fewer copies than wanted.
+    /// Under-replicated blocks.
     pub blocks_missing_copies: u64,
-    /// Bytes that are to be copied for them.
+    /// Bytes that must be copied to repair them.
     pub bytes_missing: u64,
-    /// Bytes of those that lacked and were copied per second, by whichever peer, over the last minute or since the first of
-    /// them.
+    /// Repair throughput of all peers over the last minute, or since repair began if that is
+    /// shorter.
     pub rate_bytes_per_s: u64,
-    /// Milliseconds until all is copied at this rate; absent while there is no rate to tell by.
+    /// Estimated milliseconds until repair finishes. Absent while the rate is unknown.
     pub left_ms: Option<u64>,
-    /// How many blocks lack one copy, two copies and so on.
+    /// Number of blocks missing one replica, two replicas and so on.
     #[serde(default)]
     pub blocks_by_missing_copies: Vec<u64>,
-    /// Members that are away: what they hold does not count as lacking before others are to hold it instead, nor where nobody is left who could.
+    /// Offline members. Their replicas count as missing only once substitutes are assigned, and not
+    /// if no substitute is available.
     #[serde(default)]
     pub peers_away: u64,
-    /// Copies that were given up, with a dead letter each in the queue of a peer: nobody had the block.
+    /// Repairs that failed permanently because no peer had the block. Each has a dead letter.
     #[serde(default)]
     pub copies_given_up: u64,
-    /// Whether there is more than is counted here.
+    /// Whether more blocks are under-replicated than are counted here.
     #[serde(default)]
     pub is_more: bool,
-    /// How reading everything again stands.
+    /// Scrub progress.
     #[serde(default)]
     pub scrub: ScrubProgress,
 }
 
-/// How reading everything again stands at one peer, or at several together. Counted since they started.
+/// Scrub progress of one peer or several, counted since they started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ScrubProgress {
-    /// Passes over everything that came to their end; of several peers, the fewest.
+    /// Completed passes. For several peers, the minimum.
     pub passes: u64,
-    /// The part of the present pass that is done, in millionths; of several peers, the smallest.
+    /// Completed fraction of the current pass, in millionths. For several peers, the minimum.
     pub done_millionths: u32,
-    /// Milliseconds until the end of the present pass, or until the next one begins while none goes on.
+    /// Milliseconds until the current pass ends or, between passes, until the next starts.
     pub left_ms: u64,
-    /// Bytes per second that it reads at; zero while no pass goes on.
+    /// Read rate; zero between passes.
     pub rate_bytes_per_s: u64,
     /// Blocks read.
     pub blocks: u64,
-    /// Bytes of them.
+    /// Bytes read.
     pub bytes: u64,
     /// Blocks found corrupt.
     pub blocks_corrupt: u64,
-    /// Corrupt copies written anew, whoever found them.
+    /// Corrupt blocks rewritten, whether or not the scrub found them.
     pub blocks_repaired: u64,
 }
 
 impl ScrubProgress {
-    /// Returns how both stand together.
+    /// Combines the progress of two peers.
     #[must_use]
     pub fn and(self, other: &Self) -> Self {
         Self {
@@ -95,15 +97,15 @@ impl ScrubProgress {
 }
 
 impl RepairStatus {
-    /// Returns the bytes of this status.
+    /// Encodes the status.
     ///
     /// # Errors
-    /// None for one that a peer has; as [`crate::format::encode`].
+    /// As [`crate::format::encode`]. A status that a peer produced always fits.
     pub fn encode(&self) -> Result<Bytes, FormatError> {
         encode(WHAT, self, STATUS_BYTES_MAX)
     }
 
-    /// Returns the status of bytes.
+    /// Decodes a status.
     ///
     /// # Errors
     /// Any [`FormatError`].
@@ -111,7 +113,7 @@ impl RepairStatus {
         decode(WHAT, bytes, STATUS_BYTES_MAX)
     }
 
-    /// Returns the sum of two peers' views, whose partitions are different ones.
+    /// Combines the statuses of two peers that coordinate different partitions.
     #[must_use]
     pub fn and(mut self, other: &Self) -> Self {
         self.blocks_missing_copies =
@@ -125,12 +127,12 @@ impl RepairStatus {
         {
             *sum = sum.saturating_add(*more);
         }
-        // They see the same ones.
+        // Both peers count the same offline members.
         self.peers_away = self.peers_away.max(other.peers_away);
         self.copies_given_up = self.copies_given_up.saturating_add(other.copies_given_up);
         self.is_more |= other.is_more;
         self.scrub = self.scrub.and(&other.scrub);
-        // Peers repair beside each other: the last one ends it.
+        // Peers repair in parallel, so the slowest determines the time left.
         self.left_ms = match (self.left_ms, other.left_ms) {
             (Some(one), Some(other)) => Some(one.max(other)),
             (None, _) | (_, None) => None,
@@ -139,10 +141,10 @@ impl RepairStatus {
     }
 }
 
-/// Returns how the repairs of a plan stand. Cost: O(repairs).
+/// Returns the status of a plan. Cost: O(repairs).
 #[must_use]
 pub fn status(plan: &Plan, rate_bytes_per_s: u64, is_more: bool) -> RepairStatus {
-    // A copy serves all owners of a block, who each have a repair of their own.
+    // Each owner of a block has its own repair, but one copy serves them all.
     let mut lacking: BTreeMap<Cid, (u32, Vec<PeerId>)> = BTreeMap::new();
     for repair in plan.repairs() {
         let (_, targets) = lacking.entry(repair.row.cid).or_insert((repair.row.bytes, Vec::new()));
@@ -171,21 +173,20 @@ pub fn status(plan: &Plan, rate_bytes_per_s: u64, is_more: bool) -> RepairStatus
     status
 }
 
-/// Counts what was copied lately.
+/// Measures recent repair throughput.
 #[derive(Clone, Debug, Default)]
 pub struct Meter {
-    /// Bytes by part of the window, the latest last.
+    /// Bucket numbers and their bytes, oldest first.
     parts: VecDeque<(u64, u64)>,
 }
 
 impl Meter {
-    /// Returns a meter that counted nothing.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Notes that so many bytes were copied.
+    /// Records copied bytes.
     pub fn copied(&mut self, now: Instant, bytes: u64) {
         if bytes == 0 {
             return;
@@ -200,7 +201,7 @@ impl Meter {
         }
     }
 
-    /// Returns the bytes per second over the last minute, or since the first that were copied in it.
+    /// Returns the mean rate from the first copy in the last minute until now.
     #[must_use]
     pub fn bytes_per_second(&self, now: Instant) -> u64 {
         let part = part_of(now);

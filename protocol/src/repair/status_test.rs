@@ -1,4 +1,4 @@
-//! What is counted.
+//! Tests of the repair status and throughput meter.
 
 use core::time::Duration;
 
@@ -32,7 +32,7 @@ fn blocks_are_counted_by_the_copies_they_lack_whoever_refers_to_them() {
         (found.blocks_by_missing_copies.as_slice(), found.left_ms),
         ([2, 1].as_slice(), Some(4_000))
     );
-    // Of two peers the slower one ends it.
+    // The slower peer determines the time left.
     let other = RepairStatus { left_ms: Some(9_000), ..status(&plan_of(&[(rows[0], 2)]), 1, true) };
     let both = found.and(&other);
     assert_eq!(
@@ -101,7 +101,7 @@ fn a_meter_tells_the_rate_of_what_has_just_begun() {
     meter.copied(secs(100), 5_000);
     assert_eq!(meter.bytes_per_second(secs(104)), 1_000);
     assert_eq!(meter.bytes_per_second(secs(109)), 500);
-    // Looks that find nothing tell nothing.
+    // Recording zero bytes has no effect.
     (110..120).for_each(|second| meter.copied(secs(second), 0));
     meter.copied(secs(120), 20_000);
     assert_eq!(meter.bytes_per_second(secs(124)), 1_000);

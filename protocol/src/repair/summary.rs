@@ -1,11 +1,12 @@
-//! Summaries: a digest of the rows of each partition, kept up to date as rows come and go.
+//! Incrementally maintained digests of a peer's inventory, one per partition.
 //!
-//! The digest of a set is the sum, modulo 2^128, of 128 bits of SHA-256 of each row: it does not depend on the order,
-//! adding and removing a row are one addition, and digests of partitions add up to digests of groups and
-//! of all. It finds loss and mistakes: two different sets have equal sums by accident once in 2^128.
-//! It is no protection from members that lie: whoever can choose owners at will can search for sets of equal
-//! sums, and a peer can tell a digest of rows that it does not have. What a peer delivers is held against its
-//! CID anyway. Owns the buckets; never reads a store: whoever does tells of every change, once.
+//! The digest of a set of rows is the sum, modulo 2^128, of their truncated SHA-256 hashes. It is
+//! independent of order, each update is one addition, and partition digests add up to group
+//! digests. Two different sets collide by accident with probability 2^-128.
+//!
+//! Digests do not protect against malicious members, which could search for colliding owners or
+//! claim rows that they lack. Delivered blocks are still verified against their CIDs. The caller
+//! must report each change to the store exactly once.
 
 use std::collections::BTreeMap;
 
@@ -13,41 +14,39 @@ use super::row::Row;
 use crate::fault_injection::{Bug, Bugs};
 use crate::placement::Partition;
 
-/// The rows of one partition, or of several, in short.
+/// The row count and digest of one or more partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bucket {
-    /// How many.
     pub rows: u64,
-    /// The sum of their digests.
+    /// The wrapping sum of the row digests.
     pub sum: u128,
 }
 
 impl Bucket {
-    /// Returns the summary of the rows of both, which have none in common.
+    /// Combines the buckets of two disjoint sets of rows.
     #[must_use]
     pub const fn and(self, other: Self) -> Self {
         Self { rows: self.rows.saturating_add(other.rows), sum: self.sum.wrapping_add(other.sum) }
     }
 }
 
-/// A state of one partition at this peer: equal stamps mean that nothing changed in between. Never crosses
-/// the wire.
+/// A local version of one partition. Equal stamps mean that it has not changed. Stamps are never
+/// sent to other peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stamp(u64);
 
-/// What a peer holds, partition by partition.
+/// The digests of a peer's inventory, by partition.
 ///
-/// Memory: some 60 bytes for each partition that has rows, 8 MiB at most.
+/// Memory: about 60 bytes per non-empty partition, at most 8 MiB.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
     buckets: BTreeMap<Partition, (Bucket, Stamp)>,
-    /// Changes so far: the last stamp that was given.
+    /// The number of changes so far, which is also the latest stamp.
     changes: u64,
     pub(super) bugs: Bugs,
 }
 
 impl Summary {
-    /// Returns the summary of nothing.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -60,7 +59,7 @@ impl Summary {
         Self { bugs, ..Self::default() }
     }
 
-    /// Notes that a row is there that was not. To tell of one twice is a mistake that only a new summary mends.
+    /// Adds a new row. Adding one twice corrupts the digest until the summary is rebuilt.
     pub fn insert(&mut self, row: &Row) {
         let digest = row.digest();
         self.change(row, |bucket| Bucket {
@@ -69,7 +68,7 @@ impl Summary {
         });
     }
 
-    /// Notes that a row is no longer there that was.
+    /// Removes a row that was present.
     pub fn remove(&mut self, row: &Row) {
         let digest = row.digest();
         self.change(row, |bucket| Bucket {
@@ -104,24 +103,24 @@ impl Summary {
         }
     }
 
-    /// Returns the rows of a partition in short.
+    /// Returns a partition's row count and digest.
     #[must_use]
     pub fn bucket(&self, partition: Partition) -> Bucket {
         self.buckets.get(&partition).map_or_else(Bucket::default, |(bucket, _)| *bucket)
     }
 
-    /// Returns the state of a partition. One without rows has the same one always.
+    /// Returns a partition's stamp. An empty partition always has the default stamp.
     #[must_use]
     pub fn stamp(&self, partition: Partition) -> Stamp {
         self.buckets.get(&partition).map_or_else(Stamp::default, |(_, stamp)| *stamp)
     }
 
-    /// Returns the partitions that have rows, in order.
+    /// Returns the non-empty partitions, in order.
     pub fn partitions(&self) -> impl Iterator<Item = (Partition, Bucket)> + '_ {
         self.buckets.iter().map(|(partition, (bucket, _))| (*partition, *bucket))
     }
 
-    /// Returns the partitions of a range that have rows, in order.
+    /// Returns the non-empty partitions in an inclusive range, in order.
     pub(super) fn between(
         &self,
         first: Partition,
@@ -150,14 +149,14 @@ mod tests {
                 summary
             };
             let straight = summary(&rows);
-            // When they come in another order, with others that go again.
+            // Insert the rows in another order, with extra rows that are then removed.
             let passing: Vec<_> = (0..count).map(|n| row(&mut prng, n)).collect();
             prng.shuffle(&mut rows);
             let mut crooked = summary(&passing);
             rows.iter().for_each(|row| crooked.insert(row));
             passing.iter().for_each(|row| crooked.remove(row));
             prop_assert!(straight.partitions().eq(crooked.partitions()));
-            // And one row less is noticed.
+            // Removing a row changes the digest.
             let before = crooked.bucket(rows[0].partition());
             crooked.remove(&rows[0]);
             prop_assert_ne!(before, crooked.bucket(rows[0].partition()));

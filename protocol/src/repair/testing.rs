@@ -1,4 +1,4 @@
-//! Rows, peers and placements for the tests of this module.
+//! Fixtures for the repair tests: rows, peers and placements.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub(super) fn owner(number: u64) -> OwnerId {
     OwnerId::from_bytes(bytes)
 }
 
-/// Returns a row of a random block and one of a few owners.
+/// Returns a row with a random block and the given owner.
 pub(super) fn row(prng: &mut Prng, owner_number: u64) -> Row {
     let mut digest = [0; 32];
     digest

@@ -24,7 +24,6 @@ const PENDING_MAX: usize = 1 << 16;
 pub struct DagBlock {
     /// The index of the DAG's root in the list given to [`DagWalk::new`].
     pub dag: usize,
-    /// The block.
     pub cid: Cid,
 }
 

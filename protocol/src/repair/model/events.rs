@@ -1,6 +1,6 @@
-//! What happens to the cluster: writes, losses, rot, joins and leaves, and the end of all faults.
+//! The model's workload and faults: writes, crashes, corruption, joins and departures.
 //!
-//! Never: harms so much that the data could not survive it.
+//! A fault is injected only if the data can survive it.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -14,8 +14,8 @@ use crate::topology::Epoch;
 use crate::{Cid, PeerId, Prng};
 
 impl World {
-    /// Writes a row as a gateway at an epoch does: to the members that are there, and to as many others instead of
-    /// those who are not.
+    /// Writes a row as a gateway at `epoch` would, replacing offline replicas with the next peers
+    /// in rank.
     pub(super) fn place(&mut self, row: Row, epoch: usize) {
         let placement = Arc::clone(&self.placements[epoch]);
         let copies = placement.topology().copies().get();
@@ -31,7 +31,7 @@ impl World {
         self.wanted.insert(row.key(), row);
     }
 
-    /// New blocks, new owners of old blocks, and owners that let go.
+    /// Randomly adds a block, adds an owner to an existing block, and releases an owner.
     pub(in crate::repair) fn write(&mut self, prng: &mut Prng) {
         let epoch = self.placements.len() - 1;
         let epoch = if prng.chance(1, 3) { epoch.saturating_sub(1) } else { epoch };
@@ -53,7 +53,7 @@ impl World {
         }
     }
 
-    /// Does one harmful or confusing thing, if the data survives it.
+    /// Injects one random fault or topology change, if the data can survive it.
     pub(in crate::repair) fn fault(&mut self, prng: &mut Prng) {
         self.has_faults = true;
         let peers: Vec<PeerId> = self.nodes.keys().copied().collect();
@@ -102,8 +102,8 @@ impl World {
         }
     }
 
-    /// Says whether every row has a sound copy on a living peer that is up, when the blocks of a peer that
-    /// `lose` names are lost.
+    /// Returns whether every row keeps an intact online replica if `victim` loses the blocks that
+    /// match `lose`.
     fn survives(&self, victim: PeerId, lose: impl Fn(&Cid) -> bool) -> bool {
         self.wanted.values().all(|row| {
             self.nodes.iter().any(|(id, node)| {
@@ -124,7 +124,7 @@ impl World {
         self.nodes.insert(peer(number), node);
     }
 
-    /// Takes a peer out of the topology; it stays up.
+    /// Removes a peer from the topology but keeps it running.
     pub(in crate::repair) fn leave(&mut self, victim: PeerId) {
         self.remove(victim);
     }
@@ -144,7 +144,7 @@ impl World {
     pub(in crate::repair) fn bring_up(&mut self, id: PeerId) {
         let node = self.nodes.get_mut(&id).unwrap();
         node.is_up = !node.is_dead;
-        // A restart forgets what was only in memory.
+        // A restart loses the in-memory state.
         node.absences = Absences::default();
         node.plan = Plan::default();
         node.confirmations = Confirmations::new();
@@ -159,7 +159,7 @@ impl World {
         }
     }
 
-    /// From now on nothing fails. Those who are away come back, and everybody scrubs once.
+    /// Stops injecting faults, restarts the offline peers and scrubs every peer once.
     pub(in crate::repair) fn end_faults(&mut self) {
         self.has_faults = false;
         self.away.clear();

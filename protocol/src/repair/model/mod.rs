@@ -1,5 +1,7 @@
-//! The model of a cluster for the tests: peers with stores, a network that loses, and a shell that does what the
-//! machines say. [`events`] is what befalls it, [`rounds`] what its peers do about it, [`node`] what one of them has.
+//! A model cluster that drives the repair state machines over a lossy network.
+//!
+//! [`events`] injects writes and faults, [`rounds`] runs each peer's repair loop, and [`node`]
+//! holds one peer's state.
 
 mod events;
 mod node;
@@ -17,7 +19,7 @@ use super::{Absence, Desired, Row, RowKey, Scope};
 use crate::placement::Placement;
 use crate::{Instant, OwnerId, PeerId, Prng};
 
-/// Desired placements that are remembered.
+/// Capacity of the cache of replica assignments.
 const DESIRED_MAX: usize = 24;
 
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +29,7 @@ pub(super) struct WorldSettings {
     pub(super) rows: u64,
 }
 
-/// What went over the network.
+/// Network traffic counters.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Traffic {
     pub(super) questions: u64,
@@ -49,7 +51,7 @@ pub(super) struct World {
     owners: u64,
     joined: u64,
     has_faults: bool,
-    /// Peers that come back later.
+    /// When each temporarily offline peer returns.
     away: BTreeMap<PeerId, Instant>,
     traffic: Traffic,
 }
@@ -123,7 +125,7 @@ impl World {
         Ok(())
     }
 
-    /// Runs until nothing is to be done any more, and checks that all is well.
+    /// Runs until repair has converged, or fails after `ticks`.
     pub(super) fn settle(&mut self, ticks: u32) -> Result<(), String> {
         for _ in 0..ticks {
             self.tick()?;
@@ -134,7 +136,7 @@ impl World {
         Err(self.wrong().unwrap_or_else(|| "repairs never end".to_owned()))
     }
 
-    /// Returns what is not as it should be in the end.
+    /// Describes the first difference from the expected final state, if any.
     fn wrong(&mut self) -> Option<String> {
         let epoch = self.placements.len() - 1;
         let members: BTreeSet<PeerId> =

@@ -1,4 +1,4 @@
-//! One peer of the model: its store, and what it has learned of the others.
+//! One peer of the model cluster: its block store and repair state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,6 @@ use crate::limits::{INVENTORY_ROWS_MAX, REPAIR_ROWS_MAX, REPAIR_SETTLE};
 use crate::placement::Partition;
 use crate::{Cid, Instant};
 
-/// See the module.
 pub(super) struct Node {
     pub(super) is_up: bool,
     pub(super) is_dead: bool,
@@ -21,7 +20,7 @@ pub(super) struct Node {
     pub(super) absences: Absences,
     pub(super) plan: Plan,
     pub(super) confirmations: Confirmations,
-    /// When it last lost something.
+    /// When this peer last lost data.
     pub(super) hurt: Instant,
 }
 
@@ -66,7 +65,7 @@ impl Node {
         }
     }
 
-    /// Finds that a block rotted.
+    /// Handles the discovery of a corrupt block: its rows leave the inventory until it is restored.
     pub(super) fn mark_corrupt(&mut self, now: Instant, cid: Cid) {
         self.rotten.remove(&cid);
         self.hurt = now;

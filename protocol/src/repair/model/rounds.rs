@@ -1,6 +1,7 @@
-//! What each peer does in a round: it learns of the others, compares with them, plans, gives away what is not its own, and repairs.
+//! The repair loop of a model peer: it refreshes its view, compares inventories, plans, drops
+//! surplus partitions and copies blocks.
 //!
-//! Never: decides; the machines under test do.
+//! The state machines under test make every decision.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -16,11 +17,10 @@ use crate::limits::{INVENTORY_PARTITIONS_MAX, REPAIR_CONFIRMED_FOR};
 use crate::placement::Partition;
 use crate::topology::Epoch;
 
-/// Repairs that a peer does in a tick.
 const REPAIRS_PER_TICK: usize = 200;
 
 impl World {
-    /// Learns of epochs, of who is there, and of owners that let go.
+    /// Updates a peer's view of the epoch, liveness and released owners.
     pub(super) fn look_around(&mut self, id: PeerId) {
         let latest = self.placements.len() - 1;
         let is_slow = self.has_faults && self.prng.chance(1, 3);
@@ -46,7 +46,7 @@ impl World {
         node.dangling.retain(|_, rows| !rows.is_empty());
         let released = &self.released;
         node.plan.retain(|row| !released.contains(&row.owner));
-        // A scrub comes along now and then.
+        // Scrub runs occasionally.
         if self.prng.chance(1, 10) {
             for cid in core::mem::take(&mut node.rotten) {
                 node.mark_corrupt(self.now, cid);
@@ -61,7 +61,7 @@ impl World {
         self.desired(&scope)
     }
 
-    /// Asks another peer, over a network that loses one message in ten while there are faults.
+    /// Sends a request. While faults are active, one in ten is lost.
     fn ask(&mut self, from: PeerId, to: PeerId, question: &Question) -> Option<Answer> {
         let question = self.carried(question.encode());
         let question = Question::decode(&question).unwrap();
@@ -108,7 +108,7 @@ impl World {
         }
     }
 
-    /// Compares the rows of some partitions; says whether that came to its end.
+    /// Compares the rows of some partitions. Returns whether the comparison completed.
     fn compare_rows(
         &mut self,
         id: PeerId,
@@ -148,7 +148,7 @@ impl World {
         true
     }
 
-    /// As a steward: compares with everybody and plans.
+    /// Compares a coordinator with every other peer and plans its repairs.
     pub(super) fn survey(&mut self, id: PeerId) {
         let desired = self.own_desired(id);
         let members = desired.placement().topology().peers();
@@ -186,7 +186,7 @@ impl World {
         node.plan.update(self.now, is_own, repairs);
     }
 
-    /// As one that should not hold something: hands over, asks, drops.
+    /// Hands over a peer's surplus partitions, requests confirmations and drops them.
     pub(super) fn give_away(&mut self, id: PeerId) -> Result<(), String> {
         let desired = self.own_desired(id);
         let node = &self.nodes[&id];
@@ -210,7 +210,7 @@ impl World {
         let hand_overs = findings.hand_overs(&view);
         let is_stray = |partition| !desired.should_hold(partition, id);
         node.plan.update(self.now, is_stray, hand_overs);
-        // Something happens between asking and dropping, now and then.
+        // Sometimes delay the drop, so that faults can occur after the confirmation.
         if self.has_faults && self.prng.chance(1, 4) {
             return Ok(());
         }
@@ -272,7 +272,7 @@ impl World {
             node.store.values().filter(|row| row.partition() == partition).copied().collect();
         let copies = desired.placement().topology().copies().get();
         for row in &rows {
-            // Who was hurt after it confirmed is not to blame on whoever drops.
+            // A holder that lost data after confirming still counts, because the drop was correct.
             let counts = |(other, node): &(&PeerId, &Node)| {
                 **other != id
                     && !node.is_dead
