@@ -1,4 +1,4 @@
-//! Signatures, messages and reconciliation, as another cluster would try them.
+//! Tests of catalog signatures, messages and reconciliation, including invalid remote input.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,7 +53,7 @@ pub(super) fn entry(sequence: u64) -> Entry {
 fn a_cluster_has_its_id_from_its_key() {
     assert_eq!(key(1).public().cluster(), key(1).public().cluster());
     assert_ne!(key(1).public().cluster(), key(2).public().cluster());
-    // As it was and shall stay: every cluster there is goes by it.
+    // This derivation must never change, because existing clusters are identified by it.
     assert_eq!(key(1).public().cluster().to_string(), "ef0d4b565c2d27e04932365536103e31");
     assert!(!format!("{:?}", key(1)).contains("1, 1, 1"), "a secret is never shown");
 }
@@ -62,7 +62,7 @@ fn a_cluster_has_its_id_from_its_key() {
 fn a_head_is_its_clusters_or_nothing() {
     let signed = head(1, 5).sign(&key(1)).unwrap();
     assert_eq!(Head::checked(&signed), Ok(head(1, 5)));
-    // Signed by somebody else in its name, and every byte of it changed once.
+    // Sign with another key, then alter each byte in turn.
     let forged = head(1, 5).sign(&key(2)).unwrap();
     assert_eq!(Head::checked(&forged), Err(CatalogError::Signature { what: "a catalog head" }));
     for at in 0..signed.len() {
@@ -100,7 +100,7 @@ fn a_head_names_one_address_of_each_peer_before_others() {
     assert!(!refuses(Head { contacts: Head::contacts_of(&many), ..head(1, 1) }));
 }
 
-/// Says whether nobody takes a head.
+/// Returns whether signing or verifying the head fails.
 fn refuses(head: Head) -> bool {
     head.sign(&key(1)).map_or(true, |signed| Head::checked(&signed).is_err())
 }
@@ -112,7 +112,7 @@ fn an_entry_is_its_clusters_or_nothing() {
     assert_eq!((id, found), (entry(1).id(), entry(1)));
     let wrong = Err(CatalogError::Signature { what: "a catalog entry" });
     assert_eq!(signed.checked(&key(2).public()), wrong);
-    // The signature of one entry under another, and a head's signature under an entry.
+    // Attach one entry's signature to another entry.
     let answer = Answer::Entries(vec![entry(1).signed(&key(1))]).encode().unwrap();
     let other = Answer::Entries(vec![entry(2).signed(&key(1))]).encode().unwrap();
     let swapped = [&answer[..answer.len() - 64], &other[other.len() - 64..]].concat();
@@ -131,7 +131,7 @@ fn of_an_entry_others_keep_what_has_room() {
         let tag = |(at, bytes): (usize, &usize)| (format!("{at}"), "v".repeat(bytes - 1));
         Tags::new(lengths.iter().enumerate().map(tag).collect()).unwrap()
     };
-    // What is too long leaves its room to others.
+    // A tag that does not fit leaves its space to later ones.
     let room = CATALOG_TAGS_BYTES_MAX - entry(1).key.as_str().len() / 2;
     let long = Entry { tags: tags(&[room - 9, 10, 9, 1]), ..entry(1) };
     let kept = long.clone().clipped(now);
@@ -187,7 +187,7 @@ fn questions_ask_for_a_bounded_number_of_things() {
     assert!(Question::decode(b"").is_err());
 }
 
-/// Reconciles two sets as two peers would. Returns what differs, and the bytes that it took.
+/// Reconciles two sets. Returns the difference and the bytes exchanged.
 fn reconcile(mine: &BTreeSet<u64>, theirs: &BTreeSet<u64>) -> (Differs, usize) {
     let items = |of: &BTreeSet<u64>| Items::of(of.iter().map(|n| (*n, entry(*n).id()))).unwrap();
     let there = items(theirs);
@@ -240,7 +240,7 @@ fn what_is_new_costs_little_more_than_itself() {
     let theirs: BTreeSet<u64> = (0..20_100).collect();
     let (differs, bytes) = reconcile(&mine, &theirs);
     assert_eq!((differs.missing.len(), differs.surplus.len()), (100, 0));
-    // A hundred entries are some 20 KB by themselves.
+    // The hundred entries themselves take about 20 KB.
     assert!(bytes < 8_000, "{bytes} bytes for a hundred new entries of 20,000");
     let (_, bytes) = reconcile(&theirs, &theirs);
     assert!(bytes < 1_000, "{bytes} bytes for nothing");

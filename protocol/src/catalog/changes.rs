@@ -1,26 +1,26 @@
-//! What changed in a catalog since somebody had all of it: entries that are new are told, those that are gone are left out of a
-//! list of runs.
+//! Incremental catalog sync: tells a follower which of its entries were withdrawn.
 //!
-//! An entry's sequence is its place for ever, and whoever follows takes entries in their order; so all that is new lies behind the
-//! last one that he has, and a sum says whether anything before it has gone. Where the list of what is left would cost more than
-//! comparing, or does not come out, both sides compare ([`super::Pulling`]). Never: an entry itself.
+//! An entry's sequence number never changes, and followers fetch entries in order, so new entries
+//! always follow the last one they have. A checksum shows whether any earlier entry was withdrawn.
+//! If so, the publisher sends the remaining ones as run lengths. If that list is too long or its
+//! checksum does not match, both sides fall back to set reconciliation ([`super::Pulling`]).
 
 use serde::{Deserialize, Serialize};
 
 use super::EntryId;
 use crate::limits::{CATALOG_RUNS_MAX, CATALOG_RUNS_OF_ONE};
 
-/// Some entries of a catalog, in short.
+/// The count and checksum of a set of entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
-    /// How many.
     pub count: u64,
-    /// The sum of the first eight bytes of their ids. Whoever chooses entries at will could make two sets alike: his own.
+    /// The wrapping sum of the first eight bytes of each id. A publisher could construct
+    /// collisions, but only within its own catalog.
     pub sum: u64,
 }
 
 impl Tally {
-    /// Returns that of these entries.
+    /// Returns the tally of `entries`.
     pub fn of<'a>(entries: impl IntoIterator<Item = &'a (u64, EntryId)>) -> Self {
         entries.into_iter().fold(Self::default(), |tally, (_, EntryId(id))| {
             let [a, b, c, d, e, f, g, h, ..] = *id;
@@ -29,32 +29,32 @@ impl Tally {
         })
     }
 
-    /// Returns that of both sets together, which have none in common.
+    /// Combines the tallies of two disjoint sets.
     #[must_use]
     pub const fn and(self, other: Self) -> Self {
         Self { count: self.count + other.count, sum: self.sum.wrapping_add(other.sum) }
     }
 }
 
-/// What there is still of the entries that somebody has.
+/// Which of a follower's entries are still published.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Left {
-    /// All of them, and there are no others up to there.
+    /// The follower's entries are exactly those published up to its last sequence.
     All,
-    /// These, by their sequences.
+    /// The remaining entries, as runs of sequence numbers.
     Runs {
-        /// Sequences that are not there, and then those that are, and so on.
+        /// Pairs of a gap length and a run length.
         runs: Vec<(u32, u32)>,
-        /// What they come to.
+        /// The tally of the remaining entries.
         tally: Tally,
     },
-    /// To be found out by comparing.
+    /// Not stated; the follower must use set reconciliation.
     Unsaid,
 }
 
 impl Left {
-    /// Returns what is left for somebody who has `had`. `there`: the entries that there are up to the last one that he has, by
-    /// sequence.
+    /// Describes the remaining entries for a follower whose tally is `had`. `there` holds the
+    /// published entries up to the follower's last one, in sequence order.
     #[must_use]
     pub fn of(had: Tally, there: &[(u64, EntryId)]) -> Self {
         let tally = Tally::of(there);
@@ -66,8 +66,8 @@ impl Left {
         runs_of(there, runs_max).map_or(Self::Unsaid, |runs| Self::Runs { runs, tally })
     }
 
-    /// Returns those entries that are gone of the ones that somebody `has`, by sequence; `None` when he has not what the other side
-    /// takes him to have.
+    /// Returns the withdrawn entries among `has`, which is in sequence order. Returns `None` if the
+    /// follower must reconcile instead, for example because the tally does not match.
     #[must_use]
     pub fn gone(&self, has: &[(u64, EntryId)]) -> Option<Vec<(u64, EntryId)>> {
         let (runs, wanted) = match self {
@@ -90,7 +90,7 @@ impl Left {
     }
 }
 
-/// Returns the runs of sequences that these entries are at; `None` when there are more than so many.
+/// Run-length encodes the sequence numbers. Returns `None` if that takes more than `runs_max` runs.
 fn runs_of(entries: &[(u64, EntryId)], runs_max: usize) -> Option<Vec<(u32, u32)>> {
     let (mut runs, mut behind) = (Vec::<(u32, u32)>::new(), 0);
     for (sequence, _) in entries {
@@ -134,7 +134,7 @@ mod tests {
             lost in prop::option::weighted(0.2, 1_u64..400),
         ) {
             let there = entries(&had.difference(&gone).copied().collect());
-            // Now and then it has not what it had.
+            // Sometimes the follower has lost an entry.
             let has: BTreeSet<u64> = had.iter().copied().filter(|one| Some(*one) != lost).collect();
             let has = entries(&has);
             let left = Left::of(Tally::of(&has), &there);

@@ -1,6 +1,6 @@
-//! An entry of a catalog: what a cluster tells everybody of one public object.
+//! A catalog entry: the signed description of one public object.
 //!
-//! Never: who wrote it, where its blocks lie, or anything of what is not public.
+//! It never reveals the object's author, the location of its blocks or any private data.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -12,35 +12,31 @@ use crate::limits::{CATALOG_ENTRY_BYTES_MAX, CATALOG_TAGS_BYTES_MAX, CATALOG_TYP
 use crate::metadata::{BucketName, ContentType, ObjectKey, ObjectVersion, Published, Tags};
 use crate::{Cid, Codec, WallTime};
 
-/// What names an entry, and all that it says: the SHA-256 of its bytes.
+/// The SHA-256 of an encoded entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct EntryId(pub [u8; 32]);
 
-/// What a cluster tells of a public object. Its bytes are fixed (see [`crate::format`]).
+/// The published metadata of a public object. Its encoding is frozen (see [`crate::format`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Of which beginning of the catalog it is.
+    /// The catalog epoch that the entry belongs to.
     pub epoch: u64,
-    /// Which change of the catalog it came with: entries of one catalog have different ones.
+    /// The catalog change that added the entry. Unique within a catalog.
     pub sequence: u64,
-    /// The object's bucket.
     pub bucket: BucketName,
-    /// Its key.
     pub key: ObjectKey,
-    /// The root of its content.
+    /// The root block of the content.
     pub root: Cid,
-    /// Bytes of its content.
+    /// Content length in bytes.
     pub size: u64,
-    /// Media type of its content.
     pub content_type: ContentType,
-    /// Its tags.
     pub tags: Tags,
-    /// When it was written, by the cluster's clock.
+    /// When the object was written, by the publishing cluster's clock.
     pub modified: WallTime,
 }
 
 impl Entry {
-    /// Returns the entry of an object; `None` unless it is public and has content.
+    /// Returns the entry for an object version, or `None` unless it is public and has content.
     #[must_use]
     pub fn of(epoch: u64, published: &Published, version: &ObjectVersion) -> Option<Self> {
         let content = version.content.as_ref().filter(|_| version.public)?;
@@ -57,21 +53,23 @@ impl Entry {
         })
     }
 
-    /// Returns its id.
     #[must_use]
     pub fn id(&self) -> EntryId {
         EntryId(*Cid::of(Codec::Raw, &self.bytes()).digest())
     }
 
-    /// Returns its bytes, which are the same for everybody.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
-        // No longer than the longest names and tags together, which is within the bound.
+        // Cannot fail: the longest names and tags together are within the limit.
         encode("a catalog entry", self, CATALOG_ENTRY_BYTES_MAX).unwrap_or_default()
     }
 
-    /// Returns what other clusters keep of it: no more tags than [`CATALOG_TAGS_BYTES_MAX`] bytes, fewer beside a long key, no media type
-    /// beyond [`CATALOG_TYPE_BYTES_MAX`], and no time after `now`, whatever its cluster says to come first. It has another id.
+    /// Returns the reduced form that other clusters store, which may have a different id.
+    ///
+    /// Tags are limited to [`CATALOG_TAGS_BYTES_MAX`] bytes, less with a long key. A media type
+    /// over [`CATALOG_TYPE_BYTES_MAX`] is dropped. The time is capped at `now`, so that a cluster
+    /// cannot rank first by claiming a future date.
     #[must_use]
     pub fn clipped(self, now: WallTime) -> Self {
         let mut room = CATALOG_TAGS_BYTES_MAX.saturating_sub(self.key.as_str().len() / 2);
@@ -85,7 +83,7 @@ impl Entry {
         Self { tags, content_type, modified: self.modified.min(now), ..self }
     }
 
-    /// Returns it as the cluster stands for it.
+    /// Signs the entry with the cluster's key.
     #[must_use]
     pub fn signed(self, key: &ClusterKey) -> SignedEntry {
         let signature = key.sign(Signed::Entry, &self.id().0);
@@ -93,7 +91,7 @@ impl Entry {
     }
 }
 
-/// An entry, and its cluster's signature of its id.
+/// An entry with its cluster's signature over the entry id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedEntry {
     entry: Entry,
@@ -102,10 +100,10 @@ pub struct SignedEntry {
 }
 
 impl SignedEntry {
-    /// Returns the entry, if the cluster of this key said so.
+    /// Verifies the signature and returns the entry.
     ///
     /// # Errors
-    /// [`CatalogError::Signature`]
+    /// [`CatalogError::Signature`] if `key` did not sign it.
     pub fn checked(self, key: &PublicKey) -> Result<(EntryId, Entry), CatalogError> {
         let id = self.entry.id();
         if !key.has_signed(Signed::Entry, &id.0, &self.signature) {

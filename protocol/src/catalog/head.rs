@@ -1,7 +1,7 @@
-//! The head of a catalog: how it stands, signed, small enough to be told to everybody.
+//! A catalog head: the signed announcement of a catalog's version, small enough to gossip.
 //!
-//! Of two heads of one cluster the later one counts, by epoch, sequence and then the time of its making; so an old one that
-//! somebody repeats changes nothing. Never: an entry, or a word of one.
+//! Heads of one cluster are ordered by epoch, sequence and issue time. Only the latest counts, so
+//! replaying an old head has no effect. A head reveals nothing about individual entries.
 
 use std::collections::BTreeSet;
 
@@ -18,38 +18,38 @@ use crate::limits::{
 use crate::metadata::DisplayName;
 use crate::{ClusterId, PeerId, WallTime};
 
-/// Bits of a sequence; an epoch has the rest of 64. No honest cluster gets beyond either.
+/// Bits allowed for a sequence; an epoch gets the rest of 64. No honest cluster exceeds either.
 pub(super) const SEQUENCE_BITS: u32 = 48;
 
-/// Which of two heads of one cluster is later. Ordered.
+/// A catalog's version. Later versions compare greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Standing {
-    /// How often the catalog was begun anew.
+    /// Incremented whenever the catalog starts over.
     pub epoch: u64,
-    /// The change that it stands at.
+    /// The number of the latest change.
     pub sequence: u64,
 }
 
-/// What a cluster says of its catalog. Its bytes are fixed (see [`crate::format`]).
+/// A cluster's announcement of its catalog. Its encoding is frozen (see [`crate::format`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
-    /// Who signs; the cluster has its id from it.
+    /// The signing key, from which the cluster id is derived.
     pub key: PublicKey,
-    /// The cluster's name, for people. Others may have the same.
+    /// The cluster's display name, which need not be unique.
     pub name: DisplayName,
-    /// Where the catalog stands.
+    /// The catalog's version.
     pub standing: Standing,
-    /// Entries in it.
+    /// Number of entries in the catalog.
     pub entries: u64,
-    /// Peers of the cluster.
+    /// Number of peers in the cluster.
     pub peers: u32,
-    /// Where some of them are reached: multiaddresses that end in `/p2p/<peer id>`.
+    /// Multiaddresses of some of those peers, each ending in `/p2p/<peer id>`.
     pub contacts: Vec<String>,
-    /// When it was made, by the signer's clock.
+    /// When the head was issued, by the signer's clock.
     pub issued: WallTime,
 }
 
-/// A head, and the signature of its bytes.
+/// An encoded head and its signature.
 #[derive(Serialize, Deserialize)]
 struct SignedHead {
     #[serde(with = "blob")]
@@ -58,36 +58,38 @@ struct SignedHead {
     signature: Bytes,
 }
 
-/// Says whether nobody speaks for a cluster any more whose last head was made then.
+/// Returns whether a cluster whose last head was issued at `issued` is presumed gone.
 pub(super) fn is_expired(issued: WallTime, wall: WallTime) -> bool {
     wall.since(issued) > CATALOG_EXPIRY
 }
 
 impl Head {
-    /// Returns whose it is.
     #[must_use]
     pub fn cluster(&self) -> ClusterId {
         self.key.cluster()
     }
 
-    /// Returns what orders the heads of one cluster.
+    /// Returns the key that orders the heads of one cluster.
     #[must_use]
     pub const fn order(&self) -> (Standing, WallTime) {
         (self.standing, self.issued)
     }
 
-    /// Says whether its cluster has been silent for so long that it is taken for gone.
+    /// Returns whether the head is so old that its cluster is presumed gone.
     pub(super) fn has_expired(&self, wall: WallTime) -> bool {
         is_expired(self.issued, wall)
     }
 
-    /// Returns the peers that speak for the cluster.
+    /// Returns the peer ids of the contacts.
     pub fn speakers(&self) -> impl Iterator<Item = PeerId> + '_ {
         self.contacts.iter().filter_map(|contact| contact.rsplit_once("/p2p/")?.1.parse().ok())
     }
 
-    /// Returns the contacts to be named of these peers, each with its addresses: one address of each peer, then others, since nobody
-    /// here can tell which of their networks a stranger shares with them. Another port or protocol of a host that is named says little.
+    /// Selects the contacts for a head from the addresses of `peers`.
+    ///
+    /// It takes one address of each peer first and then further ones, because it is unknown which
+    /// network a remote peer shares with them. It skips other ports and protocols of a host already
+    /// listed.
     #[must_use]
     pub fn contacts_of(peers: &[(PeerId, &[String])]) -> Vec<String> {
         let longest = peers.iter().map(|(_, addresses)| addresses.len()).max().unwrap_or(0);
@@ -102,16 +104,16 @@ impl Head {
         contacts.filter(|contact| Self::can_name(contact)).take(CATALOG_CONTACTS_MAX).collect()
     }
 
-    /// Says whether an address can be a contact.
+    /// Returns whether an address is acceptable as a contact.
     #[must_use]
     pub fn can_name(contact: &str) -> bool {
         contact.len() <= ADDRESS_BYTES_MAX && contact.is_ascii() && contact.starts_with('/')
     }
 
-    /// Returns its bytes with their signature.
+    /// Encodes and signs the head.
     ///
     /// # Errors
-    /// [`CatalogError::Format`] when it has more contacts than fit.
+    /// [`CatalogError::Format`] if the contacts do not fit.
     pub fn sign(&self, key: &ClusterKey) -> Result<Bytes, CatalogError> {
         let head = encode("a catalog head", self, CATALOG_HEAD_BYTES_MAX)?;
         let signature = Bytes::copy_from_slice(&key.sign(Signed::Head, &head));
@@ -122,10 +124,12 @@ impl Head {
         )?)
     }
 
-    /// Returns the head of signed bytes, whoever they come from. Cost: some 50 µs, and less for what is no head.
+    /// Decodes and verifies a signed head from any source. Cost: about 50 µs, less for malformed
+    /// input.
     ///
     /// # Errors
-    /// [`CatalogError`]: it is too long, none, not signed by its cluster, or names contacts or a standing that cannot be.
+    /// [`CatalogError`] if it is too long, malformed or not signed by its cluster, or if its
+    /// contacts or version are invalid.
     pub fn checked(bytes: &[u8]) -> Result<Self, CatalogError> {
         let signed: SignedHead = decode("a signed catalog head", bytes, CATALOG_HEAD_BYTES_MAX)?;
         let head: Self = decode("a catalog head", &signed.head, CATALOG_HEAD_BYTES_MAX)?;

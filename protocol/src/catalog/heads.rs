@@ -1,7 +1,8 @@
-//! Which heads of other clusters two peers do not have in common: whoever missed one learns of it for little more than its bytes.
+//! Finds the remote heads that this peer missed, by set reconciliation with another peer.
 //!
-//! A set of them is compared as entries are, by [`super::reconcile`]; a head goes by its cluster and how late it is. Owns a copy of
-//! what the book has. Never: believes that a head is as late as it was said to be; the book looks.
+//! Each head is represented by its cluster id, version and issue time, and compared with
+//! [`super::reconcile`], so the cost follows the size of the difference. The result only says which
+//! heads to request. The registry verifies them when they arrive.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +13,10 @@ use super::{BookLimits, CatalogError, Differs, EntryId, Head, Items, Pulling};
 use crate::limits::{CATALOG_CLUSTERS_TOLD_MAX, HEADS_COMPARED_BYTES_MAX};
 use crate::{ClusterId, Prng};
 
-/// How late a head is: its epoch and sequence as one number, and the time of its making.
+/// A head's epoch and sequence packed into one number, and its issue time.
 type Lateness = (u64, u64);
 
-/// See the module. Memory: 200 bytes for each cluster; heads are those of the book.
+/// A snapshot of the registry's heads. Uses 200 bytes per cluster and shares the signed bytes.
 #[derive(Clone, Debug)]
 pub struct Heads {
     limits: BookLimits,
@@ -24,7 +25,7 @@ pub struct Heads {
 }
 
 impl Heads {
-    /// Returns these heads, with their signed bytes, of different clusters.
+    /// Builds a snapshot from heads of distinct clusters and their signed bytes.
     pub(super) fn of<'a>(
         limits: BookLimits,
         heads: impl Iterator<Item = (&'a Head, &'a Bytes)>,
@@ -34,13 +35,14 @@ impl Heads {
             (head.cluster(), ((turn, head.issued.as_unix_millis()), signed.clone()))
         };
         let latest: BTreeMap<_, _> = heads.map(entry).collect();
-        // In the order of their making, so that what is new lies together. None is there twice.
+        // Order by issue time, so that recent heads are adjacent. This cannot fail, because the ids
+        // are unique.
         let items = latest.iter().map(|(cluster, (late, _))| (late.1, name(*cluster, *late)));
         let items = Items::of(items).unwrap_or_default();
         Self { limits, items, latest }
     }
 
-    /// Begins to compare with what another peer knows. Returns the first message.
+    /// Starts reconciling with another peer and returns the first message.
     ///
     /// # Errors
     /// [`CatalogError::Reconcile`]
@@ -48,16 +50,16 @@ impl Heads {
         Pulling::begin(self.items.clone())
     }
 
-    /// Answers a message of a peer that compares.
+    /// Responds to another peer's reconciliation message.
     ///
     /// # Errors
-    /// [`CatalogError::Reconcile`] when it is none.
+    /// [`CatalogError::Reconcile`] if it is malformed.
     pub fn answer(&self, message: &[u8]) -> Result<Bytes, CatalogError> {
         self.items.answer_within(message, HEADS_COMPARED_BYTES_MAX)
     }
 
-    /// Returns of which clusters the other peer has a later head, at most as many as it tells at a time. Of more some are chosen by
-    /// chance, so that nobody hides others for good.
+    /// Returns the wanted clusters for which the other peer has a newer head, at most as many as
+    /// fit in one response. The choice is random, so that no cluster can hide others permanently.
     #[must_use]
     pub fn missed(&self, differs: &Differs, prng: &mut Prng) -> Vec<ClusterId> {
         let is_full = self.latest.len() >= self.limits.clusters;
@@ -72,7 +74,8 @@ impl Heads {
         missed
     }
 
-    /// Returns the clusters to ask for where only some are kept: comparing would tell of all others each time.
+    /// Returns the clusters to request directly if there is an allow list. Reconciliation would
+    /// report all the other clusters every time.
     #[must_use]
     pub fn only(&self) -> Option<Vec<ClusterId>> {
         let allowed = &self.limits.allowed;
@@ -80,7 +83,7 @@ impl Heads {
         (!allowed.is_empty()).then(some)
     }
 
-    /// Returns the signed heads of those of the clusters that are known.
+    /// Returns the signed heads of those `clusters` that are known.
     #[must_use]
     pub fn told(&self, clusters: &[ClusterId]) -> Vec<Bytes> {
         let heads = clusters.iter().filter_map(|cluster| self.latest.get(cluster));
@@ -88,7 +91,7 @@ impl Heads {
     }
 }
 
-/// Returns what a head goes by: cluster (16 bytes), turn and time (8 each, big-endian).
+/// Builds a head's set item: the cluster id (16 bytes), version and time (8 each, big-endian).
 fn name(cluster: ClusterId, (turn, issued): Lateness) -> EntryId {
     let mut name = [0; 32];
     let parts = [&cluster.as_bytes()[..], &turn.to_be_bytes(), &issued.to_be_bytes()];
@@ -127,7 +130,7 @@ mod tests {
         }
     }
 
-    /// A head of the cluster of some number, made at some time. What signs it does not matter here.
+    /// Returns a head for a numbered cluster, with a placeholder for its signed bytes.
     fn of(cluster: u64, issued: u64) -> (Head, Bytes) {
         let mut seed = [7; 32];
         seed[..8].copy_from_slice(&cluster.to_be_bytes());
@@ -140,7 +143,7 @@ mod tests {
         Heads::of(limits, of.iter().map(|(head, signed)| (head, signed)))
     }
 
-    /// Returns what `one` misses, and how many bytes it takes to find out.
+    /// Returns the clusters that `one` missed, and the bytes exchanged.
     fn compare(one: &Heads, other: &Heads) -> (Vec<ClusterId>, usize) {
         let (mut comparison, mut message) = one.compare().unwrap();
         let mut bytes = 0;
@@ -170,7 +173,7 @@ mod tests {
         );
         assert!(bytes < 8_000, "{bytes}");
         assert_eq!(other.told(&[lacking.0.cluster()]), [lacking.1]);
-        // The other one has nothing later to learn.
+        // The other peer has nothing newer to learn.
         assert_eq!(compare(&other, &one).0, []);
         let (missed, bytes) = compare(&one, &one);
         assert!(missed.is_empty() && bytes < 1_000, "{bytes}");

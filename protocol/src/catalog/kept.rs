@@ -1,6 +1,6 @@
-//! What is kept of a cluster across a start.
+//! The persistent record of a remote cluster in the registry.
 //!
-//! Rows of earlier builds are read as well. Never: what its entries are; the index has them.
+//! The decoder also reads the older format. The catalog's entries are stored in the search index.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -10,31 +10,31 @@ use crate::WallTime;
 use crate::format::{FormatError, blob, decode, encode};
 use crate::limits::CATALOG_HEAD_BYTES_MAX;
 
-/// Bytes of a row: a head, and what is known of it.
+/// Size limit of a record: a head and a few numbers.
 const ROW_BYTES_MAX: usize = CATALOG_HEAD_BYTES_MAX + 96;
 
-/// Name of it in errors.
+/// The name of this format in error messages.
 const WHAT: &str = "a catalog registry record";
 
-/// See the module: the row of a table. Its bytes are fixed (see [`crate::format`]).
+/// The stored state of a remote cluster. Its encoding is frozen (see [`crate::format`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept {
-    /// The last head that was heard.
+    /// The latest signed head.
     #[serde(with = "blob")]
     pub head: Bytes,
-    /// What its entries here are of.
+    /// The version of the stored entries.
     pub standing: Option<Standing>,
-    /// Entries of it here.
+    /// Number of stored entries.
     pub held: u64,
-    /// When they were last known to be all.
+    /// When the stored entries were last known to be complete and current.
     pub current_at: Option<WallTime>,
-    /// Since when there are some.
+    /// When entries were first stored.
     pub since: Option<WallTime>,
-    /// When somebody here last made use of them.
+    /// When a local user last used them.
     pub used_at: Option<WallTime>,
 }
 
-/// As it was before catalogs gave way to others.
+/// The record format from before catalogs could be evicted.
 #[derive(Serialize, Deserialize)]
 struct Before {
     #[serde(with = "blob")]
@@ -45,23 +45,23 @@ struct Before {
 }
 
 impl Kept {
-    /// Returns its bytes.
+    /// Encodes the record.
     ///
     /// # Errors
-    /// [`FormatError::TooLong`] for a head that is longer than any.
+    /// [`FormatError::TooLong`] if the head exceeds its size limit.
     pub fn encode(&self) -> Result<Bytes, FormatError> {
         encode(WHAT, self, ROW_BYTES_MAX)
     }
 
-    /// Returns the row of bytes.
+    /// Decodes a record in either format.
     ///
     /// # Errors
-    /// [`FormatError`] when they are none.
+    /// [`FormatError`] if the bytes match neither.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         decode(WHAT, bytes, ROW_BYTES_MAX).or_else(|error| {
             let before: Before = decode(WHAT, bytes, ROW_BYTES_MAX).map_err(|_| error)?;
             let Before { head, standing, held, current_at } = before;
-            // It was of use to somebody, or not: as if it had come when it was last looked at.
+            // Past use is unknown, so treat the catalog as first stored when it was last current.
             Ok(Self { head, standing, held, current_at, since: current_at, used_at: None })
         })
     }

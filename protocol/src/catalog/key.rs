@@ -1,8 +1,9 @@
-//! The key of a cluster: with it the cluster signs its catalog, and from it the cluster has its id.
+//! The cluster's Ed25519 key, which signs its catalog and determines its id.
 //!
-//! Made at founding and held by all members, none of whom speaks for another cluster: whoever knows an id can check what is
-//! signed. Never: makes a secret; that is chance, which comes from outside.
-//! Source: RFC 8032 (Ed25519); signatures are checked strictly, so that nobody can make two of one.
+//! The key is created with the cluster and held by every member. Anyone who knows a cluster id can
+//! verify its signatures. The caller supplies the random seed.
+//!
+//! Source: RFC 8032. Verification is strict, so signatures are not malleable.
 
 use core::fmt;
 
@@ -11,10 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::ClusterId;
 
-/// Bytes of a signature.
+/// Size of an Ed25519 signature.
 pub const SIGNATURE_BYTES: usize = 64;
 
-/// What is signed begins with what it is, so that nothing can be taken for something else.
+/// The type of a signed message. Its prefix prevents a signature from being reused for another
+/// type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Signed {
     Head,
@@ -34,7 +36,7 @@ impl Signed {
     }
 }
 
-/// The 32 random bytes that a cluster's secret is made of, where they are stored or agreed on. Nothing shows them.
+/// The stored and replicated form of a cluster's secret key. `Debug` does not print it.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSeed(pub [u8; 32]);
 
@@ -44,10 +46,10 @@ impl fmt::Debug for ClusterSeed {
     }
 }
 
-/// The secret of a cluster.
+/// A cluster's secret signing key.
 pub struct ClusterKey(SigningKey);
 
-/// Shows nothing of the secret.
+/// Prints only the public key.
 impl fmt::Debug for ClusterKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("ClusterKey").field(&self.public()).finish()
@@ -55,42 +57,40 @@ impl fmt::Debug for ClusterKey {
 }
 
 impl ClusterKey {
-    /// Returns the key of 32 random bytes.
+    /// Derives the key from 32 random bytes.
     #[must_use]
     pub fn from_seed(seed: [u8; 32]) -> Self {
         Self(SigningKey::from_bytes(&seed))
     }
 
-    /// Returns what others check signatures with.
     #[must_use]
     pub fn public(&self) -> PublicKey {
         PublicKey(self.0.verifying_key().to_bytes())
     }
 
-    /// Signs. The same bytes have the same signature, whoever of the cluster signs them. Cost: some 20 µs.
+    /// Signs deterministically, so every member produces the same signature. Cost: about 20 µs.
     pub(super) fn sign(&self, what: Signed, bytes: &[u8]) -> [u8; SIGNATURE_BYTES] {
         self.0.sign(&what.message(bytes)).to_bytes()
     }
 }
 
-/// What a cluster's signatures are checked with.
+/// The key that verifies a cluster's signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PublicKey([u8; 32]);
 
 impl PublicKey {
-    /// Returns the key of these bytes.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// Returns whose it is.
+    /// Returns the id of the cluster that owns this key.
     #[must_use]
     pub fn cluster(&self) -> ClusterId {
         ClusterId::of_key(&self.0)
     }
 
-    /// Says whether the cluster signed this. Cost: some 50 µs.
+    /// Returns whether `signature` is valid for `bytes`. Cost: about 50 µs.
     #[must_use]
     pub(super) fn has_signed(&self, what: Signed, bytes: &[u8], signature: &[u8]) -> bool {
         let Ok(signature) = <[u8; SIGNATURE_BYTES]>::try_from(signature) else { return false };
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_secret_is_not_printed() {
-        // 200 is in no public part of it.
+        // No public field contains 200.
         let seed = [200; 32];
         let command = format!("{:?}", Op::SetCatalogKey { seed: ClusterSeed(seed) });
         assert!(command.contains("SetCatalogKey") && !command.contains("200"), "{command}");

@@ -1,7 +1,7 @@
-//! What peers of different clusters ask each other, and are told.
+//! The requests and responses exchanged between peers of different clusters.
 //!
-//! Nobody needs to be a member to ask, so no question can name anything that is not public: blocks are asked for by the way that
-//! leads to them from a public root. Never: more than fits one message; whoever wants more asks again.
+//! Anyone can send a request, so none can name private data. A block is requested by its path from
+//! a public root. Each response fits in one message, and longer results take several requests.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,127 +14,120 @@ use crate::limits::{
 };
 use crate::{Cid, ClusterId};
 
-/// What somebody of another cluster asks.
+/// A request from a peer of another cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Question {
-    /// For the latest heads that this peer knows, its own cluster's first.
+    /// Requests the latest known heads, starting with the responder's own cluster.
     Heads,
-    /// For what of this cluster's catalog differs, by the protocol of set reconciliation.
+    /// One round of set reconciliation over the responder's catalog.
     Reconcile {
-        /// Whose catalog.
         cluster: ClusterId,
-        /// What the asker has, in short.
+        /// The negentropy message that describes the requester's set.
         #[serde(with = "blob")]
         message: Bytes,
     },
-    /// For entries of this cluster's catalog.
+    /// Requests entries of the responder's catalog.
     Entries {
-        /// Whose.
         cluster: ClusterId,
-        /// Which: at most [`OVERLAY_IDS_MAX`].
+        /// At most [`OVERLAY_IDS_MAX`].
         ids: Vec<EntryId>,
     },
-    /// For a block of a public object.
+    /// Requests a block of a public object.
     Block {
         /// The object's root.
         root: Cid,
-        /// The blocks on the way from the root, which is not among them, to the one that is wanted: each is linked to by the one
-        /// before. None: the root itself is wanted.
+        /// The chain of links from the root, which is excluded, to the requested block. Empty to
+        /// request the root.
         path: Vec<Cid>,
     },
-    /// For which heads of other clusters differ, by the protocol of set reconciliation.
+    /// One round of set reconciliation over the heads that both peers know.
     CompareHeads {
-        /// What the asker has, in short.
+        /// The negentropy message that describes the requester's set.
         #[serde(with = "blob")]
         message: Bytes,
     },
-    /// For the latest heads of these clusters.
+    /// Requests the latest heads of specific clusters.
     HeadsOf {
-        /// Which: fewer than [`CATALOG_CLUSTERS_TOLD_MAX`], as the head of the cluster that answers comes with them.
+        /// Fewer than [`CATALOG_CLUSTERS_TOLD_MAX`], because the responder adds its own head.
         clusters: Vec<ClusterId>,
     },
-    /// For what changed in this cluster's catalog since the asker had all of it.
+    /// Requests the changes to the responder's catalog since the requester's last complete pull.
     Changes {
-        /// Whose.
         cluster: ClusterId,
-        /// The last entry that the asker has, by its sequence; 0: none.
+        /// The sequence of the requester's last entry, or 0 if it has none.
         after: u64,
-        /// What it has up to there; `None`: that was settled by the question before.
+        /// The tally of its entries up to `after`, or `None` if an earlier request checked them.
         has: Option<Tally>,
     },
-    /// For a part of the summary of this cluster's catalog (see [`crate::search::Summary`]).
+    /// Requests part of the responder's catalog summary (see [`crate::search::Summary`]).
     Summary {
-        /// Whose.
         cluster: ClusterId,
-        /// Bytes before it.
+        /// Byte offset into the summary.
         from: u64,
     },
-    /// For entries of this cluster's catalog that fit.
+    /// Searches the responder's catalog.
     Search {
-        /// Whose.
         cluster: ClusterId,
-        /// What is looked for, as people type it: at most [`SEARCH_QUERY_BYTES_MAX`].
+        /// The query as the user typed it; at most [`SEARCH_QUERY_BYTES_MAX`] bytes.
         query: String,
-        /// How many at most: 1 to [`SEARCH_HITS_MAX`].
+        /// Maximum number of hits, from 1 to [`SEARCH_HITS_MAX`].
         limit: u32,
     },
 }
 
-/// What it is told.
+/// The response to a [`Question`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// Signed heads: at most [`CATALOG_CLUSTERS_TOLD_MAX`].
     Heads(Vec<Blob>),
-    /// What differs, and how the catalog that it was compared with stands.
+    /// One round of catalog reconciliation.
     Reconcile {
-        /// The signed head.
+        /// The signed head of the version that was compared.
         #[serde(with = "blob")]
         head: Bytes,
-        /// The answer of the protocol.
+        /// The negentropy response.
         #[serde(with = "blob")]
         message: Bytes,
     },
-    /// The entries that there are, and that fit; the first of those asked for at least.
+    /// The requested entries that exist, as many as fit. There is always room for the first.
     Entries(Vec<SignedEntry>),
-    /// The block.
     Block(#[serde(with = "blob")] Bytes),
-    /// There is no such public object, or it has no such block.
+    /// The object does not exist, is not public or does not contain the block.
     NotFound,
-    /// Not now.
+    /// The responder is overloaded.
     Busy {
-        /// When it may be better.
         retry_after_ms: u32,
     },
-    /// Which heads differ: the answer of the protocol.
+    /// The negentropy response for one round of head reconciliation.
     Compared(#[serde(with = "blob")] Bytes),
-    /// What changed.
+    /// The changes since the requester's last pull.
     Changes {
-        /// The signed head of the catalog that this is said of.
+        /// The signed head of the version that this response describes.
         #[serde(with = "blob")]
         head: Bytes,
-        /// What is left of what the asker has.
+        /// Which of the requester's entries are still published.
         left: Left,
-        /// Entries behind that, in their order: those that fit.
+        /// New entries in sequence order, as many as fit.
         entries: Vec<SignedEntry>,
-        /// Behind which to ask for more; `None`: there are none.
+        /// The `after` value for the next request, or `None` if there are no more entries.
         next: Option<u64>,
     },
-    /// A part of a summary.
+    /// Part of a catalog summary.
     Summary {
-        /// At which the catalog was at least, when the summary was made. All parts of one summary tell the same.
+        /// A lower bound on the catalog version that was summarised. The same in all parts.
         standing: Standing,
-        /// Bytes of all of it.
+        /// Total size of the summary in bytes.
         length: u64,
-        /// Those that follow what was asked for.
+        /// The bytes from the requested offset.
         #[serde(with = "blob")]
         part: Bytes,
     },
-    /// The entries that fit best, best first.
+    /// Search hits, best first.
     Found(Vec<SignedEntry>),
 }
 
 impl Question {
-    /// Returns whose catalog is asked about; `None` for what is of no single one.
+    /// Returns the cluster whose catalog the request concerns, if there is a single one.
     #[must_use]
     pub const fn catalog(&self) -> Option<ClusterId> {
         match self {
@@ -149,18 +142,18 @@ impl Question {
         }
     }
 
-    /// Returns its bytes.
+    /// Encodes the request.
     ///
     /// # Errors
-    /// [`CatalogError::Format`] when it is too long.
+    /// [`CatalogError::Format`] if it is too long.
     pub fn encode(&self) -> Result<Bytes, CatalogError> {
         Ok(encode("a catalog request", self, OVERLAY_QUESTION_BYTES_MAX)?)
     }
 
-    /// Returns the question of bytes.
+    /// Decodes a request.
     ///
     /// # Errors
-    /// [`CatalogError::Format`] when they are none, or ask for too much.
+    /// [`CatalogError::Format`] if it is malformed or exceeds a protocol limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
         let question = decode("a catalog request", bytes, OVERLAY_QUESTION_BYTES_MAX)?;
         let asks_too_much = match &question {
@@ -186,18 +179,18 @@ impl Question {
 }
 
 impl Answer {
-    /// Returns its bytes.
+    /// Encodes the response.
     ///
     /// # Errors
-    /// [`CatalogError::Format`] when it is too long.
+    /// [`CatalogError::Format`] if it is too long.
     pub fn encode(&self) -> Result<Bytes, CatalogError> {
         Ok(encode("a response", self, OVERLAY_ANSWER_BYTES_MAX)?)
     }
 
-    /// Returns the answer of bytes.
+    /// Decodes a response.
     ///
     /// # Errors
-    /// [`CatalogError::Format`] when they are none, or tell more than was asked for.
+    /// [`CatalogError::Format`] if it is malformed or exceeds a protocol limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
         let answer = decode("a response", bytes, OVERLAY_ANSWER_BYTES_MAX)?;
         let tells_too_much = match &answer {

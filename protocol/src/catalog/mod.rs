@@ -1,7 +1,8 @@
-//! Catalogs: what clusters tell each other of their public objects.
+//! Federation: the signed catalogs in which clusters list their public objects.
 //!
-//! A cluster signs heads, which are small and go to everybody, and entries, which whoever wants them pulls by what differs.
-//! Never: sends or stores; says what is public, which [`crate::metadata`] does.
+//! A cluster gossips a small [`Head`] that announces its catalog's version. Other peers track heads
+//! in a [`Book`] and pull only the [`Entry`] values that changed. [`crate::metadata`] decides what
+//! is public.
 
 mod book;
 mod changes;
@@ -35,30 +36,27 @@ pub use sources::{Answered, Sources};
 
 use crate::format::FormatError;
 
-/// Why something of a catalog is not taken.
+/// Catalog data from another cluster was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogError {
-    /// It is too long, or nothing of the kind.
+    /// The data is too long or malformed.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// Its cluster did not sign it.
+    /// The signature is invalid.
     #[error("{what} is not signed by its cluster")]
     Signature {
-        /// What.
+        /// The type of the signed data.
         what: &'static str,
     },
-    /// It names more contacts than it may, or what is none.
+    /// A head has too many contacts, or an invalid one.
     #[error("the catalog head has invalid contact addresses")]
     Contacts,
-    /// It is said to stand where no catalog gets to.
+    /// A head's version is out of range.
     #[error("the catalog head has an out-of-range version")]
     Standing,
-    /// The other side does not go by the protocol of reconciliation.
+    /// The remote peer violated the reconciliation protocol.
     #[error("cannot reconcile catalogs: {detail}")]
-    Reconcile {
-        /// What it did.
-        detail: String,
-    },
+    Reconcile { detail: String },
 }
 
 #[cfg(test)]

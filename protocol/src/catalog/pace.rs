@@ -1,8 +1,7 @@
-//! How often a cluster tells how its catalog stands while nothing changes, so that all heads together stay within a budget, and at what time
-//! a head says that it was made.
+//! Sets the refresh interval and issue time of catalog heads.
 //!
-//! Every head reaches every peer of the overlay, several times over: what that costs a peer rises with the number of clusters, and
-//! falls with the time between two heads. Never: tells; reads a clock.
+//! Gossip delivers every head to every peer several times, so the cost per peer grows with the
+//! number of clusters. The interval grows with it to keep that cost within a budget.
 
 use core::time::Duration;
 
@@ -11,8 +10,9 @@ use crate::limits::{
     CATALOG_CLOCKS_APART, CATALOG_REFRESH, CATALOG_REFRESH_MAX, HEAD_BUDGET_BYTES, HEAD_COST_BYTES,
 };
 
-/// Returns the time between two heads of one cluster, where so many clusters are known, its own included: never shorter for more.
-/// Up to [`CATALOG_REFRESH_MAX`] no peer sends more than [`HEAD_BUDGET_BYTES`] a second for heads.
+/// Returns the interval between a cluster's heads, given the number of known clusters including
+/// itself. It never decreases as that number grows. Until it reaches [`CATALOG_REFRESH_MAX`], no
+/// peer sends more than [`HEAD_BUDGET_BYTES`] per second for heads.
 #[must_use]
 pub fn refresh_period(clusters: usize) -> Duration {
     let clusters = u64::try_from(clusters).unwrap_or(u64::MAX);
@@ -20,20 +20,24 @@ pub fn refresh_period(clusters: usize) -> Duration {
     Duration::from_secs(seconds).clamp(CATALOG_REFRESH, CATALOG_REFRESH_MAX)
 }
 
-/// Returns after what time a cluster counts as silent that was not heard of: three heads that should have come, and some.
+/// Returns how long without a head makes a cluster silent: three refreshes plus a margin.
 #[must_use]
 pub(super) fn silent_after(clusters: usize) -> Duration {
     refresh_period(clusters) * 3 + Duration::from_secs(5)
 }
 
-/// Returns the time that a head says it is made at, by this member's clock (`wall`) and the latest head of the cluster that is known
-/// (`issued`): later than that one, whatever clock it went by. Others take an earlier one for an old one, and the cluster for a silent one. So
-/// whoever only answers goes by the clock of the member that `tells` everybody, as long as that is heard.
+/// Returns the issue time for a new head, given the latest known one (`issued`) and the local clock
+/// (`wall`).
+///
+/// It must follow `issued` even if that came from another member's clock. Otherwise remote peers
+/// would ignore the head and consider the cluster silent. `tells` is true on the member that
+/// gossips heads. The others, which only respond to requests, follow its clock for as long as they
+/// hear from it.
 #[must_use]
 pub fn next_issued(issued: WallTime, wall: WallTime, tells: bool) -> WallTime {
     let next = issued.after_millis(1);
     if next.since(wall) > CATALOG_CLOCKS_APART {
-        // Nobody believed a clock that was further ahead.
+        // Remote peers rejected a head that far in the future, so it need not be exceeded.
         wall
     } else if !tells && wall.since(issued) <= 2 * CATALOG_REFRESH_MAX {
         next
@@ -64,18 +68,18 @@ mod tests {
         let issued = WallTime::from_unix_millis(1 << 40);
         let next = issued.after_millis(1);
         let hour = Duration::from_secs(3600);
-        // The one that tells goes by its clock, unless that is behind.
+        // The gossiping member uses its own clock, unless that is behind.
         assert_eq!(next_issued(issued, after(issued, hour), true), after(issued, hour));
         assert_eq!(
             next_issued(after(issued, CATALOG_CLOCKS_APART / 2), issued, true),
             after(next, CATALOG_CLOCKS_APART / 2)
         );
-        // One that only answers is no reason for others to take the next head of the one that tells for an old one.
+        // A member that only responds must not make the next gossiped head look stale.
         assert_eq!(next_issued(issued, after(issued, hour), false), next);
-        // Unless there is nobody who tells.
+        // It uses its own clock if no member has gossiped for a long time.
         let days = 3 * CATALOG_REFRESH_MAX;
         assert_eq!(next_issued(issued, after(issued, days), false), after(issued, days));
-        // A clock that nobody believed binds nobody.
+        // A time too far in the future is ignored.
         for tells in [false, true] {
             let ahead = after(issued, 2 * CATALOG_CLOCKS_APART);
             assert_eq!(next_issued(ahead, issued, tells), issued);

@@ -1,8 +1,9 @@
-//! Telling the overlay which peers give what is public, for those who keep no catalog that lists it.
+//! Decides which peers announce a public root in the DHT, and how often.
 //!
-//! A root is announced under a name that only those can tell it by who know it already. A few peers of a cluster announce each, and every
-//! peer finds out by itself which ones those are. All roots are gone through again and again, slowly. Never: announces; says what is
-//! public, which [`crate::metadata`] does.
+//! Provider records let a peer find content that no catalog of its own lists. The key is a hash of
+//! the root, so only a peer that already knows the root can recognise it. Each root is announced by
+//! a few peers of the cluster, chosen without coordination. All roots are reannounced in slow
+//! cycles.
 
 use core::time::Duration;
 
@@ -10,21 +11,22 @@ use crate::cid::{Cid, Codec};
 use crate::limits::{PROVIDE_EVERY, PROVIDE_PAUSE, PROVIDERS_OF_ROOT};
 use crate::{PeerId, Prng};
 
-/// The name of a root in the overlay.
+/// The DHT key under which a root is announced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProviderKey(pub [u8; 32]);
 
 impl ProviderKey {
-    /// Returns the name of a root: SHA-256 of `shoal provider 1`, a zero and the root's bytes. Whoever keeps records for others does not learn
-    /// from it what is looked for.
+    /// Returns the SHA-256 of `shoal provider 1`, a zero byte and the root. A peer that stores the
+    /// record cannot tell the root from it.
     #[must_use]
     pub fn of(root: &Cid) -> Self {
         let text = [&b"shoal provider 1\0"[..], &root.to_bytes()].concat();
         Self(*Cid::of(Codec::Raw, &text).digest())
     }
 
-    /// Says whether `own` is one of the few that announce this name. `peers`: those of its cluster that are there, itself among them or not.
-    /// The same for everybody who knows the same peers; where views differ, some more or fewer announce it for a while. Cost: O(peers).
+    /// Returns whether `own` announces this key, by rendezvous hashing over the live `peers`, which
+    /// may include `own`. While peers disagree about membership, a root may have more or fewer
+    /// announcers. Cost: O(peers).
     #[must_use]
     pub fn is_announced_by(&self, own: PeerId, peers: &[PeerId]) -> bool {
         let mut seed = [0; 8];
@@ -41,9 +43,10 @@ impl ProviderKey {
     }
 }
 
-/// Returns how long to rest after each announcement, when so many are made in a round.
+/// Returns the pause after each announcement in a cycle of `announcements`.
 ///
-/// The first round after a start is as fast as it may be, since nobody knows what others remember; later ones take most of [`PROVIDE_EVERY`].
+/// The first cycle after startup runs at the maximum rate, because earlier records may have
+/// expired. Later cycles take most of [`PROVIDE_EVERY`].
 #[must_use]
 pub fn provide_pause(announcements: u64, is_first: bool) -> Duration {
     if is_first {

@@ -1,9 +1,9 @@
-//! Set reconciliation: which entries two sides do not have in common, for little more than the bytes of what differs.
+//! Set reconciliation, which finds the difference between two sets of entries at a cost
+//! proportional to that difference.
 //!
-//! Home of negentropy (range-based set reconciliation). The side that pulls asks, the other answers each message by itself and
-//! remembers nothing. Its fingerprints are sums, so that whoever chooses entries at will could hide some: what is found is only
-//! ever one's own catalog's, and each entry is signed. Never: an entry itself.
-//! Source: negentropy protocol V1.
+//! This wraps negentropy (range-based set reconciliation, protocol V1). The pulling side sends
+//! requests, and the responder is stateless. Fingerprints are sums, so a publisher could construct
+//! entries that hide each other. That affects only its own catalog, and every entry is signed.
 
 use std::collections::BTreeSet;
 
@@ -13,10 +13,10 @@ use negentropy::{Id, Negentropy, NegentropyStorageVector};
 use super::{CatalogError, EntryId};
 use crate::limits::{OVERLAY_QUESTION_BYTES_MAX, RECONCILE_ANSWER_BYTES_MAX, RECONCILE_ROUNDS_MAX};
 
-/// Bytes of a message that the library may go beyond its bound, and what stands around it.
+/// Allowance for the message envelope and for the library exceeding its size limit.
 const MARGIN_BYTES: usize = 1 << 10;
 
-/// The entries that one side has, by sequence and id. Memory: 40 bytes each.
+/// One side's set of entries, by sequence and id. Uses 40 bytes per entry.
 #[derive(Clone, Debug)]
 pub struct Items(NegentropyStorageVector);
 
@@ -24,17 +24,17 @@ pub struct Items(NegentropyStorageVector);
 impl Default for Items {
     fn default() -> Self {
         let mut items = NegentropyStorageVector::new();
-        // It is sealed once, here.
+        // Sealing fails only for a set that is already sealed.
         let _is_new = items.seal().is_ok();
         Self(items)
     }
 }
 
 impl Items {
-    /// Returns the set of these entries.
+    /// Builds a set.
     ///
     /// # Errors
-    /// [`CatalogError::Reconcile`] when one is there twice.
+    /// [`CatalogError::Reconcile`] if an entry occurs twice.
     pub fn of(entries: impl IntoIterator<Item = (u64, EntryId)>) -> Result<Self, CatalogError> {
         let mut items = NegentropyStorageVector::new();
         for (sequence, id) in entries {
@@ -44,15 +44,15 @@ impl Items {
         Ok(Self(items))
     }
 
-    /// Answers a message of the side that pulls. Cost: O(entries) in the worst case.
+    /// Responds to a message from the pulling side. Cost: O(entries) in the worst case.
     ///
     /// # Errors
-    /// [`CatalogError::Reconcile`] when it is none.
+    /// [`CatalogError::Reconcile`] if the message is malformed.
     pub fn answer(&self, message: &[u8]) -> Result<Bytes, CatalogError> {
         self.answer_within(message, RECONCILE_ANSWER_BYTES_MAX)
     }
 
-    /// The same in so many bytes.
+    /// Like [`Self::answer`], with a response of at most `bytes_max`.
     pub(super) fn answer_within(
         &self,
         message: &[u8],
@@ -64,16 +64,16 @@ impl Items {
     }
 }
 
-/// What one side has and the other has not.
+/// The difference between the local and remote sets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Differs {
-    /// Entries that only the other side has.
+    /// Entries that only the remote side has.
     pub missing: BTreeSet<EntryId>,
-    /// Entries that only this side has.
+    /// Entries that only the local side has.
     pub surplus: BTreeSet<EntryId>,
 }
 
-/// The side that pulls, until it knows what differs.
+/// The requesting side of a reconciliation.
 #[derive(Debug)]
 pub struct Pulling {
     items: Items,
@@ -82,7 +82,7 @@ pub struct Pulling {
 }
 
 impl Pulling {
-    /// Begins to compare. Returns the first message.
+    /// Starts a reconciliation and returns the first message.
     ///
     /// # Errors
     /// [`CatalogError::Reconcile`]
@@ -96,10 +96,11 @@ impl Pulling {
         Negentropy::borrowed(&items.0, limit).map_err(failed)
     }
 
-    /// Takes an answer. Returns what to ask next; `None` when all is known. `missing_max`: entries that may be missing.
+    /// Handles a response. Returns the next message, or `None` when the difference is complete.
     ///
     /// # Errors
-    /// [`CatalogError::Reconcile`] when the answer is none, tells of more than that, or there is no end of answers.
+    /// [`CatalogError::Reconcile`] if the response is malformed, more than `missing_max` entries
+    /// are missing, or there have been too many rounds.
     pub fn step(
         &mut self,
         answer: &[u8],
@@ -121,7 +122,7 @@ impl Pulling {
         Ok(next.map(Bytes::from))
     }
 
-    /// Returns what differs, once all is known.
+    /// Returns the difference found so far.
     #[must_use]
     pub fn differs(self) -> Differs {
         self.differs

@@ -1,8 +1,8 @@
-//! Which heads others hear of through this peer, beside those that it keeps itself.
+//! Rate-limits the forwarding of heads from new and untracked clusters.
 //!
-//! Gossip goes from peer to peer: one that passed on only what it wants would keep the rest from everybody behind it. Names cost nothing,
-//! so that all clusters that are new have one allowance among them. Owns how late the heads are that were passed on and not kept.
-//! Never: keeps a head.
+//! Gossip needs every peer to forward heads that it does not want itself, or the peers behind it
+//! would never get them. Cluster ids are free to create, so all new clusters share one rate limit.
+//! Only the version of each forwarded head is kept.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -13,12 +13,12 @@ use crate::limits::{
 };
 use crate::{ClusterId, Instant, WallTime};
 
-/// So many at once, and one more in each pause.
+/// A rate limiter that allows a burst, and then one event per `pause`.
 #[derive(Clone, Debug)]
 pub(super) struct Allowance {
     burst: u32,
     pause: Duration,
-    /// When there are as many as ever.
+    /// When the bucket is full again.
     full_at: Instant,
 }
 
@@ -27,7 +27,7 @@ impl Allowance {
         Self { burst, pause, full_at: Instant::ZERO }
     }
 
-    /// Takes one, if there is any.
+    /// Takes a token, and returns whether one was available.
     pub(super) fn take(&mut self, now: Instant) -> bool {
         let full_at = self.full_at.max(now);
         let is_there = full_at.since(now) <= self.pause * self.burst;
@@ -38,28 +38,29 @@ impl Allowance {
     }
 }
 
-/// The latest head of a cluster that was taken.
+/// The latest accepted head of a cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Latest {
     pub(super) order: (Standing, WallTime),
     pub(super) heard: Instant,
-    /// When others last heard of one through this peer.
+    /// When this peer last forwarded one of the cluster's heads.
     pub(super) told: Instant,
 }
 
 impl Latest {
-    /// Says whether a head tells more: a later change, or that its cluster lives, now and then.
+    /// Returns whether `head` is worth accepting: a newer version, or a refresh that is not too
+    /// soon.
     pub(super) fn is_less_than(&self, head: &Head, now: Instant) -> bool {
         let is_soon = now.since(self.heard) < CATALOG_HEAD_PAUSE;
         head.order() > self.order && !(is_soon && head.standing == self.order.0)
     }
 }
 
-/// See the module. Memory: 70 bytes for each cluster.
+/// The forwarding state for new and untracked clusters. Uses 70 bytes per cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
     clusters_max: usize,
-    /// Of clusters that this peer keeps nothing of: how often others tell follows from how many there are.
+    /// Clusters that the registry does not track. They still count towards the refresh interval.
     unkept: BTreeMap<ClusterId, Latest>,
     new: Allowance,
 }
@@ -70,12 +71,13 @@ impl Relay {
         Self { clusters_max, unkept: BTreeMap::new(), new }
     }
 
-    /// Returns how many clusters tell of themselves of which this peer keeps nothing.
+    /// Returns the number of known clusters that the registry does not track.
     pub(super) fn unkept(&self) -> usize {
         self.unkept.len()
     }
 
-    /// Takes a head of a cluster that this peer keeps nothing of, and says whether others are to hear of it. `clusters`: as many are known.
+    /// Records a head of an untracked cluster and returns whether to forward it. `clusters` is the
+    /// number of known clusters.
     pub(super) fn hear(&mut self, now: Instant, head: &Head, clusters: usize) -> bool {
         let (cluster, order) = (head.cluster(), head.order());
         let Some(known) = self.unkept.get(&cluster).copied() else {
@@ -95,7 +97,7 @@ impl Relay {
         is_told
     }
 
-    /// Forgets who was silent for longest, where there are as many as there may be. Cost: O(clusters).
+    /// If the table is full, evicts the cluster that has been silent longest. Cost: O(clusters).
     fn make_room(&mut self) {
         let silent = || self.unkept.iter().min_by_key(|(_, latest)| latest.heard);
         if self.unkept.len() >= self.clusters_max
@@ -105,15 +107,18 @@ impl Relay {
         }
     }
 
-    /// Says whether others may hear of another head of a cluster that is new, of which they last heard then. Where some use up what all
-    /// have together, each still has its part of as much again: whoever was quiet for long is heard at once.
+    /// Returns whether to forward another head of a new cluster, whose last was forwarded at
+    /// `told`.
+    ///
+    /// If others have used up the shared limit, each cluster still gets an equal share of a second
+    /// budget of the same size. A cluster that has been quiet is therefore forwarded at once.
     pub(super) fn may_tell(&mut self, now: Instant, told: Instant, clusters: usize) -> bool {
         let pause = now.since(told);
         let part = CATALOG_NEW_TOLD_PAUSE * u32::try_from(clusters).unwrap_or(u32::MAX);
         pause >= CATALOG_TELL_PAUSE && (self.new.take(now) || pause >= part)
     }
 
-    /// Forgets clusters that were silent for so long that they are gone.
+    /// Removes the expired clusters.
     pub(super) fn expire(&mut self, has_expired: impl Fn(WallTime) -> bool) {
         self.unkept.retain(|_, latest| !has_expired(latest.order.1));
     }

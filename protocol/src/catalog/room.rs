@@ -1,31 +1,31 @@
-//! Which catalogs give way when there is no room for all that other clusters publish.
+//! Chooses the remote catalogs to evict when the entry quota is exhausted.
 //!
-//! One that somebody here made use of lately never does: a search showed what it lists, or its content was fetched. One that was taken in has
-//! a while to prove itself, unless one that was of use needs the room. Names cost nothing, so that those on trial have a small part of the room among them: whoever founds
-//! many clusters pushes out little, slowly, and nothing that is used.
-//! Never: removes anything; knows why a catalog was of use.
+//! A catalog that was recently used, in a search result or a download, is never evicted. A new
+//! catalog gets a trial period, in which only a used catalog can displace it. Cluster ids are free
+//! to create, so catalogs on trial share a small part of the quota. An attacker with many clusters
+//! can thus evict only unused catalogs, and only slowly.
 
 use core::time::Duration;
 
 use crate::limits::{CATALOG_KEPT, CATALOG_TRIAL, CATALOG_TRIAL_SHARE};
 use crate::{ClusterId, WallTime};
 
-/// A catalog that is kept, or one that wants to be.
+/// A catalog that is stored or about to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Holding {
     pub(super) cluster: ClusterId,
-    /// Entries that are kept of it, or that are to be.
+    /// Entries stored, or to be stored.
     pub(super) entries: u64,
-    /// When somebody here last made use of it.
+    /// When a local user last used it.
     pub(super) used_at: Option<WallTime>,
-    /// Since when it is kept.
+    /// When it was first stored.
     pub(super) since: Option<WallTime>,
-    /// Whether nobody of its cluster has been heard of for a while.
+    /// Whether no head has arrived from its cluster for a while.
     pub(super) is_silent: bool,
 }
 
 impl Holding {
-    /// Returns for how long nobody has made use of it.
+    /// Returns the time since it was last used or first stored.
     fn idle(&self, now: WallTime) -> Duration {
         now.since(self.used_at.max(self.since).unwrap_or_default())
     }
@@ -39,9 +39,11 @@ impl Holding {
     }
 }
 
-/// Returns the catalogs that give way, so that so many more entries of `wanted` have room; none when those that may do not make enough.
+/// Returns the catalogs to evict so that `wanted` gets `lacking` more entries, or none if evicting
+/// all eligible ones would not be enough.
 ///
-/// `quota`: entries of all together. `held`: all others that are kept and are not being changed.
+/// `quota` is the total entry quota. `held` lists the other stored catalogs that are not being
+/// pulled.
 pub(super) fn give_way(
     now: WallTime,
     quota: u64,
@@ -50,14 +52,15 @@ pub(super) fn give_way(
     mut held: Vec<Holding>,
 ) -> Vec<ClusterId> {
     let is_of_use = wanted.used_at.is_some();
-    // One that would be the next to go pushes out nobody, or a single newcomer had all idle ones change places.
+    // An evictable catalog must not evict others, or one newcomer would make all idle catalogs
+    // replace each other.
     if is_of_use && wanted.may_go(now) {
         return Vec::new();
     }
     if !is_of_use {
         let on_trial = held.iter().filter(|one| one.is_on_trial(now));
         let on_trial: u64 = on_trial.map(|one| one.entries).sum();
-        // One at least, or small quotas would never let anybody in.
+        // Always allow one catalog on trial, or a small quota would never admit any.
         if on_trial > 0 && on_trial.saturating_add(wanted.entries) > quota / CATALOG_TRIAL_SHARE {
             return Vec::new();
         }
@@ -89,7 +92,7 @@ mod tests {
         WallTime::from_unix_millis(count * 24 * 3_600 * 1_000)
     }
 
-    /// Returns a catalog of a thousand entries.
+    /// Returns a catalog with a thousand entries.
     fn kept(number: u8, since: u64, used: Option<u64>) -> Holding {
         Holding {
             cluster: ClusterId::from_bytes([number; 16]),

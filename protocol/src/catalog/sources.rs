@@ -1,54 +1,55 @@
-//! Whom to ask next for a block of another cluster's content, and how long to wait before that.
+//! Chooses the remote peer to ask for the next block of another cluster's content.
 //!
-//! Owns the peers that may have it, and what counts against each. Never: asks; says whether bytes are right.
+//! Each source has a penalty that grows with its failures. Sources with the lowest penalty take
+//! turns.
 
 use core::time::Duration;
 
 use crate::limits::CONTENT_SOURCES_MAX;
 
-/// What counts against a peer that gave wrong bytes: it is not asked again.
+/// Penalty for corrupt data. A source that reaches it is never used again.
 const WRONG: u32 = 1_000;
-/// What counts against one that has not what it should.
+/// Penalty for lacking a block that the source should have.
 const MISSING: u32 = 5;
-/// What counts against one that did not answer, or not now.
+/// Penalty for a timeout, a `busy` response or a slow response.
 const SILENT: u32 = 1;
 
-/// A block that takes longer than this was given slowly: a MiB at half a megabyte a second.
+/// A block that takes longer counts as slow. This is 1 MiB at about 0.5 MB/s.
 const SLOW: Duration = Duration::from_secs(2);
 
-/// The pause after a peer that did not answer: so much longer each time, four times at most.
+/// Pause after a timeout. It is multiplied by the attempt number, up to four.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// The longest pause that a busy peer may ask for.
+/// The longest pause that a busy source may request.
 const BUSY_MAX: Duration = Duration::from_secs(2);
 
-/// How a peer answered.
+/// The result of a block request to one source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answered {
-    /// With what it was asked for, after this time.
+    /// The block arrived after this time.
     Right(Duration),
-    /// With other bytes than those that were asked for, or something else.
+    /// The block was corrupt, or the response was invalid.
     Wrong,
-    /// It has no such block.
+    /// The source does not have the block.
     Missing,
-    /// Not now, but after this time.
+    /// The source is overloaded and requested this pause.
     Busy(Duration),
-    /// Not at all.
+    /// The source did not respond.
     Not,
 }
 
-/// See the module. At most [`CONTENT_SOURCES_MAX`].
+/// Up to [`CONTENT_SOURCES_MAX`] source addresses with their penalties.
 #[derive(Clone, Debug, Default)]
 pub struct Sources(Vec<(String, u32)>);
 
 impl Sources {
-    /// Adds a peer by its address, unless it is there. Where there are enough, it takes the place of the one that most counts against; of
-    /// nobody while nothing does.
+    /// Adds a source unless it is known. If the list is full, it replaces the most penalised
+    /// source, and is dropped if none has a penalty.
     pub fn add(&mut self, contact: String) {
         self.insert(contact, false);
     }
 
-    /// The same, to be asked before all others that nothing counts against.
+    /// Like [`Self::add`], but the source is tried before the others that have no penalty.
     pub fn prefer(&mut self, contact: String) {
         self.insert(contact, true);
     }
@@ -66,13 +67,13 @@ impl Sources {
         self.0.insert(at, (contact, 0));
     }
 
-    /// Says whether there is nobody to ask.
+    /// Returns whether no usable source remains.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(|(_, against)| *against >= WRONG)
     }
 
-    /// Returns up to `max` of them, those first that are asked next.
+    /// Returns up to `max` sources, in the order in which they would be tried.
     #[must_use]
     pub fn contacts(&self, max: usize) -> Vec<String> {
         let mut all: Vec<&(String, u32)> = self.0.iter().collect();
@@ -80,7 +81,7 @@ impl Sources {
         all.into_iter().take(max).map(|(contact, _)| contact.clone()).collect()
     }
 
-    /// Returns the one that least counts against; of several the one that was asked longest ago.
+    /// Returns the source with the lowest penalty, and among those the least recently used.
     pub fn next_contact(&mut self) -> Option<String> {
         let (at, _) = self.0.iter().enumerate().min_by_key(|(_, (_, against))| *against)?;
         let one = self.0.remove(at);
@@ -90,12 +91,13 @@ impl Sources {
         is_usable.then_some(contact)
     }
 
-    /// Notes how a peer answered the question that was asked so many times, this one included. Returns how long to wait before the next
-    /// one is asked.
+    /// Records the result of attempt number `attempt`, counted from 1. Returns the pause before the
+    /// next attempt.
     pub fn note(&mut self, contact: &str, answered: Answered, attempt: u32) -> Duration {
         let (weight, pause) = match answered {
             Answered::Right(took) => {
-                // What it missed before was chance. One that is slow has its turn where all others are as slow, or worse.
+                // Success clears earlier penalties. A slow source is used only when the others are
+                // no better.
                 let now = if took > SLOW { SILENT } else { 0 };
                 let one =
                     self.0.iter_mut().find(|(one, against)| one == contact && *against < WRONG);
@@ -104,7 +106,7 @@ impl Sources {
             }
             Answered::Wrong => (WRONG, Duration::ZERO),
             Answered::Missing => (MISSING, Duration::ZERO),
-            // Others first: whoever gives nothing but promises would have every other turn.
+            // Penalise `busy` too, or a source that never delivers would keep its turn.
             Answered::Busy(pause) => (SILENT, pause.min(BUSY_MAX)),
             Answered::Not => (SILENT, PAUSE * attempt.min(4)),
         };
@@ -143,12 +145,12 @@ mod tests {
         );
         assert_eq!(all.note("b", Answered::Not, 1), PAUSE);
         assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["c", "a", "c"]);
-        // One that has not what it should have is worse than one that was silent a few times.
+        // A missing block costs more than a few timeouts.
         assert_eq!(all.note("a", Answered::Missing, 1), Duration::ZERO);
         assert_eq!(all.note("c", Answered::Not, 9), PAUSE * 4);
         all.note("c", Answered::Not, 2);
         assert_eq!([next(&mut all), next(&mut all)], ["b", "b"]);
-        // Whoever gives what it should is as good as any other again.
+        // A successful response clears the penalty.
         all.note("a", RIGHT, 1);
         all.note("b", RIGHT, 1);
         assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["a", "b", "a"]);
@@ -187,7 +189,7 @@ mod tests {
         all.note("b", Answered::Wrong, 1);
         all.note("b", RIGHT, 1);
         assert!(all.is_empty() && all.next_contact().is_none());
-        // Nor when somebody names it once more.
+        // Adding it again does not clear the ban.
         all.add("a".to_owned());
         assert!(all.next_contact().is_none());
         all.add("c".to_owned());
@@ -201,7 +203,7 @@ mod tests {
         assert_eq!(all.note("a", Answered::Busy(second), 1), second);
         assert_eq!(all.note("a", Answered::Busy(second * 3_600), 1), BUSY_MAX);
         assert_eq!(next(&mut all), "a");
-        // Nor on one that is always busy while there are others.
+        // A busy source is skipped while others are available.
         all.add("b".to_owned());
         for _ in 0..9 {
             assert_eq!(next(&mut all), "b");

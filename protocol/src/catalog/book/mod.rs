@@ -1,8 +1,9 @@
-//! The book of clusters: which ones are known, how their catalogs stand, and whose to pull next.
+//! The registry of remote clusters: their latest heads, the state of their catalogs here, and which
+//! heads to forward.
 //!
-//! Owns what was heard of each cluster and how far its entries are held. Bounded: of too many clusters the least useful goes, a
-//! catalog beyond its quota is summed up instead, one that is of no use gives way when there is no room for all, a cluster that breaks its
-//! word is left alone for a while, and one that is silent for long is forgotten. Never: sends, stores or waits.
+//! It is bounded. With too many clusters, the least useful is evicted. A catalog over its quota is
+//! replaced by a summary, and an unused catalog is evicted when space runs out. A cluster that
+//! violates the protocol is banned for a while, and one that stays silent expires.
 
 mod pulls;
 
@@ -23,25 +24,25 @@ use crate::{ClusterId, Instant, WallTime};
 
 pub use pulls::{Pull, Pulled};
 
-/// What other clusters may make this peer keep, and which of them it wants nothing of.
+/// Quotas and filters for remote catalogs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BookLimits {
-    /// This peer's own cluster, which it knows better.
+    /// This peer's cluster, whose catalog is never pulled.
     pub own: ClusterId,
-    /// Clusters.
+    /// Maximum number of remote clusters.
     pub clusters: usize,
-    /// Entries of one of them.
+    /// Maximum entries per cluster.
     pub entries_of_one: u64,
-    /// Entries of all together.
+    /// Maximum entries across all clusters.
     pub entries: u64,
-    /// Clusters that are kept alone; all when empty.
+    /// The only clusters to track, or empty to track all.
     pub allowed: BTreeSet<ClusterId>,
-    /// Clusters that are not.
+    /// Clusters never to track or forward.
     pub blocked: BTreeSet<ClusterId>,
 }
 
 impl BookLimits {
-    /// Says whether a cluster may be kept.
+    /// Returns whether the filters allow tracking `cluster`.
     pub(super) fn want(&self, cluster: ClusterId) -> bool {
         cluster != self.own
             && !self.blocked.contains(&cluster)
@@ -49,37 +50,37 @@ impl BookLimits {
     }
 }
 
-/// What became of a head.
+/// How the registry handled a gossiped head.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Heard {
-    /// It is later than what was known: others want to hear of it too, whether it is wanted here or not.
+    /// The head is new and should be forwarded, even if this peer does not track its cluster.
     New(ClusterId),
-    /// It was taken, but comes too soon after the last one, or after too many of others, to be passed on: others hear of the next.
+    /// The head was recorded, but a rate limit prevents forwarding it. A later head will be
+    /// forwarded.
     Soon,
-    /// It says nothing new, or nobody here wants anybody to know.
+    /// The head was ignored because it is stale, blocked or over a limit.
     Old,
-    /// No honest peer says this.
+    /// The head is invalid. No honest peer would forward it.
     Refused(CatalogError),
 }
 
-/// See the module. Memory: some 2 KiB for each cluster.
+/// The remote clusters that this peer knows. Uses about 2 KiB per cluster.
 #[derive(Clone, Debug)]
 pub struct Book {
     limits: BookLimits,
-    /// The latest head of this peer's own cluster that was passed on.
+    /// The version and issue time of the own cluster's latest forwarded head.
     own_told: Option<(Standing, WallTime)>,
-    /// When the latest one that it heard of was made.
+    /// The latest issue time seen in a head of the own cluster.
     own_issued: Option<WallTime>,
-    /// New clusters that may be heard of.
+    /// Rate limit on admitting unknown clusters.
     new: Allowance,
     pages: BTreeMap<ClusterId, Page>,
     relay: Relay,
-    /// What changed since it was last asked for.
+    /// Clusters changed since the last [`Self::take_changed`].
     changed: BTreeSet<ClusterId>,
 }
 
 impl Book {
-    /// Returns a book that knows nobody.
     #[must_use]
     pub const fn new(limits: BookLimits) -> Self {
         Self {
@@ -93,8 +94,8 @@ impl Book {
         }
     }
 
-    /// Takes in what was kept of a cluster before a start. `is_there`: whether entries of it are there; without them it is pulled
-    /// anew. Returns whether it is wanted still.
+    /// Restores a cluster from its stored record, and returns whether it is still wanted.
+    /// `is_there` says whether the index has its entries; if not, they are pulled again.
     pub fn take_in(&mut self, now: Instant, kept: Kept, is_there: bool) -> bool {
         let Ok(head) = Head::checked(&kept.head) else { return false };
         let cluster = head.cluster();
@@ -106,20 +107,20 @@ impl Book {
         (page.since, page.used_at) = (kept.since, kept.used_at);
         if page.held > 0 && !is_there {
             page.forget_entries();
-            // What is written is to say so before some of them are there again.
+            // Persist the reset before any entries are pulled again.
             self.changed.insert(cluster);
         }
         self.pages.insert(cluster, page);
         true
     }
 
-    /// Takes a head that somebody told everybody of. Cost: a check of its signature.
+    /// Handles a head received by gossip. Cost: one signature check.
     pub fn hear(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) -> Heard {
         self.take((now, wall), bytes, true)
     }
 
-    /// Takes a head that somebody told this peer alone, because it asked. Whoever hears of clusters through this peer has yet to hear of it:
-    /// when everybody is told, it is passed on.
+    /// Handles a head received in response to a request. This peer's gossip neighbours have not
+    /// seen it, so it is still forwarded if it later arrives by gossip.
     pub fn learn(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
         self.take((now, wall), bytes, false);
     }
@@ -130,20 +131,21 @@ impl Book {
             Err(error) => return Heard::Refused(error),
         };
         let cluster = head.cluster();
-        // A clock that is ahead would make all later heads look like earlier ones.
+        // A timestamp from the future would make every later head look stale.
         let is_ahead = head.issued.since(wall) > CATALOG_CLOCKS_APART;
         if is_ahead || head.has_expired(wall) {
             return Heard::Old;
         }
         if cluster == self.limits.own {
             self.own_issued = self.own_issued.max(Some(head.issued));
-            // Nothing else to learn from it, but whoever tells it may be connected to its own members alone.
+            // Forward the own cluster's head, because its signer may be connected only to other
+            // members.
             let is_new = is_gossip && self.own_told < Some(head.order());
             self.own_told = if is_new { Some(head.order()) } else { self.own_told };
             return if is_new { Heard::New(cluster) } else { Heard::Old };
         }
         if !self.limits.want(cluster) {
-            // What is blocked is nobody's business through this peer.
+            // Forward the heads of untracked clusters, unless they are blocked.
             let clusters = self.clusters();
             let is_blocked = self.limits.blocked.contains(&cluster);
             let is_told = is_gossip && !is_blocked && self.relay.hear(now, &head, clusters);
@@ -179,9 +181,9 @@ impl Book {
         Heard::New(cluster)
     }
 
-    /// Takes in a cluster that was never heard of, unless there are many new ones or no room for it.
+    /// Admits an unknown cluster, subject to the rate limit and capacity.
     fn meet(&mut self, (now, wall): (Instant, WallTime), cluster: ClusterId, page: Page) -> Heard {
-        // Names cost nothing: many new ones at once are somebody's game.
+        // Cluster ids are free to create, so a burst of new ones may be a Sybil attack.
         if !self.new.take(now) {
             return Heard::Old;
         }
@@ -193,19 +195,22 @@ impl Book {
         Heard::New(cluster)
     }
 
-    /// Forgets the cluster that serves least: one of which nothing is kept, or that has not been heard of for longest, those last that people
-    /// here made use of; or else the last
-    /// newcomer that had its time, where newcomers have more than their part of the places. Returns whether there is one that serves no
-    /// more than a new one would.
+    /// Evicts the least useful cluster to make room for a new one, and returns whether there was
+    /// one.
+    ///
+    /// It prefers a cluster with nothing stored or long silent, and takes those that local users
+    /// have used last. Failing that, if newcomers exceed their share of the slots, it evicts the
+    /// latest newcomer whose guaranteed time is over.
     fn forget_least(&mut self, now: Instant, wall: WallTime) -> bool {
         let idle = || self.pages.iter().filter(|(_, page)| !page.is_pulled);
         let least = idle()
             .min_by_key(|(_, page)| (page.is_of_use(now), page.used_at.is_some(), page.heard));
-        // Others must not push out what is in use by taking new names, nor keep everybody else out by having taken all places.
+        // An attacker with many ids must neither evict active clusters nor lock others out by
+        // filling every slot.
         let least = least.filter(|(_, page)| !page.is_of_use(now)).or_else(|| {
             let newcomers = || idle().filter(|(_, page)| page.is_newcomer(now, wall));
             let had_time = |page: &Page| now.since(page.met) >= CATALOG_PLACE_KEPT;
-            // Who was there before many came at once stays.
+            // Evict the latest, so that clusters that preceded a flood stay.
             let last =
                 newcomers().filter(|(_, page)| had_time(page)).max_by_key(|(_, page)| page.met);
             let their_part = self.limits.clusters as u64 / CATALOG_TRIAL_SHARE;
@@ -217,7 +222,7 @@ impl Book {
         true
     }
 
-    /// Forgets clusters that have said nothing for [`crate::limits::CATALOG_EXPIRY`].
+    /// Removes the clusters that have been silent for [`crate::limits::CATALOG_EXPIRY`].
     pub fn expire(&mut self, wall: WallTime) {
         let has_gone = |page: &Page| page.head.has_expired(wall) && !page.is_pulled;
         let gone = self.pages.iter().filter(|(_, page)| has_gone(page));
@@ -226,7 +231,7 @@ impl Book {
         self.relay.expire(|issued| is_expired(issued, wall));
     }
 
-    /// Notes that somebody here made use of what a cluster publishes.
+    /// Records that a local user used a cluster's catalog or content.
     pub fn used(&mut self, wall: WallTime, cluster: ClusterId) {
         if let Some(page) = self.pages.get_mut(&cluster) {
             page.used_at = page.used_at.max(Some(wall));
@@ -234,20 +239,20 @@ impl Book {
         }
     }
 
-    /// Returns how many clusters there are, as far as this peer has heard, its own among them.
+    /// Returns the number of clusters known to exist, including the own and untracked ones.
     #[must_use]
     pub fn clusters(&self) -> usize {
         self.pages.len() + self.relay.unkept() + 1
     }
 
-    /// Returns the clusters of which something changed since the last call, with what is to be kept of each; `None`: nothing, and
-    /// none of its entries.
+    /// Returns the records to persist since the last call. `None` means that the cluster's record
+    /// and entries must be deleted.
     pub fn take_changed(&mut self) -> Vec<(ClusterId, Option<Kept>)> {
         let changed = core::mem::take(&mut self.changed).into_iter();
         changed.map(|cluster| (cluster, self.pages.get(&cluster).map(Page::kept))).collect()
     }
 
-    /// Returns the signed heads that were heard, the latest first: at most so many.
+    /// Returns up to `at_most` signed heads, most recently received first.
     #[must_use]
     pub fn heads(&self, at_most: usize) -> Vec<Bytes> {
         let mut pages: Vec<&Page> = self.pages.values().collect();
@@ -255,26 +260,27 @@ impl Book {
         pages.into_iter().take(at_most).map(|page| page.signed.clone()).collect()
     }
 
-    /// Returns all heads, to be compared with those of others.
+    /// Returns a snapshot of all heads, for reconciliation with other peers.
     #[must_use]
     pub fn all_heads(&self) -> Heads {
         let heads = self.pages.values().map(|page| (&page.head, &page.signed));
         Heads::of(self.limits.clone(), heads)
     }
 
-    /// Returns when the latest head of this peer's own cluster was made that it heard of, by the clock of whoever signed it.
+    /// Returns the latest issue time seen in a head of the own cluster, by its signer's clock.
     #[must_use]
     pub const fn own_issued(&self) -> Option<WallTime> {
         self.own_issued
     }
 
-    /// Says whether a cluster's catalog is too large to be kept, so that its summary is.
+    /// Returns whether only a summary of a cluster's catalog is kept, because the catalog does not
+    /// fit.
     #[must_use]
     pub fn is_too_large(&self, cluster: ClusterId) -> bool {
         self.pages.get(&cluster).is_some_and(|page| page.is_too_large)
     }
 
-    /// Returns what is known of all clusters, in order of their ids.
+    /// Returns the status of every tracked cluster, in id order.
     #[must_use]
     pub fn known(&self, now: Instant) -> Vec<Known> {
         let silent = silent_after(self.clusters());

@@ -1,6 +1,4 @@
-//! Whose catalog is pulled next, and into what room.
-//!
-//! Never: hears of clusters.
+//! Chooses the next remote catalog to pull, reserves quota for it and records the result.
 
 use core::time::Duration;
 
@@ -17,55 +15,50 @@ use crate::limits::{
 };
 use crate::{ClusterId, Instant, WallTime};
 
-/// A catalog to pull.
+/// The parameters of one catalog pull.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pull {
-    /// Whose.
     pub cluster: ClusterId,
-    /// What its entries are signed with.
+    /// The key that signs the cluster's entries.
     pub key: PublicKey,
-    /// Where some of its peers are reached.
+    /// Addresses of some of the cluster's peers.
     pub contacts: Vec<String>,
-    /// At which the catalog is at least: a contact that is behind it would bring back what was withdrawn.
+    /// The minimum acceptable version. A contact that lags behind it would bring back withdrawn
+    /// entries.
     pub standing: Standing,
-    /// Entries that it says it has.
+    /// The entry count that the head declares.
     pub entries: u64,
-    /// Entries of it that may be kept at most: some more than it says it has, and room is set aside for them.
+    /// The quota reserved for this pull: the declared count plus room to grow.
     pub entries_max: u64,
-    /// Whether there is no room for what it has: only its summary is wanted.
+    /// Whether to fetch only the summary, because the catalog does not fit.
     pub is_too_large: bool,
-    /// Whether nothing came of it the last time, or never: it may be gone, and others wait.
+    /// Whether the cluster has never been pulled, or its last pull failed or was slow. It may be
+    /// offline while other pulls wait.
     pub is_unproven: bool,
 }
 
-/// How a pull ended.
+/// The result of a catalog pull.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pulled {
-    /// The entries of this standing are kept now.
-    Whole {
-        /// At which it is.
-        standing: Standing,
-        /// How many there are.
-        entries: u64,
-    },
-    /// Nobody answered, or not to the end.
+    /// All entries of a version are now stored.
+    Whole { standing: Standing, entries: u64 },
+    /// No contact responded, or the transfer was interrupted.
     Unreached,
-    /// What was told cannot be true.
+    /// A contact sent invalid data.
     Lied,
-    /// There is no room for its summary either.
+    /// There is no room even for the summary.
     Crowded,
-    /// Its summary of this standing is kept now.
+    /// The summary of a version is now stored.
     Summed {
-        /// At which it is.
         standing: Standing,
-        /// Bytes that it took.
+        /// The size of the summary.
         bytes: u64,
     },
 }
 
 impl Book {
-    /// Returns the catalogs that wait to be pulled, but for unproven ones while as many of these are being pulled as may be, and for
-    /// those that nobody here has made use of likewise.
+    /// Returns the outdated catalogs that may be pulled. Unproven and locally unused clusters are
+    /// left out while their respective concurrency limits are reached.
     fn waiting(&self) -> impl Iterator<Item = (ClusterId, &Page)> {
         let pulled = || self.pages.values().filter(|page| page.is_pulled);
         let trusts = pulled().filter(|page| page.is_unproven()).count() < CATALOG_UNPROVEN_MAX;
@@ -77,10 +70,11 @@ impl Book {
         self.pages.iter().filter(waits).map(|(cluster, page)| (*cluster, page))
     }
 
-    /// Returns the catalog that is due, if any: of several, the one that waited longest.
+    /// Returns the due catalog that has waited longest.
     fn due(&self, now: Instant) -> Option<ClusterId> {
         let due = self.waiting().filter(|(_, page)| page.next <= now && !page.is_cut_off(now));
-        // Who is kept already before those that nothing is known of, and these before those who were asked in vain; but not for ever.
+        // Prefer stored catalogs, then new ones, then those that failed. The penalty is bounded, so
+        // none starves.
         let turn = |page: &Page| {
             let waits = u32::from(page.held == 0) + page.failures_counted().min(CATALOG_WAITS_MAX);
             page.next.after(CATALOG_NEW_WAITS * waits)
@@ -88,10 +82,10 @@ impl Book {
         due.min_by_key(|(_, page)| turn(page)).map(|(cluster, _)| cluster)
     }
 
-    /// Returns how many entries a cluster may have here beside those of all others.
+    /// Returns the part of the total quota that other clusters leave for `cluster`.
     fn room(&self, cluster: ClusterId) -> u64 {
         let is_kept = self.pages.get(&cluster).is_some_and(|page| page.held > 0);
-        // One that is kept does not go for what a pull under way may never bring.
+        // Do not evict a stored catalog for reservations that other pulls may never use.
         let aside = |page: &Page| match (is_kept, page.is_unproven()) {
             (true, true) => 0,
             (true, false) => page.promised.min(page.head.entries),
@@ -102,8 +96,10 @@ impl Book {
         self.limits.entries.saturating_sub(taken)
     }
 
-    /// Makes room for the catalog that [`Self::next_pull`] gives next, where there is too little and others are of less use. Where
-    /// they are not, what is kept of it goes: it has outgrown its place. Returns whose entries are to be removed before the next pull.
+    /// Evicts less useful catalogs to make room for the one that [`Self::next_pull`] will return.
+    /// If that is not possible, the catalog has outgrown its space and is itself evicted.
+    ///
+    /// Returns the clusters whose entries must be deleted before the next pull.
     pub fn give_way(&mut self, now: Instant, wall: WallTime) -> Vec<ClusterId> {
         let silent = silent_after(self.clusters());
         let holding = |(cluster, page): (&ClusterId, &Page), entries| Holding {
@@ -128,7 +124,7 @@ impl Book {
             let wanted = holding((cluster, page), page.head.entries);
             gone = give_way(wall, self.limits.entries, &wanted, lacking, held);
         }
-        // Whoever gives way is summed up after the one that gets its room.
+        // Fetch the summaries of evicted catalogs only after the pull that displaced them.
         let mut next = now.after(SUMMARY_PAUSE);
         if gone.is_empty() && page.held > 0 {
             gone.push(*cluster);
@@ -137,7 +133,7 @@ impl Book {
         for cluster in &gone {
             if let Some(page) = self.pages.get_mut(cluster) {
                 page.next = next;
-                // It is asked instead, until it changes and there is room again.
+                // Queries go to the cluster instead, until its catalog changes and fits again.
                 page.is_too_large = true;
                 page.forget_entries();
             }
@@ -146,14 +142,15 @@ impl Book {
         gone
     }
 
-    /// Returns the catalog to pull next, which counts as being pulled until [`Self::pulled`]. Call [`Self::give_way`] before.
+    /// Starts the next due pull, which is in progress until [`Self::pulled`]. Call
+    /// [`Self::give_way`] first.
     pub fn next_pull(&mut self, now: Instant) -> Option<Pull> {
         let cluster = self.due(now)?;
         let room = self.limits.entries_of_one.min(self.room(cluster));
         let page = self.pages.get_mut(&cluster)?;
         (page.is_pulled, page.asked_at) = (true, now);
         page.is_too_large = page.wanted_room() > room;
-        // It may grow meanwhile. Whoever has much more than it says has to say so before it is given the room.
+        // Allow for growth during the pull. A much larger catalog must be declared in a head first.
         let some_more = page.head.entries / 4 + CATALOG_GROWTH;
         let entries_max = room.min(page.head.entries.saturating_add(some_more));
         page.promised = if page.is_too_large { 0 } else { entries_max };
@@ -164,7 +161,7 @@ impl Book {
             cluster,
             key: page.head.key,
             contacts: page.head.contacts.clone(),
-            // Later than what is held, or there would be nothing to pull.
+            // This is newer than the stored version, or the pull would not be due.
             standing: page.head.standing,
             entries: page.head.entries,
             entries_max,
@@ -173,16 +170,17 @@ impl Book {
         })
     }
 
-    /// Returns when [`Self::next_pull`] may have something that it has not now; `None`: when something is heard.
+    /// Returns when the next pull is due, or `None` if none is waiting.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         let at = |page: &Page| page.cut_off_until.map_or(page.next, |until| page.next.max(until));
         self.waiting().map(|(_, page)| at(page)).min()
     }
 
-    /// Notes how a pull ended.
+    /// Records the result of a pull.
     ///
-    /// `held`: entries of it that are kept now, if that is known. `taken`: those that came, also where it ended early.
+    /// `held` is the number of the cluster's entries now stored, if known. `taken` is the number
+    /// received, even if the pull failed.
     pub fn pulled(
         &mut self,
         (now, wall): (Instant, WallTime),
@@ -194,7 +192,8 @@ impl Book {
         (page.is_pulled, page.promised) = (false, 0);
         page.held = held.unwrap_or(page.held);
         let took = now.since(page.asked_at);
-        // One that changes all the time has others take no more than they can bear, however a pull ends.
+        // Charge for each entry received, whatever the result, to limit the load from a constantly
+        // changing catalog.
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
         page.made_up_at = page.made_up_at.max(now).after(CATALOG_CHANGE_PAUSE * taken);
         let free = CATALOG_CHANGE_PAUSE * CATALOG_CHANGES_FREE;
@@ -204,7 +203,7 @@ impl Book {
                 (page.standing, page.held, page.current_at) = (Some(standing), entries, Some(wall));
                 (page.failures, page.faults, page.cut_off_until) = (0, 0, None);
                 page.is_slow = took > CATALOG_SLOW + CATALOG_SLOW_ENTRY * taken;
-                // One that was behind is not asked again at once.
+                // If the contact was behind the latest head, do not retry at once.
                 page.next = now.after(CATALOG_RETRY);
             }
             Pulled::Unreached => {
@@ -235,7 +234,7 @@ impl Book {
         self.changed.insert(cluster);
     }
 
-    /// Takes in whose summaries are kept still: one that gave way to others is asked for again later.
+    /// Schedules another fetch of each summary that has been evicted.
     pub fn summaries_kept(&mut self, now: Instant, is_kept: impl Fn(ClusterId) -> bool) {
         for (cluster, page) in &mut self.pages {
             if page.summed.is_some() && !page.is_pulled && !is_kept(*cluster) {

@@ -1,4 +1,4 @@
-//! Which heads a book takes, and which clusters it forgets.
+//! Tests of which heads the registry accepts and forwards, and which clusters it evicts.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -137,7 +137,7 @@ fn new_names_do_not_push_out_who_is_kept() {
         pull(&mut book, 0, whole(1, 3));
     }
     assert_eq!(hear(&mut book, 1, &head(5, 1), 5), Heard::Old, "all are in use");
-    // One of them has not been heard of for a long time.
+    // One cluster has been silent for a long time.
     let later = CATALOG_KEPT.as_secs() + 1;
     for seed in [1, 3, 4] {
         hear(&mut book, later, &head(seed, 2), seed);
@@ -169,7 +169,7 @@ fn clusters_that_took_all_places_and_are_not_used_keep_nobody_out_for_long() {
         book.known(at(later).0).into_iter().any(|known| known.cluster == id(seed))
     };
     assert!(known(&book, 7) && !known(&book, 8), "the last one that had its time");
-    // Who has been there for long stays, whether used or not.
+    // An established cluster stays, even if it is unused.
     let month = 4 * CATALOG_TRIAL.as_secs();
     for seed in [1, 2, 3, 4, 5, 6, 7, 9] {
         hear(&mut book, month, &said(seed, month, 3), seed);
@@ -185,7 +185,7 @@ fn own_blocked_and_unlisted_clusters_are_none_of_its_business() {
         hear(&mut book, 0, &head(1, 1), 1) == Heard::Old
     };
     assert!(!none(limits()));
-    // Its own is passed on, and not kept.
+    // The own cluster's head is forwarded but not stored.
     let mut book = Book::new(BookLimits { own: id(1), ..limits() });
     assert_eq!(hear(&mut book, 0, &head(1, 1), 1), Heard::New(id(1)));
     assert_eq!(hear(&mut book, 0, &head(1, 1), 1), Heard::Old);
@@ -204,7 +204,7 @@ fn what_is_not_kept_is_passed_on_once() {
     assert_eq!(hear(&mut book, 60, &head(1, 6), 1), Heard::New(id(1)));
     assert!(book.known(at(60).0).is_empty() && book.next_pull(at(60).0).is_none());
     assert!(book.take_changed().is_empty(), "nothing is written of it");
-    // Who has gone does not count for ever.
+    // An expired cluster is no longer counted.
     assert_eq!(book.clusters(), 2);
     book.expire(at(CATALOG_EXPIRY.as_secs() + 60).1);
     assert_eq!(book.clusters(), 1);
@@ -215,7 +215,7 @@ fn new_clusters_have_others_pass_on_no_more_than_some_and_do_not_silence_each_ot
     let mut book = Book::new(BookLimits { clusters: 100, ..limits() });
     (0..=51).for_each(|seed| drop(hear(&mut book, 0, &head(seed, 1), seed)));
     book.used(at(0).1, id(1));
-    // All but the last change once a second, until nothing is left of what they had at first.
+    // All but the last change once a second, until the burst allowance is used up.
     let (seconds, last) = (40, 10);
     let mut told = [0; 51];
     for second in 1..=seconds {

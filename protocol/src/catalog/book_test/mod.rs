@@ -1,5 +1,4 @@
-//! What a book takes from clusters of every kind, honest or not: which heads it takes (`heard`), whose turn it is (`turns`), and who has
-//! room (`room`).
+//! Tests of the registry with honest and hostile clusters, and their shared fixtures.
 
 use std::collections::BTreeSet;
 
@@ -39,12 +38,12 @@ fn known(book: &Book, seconds: u64, seed: u8) -> Known {
     book.known(at(seconds).0).into_iter().find(|known| known.cluster == id(seed)).unwrap()
 }
 
-/// Ends the pull that is due with what became of it.
+/// Runs the due pull with the result `end`.
 fn pull(book: &mut Book, seconds: u64, end: Pulled) -> Option<ClusterId> {
     pull_many(book, seconds, end, 0)
 }
 
-/// The same, after so many entries came.
+/// Like [`pull`], with `taken` entries received.
 fn pull_many(book: &mut Book, seconds: u64, end: Pulled, taken: u64) -> Option<ClusterId> {
     let (now, wall) = at(seconds);
     while !book.give_way(now, wall).is_empty() {}
@@ -61,7 +60,7 @@ fn whole(sequence: u64, entries: u64) -> Pulled {
     Pulled::Whole { standing: Standing { epoch: 1, sequence }, entries }
 }
 
-/// A head that was signed then.
+/// Returns a head issued at `seconds`.
 fn said(seed: u8, seconds: u64, entries: u64) -> Head {
     Head { issued: at(seconds).1, entries, ..head(seed, 1) }
 }

@@ -1,4 +1,4 @@
-//! Which catalogs have room, and which give way.
+//! Tests of catalog quotas and eviction.
 
 use std::collections::BTreeSet;
 
@@ -44,14 +44,14 @@ fn quotas_bound_what_is_pulled() {
         assert_eq!(pull.entries_max, room.min(100), "cluster {seed}");
         book.pulled(at(0), pull.cluster, whole(1, entries), (None, 0));
     }
-    // One that has outgrown its place is asked from then on, and what was kept of it goes.
+    // A catalog that outgrows its space loses its entries and is queried remotely.
     hear(&mut book, 1, &Head { entries: 71, ..head(1, 2) }, 1);
     assert_eq!(book.give_way(at(1).0, at(1).1), [id(1)]);
     assert_eq!((known(&book, 1, 1).held, known(&book, 1, 1).reach), (0, Reach::TooLarge));
     assert!(book.next_pull(at(1).0).unwrap().is_too_large);
     let summed = Pulled::Summed { standing: Standing { epoch: 1, sequence: 2 }, bytes: 9 };
     book.pulled(at(1), id(1), summed, (None, 0));
-    // It says that it has become smaller.
+    // Its head declares a smaller catalog.
     hear(&mut book, 600, &head(1, 3), 1);
     assert_eq!(pull(&mut book, 600, whole(3, 1)), Some(id(1)));
     assert_eq!(known(&book, 600, 1).reach, Reach::Reached);
@@ -94,7 +94,7 @@ fn of_a_catalog_that_is_too_large_the_summary_is_asked_for_but_not_at_every_chan
     hear(&mut book, 10, &large(2), 1);
     assert_eq!(pull(&mut book, 999, summed(2, 0)), None, "it would cost too much");
     assert_eq!(pull(&mut book, 1_000, summed(2, 0)), Some(id(1)));
-    // One that gave way to others is asked for again, but not at once.
+    // An evicted summary is fetched again after a pause.
     let later = 1_000 + SUMMARY_CROWDED_PAUSE.as_secs();
     for (is_kept, again) in [(true, None), (false, Some(id(1)))] {
         let mut book = book.clone();
@@ -104,7 +104,7 @@ fn of_a_catalog_that_is_too_large_the_summary_is_asked_for_but_not_at_every_chan
     }
     let reach = |seconds| known(&book, seconds, 1).reach;
     assert_eq!((reach(11), reach(1_000)), (Reach::TooLarge, Reach::Unreached), "it is silent");
-    // It says that it has become smaller.
+    // Its head declares a smaller catalog.
     hear(&mut book, 1_001, &head(1, 3), 1);
     assert!(!book.next_pull(at(1_001).0).unwrap().is_too_large);
 }
@@ -132,7 +132,7 @@ fn a_catalog_of_no_use_gives_way_to_one_that_has_no_room_and_one_in_use_never() 
     let taken = book.next_pull(now).unwrap();
     assert_eq!((taken.cluster, taken.entries_max), (id(4), 90));
     book.pulled((now, wall), id(4), whole(1, 90), (Some(90), 90));
-    // It wants back in, and does not get there at the cost of who is used or new.
+    // The evicted catalog cannot return by displacing used or new ones.
     hear(&mut book, week + 60, &said(2, week + 60, 80), 2);
     assert_eq!(book.give_way(at(week + 60).0, at(week + 60).1), []);
     assert!(book.next_pull(at(week + 60).0).unwrap().is_too_large);

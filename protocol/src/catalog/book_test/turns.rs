@@ -1,4 +1,4 @@
-//! Whose catalog is pulled next, and who waits.
+//! Tests of the order and timing of catalog pulls.
 
 use super::super::catalog_test::head;
 use super::super::{Book, BookLimits, Head, Pull, Pulled, Reach, Standing};
@@ -19,13 +19,13 @@ fn a_catalog_is_pulled_until_it_is_whole_and_again_when_it_changed() {
     assert_eq!(pull(&mut book, 2, whole(5, 3)), None, "nothing is new");
     let now = known(&book, 9, 1);
     assert_eq!((now.held, now.reach, now.current_at), (3, Reach::Reached, Some(at(1).1)));
-    // A sign of life says that it is all still.
+    // A refreshed head confirms that the stored entries are current.
     let life = Head { issued: WallTime::from_unix_millis(60_000), ..head(1, 5) };
     hear(&mut book, 30, &life, 1);
     assert_eq!(known(&book, 30, 1).current_at, Some(at(30).1));
     hear(&mut book, 40, &head(1, 6), 1);
     assert_eq!(known(&book, 40, 1).current_at, Some(at(30).1));
-    // One at a time of each.
+    // Each cluster has at most one pull in progress.
     assert!(book.next_pull(at(41).0).is_some());
     assert!(book.next_pull(at(41).0).is_none());
 }
@@ -42,7 +42,7 @@ fn who_does_not_answer_is_asked_less_and_less_until_heard_of() {
     assert_eq!(known(&book, 600, 1).reach, Reach::Unreached);
     let deadline = book.next_deadline().unwrap();
     assert!(deadline > at(600).0);
-    // Heard of, it is asked soon, and not as often as it speaks.
+    // A new head brings the retry forward, but not once per head.
     let soon = 600 + CATALOG_RETRY_HEARD.as_secs();
     for sequence in 6..16 {
         hear(&mut book, 600, &head(1, sequence), 1);
@@ -56,7 +56,7 @@ fn who_does_not_answer_is_asked_less_and_less_until_heard_of() {
 fn what_was_pulled_is_never_asked_for_as_it_was_before() {
     let mut book = Book::new(limits());
     hear(&mut book, 0, &head(1, 5), 1);
-    // The one that was asked was ahead of what was told.
+    // The contact was ahead of the gossiped head.
     assert_eq!(pull(&mut book, 1, whole(9, 3)), Some(id(1)));
     hear(&mut book, 20, &head(1, 7), 1);
     assert_eq!(book.next_pull(at(30).0), None, "it has that already");
@@ -113,7 +113,7 @@ fn those_that_nothing_came_of_hold_up_nobody_who_answers() {
     assert_eq!(book.next_deadline(), None, "one of them has to end first");
     hear(&mut book, 20, &head(1, 2), 1);
     assert_eq!(pull(&mut book, 20, whole(2, 3)), Some(id(1)));
-    // Whoever was silent comes after those who were not asked yet.
+    // A cluster that failed goes after those not tried yet.
     book.pulled(at(20), begun[0].cluster, Pulled::Unreached, (None, 0));
     let later = 20 + CATALOG_RETRY.as_secs();
     let next = book.next_pull(at(later).0).unwrap().cluster;
@@ -134,7 +134,7 @@ fn one_that_changes_everything_all_the_time_is_pulled_now_and_then() {
         assert_eq!(pull(&mut book, second, whole(second, 3)), None, "{second}");
     }
     assert_eq!(pull(&mut book, 70, whole(70, 3)), Some(id(1)));
-    // Nor does it get more by telling of a little at a time, or by ending no pull as it should.
+    // Small batches and failed pulls do not evade the limit.
     for (from, taken, is_whole) in [(1_000, free, true), (2_000, minute, false)] {
         let mut brought = 0;
         for second in from..from + 600 {
@@ -188,7 +188,7 @@ fn one_that_answers_slowly_holds_up_nobody_who_is_quick() {
     for seed in 1..20 {
         hear(&mut book, 0, &head(seed, 1), seed);
         let cluster = book.next_pull(at(0).0).unwrap().cluster;
-        // All but the first take their time.
+        // All but the first respond slowly.
         let took = if cluster == id(1) { 0 } else { CATALOG_SLOW.as_secs() + 1 };
         book.pulled(at(took), cluster, whole(1, 3), (Some(3), 3));
     }

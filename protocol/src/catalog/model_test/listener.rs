@@ -1,8 +1,9 @@
-//! One that keeps other clusters' catalogs: its book is the daemon's, its pulls go by the same steps.
+//! A model peer that follows remote catalogs, using the real registry and the daemon's pull steps.
 //!
-//! A pull asks one contact after the other, and may be cut off anywhere. A crash loses what is under way, a power cut what the book
-//! wrote and did not sync as well; entries are durable at once. Owns what it knew to be withdrawn, for the verdict. Never: believes
-//! more than the daemon does, unless a defect is planted.
+//! A pull tries contacts in turn and can be interrupted at any point. A crash loses the pulls in
+//! progress, and a power cut also loses unsynced registry records. Indexed entries are durable
+//! immediately. The model remembers which entries it knew to be withdrawn, to check that none comes
+//! back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +17,9 @@ use crate::catalog::{
 };
 use crate::{ClusterId, Instant, Prng, WallTime};
 
-/// Entries that are asked for at a time.
+/// Entries per request.
 const PAGE: usize = 8;
-/// Questions in vain after which a pull ends.
+/// Failed requests after which a pull ends.
 const TRIES: u32 = 4;
 
 fn limits() -> BookLimits {
@@ -32,29 +33,29 @@ fn limits() -> BookLimits {
     }
 }
 
-/// A pull under way.
+/// A pull in progress.
 struct Under {
     pull: Pull,
-    /// At which step something is asked next.
+    /// The step at which to send the next request.
     next: u64,
     tries: u32,
-    /// The last head that was met.
+    /// The last head that a contact returned.
     met: Option<Bytes>,
     stage: Stage,
 }
 
 enum Stage {
-    /// The comparison; `None` once all is known.
+    /// Reconciling the two sets of entries.
     Compare { pulling: Option<Pulling>, message: Bytes, first: Option<Standing> },
     Fetch {
         standing: Standing,
         missing: Vec<EntryId>,
-        /// Whether all that was asked for came.
+        /// Whether every requested entry arrived.
         is_given: bool,
     },
 }
 
-/// What a listener finds around it.
+/// The world outside a listener during one step.
 pub(super) struct Around<'a> {
     pub(super) now: (Instant, WallTime),
     pub(super) step: u64,
@@ -64,19 +65,18 @@ pub(super) struct Around<'a> {
     pub(super) is_calm: bool,
 }
 
-/// See the module.
 pub(super) struct Listener {
     pub(super) at: usize,
     book: Book,
-    /// Entries, by the change they came with.
+    /// Sequence numbers of the stored entries.
     index: BTreeMap<ClusterId, BTreeSet<u64>>,
-    /// What the book wrote, and what of it was synced.
+    /// Registry records as written. `synced` holds those that survive a power cut.
     written: BTreeMap<ClusterId, Kept>,
     synced: BTreeMap<ClusterId, Kept>,
     pulls: Vec<Under>,
-    /// Entries that it knew to be withdrawn.
+    /// Entries known to be withdrawn.
     gone: BTreeMap<ClusterId, BTreeSet<u64>>,
-    /// The latest standing that each catalog was whole at.
+    /// The latest completely pulled version of each catalog.
     whole: BTreeMap<ClusterId, Standing>,
 }
 
@@ -103,12 +103,12 @@ impl Listener {
         self.book.learn(now, wall, head);
     }
 
-    /// Returns the heads that it tells whoever asks.
+    /// Returns the heads that this peer serves on request.
     pub(super) fn heads(&self) -> Vec<Bytes> {
         self.book.heads(10)
     }
 
-    /// Takes a step: goes on with pulls, and writes what changed.
+    /// Advances the pulls by one step and persists the registry's changes.
     pub(super) fn step(&mut self, around: &Around<'_>, prng: &mut Prng) -> Result<(), String> {
         if !around.is_calm && prng.chance(1, 60) {
             self.crash(around, prng.chance(1, 2));
@@ -124,7 +124,7 @@ impl Listener {
             let ended = if under.next > around.step {
                 None
             } else if !around.is_calm && prng.chance(1, 40) {
-                // Its time is over.
+                // The pull times out.
                 Some(Pulled::Unreached)
             } else {
                 under.next = around.step + 1 + prng.below(3);
@@ -142,7 +142,7 @@ impl Listener {
         Ok(())
     }
 
-    /// Asks once. Returns how the pull ended, if it did.
+    /// Sends one request. Returns the result if the pull ended.
     fn go_on(&mut self, under: &mut Under, around: &Around<'_>) -> Result<Option<Pulled>, String> {
         let cluster = under.pull.cluster;
         let publisher = around.publishers.iter().find(|one| one.cluster() == cluster).unwrap();
@@ -157,9 +157,9 @@ impl Listener {
                 if is_behind && !around.planted.lagging_is_believed {
                     return Ok(under.try_another());
                 }
-                // Whoever is asked next must not be behind this one either.
+                // Later contacts must not be behind this one either.
                 under.pull.standing = under.pull.standing.max(told.standing);
-                // Contacts may be at different ones: what was told is of the earliest at least.
+                // Contacts may be at different versions, so only the earliest is guaranteed.
                 let standing = first.map_or(told.standing, |first| first.min(told.standing));
                 *first = Some(standing);
                 under.met = Some(told.head);
@@ -194,7 +194,7 @@ impl Listener {
                 *is_given &= found.len() == page.len();
                 let is_whole = missing.is_empty() || around.planted.book_before_index;
                 if missing.is_empty() && !*is_given && !around.planted.what_lacks_is_gone {
-                    // Withdrawn meanwhile, or asked of one who is behind: it is compared again.
+                    // An entry was withdrawn meanwhile, or the contact lags. Reconcile again.
                     let (pulling, message) = Pulling::begin(items(held)).unwrap();
                     under.stage = Stage::Compare { pulling: Some(pulling), message, first: None };
                     self.check(cluster, around)?;
@@ -206,7 +206,7 @@ impl Listener {
         }
     }
 
-    /// Has the book know for good what a member said of its catalog, before anything that it said is taken in.
+    /// Syncs a contact's head to the registry before any of its entries are indexed.
     fn remember(&mut self, met: Option<&Bytes>, around: &Around<'_>) -> Result<(), String> {
         met.into_iter().for_each(|head| self.learn(around.now, head));
         self.settle()?;
@@ -235,7 +235,7 @@ impl Listener {
         Ok(())
     }
 
-    /// Nothing is there that was known to be withdrawn.
+    /// Checks that no entry known to be withdrawn is stored.
     fn check(&self, cluster: ClusterId, around: &Around<'_>) -> Result<(), String> {
         let back: Vec<u64> = self.index[&cluster]
             .intersection(self.gone.get(&cluster).unwrap_or(&BTreeSet::new()))
@@ -247,7 +247,8 @@ impl Listener {
         Err(format!("step {}: {back:?} of {cluster} came back at peer {}", around.step, self.at))
     }
 
-    /// The book writes what changed. While a peer runs, nothing that it says of a catalog goes back.
+    /// Writes the registry's changes, and checks that no version goes backwards while the peer
+    /// runs.
     fn settle(&mut self) -> Result<(), String> {
         for (cluster, kept) in self.book.take_changed() {
             let Some(kept) = kept else { return Err(format!("{cluster} was forgotten")) };
@@ -260,7 +261,7 @@ impl Listener {
         Ok(())
     }
 
-    /// Starts again with what was written, or only with what was synced.
+    /// Restarts from the written records, or from the synced ones after a power cut.
     fn crash(&mut self, around: &Around<'_>, is_power_cut: bool) {
         if is_power_cut {
             self.written = self.synced.clone();
@@ -271,12 +272,12 @@ impl Listener {
         for (cluster, kept) in &mut self.written {
             let is_there = self.index.get(cluster).is_some_and(|held| !held.is_empty());
             assert!(self.book.take_in(around.now.0, kept.clone(), is_there));
-            // What had entries and has none is pulled anew.
+            // A catalog whose entries are missing is pulled again.
             kept.standing = kept.standing.filter(|_| is_there || kept.held == 0);
         }
     }
 
-    /// Says what this one has otherwise than it is published.
+    /// Describes any difference between the stored and the published catalog.
     pub(super) fn differs_from(&self, publisher: &Publisher, now: Instant) -> Option<String> {
         let cluster = publisher.cluster();
         let (at, published) = (self.at, publisher.published());
@@ -291,7 +292,7 @@ impl Listener {
 }
 
 impl Under {
-    /// Goes on with the next contact, a few times.
+    /// Moves to the next contact, or fails the pull after [`TRIES`] attempts.
     fn try_another(&mut self) -> Option<Pulled> {
         self.tries += 1;
         self.pull.contacts.rotate_left(1);

@@ -1,8 +1,8 @@
-//! Clusters and peers under faults: members that crash, are cut off and come back behind; heads that are lost, late, old, or
-//! repeated by whoever likes to; pulls that end in the middle; peers that lose what was not synced.
+//! Model test of catalog replication under faults.
 //!
-//! Whatever happens, nothing comes back that a peer knew to be withdrawn, and no catalog goes back to an earlier standing; when the
-//! faults end, everybody has just what is published.
+//! Members crash, are partitioned and lag. Heads are lost, delayed and replayed. Pulls are
+//! interrupted, and peers lose unsynced state. No entry known to be withdrawn may come back and no
+//! version may go backwards. Once faults stop, every peer must hold exactly what is published.
 
 mod listener;
 mod publisher;
@@ -11,37 +11,37 @@ use crate::{Instant, Prng, WallTime};
 use listener::{Around, Listener};
 use publisher::Publisher;
 
-/// Seeds of every run of the tests. A guess at what takes a few seconds.
+/// Seeds per test run, chosen to take a few seconds.
 const SEEDS: u64 = 150;
 const CLUSTERS: u8 = 3;
 const LISTENERS: usize = 4;
 
-/// What a step takes.
+/// Simulated time per step.
 const STEP_MS: u64 = 500;
-/// Steps with faults, and after them.
+/// Steps with faults. [`CALM`] steps without faults follow.
 const STORM: u64 = 240;
 const CALM: u64 = 360;
-/// How often leaders tell their heads when nothing changes, and listeners ask each other, in steps.
+/// Steps between head refreshes, and on average between head exchanges of listeners.
 const REFRESH: u64 = 60;
 
-/// Defects on purpose, to see that they are found.
+/// Injected bugs, which the test must detect.
 #[derive(Clone, Copy, Debug, Default)]
 struct Planted {
-    /// A contact that is behind is believed.
+    /// Accept data from a contact that is behind the known version.
     lagging_is_believed: bool,
-    /// What only this side has is kept.
+    /// Keep entries that the publisher no longer has.
     surplus_is_kept: bool,
-    /// A pull that took something in counts as whole.
+    /// Mark a pull complete after its first page.
     book_before_index: bool,
-    /// What a member said of its catalog is not remembered when a pull ends.
+    /// Do not record the head that a contact returned.
     met_is_forgotten: bool,
-    /// What a contact does not give is taken for withdrawn.
+    /// Treat an entry that a contact omits as withdrawn.
     what_lacks_is_gone: bool,
-    /// A power cut may lose at which standing that was which was taken in.
+    /// Index entries before syncing their catalog version.
     head_may_be_lost: bool,
 }
 
-/// Who reaches whom: only those on one side, of members and listeners alike.
+/// A two-way network partition, with one bit for the side of each member and listener.
 #[derive(Debug, Default)]
 struct Sides(u64);
 
@@ -58,7 +58,7 @@ impl Sides {
         self.of_listener(listener) == self.of_member(publisher.seed(), member)
     }
 
-    /// Cuts everything in two, or mends it.
+    /// Creates a random partition or heals the network.
     fn change(&mut self, prng: &mut Prng) {
         self.0 = if prng.chance(1, 3) { 0 } else { prng.next_u64() };
     }
@@ -124,7 +124,7 @@ impl World {
         self.listeners.iter().find_map(wrong).map_or(Ok(()), Err)
     }
 
-    /// Lets a cluster go on, and its leaders tell whom they reach.
+    /// Advances a cluster and gossips its leaders' heads to the listeners that they reach.
     fn publish(&mut self, at: usize) {
         let (is_calm, (_, wall)) = (self.is_calm(), self.now());
         let publisher = &mut self.publishers[at];
@@ -149,7 +149,7 @@ impl World {
         }
     }
 
-    /// Lets a listener ask another one for what it heard, and somebody repeat what was said long ago.
+    /// Occasionally exchanges heads between listeners and replays an old head.
     fn gossip(&mut self, to: usize) {
         let now = self.now();
         let mut heads = Vec::new();

@@ -1,7 +1,8 @@
-//! A cluster that publishes: members that each know a beginning of what was agreed on.
+//! A model of a publishing cluster, in which each member has applied a prefix of the committed
+//! changes.
 //!
-//! Where most of them reach each other, they go on agreeing. Whoever is cut off or was away stays behind, and answers with what it
-//! knows; a leader that was cut off leads on until it notices. Never: listens to others.
+//! A connected majority keeps committing. Partitioned and restarted members lag and respond from
+//! stale state. A partitioned leader keeps leading until it notices.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -13,60 +14,57 @@ use crate::catalog::catalog_test::{entry, head, key};
 use crate::catalog::{ClusterKey, EntryId, Head, Items, Standing};
 use crate::{ClusterId, PeerId, Prng, WallTime};
 
-/// Entries that a catalog ever has: enough that some are compared in several messages.
+/// Total changes per catalog, enough that some reconciliations take several messages.
 const SEQUENCES: u64 = 400;
 
-/// The ids of all entries, by their sequence. They are the same in every cluster, and made once.
+/// Entry ids by sequence, computed once and shared by all clusters.
 static IDS: LazyLock<Vec<EntryId>> =
     LazyLock::new(|| (0..SEQUENCES).map(|n| entry(n).id()).collect());
 static SEQUENCE_OF: LazyLock<BTreeMap<EntryId, u64>> =
     LazyLock::new(|| IDS.iter().copied().zip(0..).collect());
 
-/// Returns the entry that came with a change.
 pub(super) fn id_of(sequence: u64) -> EntryId {
     IDS[usize::try_from(sequence).unwrap()]
 }
 
-/// Returns the change that an entry came with.
 pub(super) fn sequence_of(id: &EntryId) -> u64 {
     SEQUENCE_OF[id]
 }
 
-/// Returns a set to compare.
+/// Returns the reconciliation set for these sequences.
 pub(super) fn items(sequences: &BTreeSet<u64>) -> Items {
     Items::of(sequences.iter().map(|n| (*n, id_of(*n)))).unwrap()
 }
 
-/// One that knows the first `applied` changes.
+/// A member that has applied the first `applied` changes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Member {
     is_down: bool,
-    /// Takes itself for the leader.
+    /// Whether it believes that it is the leader.
     leads: bool,
     applied: usize,
-    /// What a crash leaves of it.
+    /// The value of `applied` after a crash.
     synced: usize,
 }
 
-/// What a member answers to a message of reconciliation.
+/// A member's response to a reconciliation message.
 pub(super) struct Compared {
     pub(super) standing: Standing,
     pub(super) head: Bytes,
     pub(super) message: Bytes,
 }
 
-/// See the module.
 pub(super) struct Publisher {
     seed: u8,
     key: ClusterKey,
     members: Vec<Member>,
-    /// Whom the majority follows.
+    /// The leader that the majority follows.
     leader: Option<usize>,
-    /// What is published after so many changes.
+    /// The published set after each number of changes.
     states: Vec<BTreeSet<u64>>,
-    /// Heads that were told, for whoever likes to repeat them.
+    /// All heads gossiped so far, for replaying.
     pub(super) told: Vec<Bytes>,
-    /// Until when nobody is there.
+    /// The step until which the whole cluster is offline.
     away_until: u64,
 }
 
@@ -97,12 +95,12 @@ impl Publisher {
         self.key.public().cluster()
     }
 
-    /// Returns what is published now.
+    /// Returns the currently published entries.
     pub(super) fn published(&self) -> &BTreeSet<u64> {
         self.states.last().unwrap()
     }
 
-    /// Returns what was published when the catalog stood so.
+    /// Returns the entries published at a version.
     pub(super) fn published_at(&self, standing: Standing) -> &BTreeSet<u64> {
         &self.states[usize::try_from(standing.sequence).unwrap()]
     }
@@ -121,7 +119,7 @@ impl Publisher {
         self.states.push(entries);
     }
 
-    /// Lets members crash, come back, lead and agree. `sides`: who reaches whom.
+    /// Runs one step in which members crash, restart, elect a leader and commit changes.
     pub(super) fn storm(&mut self, step: u64, sides: &Sides, prng: &mut Prng) {
         if self.away_until <= step && prng.chance(1, 250) {
             self.away_until = step + 10 + prng.below(60);
@@ -141,13 +139,13 @@ impl Publisher {
         }
     }
 
-    /// All are there again, and learn what they missed.
+    /// Runs one step in which all members are online and catch up.
     pub(super) fn calm(&mut self, sides: &Sides, prng: &mut Prng) {
         self.members.iter_mut().for_each(|member| member.is_down = false);
         self.agree(sides, prng);
     }
 
-    /// Returns the side on which most members reach each other.
+    /// Returns the side of the partition that has a live majority.
     fn majority(&self, sides: &Sides) -> Option<bool> {
         let count = |side| {
             let there = |(at, member): &(usize, &Member)| {
@@ -165,7 +163,7 @@ impl Publisher {
         })
     }
 
-    /// Elects a leader where there is none, and lets whoever reaches it learn some of what was agreed on.
+    /// Elects a leader if there is none, and lets the members that reach it catch up a little.
     fn agree(&mut self, sides: &Sides, prng: &mut Prng) {
         let majority = self.majority(sides);
         let is_there = |at: &usize| {
@@ -178,7 +176,7 @@ impl Publisher {
         let last = self.states.len() - 1;
         for (at, member) in self.members.iter_mut().enumerate().filter(|(_, one)| !one.is_down) {
             if Some(sides.of_member(self.seed, at)) != majority {
-                // It is told of nothing, and notices some time that nobody follows it.
+                // An isolated member learns nothing, and eventually steps down.
                 member.leads &= !prng.chance(1, 20);
                 continue;
             }
@@ -193,7 +191,7 @@ impl Publisher {
         }
     }
 
-    /// Returns the heads that leaders tell now, each with who tells it: the one that leads, and any that still thinks so.
+    /// Returns a head from each member that believes it is the leader.
     pub(super) fn heads(&mut self, wall: WallTime) -> Vec<(usize, Bytes)> {
         let leads = |at: &usize| self.members[*at].leads && self.members[*at].applied > 0;
         let leaders: Vec<usize> = (0..self.members.len()).filter(leads).collect();
@@ -220,13 +218,13 @@ impl Publisher {
             .unwrap()
     }
 
-    /// Returns the member that a contact names, if it is there.
+    /// Returns the member at a contact address, if it is online.
     pub(super) fn at(&self, contact: &str) -> Option<usize> {
         let port: usize = contact.split('/').nth(4)?.parse().ok()?;
         self.members.get(port - 1).filter(|member| !member.is_down).map(|_| port - 1)
     }
 
-    /// Answers a message of reconciliation, as a member does that knows so much.
+    /// Responds to a reconciliation message from a member's applied state.
     pub(super) fn compare(&self, member: usize, message: &[u8], wall: WallTime) -> Compared {
         let published = &self.states[self.members[member].applied];
         Compared {
@@ -236,7 +234,7 @@ impl Publisher {
         }
     }
 
-    /// Returns those of the entries that there are, as a member knows it.
+    /// Returns those of `ids` that a member considers published.
     pub(super) fn entries(&self, member: usize, ids: &[EntryId]) -> Vec<EntryId> {
         let published = &self.states[self.members[member].applied];
         ids.iter().copied().filter(|id| published.contains(&sequence_of(id))).collect()
