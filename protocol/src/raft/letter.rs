@@ -1,8 +1,7 @@
-//! What the peers of an agreement tell each other: the body of `Request::Meta` and `Reply::Meta`.
+//! The Raft RPC messages, carried in `Request::Meta` and `Reply::Meta`.
 //!
-//! Every question says for which directory it is and from which, so that none is ever answered by another that took
-//! its place.
-//! Never: decides what to answer.
+//! Every request names the Raft ids of its sender and receiver. A Raft id belongs to one data
+//! directory, so a peer whose directory was replaced never responds in place of the old one.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -14,11 +13,13 @@ use crate::format::{Blob, FormatError, blob};
 use crate::metadata::FeatureLevel;
 use crate::record::checksum;
 
-/// Bytes of the checksum at the end of every message.
+/// Size of the checksum at the end of every message.
 const CHECKSUM_BYTES: usize = 8;
 
-/// Returns a message as it travels: its bytes and their checksum. Agreement trusts what peers say, so a bit that bad
-/// memory flips on the way, where no encryption notices, would make two histories of one.
+/// Encodes a message and appends its checksum.
+///
+/// Raft trusts its messages, so a bit flipped by faulty memory, outside the protection of transport
+/// encryption, could make replicas diverge.
 ///
 /// # Errors
 /// As [`encode`].
@@ -28,10 +29,10 @@ pub fn seal<T: Serialize>(what: &'static str, message: &T) -> Result<Bytes, Form
     Ok([&bytes[..], &sum[..]].concat().into())
 }
 
-/// Returns the message that travelled as these bytes.
+/// Verifies the checksum and decodes a message.
 ///
 /// # Errors
-/// As [`decode`], also when the checksum is another.
+/// As [`decode`], or if the checksum does not match.
 pub fn open<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, FormatError> {
     let damaged = FormatError::Malformed { what, detail: "checksum mismatch".to_owned() };
     let end = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or(damaged.clone())?;
@@ -42,89 +43,90 @@ pub fn open<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, 
     decode(what, bytes)
 }
 
-/// No directory's Raft id: whoever the peer is by now. Only [`Ask::Seats`] is answered under it.
+/// A wildcard Raft id that addresses whichever directory the peer has now. It is valid only for
+/// [`Ask::Seats`].
 pub const ANYBODY: u64 = 0;
 
-/// A question with its sender and receiver.
+/// A Raft request with its sender and receiver.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Letter {
-    /// The cluster.
+    /// The cluster id.
     pub cluster: [u8; 16],
     /// The sender's Raft id.
     pub from: u64,
-    /// For whom it is, or [`ANYBODY`].
+    /// The receiver's Raft id, or [`ANYBODY`].
     pub to: u64,
-    /// What it asks.
+    /// The request.
     pub ask: Ask,
 }
 
-/// Who stands for election, with what log.
+/// The arguments of a vote or pre-vote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Candidacy {
-    /// The vote that it asks for.
+    /// The vote that the candidate requests.
     pub ballot: Ballot,
-    /// The end of its log.
+    /// The candidate's last log entry.
     pub last: Option<Place>,
-    /// Whether the leader asked for it, so that its lease does not stand against it.
+    /// Whether the leader requested this election, which overrides its lease.
     pub transfer: bool,
 }
 
-/// What is asked.
+/// A request between Raft members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ask {
-    /// Append these entries behind `previous`; none is a sign of life.
+    /// Raft's AppendEntries. Without entries, it is a heartbeat.
     Append {
         /// The leader's vote.
         ballot: Ballot,
-        /// What must be before them; none at the beginning of the log.
+        /// The entry that must precede the new ones, or `None` at the start of the log.
         previous: Option<Place>,
-        /// The entries, in order.
         entries: Vec<Record>,
-        /// Up to where a quorum has the log.
+        /// The last committed entry.
         committed: Option<Place>,
     },
-    /// Vote for me.
+    /// Raft's RequestVote.
     Vote(Candidacy),
-    /// Would you vote for me?
+    /// Checks whether the receiver would grant a vote, without changing its state.
     PreVote(Candidacy),
-    /// Stand for election: I step back.
+    /// Transfers leadership by making a member start an election.
     Transfer {
         /// The leader's vote.
         ballot: Ballot,
-        /// The Raft id of who shall stand.
+        /// The Raft id of the intended leader.
         to: u64,
-        /// What its log must have.
+        /// The last entry that its log must contain.
         last: Option<Place>,
     },
-    /// Keep this page of a snapshot.
+    /// Sends one page of a snapshot.
     Page {
-        /// Which sending of a snapshot it belongs to.
+        /// The id of this snapshot transfer.
         transfer: u64,
-        /// How many pages were before it.
+        /// The page number, from 0.
         number: u64,
-        /// Keys and values.
+        /// Key-value pairs.
         entries: Vec<(Blob, Blob)>,
     },
-    /// That was the snapshot: take it over.
+    /// Ends a snapshot transfer and installs the snapshot.
     Finish {
-        /// Which sending of a snapshot it ends.
+        /// The id of the transfer.
         transfer: u64,
-        /// How many pages it had.
+        /// The total number of pages.
         pages: u64,
         /// The leader's vote.
         ballot: Ballot,
-        /// The last entry that the snapshot has.
+        /// The last log entry included in the snapshot.
         applied: Option<Place>,
-        /// The last configuration that it has.
+        /// The membership configuration as of that entry.
         configured: Configured,
     },
-    /// Propose this command, with your clock's time.
+    /// Forwards a command to the leader, which stamps it with its own time.
     Propose(#[serde(with = "blob")] Bytes),
-    /// Up to which index must I have applied for a read of the latest state?
+    /// Requests the log index that must be applied before a linearizable read.
     ReadIndex,
-    /// Who has a seat in the group, as far as you know?
+    /// Requests the Raft members that the receiver knows.
     Seats,
-    /// Take note of my marks: until you have, I exchange no votes and no entries with you.
+    /// Reports the sender's incarnation markers for rollback detection. The sender exchanges no
+    /// votes or entries with the receiver until it has recorded them.
     CheckIn(Marks),
     /// Requests the member's build. Version 0.1 cannot decode this and replies `invalid`.
     Version,
@@ -133,60 +135,61 @@ pub enum Ask {
     ReadIndexAt(Ballot),
 }
 
-/// What became of entries that were to be appended.
+/// The result of an AppendEntries request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Appended {
-    /// All are there.
+    /// All entries were appended.
     All,
-    /// Those up to here are there.
+    /// Only the entries up to this one were appended.
     Part(Option<Place>),
-    /// What should be before them is not there.
+    /// The log does not contain the preceding entry.
     Conflict,
-    /// A higher vote was seen.
+    /// The receiver has seen this higher vote.
     HigherVote(Ballot),
 }
 
-/// The answer to a candidacy.
+/// The response to a vote or pre-vote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Voted {
-    /// The vote of who answers, after it.
+    /// The responder's vote after handling the request.
     pub ballot: Ballot,
-    /// Whether it votes as asked.
     pub granted: bool,
-    /// The end of its log.
+    /// The responder's last log entry.
     pub last: Option<Place>,
 }
 
-/// What is answered.
+/// The response to an [`Ask`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// To [`Ask::Append`].
+    /// Response to [`Ask::Append`].
     Appended(Appended),
-    /// To [`Ask::Vote`] and [`Ask::PreVote`].
+    /// Response to [`Ask::Vote`] and [`Ask::PreVote`].
     Voted(Voted),
-    /// To [`Ask::Transfer`]: whether the conditions for it hold.
+    /// Response to [`Ask::Transfer`]: whether the receiver can take over.
     Transfer(bool),
-    /// To [`Ask::Page`]: whether it was the page that was expected.
+    /// Response to [`Ask::Page`]: whether it was the expected page.
     Page(bool),
-    /// To [`Ask::Finish`]: the receiver's vote; none when pages are missing.
+    /// Response to [`Ask::Finish`]: the receiver's vote, or `None` if pages are missing.
     Finished(Option<Ballot>),
-    /// To [`Ask::Propose`]: the bytes of the command's answer.
+    /// Response to [`Ask::Propose`]: the encoded result of the command.
     Proposed(#[serde(with = "blob")] Bytes),
-    /// To [`Ask::Propose`]: whether it was done is not known. The same request may be proposed again.
+    /// Response to [`Ask::Propose`]: the outcome is unknown. It is safe to retry the same request.
     InDoubt,
-    /// To [`Ask::ReadIndex`].
+    /// Response to [`Ask::ReadIndex`].
     ReadIndex(u64),
-    /// To [`Ask::Propose`] and [`Ask::ReadIndex`]: nothing was done; another leads, if it is known who.
+    /// Response to [`Ask::Propose`] and [`Ask::ReadIndex`]: nothing was done. Includes the leader's
+    /// Raft id and peer key, if known.
     NotLeader(Option<(u64, [u8; 32])>),
-    /// The letter was for another directory or cluster, or from somebody else than it says.
+    /// The request was for another directory or cluster, or its sender id is wrong.
     Misdelivered,
-    /// To [`Ask::Seats`]: Raft ids and peers.
+    /// Response to [`Ask::Seats`]: each member's Raft id and peer key.
     Seats(Vec<(u64, [u8; 32])>),
-    /// To [`Ask::CheckIn`]: it is on the disk.
+    /// Response to [`Ask::CheckIn`]: the marker is stored durably.
     Noted,
-    /// To [`Ask::CheckIn`]: this mark was shown before, and those do not go on from it.
+    /// Response to [`Ask::CheckIn`]: the sender's markers do not descend from this earlier one, so
+    /// its directory was rolled back.
     Outdated(Mark),
-    /// To [`Ask::Version`].
+    /// Response to [`Ask::Version`].
     Version {
         /// The daemon's version.
         version: String,

@@ -1,43 +1,44 @@
-//! Marks: how a peer whose data directory was replaced by an older copy is told from one that only started again.
+//! Rollback detection: distinguishes a restarted peer from one whose data directory was replaced
+//! with an older copy.
 //!
-//! A peer draws a mark at each start, and now and then while it runs, and keeps the last ones in its directory; others
-//! remember the latest that it told them. A copy that is put back goes on from an older mark, with another chance: what
-//! others remember is not among its own. Owns nothing. Never: stores or sends a mark; draws chance.
+//! A peer creates a random incarnation marker at each start and periodically while it runs, and
+//! keeps the recent ones in its directory. Other members remember the latest marker that it
+//! reported. A restored copy continues from an older marker with different random values, so its
+//! history lacks the one they remember.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-/// Marks that a peer keeps beside its latest. Whoever last heard of it before all of these cannot compare, and believes
-/// it: at one mark a minute, after an hour.
+/// Earlier markers that a peer keeps. A member that remembers only an older one cannot compare and
+/// must trust the peer. At one marker a minute, that takes an hour.
 pub const EARLIER_MARKS_MAX: usize = 63;
 
-/// One moment in the life of a data directory.
+/// An incarnation marker: one point in the history of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
-    /// How many there were before, in this directory and in what it was copied from.
+    /// The number of earlier markers, including those from before the directory was copied.
     pub number: u64,
-    /// Drawn by chance, so that two directories that go on from one copy differ.
+    /// A random value, so that two directories that continue from one copy differ.
     pub nonce: u64,
 }
 
-/// The marks of one data directory, without a gap.
+/// The most recent consecutive markers of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Marks {
-    /// The latest.
     pub latest: Mark,
-    /// The nonces of those before it, latest first.
+    /// The nonces of the preceding markers, newest first.
     pub earlier: Vec<u64>,
 }
 
 impl Marks {
-    /// Returns the marks of a directory that has none yet.
+    /// Returns the history of a new directory.
     #[must_use]
     pub const fn first(nonce: u64) -> Self {
         Self { latest: Mark { number: 0, nonce }, earlier: Vec::new() }
     }
 
-    /// Returns the marks with one more, which forgets the earliest of many.
+    /// Returns the history with a new marker, dropping the oldest beyond [`EARLIER_MARKS_MAX`].
     #[must_use]
     pub fn next(&self, nonce: u64) -> Self {
         let latest = Mark { number: self.latest.number.saturating_add(1), nonce };
@@ -46,18 +47,18 @@ impl Marks {
     }
 }
 
-/// What a remembered mark says of the marks that a peer shows.
+/// How a peer's reported markers relate to the one remembered for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// The latest of them is the remembered one.
+    /// The latest is the remembered marker.
     Current,
-    /// They go on from the remembered one, as far as can be told.
+    /// They descend from the remembered marker, or there is no evidence against it.
     Newer,
-    /// The remembered one is none of them: who shows them forgot what it did since.
+    /// They do not include the remembered marker, so the peer has lost state.
     Outdated,
 }
 
-/// Compares what is remembered of a peer with what it shows. `remembered`: none, when it was never heard of.
+/// Compares a peer's reported markers with the one remembered for it, if any.
 #[must_use]
 pub fn judge(remembered: Option<Mark>, shown: &Marks) -> Standing {
     let Some(remembered) = remembered else { return Standing::Newer };
@@ -75,8 +76,9 @@ pub fn judge(remembered: Option<Mark>, shown: &Marks) -> Standing {
     }
 }
 
-/// Says whether those who took note of a peer's marks are enough for it to take part: of each set of voters a majority,
-/// where it counts itself. Two such majorities have a voter in common, which may be the peer itself.
+/// Returns whether enough members have recorded this peer's marker for it to take part in Raft.
+/// That takes a majority of each voter set, counting this peer. Any two such majorities share a
+/// voter, which may be this peer.
 #[must_use]
 pub fn is_enough(voters: &[BTreeSet<u64>], own: u64, noted: &BTreeSet<u64>) -> bool {
     voters.iter().all(|set| {
@@ -91,7 +93,7 @@ mod tests {
 
     use super::{EARLIER_MARKS_MAX, Mark, Marks, Standing, is_enough, judge};
 
-    /// Returns the marks of a directory that drew these nonces.
+    /// Returns the history of a directory that generated these nonces.
     fn marks(nonces: impl IntoIterator<Item = u64>) -> Marks {
         let mut nonces = nonces.into_iter();
         let first = Marks::first(nonces.next().unwrap());
@@ -105,7 +107,7 @@ mod tests {
         assert_eq!(judge(Some(remembered), &marks([1])), Standing::Current);
         let later = marks([1, 2]);
         assert_eq!(judge(Some(remembered), &later), Standing::Newer);
-        // Some starts were not heard of.
+        // Some restarts were not observed.
         assert_eq!(judge(Some(remembered), &marks([1, 2, 3, 4])), Standing::Newer);
         remembered = later.latest;
         assert_eq!(judge(Some(remembered), &marks([1, 2, 3])), Standing::Newer);
@@ -113,20 +115,20 @@ mod tests {
 
     #[test]
     fn a_copy_that_was_put_back_is_outdated_however_often_it_starts() {
-        // The copy was made after the second start; the original was seen at the third.
+        // The copy was made after the second start, and the original was seen at the third.
         let seen = Some(marks([1, 2, 3]).latest);
         assert_eq!(judge(seen, &marks([1, 2])), Standing::Outdated);
         for starts in 1..EARLIER_MARKS_MAX as u64 {
             let restored = marks([1, 2].into_iter().chain(100..100 + starts));
             assert_eq!(judge(seen, &restored), Standing::Outdated, "{starts} starts");
         }
-        // An empty directory under the same id is as old as can be.
+        // An empty directory with the same id is outdated too.
         assert_eq!(judge(seen, &marks([9])), Standing::Outdated);
     }
 
     #[test]
     fn a_peer_with_the_marks_of_its_own_copy_is_not_outdated() {
-        // Copied and put back before anything happened: nothing was forgotten.
+        // The directory was copied and restored before anything changed.
         assert_eq!(judge(Some(marks([1, 2]).latest), &marks([1, 2, 3])), Standing::Newer);
     }
 
@@ -139,7 +141,7 @@ mod tests {
         assert_eq!(judge(at(earliest, earliest), &all), Standing::Newer);
         assert_eq!(judge(at(earliest, 7_777), &all), Standing::Outdated);
         assert_eq!(judge(at(earliest - 1, 7_777), &all), Standing::Newer);
-        // Whatever others say they are is compared without a panic.
+        // Inconsistent histories must not cause a panic.
         let odd = Marks { latest: Mark { number: 1, nonce: 1 }, earlier: vec![2; 5] };
         assert_eq!(judge(at(0, 2), &odd), Standing::Newer);
         let last = Marks { latest: Mark { number: u64::MAX, nonce: 1 }, earlier: Vec::new() };
@@ -158,7 +160,7 @@ mod tests {
         assert!(!enough(&[&[1, 2]], &[]) && enough(&[&[1, 2]], &[2]));
         assert!(!enough(&[&[1, 2, 3]], &[9]) && enough(&[&[1, 2, 3]], &[3]));
         assert!(!enough(&[&[1, 2, 3, 4, 5]], &[2]) && enough(&[&[1, 2, 3, 4, 5]], &[2, 5]));
-        // One that learns does not count itself.
+        // A learner does not count itself.
         assert!(!enough(&[&[2, 3, 4]], &[2]) && enough(&[&[2, 3, 4]], &[2, 4]));
         assert!(!enough(&[&[1, 2, 3], &[4, 5, 6]], &[2]));
         assert!(enough(&[&[1, 2, 3], &[4, 5, 6]], &[2, 4, 6]));

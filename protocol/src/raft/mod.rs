@@ -1,7 +1,8 @@
-//! What the peers of an agreement write down and tell each other: Raft's values, and the letters between peers.
+//! The stored and transmitted forms of Raft's state, and the policies that Shoal adds to Raft.
 //!
-//! Beside them, what a peer concludes of its touch with the others, and of the age of its directory. Never: decides what
-//! is agreed on; that is the library's (`openraft`, in `node::meta`), and [`crate::metadata`]'s.
+//! The policies cover rollback detection, quorum contact and message sizing. Consensus itself is
+//! implemented by `openraft` in `node::meta`, and the state machine by [`crate::metadata`].
+//!
 //! Source: D. Ongaro, Consensus: Bridging Theory and Practice, 2014.
 
 mod batch;

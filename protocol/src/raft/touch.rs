@@ -1,48 +1,45 @@
-//! Whether a peer is in touch with enough of its cluster for it to agree: by what the peer knows, without asking.
+//! Decides from local observations whether a peer can currently reach consensus.
 //!
-//! A follower that hears from its leader may follow one that lost its quorum, and knows nothing of that; so whoever watches has
-//! it ask the leader, too, and what counts is for how long that was not answered. Never: asks anybody.
+//! A follower can hear from a leader that has lost its quorum. The caller therefore also sends
+//! requests through the leader, and reports how long they have gone unanswered.
 
 use core::time::Duration;
 
-/// What a peer knows of its touch with the others.
+/// A peer's recent contact with its leader or quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Touch {
-    /// How long ago it heard from a leader; `None`: not since it started.
+    /// Time since it heard from a leader, or `None` if it has not since startup.
     pub leader: Option<Duration>,
-    /// Where it leads: how long ago a quorum was heard from; `None`: it does not lead, or has not heard from one.
+    /// On the leader, time since a quorum responded. `None` on other peers and before the first
+    /// response.
     pub quorum: Option<Duration>,
-    /// For how long it has been asking what is agreed on, without an answer; `None`: it is not asking, or was just answered.
+    /// How long its current consensus request has been unanswered, or `None` if none is pending.
     pub unanswered: Option<Duration>,
 }
 
-/// Why a peer cannot have its cluster agree.
+/// The reason that a peer cannot reach consensus.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OutOfTouch {
-    /// It started, and nobody leads as far as it knows.
+    /// It has not heard from a leader since startup.
     #[error("this peer has had no contact with a cluster leader since it started")]
     NoLeader,
-    /// It has heard from nobody for too long.
+    /// It has heard from neither a leader nor a quorum for too long.
     #[error("no quorum: this peer has not reached a majority of voters for {} ms", silent.as_millis())]
-    Silent {
-        /// For how long.
-        silent: Duration,
-    },
-    /// Those it hears from cannot agree either.
+    Silent { silent: Duration },
+    /// It has contact, but its requests do not complete.
     #[error("no request from this peer has reached consensus for {} ms", unanswered.as_millis())]
-    Unanswered {
-        /// For how long.
-        unanswered: Duration,
-    },
+    Unanswered { unanswered: Duration },
 }
 
 impl Touch {
-    /// Says whether the peer may have its cluster agree. `patience`: longer than an election takes, so that one is no reason.
+    /// Checks that the peer can reach consensus. The timeout must exceed the duration of an
+    /// election, so that an election does not count as a failure.
     ///
     /// # Errors
     /// [`OutOfTouch`]
     pub fn check(&self, patience: Duration) -> Result<(), OutOfTouch> {
-        // One that began to lead a moment ago heard from another leader before, and from nobody since.
+        // A new leader may not have heard from its quorum yet, so its last leader contact counts
+        // too.
         let heard = [self.leader, self.quorum].into_iter().flatten().min();
         match heard {
             None => return Err(OutOfTouch::NoLeader),
@@ -56,21 +53,25 @@ impl Touch {
     }
 }
 
-/// Returns how long ago a majority of voters was heard from, by how long ago each was: nothing for the leader itself, `None` for
-/// one that was not heard from. `None` when there is no such majority.
+/// Returns the time since a majority of voters was heard from, or `None` if there is no such
+/// majority. Each item is one voter's silence: zero for the leader itself, and `None` if it was
+/// never heard from.
 #[must_use]
 pub fn quorum_silence(voters: impl IntoIterator<Item = Option<Duration>>) -> Option<Duration> {
     let mut voters: Vec<Option<Duration>> = voters.into_iter().collect();
-    // Those that were not heard from come last.
+    // Voters never heard from sort last.
     voters.sort_unstable_by_key(|silence| silence.unwrap_or(Duration::MAX));
     voters.get(voters.len() / 2).copied().flatten()
 }
 
-/// Says whether a leader that no quorum has answered for `silence` is to send nothing now. `election`: the most that a peer waits before it
-/// stands, which is also the leader's lease.
+/// Returns whether a leader that has had no quorum response for `silence` should stop sending.
+/// `election` is the maximum election timeout, which is also the leader's lease.
 ///
-/// It tries for two of those and keeps quiet for three, in turn: within two the others stand, and where they cannot elect anybody it must be
-/// heard again. Source: D. Ongaro, Consensus: Bridging Theory and Practice, 2014, section 6.2.
+/// The leader alternates between sending for two timeouts and pausing for three. The followers
+/// start an election within two, and if they cannot elect a leader they must hear from this one
+/// again.
+///
+/// Source: D. Ongaro, Consensus: Bridging Theory and Practice, 2014, section 6.2.
 #[must_use]
 pub fn keeps_quiet(silence: Duration, election: Duration) -> bool {
     silence.as_nanos() / election.as_nanos().max(1) % 5 >= 2
@@ -121,7 +122,7 @@ mod tests {
         assert_eq!(check(None, Some(0), None), Ok(()));
         assert_eq!(check(Some(5), None, None), Err(OutOfTouch::Silent { silent: s(5) }));
         assert_eq!(check(Some(9), Some(5), None), Err(OutOfTouch::Silent { silent: s(5) }));
-        // It leads since a moment ago, and nobody had time to answer.
+        // A new leader whose followers have not responded yet.
         assert_eq!(check(Some(2), None, None), Ok(()));
     }
 

@@ -1,7 +1,7 @@
-//! How Raft's values lie on the disk and travel between peers.
+//! The disk and wire encoding of Raft's votes, log entries and membership.
 //!
-//! They are our own, not the library's, so that a new release of it changes no byte. Enums only grow at their end.
-//! Never: decides anything.
+//! These types mirror openraft's, so that upgrading the library cannot change the format. Add enum
+//! variants only at the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,18 +12,18 @@ use serde::{Deserialize, Serialize};
 use crate::format::{self, FormatError};
 use crate::limits::FRAME_BODY_BYTES_MAX;
 
-/// Bytes of a value, at most: each fits in a message.
+/// Size limit of an encoded value, which must fit in a message.
 const VALUE_BYTES_MAX: usize = FRAME_BODY_BYTES_MAX as usize;
 
-/// Returns the bytes of a value.
+/// Encodes a value.
 ///
 /// # Errors
-/// [`FormatError::TooLong`] for one that fits in no message.
+/// [`FormatError::TooLong`] if it does not fit in a message.
 pub fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Bytes, FormatError> {
     format::encode(what, value, VALUE_BYTES_MAX)
 }
 
-/// Returns the value of bytes, which must be all of them. Memory is in proportion to their length.
+/// Decodes a value that spans all of `bytes`, using memory proportional to their length.
 ///
 /// # Errors
 /// Any [`FormatError`].
@@ -31,70 +31,66 @@ pub fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T
     format::decode(what, bytes, VALUE_BYTES_MAX)
 }
 
-/// A place in the log.
+/// Identifies a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Place {
-    /// The term of the leader that put the entry there.
+    /// The term of the leader that created the entry.
     pub term: u64,
     /// That leader's Raft id.
     pub leader: u64,
-    /// How many entries are before it.
+    /// The entry's index, from 0.
     pub index: u64,
 }
 
-/// A vote.
+/// A Raft vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ballot {
-    /// The term.
     pub term: u64,
     /// The candidate's Raft id.
     pub node: u64,
-    /// Whether a quorum gave it.
+    /// Whether a quorum granted it.
     pub committed: bool,
 }
 
-/// Who votes and who only learns. Two sets of voters are a joint configuration.
+/// The Raft membership: voters and learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
-    /// The Raft ids of those that vote.
+    /// The Raft ids of the voters. Two sets form a joint configuration.
     pub voters: Vec<BTreeSet<u64>>,
-    /// All Raft ids, each with the key of its peer.
+    /// The peer key of every member, by Raft id.
     pub seats: BTreeMap<u64, [u8; 32]>,
 }
 
-/// A configuration with the place of the entry that made it.
+/// A membership configuration and the log entry that set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configured {
-    /// The place of that entry; none when nothing was configured yet.
+    /// `None` before the first configuration.
     pub at: Option<Place>,
-    /// The configuration.
     pub configuration: Configuration,
 }
 
-/// What an entry says.
+/// The payload of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Content {
-    /// Nothing: a new leader's first entry.
+    /// The no-op that a new leader appends.
     Blank,
-    /// A command.
+    /// An encoded state machine command.
     Command(#[serde(with = "crate::format::blob")] Bytes),
-    /// A configuration.
+    /// A membership change.
     Configuration(Configuration),
 }
 
-/// An entry of the log.
+/// A Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Its place.
     pub at: Place,
-    /// What it says.
     pub content: Content,
 }
 
-/// How far the log was applied to the state, and which generation of keys has it.
+/// The state machine's applied position, and the key generation that holds its data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
-    /// Prefix of the keys of the metadata that count.
+    /// The key prefix of the current metadata.
     pub generation: u32,
     /// The last entry applied.
     pub applied: Option<Place>,
@@ -102,11 +98,11 @@ pub struct Progress {
     pub configured: Configured,
 }
 
-/// What a data directory is, decided when it was formatted.
+/// The identity that a data directory gets when it is formatted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// Its Raft id: random, never used by another directory.
+    /// A random Raft id that no other directory uses.
     pub raft_id: u64,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster: [u8; 16],
 }

@@ -1,4 +1,4 @@
-//! The bytes of every value are what they were, and lead back to it.
+//! Golden vectors for Raft's stored values and messages.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -14,11 +14,11 @@ use super::{
 use crate::format::{Blob, FormatError};
 
 const AT: Place = Place { term: 3, leader: 300, index: 7 };
-/// How [`AT`] lies.
+/// The encoding of [`AT`].
 const AT_HEX: &str = "03ac0207";
 const BALLOT: Ballot = Ballot { term: 3, node: 300, committed: true };
 
-/// Checks that a value has these bytes, after the version, and that they lead back to it.
+/// Asserts that a value encodes to the version byte followed by `expected`, and decodes again.
 fn lies<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, expected: &str) {
     let bytes = encode("value", value).unwrap();
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
