@@ -1,4 +1,4 @@
-//! What goes into the machine and what comes out, and its times.
+//! The inputs, outputs and timeouts of the failure detector.
 
 use crate::PeerId;
 use crate::timeouts::TimeoutPreset;
@@ -6,23 +6,23 @@ use crate::topology::Zone;
 use crate::wire::{GossipEntry, Notice};
 use core::time::Duration;
 
-/// The times of the failure detector. All peers of a cluster should use the same.
+/// Failure detector settings. All peers of a cluster should use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Time between two rounds. Each costs `fanout` messages of some kilobytes.
+    /// Interval between gossip rounds. Each costs `fanout` messages of a few kilobytes.
     pub interval: Duration,
-    /// Peers told in a round. With 3, and one answer, those who know a piece of news grow at most
-    /// fourfold a round: some 5 rounds for 100 peers, and 2 more make up for lost messages.
+    /// Peers contacted per round. With 3 and one response, an update reaches up to four times as
+    /// many peers each round. That covers 100 peers in about 5 rounds, plus 2 to make up for
+    /// losses.
     pub fanout: usize,
-    /// Silence after which a peer is suspected: 6 rounds, a third more than the longest silence
-    /// of a live peer among 50 in simulation. In clusters of more than 50 peers, longer in
-    /// proportion.
+    /// Silence after which a peer is suspected. The default of 6 rounds is a third more than the
+    /// longest silence of a live peer among 50 in simulation. It scales with cluster size above 50.
     pub suspect_after: Duration,
-    /// Silence after which a peer is taken for dead: 20 rounds; what gossip brings within them is
-    /// beyond doubt. In clusters of more than 50 peers, longer in proportion.
+    /// Silence after which a peer is considered dead. The default of 20 rounds leaves gossip ample
+    /// time. It scales with cluster size above 50.
     pub dead_after: Duration,
-    /// How long a dead peer is remembered, and a good-bye, so that old gossip brings nobody back:
-    /// longer than a machine is usually away for repair.
+    /// How long dead and departed peers are remembered, so that stale gossip cannot revive them.
+    /// Longer than a typical hardware repair.
     pub forget_after: Duration,
 }
 
@@ -51,100 +51,81 @@ impl Config {
     }
 }
 
-/// What is agreed upon about a member, as far as the table shows it.
+/// The committed attributes of a member, which override what gossip says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberFacts {
-    /// Who.
     pub peer: PeerId,
-    /// Its name for people.
+    /// Its display name.
     pub name: String,
-    /// Where it is.
     pub zone: Zone,
-    /// Bytes it offers to hold.
+    /// The storage that it offers.
     pub capacity_bytes: u64,
-    /// Multiaddresses it is known to have listened on. What it tells itself is newer.
+    /// Its last known multiaddresses. Those that it gossips take precedence.
     pub addresses: Vec<String>,
-    /// Whether it is being emptied: it gets nothing new.
+    /// Whether it is being drained and accepts no new blocks.
     pub draining: bool,
 }
 
-/// What happened.
+/// An event for the failure detector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
     /// The deadline passed.
     Tick,
-    /// A peer of the cluster sent [`Notice::Gossip`].
+    /// A peer sent [`Notice::Gossip`].
     Gossip {
-        /// Who, as its connection proves.
+        /// The authenticated sender.
         from: PeerId,
-        /// What it told; checked by the decoder.
+        /// Already validated by the decoder.
         entries: Vec<GossipEntry>,
-        /// Whether it wants to be told in return.
+        /// Whether the sender wants gossip in return.
         answer: bool,
     },
-    /// There is a connection to a peer of the cluster, whoever opened it.
+    /// A connection to a peer was established, in either direction.
     Contact {
-        /// Who, as the connection proves.
+        /// The authenticated peer.
         peer: PeerId,
     },
-    /// The last connection to a peer ended. No judgement: another one is asked for, and if that
-    /// fails, the driver reports [`Input::Unreachable`].
-    Disconnected {
-        /// Who.
-        peer: PeerId,
-    },
-    /// No connection to a peer could be made, or it stopped answering.
-    Unreachable {
-        /// Who.
-        peer: PeerId,
-    },
-    /// Facts about this peer itself changed.
+    /// The last connection to a peer closed. This does not affect its liveness: the detector
+    /// redials, and the driver reports [`Input::Unreachable`] if that fails.
+    Disconnected { peer: PeerId },
+    /// A peer could not be dialled, or stopped responding.
+    Unreachable { peer: PeerId },
+    /// This peer's own attributes changed.
     Own {
-        /// Bytes it offers to hold.
+        /// The storage that it offers.
         capacity_bytes: u64,
-        /// Bytes it holds.
+        /// The storage in use.
         used_bytes: u64,
-        /// Multiaddresses it listens on. Those beyond [`crate::limits::PEER_ADDRESSES_MAX`] or not
-        /// [`crate::wire::is_address`] are left out.
+        /// Its listen multiaddresses. Those that fail [`crate::wire::is_address`] or exceed
+        /// [`crate::limits::PEER_ADDRESSES_MAX`] are dropped.
         addresses: Vec<String>,
     },
-    /// These are the members, and there are no others: at most
-    /// [`crate::limits::CLUSTER_PEERS_MAX`]. From the first list on, gossip tells only how they are
-    /// doing; a good-bye means nothing, since it takes another list to remove a member.
+    /// Sets the complete member list, of at most [`crate::limits::CLUSTER_PEERS_MAX`] peers. From
+    /// then on gossip only updates the state of members. Leave notices are ignored, because only a
+    /// new list can remove a member.
     Members {
-        /// All of them. This peer may be missing; it then knows itself by its own account.
+        /// May omit this peer, which then keeps its own attributes.
         members: Vec<MemberFacts>,
     },
-    /// This peer leaves the cluster for good. Afterwards it is silent. For clusters without a list of
-    /// members.
+    /// This peer leaves permanently and stops gossiping. Only for clusters without a member list.
     Leave,
 }
 
-/// What is to be done.
+/// An action for the driver to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Send a notice on the connection to a peer. It may get lost; if there is no connection,
-    /// report [`Input::Disconnected`].
-    Send {
-        /// To whom.
-        to: PeerId,
-        /// What.
-        notice: Notice,
-    },
-    /// Liveness or facts of a peer changed (its heartbeat and used bytes aside), or it was
-    /// forgotten.
-    Changed {
-        /// Who.
-        peer: PeerId,
-    },
-    /// Connect to a known peer; report [`Input::Contact`] or [`Input::Unreachable`].
+    /// Send a notice over the existing connection. Delivery is not required. If there is no
+    /// connection, report [`Input::Disconnected`].
+    Send { to: PeerId, notice: Notice },
+    /// A peer was forgotten, or something other than its heartbeat and used bytes changed.
+    Changed { peer: PeerId },
+    /// Connect to a known peer, then report [`Input::Contact`] or [`Input::Unreachable`].
     Dial {
-        /// Who.
         peer: PeerId,
-        /// Where it said it listens.
+        /// Its advertised addresses.
         addresses: Vec<String>,
     },
-    /// Members, zones or capacities changed: [`super::Membership::topology`] gives another value.
-    /// Never after [`Input::Members`], which comes with a topology of its own.
+    /// The members, zones or capacities in [`super::Membership::topology`] changed. Never emitted
+    /// after [`Input::Members`], because the committed topology applies then.
     TopologyChanged,
 }

@@ -1,8 +1,7 @@
-//! The machine: when to tell whom what, and what to make of what is told.
+//! The failure detector's state machine, which handles gossip and connection events.
 //!
-//! One per peer of a cluster. Owns the [`Table`]. A message is sent only where the driver reported
-//! a connection ([`Input::Contact`]); elsewhere one is asked for ([`Output::Dial`]) and greeted
-//! once it is there.
+//! It owns the peer [`Table`]. It sends only over connections that the driver has reported with
+//! [`Input::Contact`]. Otherwise it emits [`Output::Dial`] and gossips once the connection exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,15 +13,14 @@ use crate::wire::{GossipEntry, GossipState, Notice, WireError, is_address};
 use crate::{Instant, PeerId, Prng};
 use core::time::Duration;
 
-/// Pause before a connection to the same peer is asked for again, for as long as an attempt may
-/// take.
+/// Minimum interval between dials of one peer, about as long as an attempt can take.
 const DIAL_PAUSE: Duration = Duration::from_secs(2);
 
-/// Connected peers that are in no table yet. They tell who they are within a round trip, or are on the
-/// next list of members.
+/// Limit on connected peers that are not in the table yet. They identify themselves within a round
+/// trip, or appear in the next member list.
 pub(super) const STRANGERS_MAX: usize = 256;
 
-/// Peers that are told good-bye directly; they tell the rest.
+/// Peers notified directly of a departure. Gossip informs the rest.
 const FAREWELLS_MAX: usize = 16;
 
 /// The failure detector and peer table of one peer.
@@ -32,11 +30,11 @@ pub struct Membership {
     pub(super) config: Config,
     pub(super) prng: Prng,
     pub(super) table: Table,
-    /// The members, once they are known. The table then holds these and this peer, and nobody else.
+    /// The member list, once known. The table then holds exactly these peers and this one.
     pub(super) listed: Option<BTreeMap<PeerId, MemberFacts>>,
-    /// Peers in contact that are in no table yet.
+    /// Connected peers that are not in the table yet.
     pub(super) strangers: BTreeSet<PeerId>,
-    /// Up to where the rotating entries have come.
+    /// The last peer included in the rotating part of a message.
     pub(super) cursor: Option<PeerId>,
     /// When the next round is due.
     pub(super) round_at: Instant,
@@ -44,7 +42,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// Returns the machine of the peer that `own` describes.
+    /// Returns the detector for the peer that `own` describes.
     ///
     /// # Errors
     /// Those of [`GossipEntry::validate`].
@@ -69,8 +67,8 @@ impl Membership {
         self.config = config;
     }
 
-    /// Adds a peer known from before, suspected until it is heard of. What is already known, left
-    /// the cluster, is no member or fails [`GossipEntry::validate`] is passed over.
+    /// Adds a peer remembered from an earlier run, as suspect until it is heard from. It is ignored
+    /// if it is already known, has left, is not a member or fails [`GossipEntry::validate`].
     pub fn remember(&mut self, now: Instant, entry: GossipEntry) {
         let known = self.table.records.contains_key(&entry.peer);
         let Some(entry) = self.agreed(entry) else { return };
@@ -79,7 +77,8 @@ impl Membership {
         }
     }
 
-    /// Takes one input. Cost: O(peers) for a round or an answer, else O(log peers) per entry.
+    /// Handles one input. Cost: O(peers) for a round or a response, otherwise O(log peers) per
+    /// entry.
     pub fn handle(&mut self, now: Instant, input: Input, out: &mut Vec<Output>) {
         if self.has_left() {
             return;
@@ -119,21 +118,20 @@ impl Membership {
         if self.has_left() { Instant::from_nanos(u64::MAX) } else { self.round_at }
     }
 
-    /// Returns everybody known, this peer and those who left included, in order of ids.
+    /// Returns all known peers in id order, including this one and those that left.
     pub fn peers(&self) -> impl Iterator<Item = &PeerInfo> {
         self.table.records.values().map(|record| &record.info)
     }
 
-    /// Returns what is known of a peer.
     #[must_use]
     pub fn get(&self, id: PeerId) -> Option<&PeerInfo> {
         self.table.records.get(&id).map(|record| &record.info)
     }
 
-    /// Returns every peer that has not left, dead or alive, this one included. Cost: O(peers).
+    /// Returns a topology of all peers that have not left, dead or alive. Cost: O(peers).
     ///
-    /// Provisional, until the list of members is agreed on: the epoch is a digest of the list, so
-    /// equal lists have equal epochs on all peers, but a later one need not be higher.
+    /// It is provisional until a member list is committed. Its epoch is a hash of the peers, so
+    /// equal lists have equal epochs everywhere, but a later epoch need not be higher.
     #[must_use]
     pub fn topology(&self, replicas: ReplicaCount) -> Topology {
         let peers: Vec<TopologyPeer> = self
@@ -153,7 +151,7 @@ impl Membership {
             bytes.extend_from_slice(&(zone.len() as u64).to_be_bytes());
             bytes.extend_from_slice(zone);
         }
-        // 53 bits, so that every reader of JSON keeps them all.
+        // Keep 53 bits, which every JSON parser represents exactly.
         Topology::new(Epoch(twox_hash::XxHash3_64::oneshot(&bytes) >> 11), replicas, peers)
     }
 
@@ -194,7 +192,7 @@ impl Membership {
             out.push(Output::TopologyChanged);
         }
         if outdated && let Some(known) = self.get(from) {
-            // It started again with its clock set back: it must learn which incarnation to exceed.
+            // The sender restarted with an earlier clock. Tell it which incarnation to exceed.
             let notice = Notice::Gossip { entries: vec![known.to_entry()], answer: false };
             out.push(Output::Send { to: from, notice });
         }
@@ -207,13 +205,13 @@ impl Membership {
         }
     }
 
-    /// Takes a higher incarnation if others know of one as high that is not this one's own word.
+    /// Raises this peer's incarnation above a gossiped entry for it that it did not produce.
     fn refute(&mut self, told: &GossipEntry) {
         let Some(record) = self.table.records.get_mut(&self.own) else { return };
         let own = &mut record.info;
         let foreign = told.state == GossipState::Left || told.heartbeat > own.heartbeat;
         let later = told.incarnation > own.incarnation;
-        // Beyond the highest that is believed it would be refused by everybody.
+        // Every peer would reject an incarnation above the maximum.
         let believed = told.incarnation < INCARNATION_MAX;
         if believed && (later || (told.incarnation == own.incarnation && foreign)) {
             own.incarnation = told.incarnation.saturating_add(1);
@@ -294,7 +292,7 @@ impl Membership {
         }
     }
 
-    /// Replaces what this peer tells of itself.
+    /// Replaces this peer's own gossip entry.
     pub(super) fn restate(&mut self, now: Instant, mut entry: GossipEntry, out: &mut Vec<Output>) {
         entry.heartbeat = entry.heartbeat.saturating_add(1);
         let liveness = match entry.state {

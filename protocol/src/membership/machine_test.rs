@@ -1,4 +1,4 @@
-//! One machine, input by input.
+//! Tests of a single failure detector, one input at a time.
 
 use super::Membership;
 use crate::limits::{CLUSTER_PEERS_MAX, GOSSIP_ENTRIES_MAX};
@@ -36,7 +36,7 @@ fn liveness(machine: &Membership, number: u32) -> Option<Liveness> {
     machine.get(id(number)).map(|info| info.liveness)
 }
 
-/// Ticks whenever due, up to `end`.
+/// Delivers every due tick until `end`.
 fn run(machine: &mut Membership, end: Instant) -> Vec<Output> {
     let mut out = Vec::new();
     while machine.next_deadline() <= end {
@@ -95,7 +95,7 @@ fn a_peer_that_was_suspended_blames_nobody_for_its_own_silence() {
     let mut machine = machine();
     run(&mut machine, ms(1_000));
     step(&mut machine, ms(1_000), told(1, vec![beat(1, 1)]));
-    // Given that this peer does not run for an hour.
+    // Given that this peer is suspended for an hour.
     step(&mut machine, ms(3_600_000), Input::Tick);
     assert_eq!(liveness(&machine, 1), Some(Liveness::Alive));
     run(&mut machine, ms(3_600_000 + 11_000));
@@ -110,7 +110,7 @@ fn nothing_is_sent_where_there_is_no_connection() {
     let out = step(&mut machine, ms(0), Input::Tick);
     let addresses = entry(1, 50).addresses;
     assert_eq!(out, [Output::Dial { peer: id(1), addresses }]);
-    // When the connection is there, the peer is greeted and asked what it knows.
+    // Once connected, it gossips and requests a response.
     let out = step(&mut machine, ms(10), Input::Contact { peer: id(1) });
     let greets = |output: &Output| matches!(output, Output::Send { to, notice: Notice::Gossip { answer: true, .. } } if *to == id(1));
     assert!(out.iter().any(greets), "{out:?}");
@@ -124,12 +124,12 @@ fn a_stranger_is_asked_until_it_says_who_it_is() {
     assert!(matches!(step(&mut machine, ms(0), Input::Tick)[..], [Output::Send { .. }]));
     let next = machine.next_deadline();
     assert!(matches!(step(&mut machine, next, Input::Tick)[..], [Output::Send { .. }]));
-    // When it does, over the connection that is there, no other one is asked for.
+    // Once it does, the existing connection is reused.
     let mut known = machine.clone();
     step(&mut known, next, told(1, vec![beat(1, 1)]));
     let out = step(&mut known, machine.next_deadline(), Input::Tick);
     assert!(matches!(out[..], [Output::Send { .. }]), "{out:?}");
-    // When it goes away instead, it is forgotten.
+    // If it disconnects instead, it is forgotten.
     step(&mut machine, next, Input::Disconnected { peer: id(1) });
     let next = machine.next_deadline();
     assert_eq!(step(&mut machine, next, Input::Tick), []);
@@ -156,7 +156,7 @@ fn a_newcomer_is_told_of_everybody_and_an_acquaintance_of_some() {
     peers.sort_unstable();
     peers.dedup();
     assert_eq!(peers.len(), 102);
-    // Then it is no newcomer any more, and answers go round so that nobody is passed over for long.
+    // Later responses rotate through the table, so no peer is omitted for long.
     let mut heard = std::collections::BTreeSet::new();
     for heartbeat in 2..6 {
         let answer = sent(step(&mut machine, ms(3), ask(heartbeat)));
@@ -188,7 +188,7 @@ fn a_silent_peer_is_told_of_however_much_news_there_is() {
         };
         told_of_it += u32::from(entries.iter().any(|entry| entry.peer == id(silent)));
     }
-    // Ten places of each answer go round the hundred and one.
+    // Ten entries of each response rotate through the 101 peers.
     assert!(told_of_it >= 3, "{told_of_it}");
 }
 
@@ -216,7 +216,7 @@ fn invented_peers_fill_no_more_than_the_table() {
     let mut machine = machine();
     step(&mut machine, ms(0), told(1, vec![entry(1, u64::MAX)]));
     assert_eq!(liveness(&machine, 1), None);
-    // Given more peers than a cluster may have, one of which leaves.
+    // Given more peers than the limit, one of which has left.
     let invent = |number| {
         if number == 5 {
             GossipEntry { state: GossipState::Left, ..entry(5, 1) }
@@ -304,7 +304,7 @@ proptest! {
             let before: Vec<_> = machine.peers().map(|i| (i.id, i.incarnation)).collect();
             let tick = input == Input::Tick;
             let out = step(&mut machine, now, input);
-            // It never doubts itself, and its incarnation only rises; so do those of others.
+            // This peer is always alive, and no incarnation decreases.
             let own = machine.get(id(0)).expect("own peer");
             prop_assert_eq!(own.liveness, Liveness::Alive);
             prop_assert!(own.incarnation >= incarnation);

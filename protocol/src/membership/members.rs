@@ -1,6 +1,6 @@
-//! The list of members: who may be in the table, and what is agreed upon about them.
+//! Applies the committed member list to the peer table of a [`Membership`].
 //!
-//! Part of [`Membership`]. Never: agrees; the list comes from above.
+//! The list determines which peers the table holds, and overrides their gossiped attributes.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ use crate::wire::{GossipEntry, GossipState, is_address};
 use crate::{Instant, PeerId};
 
 impl Membership {
-    /// Takes these for the members, and nobody else. Who was removed is forgotten at once; who was added
-    /// is suspected until it is heard of.
+    /// Replaces the member list. Removed peers are forgotten at once, and added ones are suspect
+    /// until they are heard from.
     pub(super) fn set_members(
         &mut self,
         now: Instant,
@@ -26,7 +26,7 @@ impl Membership {
         let removed = |peer: &PeerId| *peer != own && !listed.contains_key(peer);
         for (peer, record) in self.table.records.extract_if(.., |peer, _| removed(peer)) {
             out.push(Output::Changed { peer });
-            // In case that it comes back before its connection ends.
+            // Remember the connection, in case the peer is added again before it closes.
             if record.connected && self.strangers.len() < STRANGERS_MAX {
                 self.strangers.insert(peer);
             }
@@ -49,7 +49,7 @@ impl Membership {
             let mut own = self.own_info().to_entry();
             facts.overrule(&mut own);
             if own != self.own_info().to_entry() {
-                // Others are told anew.
+                // Gossip the corrected entry.
                 self.restate_silently(now, own);
                 is_changed = true;
             }
@@ -67,7 +67,7 @@ impl Membership {
         if info.addresses.is_empty() {
             info.addresses = facts.usable_addresses();
         }
-        // A good-bye of the time before there was a list.
+        // Ignore a leave notice from before the first member list.
         if info.liveness == Liveness::Left && peer != self.own {
             info.set_liveness(Liveness::Suspect, now);
         }
@@ -77,7 +77,7 @@ impl Membership {
     }
 
     fn restate_silently(&mut self, now: Instant, entry: GossipEntry) {
-        // What changed is reported by the caller.
+        // The caller reports the change.
         self.restate(now, entry, &mut Vec::new());
     }
 
@@ -86,8 +86,8 @@ impl Membership {
         self.listed.as_ref().is_none_or(|listed| listed.contains_key(&peer))
     }
 
-    /// Returns what is believed of an entry: all of it, as long as there is no list; then nothing about
-    /// others than members, and of them only how they are doing and where they are.
+    /// Filters a gossiped entry. Without a member list, it is accepted as it is. With one, only
+    /// members' entries are accepted, and only for their state and addresses.
     pub(super) fn agreed(&self, mut entry: GossipEntry) -> Option<GossipEntry> {
         let Some(listed) = &self.listed else { return Some(entry) };
         let facts = listed.get(&entry.peer)?;
@@ -97,7 +97,7 @@ impl Membership {
 }
 
 impl MemberFacts {
-    /// Puts what is agreed upon in the place of what a peer says.
+    /// Replaces the gossiped attributes with the committed ones.
     fn overrule(&self, entry: &mut GossipEntry) {
         entry.name.clone_from(&self.name);
         entry.zone.clone_from(&self.zone);
@@ -112,7 +112,7 @@ impl MemberFacts {
         usable.take(PEER_ADDRESSES_MAX).cloned().collect()
     }
 
-    /// Returns what is known of a member that was never heard of. Whatever it says is newer.
+    /// Returns the record of a member that has not been heard from. Any gossip supersedes it.
     fn unheard(&self, now: Instant) -> PeerInfo {
         let entry = GossipEntry {
             peer: self.peer,

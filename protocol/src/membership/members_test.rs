@@ -1,4 +1,4 @@
-//! Tables that follow a list of members, whatever is gossiped.
+//! Tests that the peer table follows the member list, whatever is gossiped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,7 +83,7 @@ fn gossip_tells_of_members_how_they_are_and_where_and_nothing_of_others() {
     assert_eq!((info.capacity_bytes, info.name.as_str()), (1 << 30, "agreed1"));
     assert_eq!(info.addresses, entry(1, 100).addresses);
     assert_eq!(machine.get(id(3)), None);
-    // A stranger is neither heard nor answered, nor is a good-bye.
+    // Gossip from non-members and leave notices are ignored.
     assert_eq!(step(&mut machine, ms(3), told(3, vec![beat(3, 9), beat(2, 9)])), []);
     assert_eq!(machine.get(id(2)).unwrap().liveness, Liveness::Suspect);
     let bye = GossipEntry { state: GossipState::Left, ..beat(1, 6) };
@@ -120,7 +120,7 @@ fn a_member_whose_connection_was_there_before_it_was_listed_is_greeted() {
     let mut machine = machine();
     step(&mut machine, ms(1), list([0]));
     assert_eq!(step(&mut machine, ms(2), Input::Contact { peer: id(1) }), []);
-    // Nothing is told to it meanwhile.
+    // Nothing is sent to it until then.
     let due = machine.next_deadline();
     let out = step(&mut machine, due, Input::Tick);
     assert!(!out.iter().any(|output| matches!(output, Output::Send { .. })));
@@ -128,10 +128,10 @@ fn a_member_whose_connection_was_there_before_it_was_listed_is_greeted() {
     let greets = |output: &Output| matches!(output, Output::Send { to, .. } if *to == id(1));
     assert!(out.iter().any(greets), "{out:?}");
     assert_eq!(machine.get(id(1)).unwrap().liveness, Liveness::Alive);
-    // The same for one that was removed and came back before its connection ended.
+    // The same applies to a peer that is removed and added again while connected.
     step(&mut machine, ms(1001), list([0]));
     assert!(step(&mut machine, ms(1002), list([0, 1])).iter().any(greets));
-    // And not for one whose connection ended.
+    // It does not apply once the connection has closed.
     step(&mut machine, ms(1003), list([0]));
     step(&mut machine, ms(1004), Input::Disconnected { peer: id(1) });
     assert!(!step(&mut machine, ms(1005), list([0, 1])).iter().any(greets));
@@ -146,14 +146,14 @@ fn a_member_is_never_forgotten_however_long_it_is_away() {
     for hour in 0..u64::from(u32::try_from(end.as_secs() / 3600).unwrap()) {
         let now = Instant::from_millis(hour * 3_600_000);
         machine.handle(now.max(machine.next_deadline()), Input::Tick, &mut out);
-        // So that the machine does not think it slept.
+        // Prevent the gap from being treated as a local suspension.
         machine.last_round = Some(now.after(Duration::from_secs(3599)));
     }
     assert_eq!(machine.get(id(1)).unwrap().liveness, Liveness::Dead);
     assert!(!out.contains(&Output::TopologyChanged));
 }
 
-/// A random input, from peers and about peers of which some are members.
+/// Returns a random input that involves members and non-members.
 fn input(prng: &mut Prng) -> Input {
     let peer = |prng: &mut Prng| u32::try_from(prng.below(8)).unwrap();
     match prng.below(6) {

@@ -1,9 +1,12 @@
-//! Who of the cluster is there: failure detector and peer table.
+//! A gossip-based failure detector and peer table.
 //!
-//! Every peer gossips a table of heartbeats to a few others and judges by its own clock whose
-//! heartbeat has stopped: no coordinator, and traffic per peer that does not grow with the cluster.
-//! Says who is alive, which is a guess; who is a member is a fact, which [`Input::Members`] brings, and
-//! a dead peer stays one. Never: decides placement; a short absence moves nothing.
+//! Each peer sends its table of heartbeats to a few others, and uses its own clock to decide whose
+//! heartbeat has stopped. There is no coordinator, and traffic per peer does not grow with the
+//! cluster.
+//!
+//! Liveness is only an estimate. Membership is committed through Raft and supplied by
+//! [`Input::Members`]. A dead peer remains a member, so a short absence does not change placement.
+//!
 //! Source: van Renesse, Minsky and Hayden, "A gossip-style failure detection service", 1998.
 
 mod interface;

@@ -1,4 +1,5 @@
-//! Many machines on a network of virtual time that loses, delays and cuts: no runtime, one seed.
+//! Tests of many failure detectors on a deterministic virtual network with loss, delay and
+//! partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,7 @@ use core::time::Duration;
 
 pub(super) fn id(number: u32) -> PeerId {
     let mut key = [0; 32];
-    // Spread over the table, as real keys are.
+    // Spread the ids over the key space, like real keys.
     key[..8].copy_from_slice(&Prng::new(number.into()).next_u64().to_be_bytes());
     key[8..12].copy_from_slice(&number.to_be_bytes());
     PeerId::from_public_key(key)
@@ -31,7 +32,7 @@ pub(super) fn entry(number: u32, incarnation: u64) -> GossipEntry {
     }
 }
 
-/// How long a message or a handshake takes: 5 to 45 ms.
+/// Returns the latency of a message or handshake: 5 to 45 ms.
 fn latency(prng: &mut Prng) -> Duration {
     Duration::from_millis(5 + prng.below(40))
 }
@@ -49,10 +50,10 @@ pub(super) struct Network {
     deadlines: BTreeSet<(Instant, PeerId)>,
     counter: u64,
     connections: BTreeSet<(PeerId, PeerId)>,
-    /// Peers on the one side of a cut. What crosses it is lost without a sign.
+    /// The peers on one side of a partition. Messages that cross it are silently dropped.
     island: BTreeSet<PeerId>,
     loss_percent: u64,
-    /// Whoever was said to be dead, by whom.
+    /// Each observer and a peer that it declared dead.
     deaths: BTreeSet<(PeerId, PeerId)>,
     messages: u64,
     largest_head: usize,
@@ -88,7 +89,7 @@ impl Network {
         }
     }
 
-    /// Takes a peer away; its connections stay silent, as those of a frozen machine.
+    /// Stops a peer without closing its connections.
     fn freeze(&mut self, number: u32) -> Membership {
         let machine = self.machines.remove(&id(number)).unwrap();
         self.deadlines.retain(|(_, peer)| *peer != id(number));
@@ -181,7 +182,7 @@ impl Network {
         self.now.since(start)
     }
 
-    /// Says whether everybody running thinks this of `number`.
+    /// Returns whether every other running peer reports this liveness for `number`.
     fn all_think(&self, number: u32, liveness: Liveness) -> bool {
         let others = self.machines.iter().filter(|(peer, _)| **peer != id(number));
         others.into_iter().all(|(_, machine)| {
@@ -227,8 +228,8 @@ fn twenty_peers_that_know_one_other_each_know_all_within_ten_seconds() {
     }
 }
 
-/// Starts `count` peers at once, each knowing one that started earlier, and returns how long it
-/// takes until each knows of all.
+/// Starts `count` peers at once, each knowing one earlier peer, and returns the time until all know
+/// each other.
 fn convergence(seed: u64, count: u32) -> (Network, Duration) {
     let mut network = Network::new(seed, 0);
     for number in 0..count {
@@ -264,14 +265,13 @@ fn a_frozen_peer_is_suspected_and_dead_everywhere_in_the_stated_time() {
         network.freeze(7);
         network.run_until(secs(6), |network| network.all_think(7, Liveness::Suspect));
         network.run_until(secs(8), |network| network.all_think(7, Liveness::Dead));
-        // It is a member still, and nobody else came to harm.
+        // It is still a member, and no other peer was declared dead.
         assert!(network.machines.values().all(|m| m.topology(three()).peers().len() == 20));
         assert!(network.deaths.iter().all(|(_, dead)| *dead == id(7)));
     }
 }
 
-/// Runs a cluster in which nothing fails but the tenth message, and returns the deaths that were
-/// claimed.
+/// Runs a healthy cluster with 10% message loss, and returns the number of false deaths.
 fn false_deaths(seed: u64, count: u32, duration: Duration) -> usize {
     let mut network = settled(seed, count, 10);
     network.run(duration);
@@ -308,20 +308,20 @@ fn a_restarted_peer_is_alive_again_even_with_its_clock_set_back() {
 
 #[test]
 fn a_restarted_peer_finds_the_rest_without_its_bootstrap_peer() {
-    // Given twenty peers of which the first, that all others started from, is gone.
+    // Given twenty peers whose common bootstrap peer is gone.
     let mut network = Network::new(5, 0);
     for number in 0..20 {
         network.start(number, 100, (number > 0).then_some(0));
     }
     network.run_until(secs(10), |network| network.all_know_all(20));
     network.freeze(0);
-    // When another one restarts with what it wrote down.
+    // When another peer restarts with its saved table.
     let remembered: Vec<_> = network.freeze(9).peers().map(super::PeerInfo::to_entry).collect();
     network.start(9, 200, None);
     for entry in remembered {
         network.machines.get_mut(&id(9)).unwrap().remember(network.now, entry);
     }
-    // Then it is among the living again.
+    // Then it rejoins the others.
     let nineteen_alive = |network: &Network| network.all_know_all(19);
     network.run_until(secs(20), nineteen_alive);
 }
@@ -350,7 +350,7 @@ fn a_partition_heals() {
         let mut network = settled(seed, 12, 10);
         network.island = (0..5).map(id).collect();
         if resets {
-            // The connections across break, rather than going silent.
+            // Connections across the partition are reset instead of going silent.
             for (a, b) in core::mem::take(&mut network.connections) {
                 if network.is_cut(a, b) {
                     network.later(Duration::ZERO, a, Input::Disconnected { peer: b });

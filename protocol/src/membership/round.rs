@@ -1,6 +1,5 @@
-//! Rounds: whom to tell, and what, since a message does not hold everybody.
-//!
-//! Part of [`Membership`]. Never: judges anybody; the table does.
+//! Runs the gossip rounds of a [`Membership`]: chooses the targets, and the entries that fit in a
+//! message.
 
 use core::ops::Bound;
 use std::collections::BTreeSet;
@@ -13,34 +12,34 @@ use crate::wire::{GossipEntry, Notice};
 use crate::{Instant, PeerId};
 use core::time::Duration;
 
-/// Entries of a message that go round the whole table, so that everybody is told of in time,
-/// however much news there is.
+/// Entries per message that rotate through the whole table, so that every peer is gossiped
+/// regularly however many updates there are.
 const ROTATING_ENTRIES: usize = 10;
-/// Entries of a message that are news. The first entry is the sender's own.
+/// Entries per message for recent updates. The first entry is always the sender's own.
 const NEWS_ENTRIES: usize = GOSSIP_ENTRIES_MAX - 1 - ROTATING_ENTRIES;
 
-/// Messages that tell a newcomer of everybody at once. Bounds what one question can cause; in
-/// clusters of more than a thousand peers it hears of the rest within the next rounds.
+/// Messages used to send the whole table to a new peer. This bounds the traffic that one request
+/// can cause. Beyond a thousand peers, later rounds supply the rest.
 const WELCOME_MESSAGES_MAX: usize = 26;
 
-/// One round in this many also tries a peer that is thought dead, so that partitions heal. Costs
-/// one small message or one attempt to connect every two seconds.
+/// One round in this many also contacts a dead peer, so that partitions heal. That costs one small
+/// message or dial every two seconds.
 const DEAD_TRIED_ONE_IN: u64 = 4;
 
 impl Membership {
-    /// Judges everybody, and tells some.
+    /// Updates every peer's liveness and gossips to a few, if a round is due.
     pub(super) fn tick(&mut self, now: Instant, out: &mut Vec<Output>) {
         if now < self.round_at {
             return;
         }
         let interval = self.config.interval.max(Duration::from_millis(1));
         if let Some(last) = self.last_round {
-            // Time in which this peer was suspended is nobody else's silence.
+            // Time in which this peer was suspended does not count as silence of the others.
             let lost = now.since(last).saturating_sub(interval * 2);
             self.table.forgive(now, lost);
         }
         self.last_round = Some(now);
-        // A tenth more or less keeps peers that started together from speaking together.
+        // Add 10% jitter, so that peers that started together do not gossip in lockstep.
         let tenth = u64::try_from(interval.as_nanos() / 10).unwrap_or(0);
         let jitter = Duration::from_nanos(self.prng.below(2 * tenth));
         self.round_at = now.after(interval * 9 / 10 + jitter);
@@ -60,7 +59,7 @@ impl Membership {
         for (index, to) in targets.into_iter().enumerate() {
             let stranger = self.strangers.contains(&to);
             if stranger || self.table.records.get(&to).is_some_and(|record| record.connected) {
-                // One answer a round: news travels against the direction of the question, too.
+                // Request one response per round, so that updates also travel the other way.
                 let notice =
                     Notice::Gossip { entries: entries.clone(), answer: index == 0 || stranger };
                 out.push(Output::Send { to, notice });
@@ -70,7 +69,7 @@ impl Membership {
         }
     }
 
-    /// Draws whom to tell in this round.
+    /// Chooses the random targets of this round.
     fn targets(&mut self) -> Vec<PeerId> {
         let (mut near, mut dead) = (Vec::new(), Vec::new());
         for (id, record) in &self.table.records {
@@ -94,8 +93,8 @@ impl Membership {
         targets
     }
 
-    /// Returns what to tell: this peer first, then what was told least since it changed, then the
-    /// next ones of a walk round the table. `copies`: how many peers will be told.
+    /// Returns the entries for a message to `copies` peers: this peer, then the updates sent least
+    /// often, then the next peers in rotation.
     pub(super) fn select(&mut self, now: Instant, copies: usize) -> Vec<GossipEntry> {
         let mut ranked: Vec<(u32, u64, PeerId)> = Vec::with_capacity(self.table.records.len());
         for (id, record) in &self.table.records {
@@ -123,7 +122,7 @@ impl Membership {
         entries
     }
 
-    /// Returns the next ones round the table from where the last walk ended.
+    /// Returns the next peers in rotation that are not in `without`.
     fn walk(&self, now: Instant, without: &BTreeSet<PeerId>) -> Vec<PeerId> {
         let records = &self.table.records;
         let (behind, ahead) = match self.cursor {
@@ -142,7 +141,7 @@ impl Membership {
             .collect()
     }
 
-    /// Tells a newcomer of everybody.
+    /// Sends the whole table to a new or restarted peer.
     pub(super) fn welcome(&self, now: Instant, to: PeerId, out: &mut Vec<Output>) {
         let own = self.own_info().to_entry();
         let others: Vec<&PeerInfo> = self

@@ -1,6 +1,4 @@
-//! The peer table: what was last heard of every peer, and when.
-//!
-//! Owns the records; the machine decides whom to tell. Never: sends, draws by chance.
+//! The peer table: each peer's latest gossip entry, and the liveness derived from its age.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -12,54 +10,51 @@ use crate::wire::{GossipEntry, GossipState};
 use crate::{Instant, PeerId};
 use core::time::Duration;
 
-/// Peers up to which the timeouts of [`Config`] hold as they are; with more they grow in
-/// proportion. A round tells of a bounded number of peers, so news takes rounds in proportion to
-/// their number. Measured by simulation under loss of a tenth: the longest silence of a live peer
-/// is 2.2 s among 50 peers, 4.1 s among 100, 8.7 s among 200, 13 s among 400 and (without loss) 31
-/// s among 1,000.
+/// The cluster size above which the timeouts of [`Config`] scale linearly. A message carries a
+/// bounded number of entries, so updates take more rounds in a larger cluster.
+///
+/// In simulation with 10% loss, the longest silence of a live peer is 2.2 s among 50 peers, 4.1 s
+/// among 100, 8.7 s among 200 and 13 s among 400. It is 31 s among 1,000 without loss.
 const PEERS_AT_FULL_SPEED: usize = 50;
 
-/// Latest incarnation that is believed: year 2248 in milliseconds. Beyond is nonsense, and would
-/// leave its victim no higher one to take.
+/// The highest accepted incarnation: the year 2248 in milliseconds. Without a limit, a forged value
+/// could leave its victim no higher one to refute it with.
 pub(super) const INCARNATION_MAX: u64 = 1 << 43;
 
-/// What this peer thinks of another, by its own clock.
+/// A peer's liveness, as judged by the local clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Liveness {
-    /// Its heartbeat rises, or it is in contact.
+    /// Its heartbeat is rising, or it has just connected.
     Alive,
-    /// Not heard of lately, or never: better ask another one first.
+    /// Not heard from recently, or ever. Prefer other peers.
     Suspect,
-    /// Not heard of for long. It is a member still, and expected back.
+    /// Not heard from for a long time. It is still a member and is expected to return.
     Dead,
-    /// It said good-bye, and is no member any more.
+    /// It announced its departure and is no longer a member.
     Left,
 }
 
-/// What is known of a peer.
+/// The local view of one peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerInfo {
-    /// Who.
     pub id: PeerId,
-    /// Milliseconds of wall time at its start.
+    /// Its start time, in Unix milliseconds.
     pub incarnation: u64,
-    /// Last heartbeat heard of.
+    /// Its latest known heartbeat.
     pub heartbeat: u64,
-    /// Its name for people.
+    /// Its display name.
     pub name: String,
-    /// Where it is.
     pub zone: Zone,
-    /// Bytes it offers to hold.
+    /// The storage that it offers.
     pub capacity_bytes: u64,
-    /// Bytes it holds, by its own account of some seconds ago.
+    /// The storage in use, as it reported a few seconds ago.
     pub used_bytes: u64,
-    /// Multiaddresses it listens on.
+    /// Its listen multiaddresses.
     pub addresses: Vec<String>,
-    /// How it is doing.
     pub liveness: Liveness,
-    /// Since when, by this peer's clock.
+    /// When `liveness` last changed, by the local clock.
     pub since: Instant,
-    /// Whether it is agreed that it is to be emptied.
+    /// Whether the member list marks it as draining.
     pub draining: bool,
 }
 
@@ -80,7 +75,7 @@ impl PeerInfo {
         }
     }
 
-    /// Returns what is told of this peer, or written down to be remembered.
+    /// Returns the entry to gossip or persist for this peer.
     #[must_use]
     pub fn to_entry(&self) -> GossipEntry {
         GossipEntry {
@@ -99,52 +94,52 @@ impl PeerInfo {
         }
     }
 
-    /// Orders what is told of one peer: higher is newer. Good-bye ends an incarnation.
+    /// Orders the entries of one peer; higher is newer. A leave notice ends its incarnation.
     const fn age(&self) -> (u64, bool, u64) {
         (self.incarnation, matches!(self.liveness, Liveness::Left), self.heartbeat)
     }
 }
 
-/// What is known of a peer, and what was done about it.
+/// A peer's entry and its local gossip and connection state.
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     pub(super) info: PeerInfo,
-    /// When its heartbeat last rose, or it was last in contact.
+    /// When its heartbeat last rose, or it last connected.
     pub(super) heard: Instant,
-    /// Messages that carried it since it last changed: the fewer, the more it is news.
+    /// Messages that have carried the entry since it changed. The least sent go first.
     pub(super) told: u32,
     /// Whether the driver has a connection to it.
     pub(super) connected: bool,
-    /// When a connection was last asked for.
+    /// When it was last dialled.
     pub(super) dialled: Option<Instant>,
 }
 
-/// What became of an entry.
+/// The effect of merging a gossip entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Merged {
-    /// Liveness or facts are not what they were.
+    /// The peer's liveness or attributes changed.
     pub(super) changed: bool,
-    /// Members, zones or capacities are not what they were.
+    /// The members, zones or capacities changed.
     pub(super) topology: bool,
-    /// The table knows of a later incarnation, or of the end of this one.
+    /// The table has a later incarnation, or a leave notice for this one.
     pub(super) outdated: bool,
 }
 
-/// All peers known, this one included.
+/// All known peers, including this one.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Table {
     pub(super) records: BTreeMap<PeerId, Record>,
 }
 
 impl Table {
-    /// Takes in what was told of a peer. `firsthand`: by that peer itself.
+    /// Merges a gossiped entry. `firsthand` means that it came from the peer that it describes.
     pub(super) fn merge(&mut self, now: Instant, entry: GossipEntry, firsthand: bool) -> Merged {
         if entry.incarnation > INCARNATION_MAX {
             return Merged::default();
         }
         let told = match entry.state {
             GossipState::Left => Liveness::Left,
-            // What others say of somebody unknown may be old; its next heartbeat shows.
+            // A second-hand entry for an unknown peer may be stale, so wait for its next heartbeat.
             GossipState::Alive if firsthand || self.records.contains_key(&entry.peer) => {
                 Liveness::Alive
             }
@@ -155,7 +150,7 @@ impl Table {
             None => self.insert(now, told),
             Some(record) if told.age() > record.info.age() => record.update(now, told),
             Some(record) => {
-                // An older heartbeat alone is a message that was overtaken.
+                // An older heartbeat alone only means that messages were reordered.
                 let ((told, told_left, _), (known, known_left, _)) =
                     (told.age(), record.info.age());
                 Merged { outdated: (told, told_left) < (known, known_left), ..Merged::default() }
@@ -163,7 +158,7 @@ impl Table {
         }
     }
 
-    /// Adds a peer, if there is room or room can be made by forgetting one that left.
+    /// Adds a peer. A full table evicts a departed peer, or else ignores the new one.
     pub(super) fn insert(&mut self, now: Instant, info: PeerInfo) -> Merged {
         if self.records.len() >= CLUSTER_PEERS_MAX {
             let gone = self.records.values().filter(|r| r.info.liveness == Liveness::Left);
@@ -183,8 +178,9 @@ impl Table {
         }
     }
 
-    /// Judges everybody but `own` by its silence. `forgets`: also whether anybody is known still.
-    /// Pushes who changed; returns whether a member was forgotten. Cost: O(peers).
+    /// Updates the liveness of every peer but `own` from its silence, and appends those that
+    /// changed. With `forgets`, it also removes long-dead and departed peers. Returns whether a
+    /// member was removed. Cost: O(peers).
     pub(super) fn judge(
         &mut self,
         now: Instant,
@@ -224,14 +220,14 @@ impl Table {
         topology
     }
 
-    /// Forgives everybody a silence of `by`: this peer did not listen.
+    /// Subtracts `by` from every peer's silence, because this peer was not listening.
     pub(super) fn forgive(&mut self, now: Instant, by: Duration) {
         for record in self.records.values_mut() {
             record.heard = record.heard.after(by).min(now);
         }
     }
 
-    /// Returns everybody who has not left.
+    /// Returns the peers that have not left.
     pub(super) fn members(&self) -> impl Iterator<Item = &PeerInfo> {
         let all = self.records.values().map(|record| &record.info);
         all.filter(|info| info.liveness != Liveness::Left)
@@ -243,8 +239,8 @@ impl Record {
         Self { info, heard: now, told: 0, connected: false, dialled: None }
     }
 
-    /// Says whether others are still told of this peer. A peer that is about to be forgotten is no
-    /// longer told of, or peers would remind each other of it for ever.
+    /// Returns whether this peer is still gossiped. That stops well before it is forgotten, or
+    /// peers would keep reminding each other of it.
     pub(super) fn is_told(&self, now: Instant, config: &Config) -> bool {
         match self.info.liveness {
             Liveness::Alive | Liveness::Suspect => true,
@@ -252,7 +248,7 @@ impl Record {
         }
     }
 
-    /// Replaces what is known by something newer.
+    /// Replaces the entry with a newer one.
     pub(super) fn update(&mut self, now: Instant, told: PeerInfo) -> Merged {
         let known = &mut self.info;
         let topology = known.zone != told.zone
@@ -272,7 +268,7 @@ impl Record {
 }
 
 impl PeerInfo {
-    /// Changes the liveness, and says whether it was another.
+    /// Sets the liveness and returns whether it changed.
     pub(super) fn set_liveness(&mut self, liveness: Liveness, now: Instant) -> bool {
         let other = self.liveness != liveness;
         if other {
@@ -283,7 +279,7 @@ impl PeerInfo {
     }
 }
 
-/// Returns how long a silence of `base` may last in a table of `members`.
+/// Scales a timeout to a cluster of `members` peers.
 fn patience(base: Duration, members: usize) -> Duration {
     let members = members.clamp(PEERS_AT_FULL_SPEED, CLUSTER_PEERS_MAX);
     let (members, speed) = (u32::try_from(members), u32::try_from(PEERS_AT_FULL_SPEED));
