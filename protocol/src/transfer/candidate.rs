@@ -1,31 +1,29 @@
-//! A peer that a transfer may turn to for one block.
+//! The peers that a transfer may use for one block.
 //!
-//! Made by the shell from placement and the failure detector. Never: says who is best; the order of a
-//! list of candidates does.
+//! The caller builds the list from placement and the failure detector, best candidate first.
 
 use crate::PeerId;
 use crate::limits::CANDIDATES_MAX;
 
-/// A zone, by a number that means the same for all candidates of one transfer.
+/// A zone number, consistent within one transfer.
 ///
-/// Two peers fail together when their numbers are equal. Which number a zone gets does not matter.
+/// Peers with equal numbers share a failure domain. The value itself has no meaning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ZoneIndex(pub u16);
 
-/// A peer that should hold, may hold or could take a block.
+/// A peer that may hold or accept a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// Who.
     pub peer: PeerId,
-    /// Where.
     pub zone: ZoneIndex,
-    /// Whether the failure detector believes that it answers. Others are a last resort.
+    /// Whether the failure detector considers it alive. Other peers are a last resort.
     pub usable: bool,
-    /// Whether the block belongs there now. Others have it until it has moved, or by chance.
+    /// Whether the current placement assigns the block to it. Other peers may still hold a replica
+    /// from an earlier placement or a fallback write.
     pub belongs: bool,
 }
 
-/// Returns at most [`CANDIDATES_MAX`] of `candidates`, each peer once, in the given order.
+/// Removes duplicate peers and truncates to [`CANDIDATES_MAX`], keeping the order.
 pub(super) fn distinct(candidates: Vec<Candidate>) -> Vec<Candidate> {
     let mut kept: Vec<Candidate> = Vec::with_capacity(candidates.len().min(CANDIDATES_MAX));
     for candidate in candidates {

@@ -1,7 +1,6 @@
-//! The copies of one block of an upload: which peers were asked, what they said, whom to ask next.
+//! Tracks the replicas of one block during an upload, and selects the next targets.
 //!
-//! Owned by [`super::Upload`], one per block that is not finished. Never: emits outputs; says who is
-//! to be asked, and the upload asks.
+//! It only selects targets; [`super::Upload`] sends the requests.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +11,7 @@ use crate::limits::{PUT_ATTEMPTS_MAX, PUT_RETRY_PAUSE};
 use crate::topology::ReplicaCount;
 use crate::{Cid, Fault, Instant, Kind, PeerId};
 
-/// What an upload asks of every block.
+/// The write settings that apply to every block of an upload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rule {
     pub replicas: ReplicaCount,
@@ -20,17 +19,17 @@ pub(super) struct Rule {
     pub bugs: Bugs,
 }
 
-/// Peers that failed this upload lately, and until when they are a last resort.
+/// Peers that recently failed in this upload, with the time until which they are a last resort.
 pub(super) type Shunned = BTreeMap<PeerId, Instant>;
 
-/// Why a peer has no copy.
+/// The reason that a write to a peer failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
     Refused(Kind),
     TimedOut,
 }
 
-/// A peer that is alive, and comes back soon: its copy is worth waiting for.
+/// A busy peer is alive and should recover soon, so its replica is worth waiting for.
 const BUSY: Cause = Cause::Refused(Kind::Busy);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +39,7 @@ enum State {
         since: Instant,
     },
     Stored,
-    /// `retry_at`: from when it may be asked again, if no other candidate is left.
+    /// `retry_at` is the earliest retry, or `None` if the peer must not be retried.
     Failed {
         cause: Cause,
         retry_at: Option<Instant>,
@@ -52,24 +51,23 @@ struct Slot {
     candidate: Candidate,
     state: State,
     attempts: u8,
-    /// A put was sent and not answered; a late answer still counts.
+    /// Whether a put is unanswered. A response still counts after the timeout.
     outstanding: bool,
 }
 
-/// The copies of one block.
+/// The write state of one block on each of its candidates.
 #[derive(Debug)]
 pub(super) struct Copies {
-    /// Bytes of the block.
     pub bytes_len: u32,
-    /// Since when the block waits only for copies beyond its quorum.
+    /// When the block became durable and started waiting only for its remaining replicas.
     pub late_since: Option<Instant>,
     slots: Vec<Slot>,
-    /// Answers of peers that had answered before; counted only under [`Bug::CountTwice`].
+    /// Duplicate acknowledgements, which count only under [`Bug::CountTwice`].
     answers_repeated: usize,
 }
 
 impl Copies {
-    /// Returns a block of which no copy was asked for. `candidates`: distinct peers, best first.
+    /// Returns the state of a block with no puts sent. `candidates` are distinct peers, best first.
     pub(super) fn new(bytes_len: u32, candidates: Vec<Candidate>) -> Self {
         let slot =
             |candidate| Slot { candidate, state: State::Untried, attempts: 0, outstanding: false };
@@ -81,7 +79,7 @@ impl Copies {
         }
     }
 
-    /// Notes that `peer` holds the block durably. Says whether `peer` is a candidate at all.
+    /// Records that `peer` stored the block durably. Returns false if it is not a candidate.
     pub(super) fn stored(&mut self, peer: PeerId) -> bool {
         let Some(slot) = self.slots.iter_mut().find(|slot| slot.candidate.peer == peer) else {
             return false;
@@ -94,7 +92,7 @@ impl Copies {
         true
     }
 
-    /// Notes that `peer` did not take the block. Says whether that changes anything.
+    /// Records a failed put. Returns false if none was outstanding at `peer`.
     pub(super) fn failed(&mut self, now: Instant, peer: PeerId, kind: Kind) -> bool {
         let Some(slot) = self.slots.iter_mut().find(|slot| slot.candidate.peer == peer) else {
             return false;
@@ -103,7 +101,7 @@ impl Copies {
         if !was_outstanding {
             return false;
         }
-        // A peer that stored the block holds it, whatever a second put of it came to.
+        // A failed duplicate put does not undo an earlier success.
         if slot.state == State::Stored {
             return true;
         }
@@ -126,7 +124,7 @@ impl Copies {
         true
     }
 
-    /// Notes that `peer` is gone. Says whether a put to it was under way.
+    /// Marks `peer` as offline. Returns whether a put to it was outstanding.
     pub(super) fn lost(&mut self, now: Instant, peer: PeerId) -> bool {
         for slot in self.slots.iter_mut().filter(|slot| slot.candidate.peer == peer) {
             slot.candidate.usable = false;
@@ -134,7 +132,7 @@ impl Copies {
         self.failed(now, peer, Kind::Unavailable)
     }
 
-    /// Gives up on puts that are older than `patience`; adds their peers to `overdue`.
+    /// Fails the puts that have timed out, and appends their peers to `overdue`.
     pub(super) fn expire(&mut self, now: Instant, patience: Duration, overdue: &mut Vec<PeerId>) {
         for slot in &mut self.slots {
             let State::Pending { since } = slot.state else { continue };
@@ -147,7 +145,7 @@ impl Copies {
         }
     }
 
-    /// Gives up on peers that were busy; a block that holds up others does not wait for them.
+    /// Stops retrying busy peers, for a block that is stalling the upload.
     pub(super) fn give_up_busy(&mut self) {
         for slot in &mut self.slots {
             if let State::Failed { cause: BUSY, retry_at } = &mut slot.state {
@@ -156,7 +154,7 @@ impl Copies {
         }
     }
 
-    /// Chooses the peers to ask now, marks them as asked, and adds them to `targets`.
+    /// Selects the peers to write to now, marks them pending and appends them to `targets`.
     pub(super) fn choose(
         &mut self,
         now: Instant,
@@ -168,7 +166,8 @@ impl Copies {
         loop {
             let pending = self.pending_count();
             let live = self.counted(rule) + pending;
-            // Enough copies in too few zones, and none under way: one more, in another zone.
+            // If the stored replicas span too few zones and none is pending, add one in another
+            // zone.
             let zones_short = pending == 0 && !self.is_durable(now, rule, shunned);
             if live >= wanted && !zones_short {
                 return;
@@ -189,8 +188,9 @@ impl Copies {
         }
     }
 
-    /// Returns the slot to ask next: an eligible peer in a zone without a copy, then any eligible peer,
-    /// then, as a last resort, one that is thought dead, then one that failed before.
+    /// Returns the next slot to write to: an eligible peer, or else a busy one that is due for a
+    /// retry. As a last resort, it takes a dead or avoided peer, then one that failed. At each step
+    /// it prefers a zone without a replica.
     fn next_target(&self, now: Instant, shunned: &Shunned, last_resort: bool) -> Option<usize> {
         let covered: BTreeSet<ZoneIndex> = self
             .slots
@@ -218,8 +218,9 @@ impl Copies {
         })
     }
 
-    /// Says whether a write quorum of distinct peers holds the block, in distinct zones while zones last:
-    /// a zone lasts while a peer there has stored the block, is being asked or could still be asked.
+    /// Returns whether a write quorum of peers holds the block, in distinct zones as far as zones
+    /// are available. A zone is available while one of its peers has the block, has a put pending
+    /// or could still be tried.
     pub(super) fn is_durable(&self, now: Instant, rule: &Rule, shunned: &Shunned) -> bool {
         let quorum = rule.replicas.write_quorum();
         if rule.bugs.has(Bug::CountTwice) {
@@ -252,13 +253,13 @@ impl Copies {
         zones_stored.len() >= quorum.min(zones_left.len())
     }
 
-    /// Says whether nothing more is expected of a durable block. To be asked after [`Copies::choose`].
+    /// Returns whether a durable block expects no more replicas. Call it after [`Copies::choose`].
     pub(super) fn is_settled(&self, rule: &Rule) -> bool {
         let waits = self.pending_count() > 0 || self.busy_until().next().is_some();
         self.counted(rule) >= rule.replicas.get() || !waits
     }
 
-    /// Says whether the write quorum can't be reached any more.
+    /// Returns whether the write quorum can no longer be reached.
     pub(super) fn is_hopeless(&self, rule: &Rule) -> bool {
         let possible = self.slots.iter().filter(|slot| match slot.state {
             State::Untried | State::Pending { .. } | State::Stored => true,
@@ -267,7 +268,7 @@ impl Copies {
         possible.count() < rule.replicas.write_quorum()
     }
 
-    /// Returns when something happens here without an input.
+    /// Returns the next timeout or retry.
     pub(super) fn next_deadline(&self, rule: &Rule) -> Option<Instant> {
         let live = self.counted(rule) + self.pending_count();
         let waits_to_retry = live < rule.replicas.write_quorum();
@@ -276,18 +277,18 @@ impl Copies {
             State::Failed { retry_at, .. } if waits_to_retry => retry_at,
             State::Failed { .. } | State::Untried | State::Stored => None,
         };
-        // Busy peers are not asked while enough others are.
+        // Busy peers are not retried while enough other puts are pending.
         let waits_for_busy = live < rule.replicas.get() || self.pending_count() == 0;
         let busy = self.busy_until().filter(|_| waits_for_busy);
         self.slots.iter().filter_map(deadline).chain(busy).min()
     }
 
-    /// Returns from when each busy peer may be asked again.
+    /// Returns the retry time of each busy peer.
     fn busy_until(&self) -> impl Iterator<Item = Instant> {
         self.slots.iter().filter_map(Slot::busy_until)
     }
 
-    /// Returns how many distinct peers hold the block.
+    /// Returns the number of peers that hold the block.
     pub(super) fn stored_count(&self) -> usize {
         self.stored_peers().count()
     }
@@ -298,14 +299,15 @@ impl Copies {
         stored.map(|slot| slot.candidate.peer)
     }
 
-    /// Returns how many holders the block is believed to have.
+    /// Returns the replica count used for decisions, which an injected bug can inflate.
     fn counted(&self, rule: &Rule) -> usize {
         let repeated = if rule.bugs.has(Bug::CountTwice) { self.answers_repeated } else { 0 };
         self.stored_count() + repeated
     }
 
-    /// Returns a holder to take the place of one that failed, though it has the block already: the other
-    /// half of [`Bug::CountTwice`], without which a shell that matches answers to requests would hide it.
+    /// Part of [`Bug::CountTwice`]: replaces a failed target with a peer that already has the
+    /// block. Without this second put, a caller that matches responses to requests would hide the
+    /// bug.
     fn repeat(&mut self) -> Option<PeerId> {
         let has_failed = |slot: &Slot| matches!(slot.state, State::Failed { .. });
         if !self.slots.iter().any(has_failed) {
@@ -321,12 +323,12 @@ impl Copies {
         self.slots.iter().filter(|slot| matches!(slot.state, State::Pending { .. })).count()
     }
 
-    /// Returns the peers whose answer is still open, timed out or not.
+    /// Returns the peers with an unanswered put, even if it has timed out.
     pub(super) fn outstanding(&self) -> impl Iterator<Item = PeerId> + '_ {
         self.slots.iter().filter(|slot| slot.outstanding).map(|slot| slot.candidate.peer)
     }
 
-    /// Returns why the write quorum was not reached, and what to do about it.
+    /// Returns the user-facing error for a block that missed its write quorum.
     pub(super) fn fault(&self, cid: Cid, rule: &Rule) -> Fault {
         let count = |wanted: Cause| {
             let has =
@@ -364,7 +366,7 @@ impl Copies {
 }
 
 impl Slot {
-    /// Returns from when this peer may be asked again, if it was busy and may be asked at all.
+    /// Returns when to retry this peer, if it was busy and has attempts left.
     fn busy_until(&self) -> Option<Instant> {
         match self.state {
             State::Failed { cause: BUSY, retry_at } => retry_at,
@@ -372,7 +374,7 @@ impl Slot {
         }
     }
 
-    /// Says whether this peer may be asked while there is a choice.
+    /// Returns whether this peer is untried, alive and not being avoided.
     fn is_eligible(&self, now: Instant, shunned: &Shunned) -> bool {
         self.state == State::Untried
             && self.candidate.usable

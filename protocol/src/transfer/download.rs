@@ -1,8 +1,7 @@
-//! Download of a range of one object: blocks from many holders, checked, in order, ahead of the reader.
+//! The state machine that downloads a byte range of an object, reading ahead from several replicas.
 //!
-//! The shell says who may hold a block, performs the gets and checks that bytes hash to their CID.
-//! Owns the blocks that were fetched and not yet delivered: at most the window. Never: delivers bytes
-//! out of order, or before the shell has verified them.
+//! The caller locates blocks, sends the requests and verifies each block against its CID. This
+//! module buffers up to one window of verified blocks and delivers their bytes in order.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -20,119 +19,89 @@ use crate::limits::{
 };
 use crate::{Cid, Fault, Instant, Kind, PeerId, Prng};
 
-/// How a download behaves.
+/// Download settings.
 #[derive(Clone, Debug)]
 pub struct DownloadConfig {
-    /// The peer that runs this download: asked first for what it holds.
+    /// The peer running the download, whose own replicas are read first.
     pub local: Option<PeerId>,
-    /// Bytes asked for, fetched or delivered that the consumer has not taken.
+    /// Limit on the bytes requested, buffered or delivered but not yet consumed.
     pub window_bytes: u32,
-    /// How long a request may take before another holder is asked. A late answer is still used.
+    /// Time after which another replica is tried. A late response is still used.
     pub request_timeout: Duration,
 }
 
 impl DownloadConfig {
-    /// Returns the configuration that [`crate::limits`] gives.
+    /// Returns the defaults from [`crate::limits`].
     #[must_use]
     pub const fn new(local: Option<PeerId>) -> Self {
         Self { local, window_bytes: DOWNLOAD_WINDOW_BYTES, request_timeout: BLOCK_REQUEST_TIMEOUT }
     }
 }
 
-/// What happened to a download.
+/// An event for a download.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DownloadInput {
-    /// The first input.
+    /// Must be the first input.
     Start,
-    /// Answers [`DownloadOutput::Locate`] and [`DownloadOutput::LocateStray`].
+    /// Responds to [`DownloadOutput::Locate`] or [`DownloadOutput::LocateStray`].
     Holders {
-        /// The block.
         cid: Cid,
-        /// Who may hold it, best first. May be empty; another round comes later.
+        /// Best first. If empty, the download asks again in a later pass.
         candidates: Vec<Candidate>,
     },
-    /// `peer` sent the block, and the shell found that its bytes hash to `cid`. Also answers
-    /// [`DownloadOutput::Locate`], where the shell has the block at hand; `peer` is the local one then.
-    Got {
-        /// The block.
-        cid: Cid,
-        /// Who sent it.
-        peer: PeerId,
-        /// Its bytes.
-        bytes: Bytes,
-    },
-    /// `peer` says that it hasn't got the block.
-    Missing {
-        /// The block.
-        cid: Cid,
-        /// Who was asked.
-        peer: PeerId,
-    },
-    /// The bytes did not hash to `cid`, or `peer` says that its copy is corrupt.
-    Corrupt {
-        /// The block.
-        cid: Cid,
-        /// Who was asked.
-        peer: PeerId,
-    },
-    /// `peer` did not answer with the block for another reason.
+    /// A block arrived and matched its CID. The caller may also respond to
+    /// [`DownloadOutput::Locate`] this way if it already has the block, with the local peer as
+    /// `peer`.
+    Got { cid: Cid, peer: PeerId, bytes: Bytes },
+    /// `peer` does not have the block.
+    Missing { cid: Cid, peer: PeerId },
+    /// The bytes did not match `cid`, or `peer` reported its replica corrupt.
+    Corrupt { cid: Cid, peer: PeerId },
+    /// The request to `peer` failed for another reason.
     Failed {
-        /// The block.
         cid: Cid,
-        /// Who was asked.
         peer: PeerId,
-        /// Why. [`Kind::Busy`] is asked again after a pause.
+        /// [`Kind::Busy`] is retried after a pause.
         kind: Kind,
     },
-    /// The connection to a peer is gone, or the failure detector declared it dead.
+    /// A peer disconnected, or the failure detector declared it dead.
     PeerLost(PeerId),
-    /// The consumer took this many delivered bytes.
+    /// The consumer read some of the delivered bytes.
     Taken {
-        /// Bytes taken since the last such input.
+        /// Bytes consumed since the previous such input.
         bytes: u32,
     },
-    /// Time went by; see [`Download::next_deadline`].
+    /// [`Download::next_deadline`] was reached.
     Tick,
-    /// The consumer has gone.
+    /// The consumer cancelled the download.
     Abandon,
 }
 
-/// What a download wants done.
+/// An action for the caller of a download to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DownloadOutput {
-    /// Say who may hold the block: [`DownloadInput::Holders`], or give it: [`DownloadInput::Got`]. May be asked
-    /// again later.
-    Locate {
-        /// The block.
-        cid: Cid,
-    },
-    /// Nobody of a full list of candidates gave the block: say who else has it, or that nobody does, by [`DownloadInput::Holders`].
-    /// Once in a round.
+    /// Supply the block's candidates with [`DownloadInput::Holders`], or the block itself with
+    /// [`DownloadInput::Got`]. It may be repeated for the same block.
+    Locate { cid: Cid },
+    /// No peer in a full candidate list supplied the block. Supply any other holders, or an empty
+    /// list, with [`DownloadInput::Holders`]. Emitted at most once per pass.
     LocateStray {
-        /// The block.
         cid: Cid,
-        /// Who need not be asked again.
+        /// The peers already tried.
         asked: Vec<PeerId>,
     },
-    /// Ask the peer for the block.
+    /// Request the block from `peer`.
     Get {
-        /// The block.
         cid: Cid,
-        /// Who should send it.
         peer: PeerId,
-        /// Whether another one was asked before, and is slow.
+        /// Whether this duplicates a slow request to another peer.
         is_hedge: bool,
     },
-    /// The answer to this get matters no more.
-    Cancel {
-        /// The block.
-        cid: Cid,
-        /// Who was asked.
-        peer: PeerId,
-    },
-    /// The object exists and is this long. Comes once, before the first bytes.
+    /// Cancel a request whose response is no longer needed.
+    Cancel { cid: Cid, peer: PeerId },
+    /// The object exists. Emitted once, before any data.
     Opened {
-        /// Bytes of the whole object, not of the range.
+        /// The size of the whole object in bytes, regardless of the range.
         size: u64,
     },
     /// The next bytes of the range.
@@ -140,20 +109,18 @@ pub enum DownloadOutput {
         /// Never empty.
         bytes: Bytes,
     },
-    /// The copy of this holder is corrupt, and here is a good one: write it back.
+    /// Overwrite a corrupt replica with the verified block.
     Repair {
-        /// The block.
         cid: Cid,
-        /// Whose copy is corrupt.
+        /// The peer whose replica is corrupt.
         peer: PeerId,
-        /// The block's bytes.
         bytes: Bytes,
     },
-    /// Everything was delivered. The last output.
+    /// The whole range was delivered. This is the last output.
     Done,
-    /// The rest can't be had. The last output.
+    /// The download failed. This is the last output.
     FailedDownload {
-        /// What to tell the user.
+        /// The error for the user.
         fault: Fault,
     },
 }
@@ -166,10 +133,10 @@ pub struct Download {
     reader: Reader,
     prng: Prng,
     fetches: BTreeMap<Cid, Fetch>,
-    /// Wanted next; waits for room in the window.
+    /// The next block to fetch, waiting for room in the window.
     next: Option<Wanted>,
     bytes_untaken: u64,
-    /// Blocks that were wanted so far: numbers them in order of delivery.
+    /// Blocks requested so far, used to number them in delivery order.
     wanted_count: u64,
     is_opened: bool,
     is_over: bool,
@@ -177,7 +144,7 @@ pub struct Download {
 }
 
 impl Download {
-    /// Returns a download that has not started. `prng` decides between equally good holders.
+    /// Returns a download that has not started. `prng` picks among equally good replicas.
     #[must_use]
     pub fn new(config: DownloadConfig, root: Cid, range: ByteRange, prng: Prng) -> Self {
         Self {
@@ -195,15 +162,15 @@ impl Download {
         }
     }
 
-    /// Returns the bytes asked for, fetched, or delivered and not taken: what the window bounds.
+    /// Returns the bytes that count against the window.
     #[must_use]
     pub fn bytes_held(&self) -> u64 {
         let under_way: u64 = self.fetches.values().map(|fetch| fetch.bytes_reserved).sum();
         under_way + self.reader.bytes_ready() + self.bytes_untaken
     }
 
-    /// Sets how far this may fetch ahead from now on, in bytes. What was fetched stays, and a block that the consumer
-    /// waits for is always fetched.
+    /// Changes the read-ahead window. Blocks already fetched are kept, and the block that the
+    /// consumer needs next is always fetched.
     pub const fn set_window(&mut self, bytes: u32) {
         self.config.window_bytes = bytes;
     }
@@ -214,23 +181,25 @@ impl Download {
         self.failed_block
     }
 
-    /// Says whether the download has given its last output.
+    /// Returns whether the download has emitted its last output.
     #[must_use]
     pub const fn is_over(&self) -> bool {
         self.is_over
     }
 
-    /// Returns when [`DownloadInput::Tick`] is due, if nothing else happens first.
+    /// Returns when [`DownloadInput::Tick`] is due.
     ///
-    /// Cost: O(blocks under way · candidates).
+    /// Cost: O(blocks in flight · candidates).
     #[must_use]
     pub fn next_deadline(&self, pace: &Pace) -> Option<Instant> {
         let timeout = self.config.request_timeout;
         self.fetches.values().filter_map(|fetch| fetch.next_deadline(timeout, pace)).min()
     }
 
-    /// Takes one input; adds what is to be done to `out`, in order. `pace` is what this peer knows of its holders: one that goes
-    /// before its last output must be abandoned, or its requests count as open there.
+    /// Handles one input and appends the resulting actions to `out`.
+    ///
+    /// `pace` is shared by the peer's downloads. Abandon an unfinished download before dropping it,
+    /// or its requests stay counted as in flight there.
     pub fn handle(
         &mut self,
         now: Instant,
@@ -278,7 +247,7 @@ impl Download {
         self.fetch_ahead(&mut call);
     }
 
-    /// Notes an answer of `peer` that brought no block, if one was expected, and asks the next holder.
+    /// Records an expected response that brought no block, and tries the next replica.
     fn answer(
         &mut self,
         cid: Cid,
@@ -299,18 +268,18 @@ impl Download {
         let now = call.now;
         self.answer(cid, peer, call, |fetch, pace| match fetch.failed(now, peer, kind) {
             Some(until) => pace.set_aside(peer, until),
-            // A peer that fails at once must not look fast.
+            // A peer that fails quickly must not look fast.
             None => pace.lagged(now, peer, HEDGE_AFTER_MAX),
         });
     }
 
     fn receive(&mut self, cid: Cid, peer: PeerId, bytes: Bytes, call: &mut Call<'_>) {
-        // Absent: the block came from another holder before.
+        // Another replica may already have supplied the block.
         let Some(fetch) = self.fetches.remove(&cid) else { return };
         let now = call.now;
         if let Some(since) = fetch.asked_since(peer) {
             call.pace.closed(peer, fetch.bytes_expected);
-            // What this very peer takes says nothing of the others.
+            // Local reads must not affect the hedge delay for remote peers.
             let latency = now.since(since);
             if self.config.local == Some(peer) {
                 call.pace.read(now, peer, latency);
@@ -328,7 +297,7 @@ impl Download {
             let bytes = bytes.clone();
             call.out.push(DownloadOutput::Repair { cid, peer: *corrupt, bytes });
         }
-        // The reader has named the place that waits for room, and serves it with the others.
+        // The reader also fills the occurrence of this block that was waiting for room.
         self.next = self.next.take().filter(|next| next.cid != cid);
         if let Err(error) = self.reader.supply(cid, bytes) {
             self.fail(fault_of(self.root, &error), call);
@@ -340,7 +309,7 @@ impl Download {
         for fetch in self.fetches.values_mut() {
             fetch.expire(now, timeout, |peer| call.pace.lagged(now, peer, timeout));
         }
-        // In order of delivery: what blocks the consumer has the first claim on the hedge budget.
+        // Go in delivery order, so that the block needed soonest gets the hedge budget first.
         let mut wanted: Vec<(u64, Cid)> =
             self.fetches.iter().map(|(cid, fetch)| (fetch.order, *cid)).collect();
         wanted.sort_unstable();
@@ -352,7 +321,7 @@ impl Download {
             let slow: Vec<PeerId> = fetch.open().collect();
             if let Some(peer) = fetch.hedge(now, self.config.local, call.pace, &mut self.prng) {
                 for slow in slow {
-                    // Others need not find out by themselves.
+                    // Record the delay now, so that other downloads avoid this peer.
                     let since = fetch.asked_since(slow).unwrap_or(now);
                     call.pace.lagged(now, slow, now.since(since));
                 }
@@ -362,7 +331,7 @@ impl Download {
         }
     }
 
-    /// Does what `cid` needs now.
+    /// Takes the next step for one block.
     fn drive(&mut self, cid: Cid, call: &mut Call<'_>) {
         let Some(fetch) = self.fetches.get_mut(&cid) else { return };
         let open: Vec<PeerId> = fetch.open().collect();
@@ -373,7 +342,8 @@ impl Download {
                 call.out.push(DownloadOutput::Get { cid, peer, is_hedge: false });
             }
             Step::Locate => {
-                // The same holders may be asked again, and one answer must not count for two requests.
+                // The next pass may use the same peers, and one response must not count for two
+                // requests.
                 for peer in open {
                     call.pace.closed(peer, fetch.bytes_expected);
                     call.out.push(DownloadOutput::Cancel { cid, peer });
@@ -389,7 +359,7 @@ impl Download {
         }
     }
 
-    /// Delivers what is next in order, and says what has become known.
+    /// Emits the size once known, the bytes that are next in order, and finally `Done`.
     fn pass_on(&mut self, call: &mut Call<'_>) {
         if self.is_over {
             return;
@@ -410,7 +380,7 @@ impl Download {
         }
     }
 
-    /// Begins to fetch the blocks that fit the window.
+    /// Starts fetching the blocks that fit in the window.
     fn fetch_ahead(&mut self, call: &mut Call<'_>) {
         while !self.is_over {
             let Some(wanted) = self.next.take().or_else(|| self.reader.next_wanted()) else {
@@ -436,9 +406,9 @@ impl Download {
         }
     }
 
-    /// Says whether a block of `bytes` fits the window, or has to be fetched all the same.
+    /// Returns whether a block of `bytes` fits in the window or is needed for progress.
     fn has_room(&self, bytes: u64) -> bool {
-        // The consumer took everything and nothing is under way: what is held comes after this block.
+        // With nothing in flight or unconsumed, everything buffered is waiting for this block.
         if self.fetches.is_empty() && self.bytes_untaken == 0 {
             return true;
         }
@@ -463,14 +433,14 @@ impl Download {
     }
 }
 
-/// What comes with an input.
+/// The arguments of one [`Download::handle`] call.
 struct Call<'a> {
     now: Instant,
     pace: &'a mut Pace,
     out: &'a mut Vec<DownloadOutput>,
 }
 
-/// Returns what to tell the user about blocks that are genuine, but make no readable file.
+/// Returns the user-facing error for verified blocks that do not form a valid file.
 #[must_use]
 pub fn fault_of(root: Cid, error: &DagError) -> Fault {
     Fault::new(error.kind(), format!("cannot read {root}: {error}"))

@@ -1,6 +1,8 @@
-//! Downloads from simulated holders that are slow, lose and repeat messages, crash, rot and are busy.
+//! Model test of downloads from replicas that are slow, busy, crashed or corrupt, over a lossy
+//! network.
 //!
-//! Every delivered byte is compared with the object, and every fault with what the holders really have.
+//! Every delivered byte is checked against the object, and every error against what the replicas
+//! really hold.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,15 +12,15 @@ use super::{Candidate, DownloadConfig, DownloadInput, DownloadOutput, ZoneIndex}
 use crate::dag::ByteRange;
 use crate::{Cid, Instant, Kind, PeerId, Prng};
 
-/// Virtual time after which a download that is not over counts as hanging: 8 holders may each time out in
-/// each of three rounds, for every block, but blocks are fetched beside each other.
+/// Virtual time after which a download counts as hung. Each of 8 replicas may time out in each of
+/// three passes, but blocks are fetched concurrently.
 const PATIENCE: Duration = Duration::from_secs(1_500);
 
 #[derive(Clone, Debug)]
 struct Holder {
     latency_ms: u64,
     is_up: bool,
-    /// Never crashes and has every block: the download can rely on it.
+    /// Whether it has every block and never fails.
     is_sound: bool,
     busy_percent: u64,
     has: BTreeSet<Cid>,
@@ -50,7 +52,7 @@ impl World {
         let leaf_bytes = 1 + prng.index(2_000).unwrap();
         let leaves = prng.index(60).unwrap();
         let mut bytes = random_bytes(&mut prng, leaf_bytes * leaves);
-        // Some objects repeat themselves.
+        // Some objects consist of one repeated block.
         if prng.chance(1, 4) {
             bytes.fill(7);
         }
@@ -145,7 +147,7 @@ impl World {
             peer: *peer,
             zone: ZoneIndex(0),
             usable: holder.is_up,
-            // Copies lie elsewhere too, and not always where they belong.
+            // Placement and actual holders do not always agree.
             belongs: holder.is_sound || prng.chance(1, 2),
         };
         let mut candidates: Vec<Candidate> = self.holders.iter().map(candidate).collect();
@@ -157,13 +159,13 @@ impl World {
         self.lost_percent == 0 && self.holders.values().any(|holder| holder.is_sound)
     }
 
-    /// Says whether a good copy of every block is somewhere.
+    /// Returns the number of intact replicas of a block.
     fn good_copies(&self, cid: &Cid) -> usize {
         let good = |holder: &&Holder| holder.has.contains(cid) && !holder.corrupt.contains(cid);
         self.holders.values().filter(good).count()
     }
 
-    /// Takes the next event. Returns what it tells the download, if anything.
+    /// Processes the next event and returns the resulting input for the download, if any.
     fn next(&mut self, now: &mut Instant) -> Option<DownloadInput> {
         let ((at, _), event) = self.events.pop_first()?;
         *now = at.max(*now);
@@ -196,7 +198,7 @@ enum End {
     Failed(Kind),
 }
 
-/// What the shell and the consumer have seen of one download.
+/// What the caller and the consumer have observed of one download.
 #[derive(Default)]
 struct Seen {
     delivered: Vec<u8>,
@@ -208,7 +210,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// Checks one output, and has the world do what it says.
+    /// Checks one output and performs it.
     fn perform(
         &mut self,
         now: Instant,
@@ -293,7 +295,7 @@ impl Seen {
         }
     }
 
-    /// Returns the bytes that requests will bring and the consumer has not taken, counted from outside.
+    /// Independently counts the bytes in flight or unconsumed.
     fn bytes_outstanding(&self, object: &Object) -> u64 {
         let cids: BTreeSet<Cid> = self.open.iter().map(|(cid, _)| *cid).collect();
         let under_way: usize = cids.iter().map(|cid| object.blocks[cid].len()).sum();
@@ -301,7 +303,7 @@ impl Seen {
     }
 }
 
-/// Downloads a range in the world of `seed`. Returns how it ended, or which property broke.
+/// Runs one seeded download. Returns its result, or the property that it violated.
 fn run(seed: u64) -> Result<End, String> {
     let mut world = World::new(seed);
     let size = world.object.bytes.len() as u64;
@@ -332,7 +334,7 @@ fn run(seed: u64) -> Result<End, String> {
                 seen.perform(now, output, &wanted, &mut world)?;
             }
         }
-        // The first block of a range may be larger than what is wanted of it.
+        // The first block may be larger than the requested part of it.
         let most = u64::from(window_bytes).max(1 << 20);
         if download.download.bytes_held() > most
             || seen.bytes_outstanding(&world.object) > u64::from(window_bytes) + 2_000
@@ -378,8 +380,8 @@ fn every_download_delivers_exactly_the_range_or_says_why_not() {
     assert!(ends["Done"] > 500, "{ends:?}");
 }
 
-/// Downloads `leaves` leaves from three holders with these latencies, in milliseconds.
-/// Returns the requests sent and the time it took.
+/// Downloads `leaves` leaves from three replicas with these latencies. Returns the number of
+/// requests and the time taken.
 fn read_from(latencies_ms: [u64; 3], leaves: usize, seed: u64) -> (usize, Duration) {
     let mut prng = Prng::new(seed);
     let object = object(random_bytes(&mut prng, leaves * 100), 100);
@@ -445,7 +447,7 @@ fn one_slow_holder_costs_at_most_five_per_cent_of_extra_reads_and_little_time() 
         let extra = gets - blocks;
         assert!(extra <= blocks / 20 + 1, "seed {seed}: {extra} extra reads of {blocks}");
         let (_, fast) = read_from([20, 20, 20], leaves, seed);
-        // It is found out by its first answers, to the root and to a leaf, and avoided from then on.
+        // The slow replica is avoided after its first responses, for the root and one leaf.
         let most = fast * 5 / 4 + Duration::from_millis(3 * SLOW_MS);
         assert!(slow < most, "seed {seed}: {slow:?} with a slow holder, {fast:?} without");
     }

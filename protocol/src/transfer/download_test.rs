@@ -1,4 +1,4 @@
-//! What a download does, input by input.
+//! Tests of the download state machine, one input at a time.
 
 use bytes::Bytes;
 
@@ -10,7 +10,7 @@ use crate::dag::ByteRange;
 use crate::limits::CANDIDATES_MAX;
 use crate::{Cid, Codec, Fault, Instant, Kind, PeerId, Prng};
 
-/// A download of one small block, and that block.
+/// Returns a download of one small block, and that block.
 fn one_block() -> (Reading, Cid, Bytes) {
     let bytes = Bytes::from_static(b"one block");
     let cid = Cid::of(Codec::Raw, &bytes);
@@ -27,13 +27,13 @@ fn step(download: &mut Reading, now: Instant, input: In) -> Vec<Out> {
     out
 }
 
-/// Starts the download and names the holders of its root. A is this peer.
+/// Starts the download and supplies the root's candidates. `A` is the local peer.
 fn open(download: &mut Reading, root: Cid, candidates: Vec<Candidate>) -> Vec<Out> {
     assert_eq!(step(download, ms(0), In::Start), [Out::Locate { cid: root }]);
     step(download, ms(0), In::Holders { cid: root, candidates })
 }
 
-/// Ticks at the next deadline. Returns when that was.
+/// Ticks at the next deadline, and returns that time and the outputs.
 fn tick(download: &mut Reading) -> (Instant, Vec<Out>) {
     let at = download.next_deadline().unwrap();
     let out = step(download, at, In::Tick);
@@ -57,13 +57,13 @@ fn failed(cid: Cid, peer: PeerId, kind: Kind) -> In {
     In::Failed { cid, peer, kind }
 }
 
-/// Returns what a download says that ends with these bytes.
+/// Returns the final outputs of a download that consists of `bytes`.
 fn end(bytes: &Bytes) -> [Out; 3] {
     let size = bytes.len() as u64;
     [Out::Opened { size }, Out::Deliver { bytes: bytes.clone() }, Out::Done]
 }
 
-/// Returns the fault of a download whose last output says that it failed.
+/// Returns the error from the last output of a failed download.
 fn fault(out: &[Out]) -> Fault {
     let Some(Out::FailedDownload { fault }) = out.last() else { panic!("no failure in {out:?}") };
     fault.clone()
@@ -98,7 +98,7 @@ fn a_block_that_is_at_hand_is_asked_of_nobody() {
         }
     }
     assert!(download.is_over());
-    // Looked at from the last one on.
+    // The requests were served in reverse order.
     let mut lengths: Vec<usize> = delivered.iter().map(Bytes::len).collect();
     lengths.sort_unstable();
     assert_eq!(lengths, [1_000; 5]);
@@ -189,7 +189,7 @@ fn a_second_holder_is_asked_when_the_first_is_slow_and_the_first_answer_wins() {
     let [Out::Get { peer: second, is_hedge: true, .. }] = out[..] else {
         panic!("no hedge in {out:?}")
     };
-    // Only one hedge for a block: the next deadline is the time-out of the first request.
+    // No second hedge is scheduled. The next deadline is the first request's timeout.
     assert_eq!(download.next_deadline(), Some(ms(10_000)));
     let out = step(&mut download, ms(2_100), got(cid, second, &bytes));
     assert_eq!(out.first(), Some(&cancel(cid, A)));
@@ -270,7 +270,7 @@ fn a_new_round_cancels_what_was_late_before_it_asks_again() {
     open(&mut download, cid, apart(&[B]));
     assert_eq!(tick(&mut download), (ms(10_000), vec![]));
     assert_eq!(tick(&mut download).1, [cancel(cid, B), Out::Locate { cid }]);
-    // An answer that crossed the cancellation is the block all the same.
+    // A response that races with the cancellation is still used.
     assert_eq!(step(&mut download, ms(10_701), got(cid, B, &bytes)), end(&bytes));
 }
 
@@ -317,7 +317,7 @@ fn an_object_of_which_only_corrupt_copies_exist_is_corrupt() {
     while !download.is_over() {
         let (at, out) = tick(&mut download);
         assert_eq!(out, [Out::Locate { cid }]);
-        // A is not read again: its copy is what it is.
+        // A's corrupt replica is not read again.
         last = step(&mut download, at, In::Holders { cid, candidates: apart(&[A, B]) });
         assert_eq!(last, [get(cid, B)]);
         last = step(&mut download, at, In::Missing { cid, peer: B });
@@ -336,7 +336,7 @@ fn a_corrupt_copy_beside_a_holder_out_of_reach_is_unavailable() {
         step(&mut download, at, In::Holders { cid, candidates: apart(&[A, B]) });
         last = step(&mut download, at, failed(cid, B, Kind::Unavailable));
     }
-    // The good copy may be on the one that does not answer.
+    // The unreachable peer may have an intact replica.
     assert_eq!(fault(&last).kind, Kind::Unavailable);
 }
 
@@ -372,7 +372,7 @@ fn a_range_outside_the_object_is_invalid() {
     assert_eq!(fault(&out).kind, Kind::Invalid);
 }
 
-/// A download whose root came, and what it asked for then.
+/// Returns a download that has received its root, and the blocks that it then located.
 fn opened(object: &Object, window_bytes: u32) -> (Reading, Vec<Cid>) {
     let config = DownloadConfig { window_bytes, ..DownloadConfig::new(None) };
     let mut download = Reading::new(config, object.root, ByteRange::default(), Prng::new(1));
@@ -402,7 +402,7 @@ fn blocks_are_delivered_in_order_and_fetched_as_the_consumer_takes_them() {
     assert_eq!(receive(&mut download, 2), []);
     let delivered = [0, 1, 2].map(|at| Out::Deliver { bytes: leaf(at) });
     assert_eq!(receive(&mut download, 0), delivered);
-    // Nothing more is fetched until the consumer takes what it was given.
+    // Nothing more is fetched until the consumer reads the delivered bytes.
     assert_eq!(download.download.bytes_held(), 3_000);
     assert_eq!(step(&mut download, ms(3), In::Taken { bytes: 999 }), []);
     let next = Cid::of(Codec::Raw, &leaf(3));
@@ -418,12 +418,12 @@ fn one_block_that_occurs_in_many_places_is_fetched_once_for_those_in_the_window(
     assert_eq!(asked, [cid]);
     step(&mut download, ms(2), In::Holders { cid, candidates: apart(&[B]) });
     let out = step(&mut download, ms(2), got(cid, B, &leaf));
-    // One more than fits: the place that waits for room costs no further memory.
+    // One more than fits, because the occurrence waiting for room needs no extra memory.
     assert_eq!(out.len(), 5);
     assert!(out.iter().all(|out| *out == Out::Deliver { bytes: leaf.clone() }));
     assert_eq!(download.download.bytes_held(), 5_000);
     assert_eq!(step(&mut download, ms(3), In::Taken { bytes: 5_000 }), [Out::Locate { cid }]);
-    // The second time serves the rest: no place was counted twice.
+    // The second fetch serves exactly the remaining occurrences.
     step(&mut download, ms(4), In::Holders { cid, candidates: apart(&[B]) });
     let out = step(&mut download, ms(4), got(cid, B, &leaf));
     assert_eq!((out.len(), out.last()), (6, Some(&Out::Done)));

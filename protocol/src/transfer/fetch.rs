@@ -1,7 +1,6 @@
-//! The fetching of one block of a download: who may hold it, who was asked, what they said.
+//! Tracks the replicas of one block during a download, and decides which to try next.
 //!
-//! Owned by [`super::Download`], one per block that was wanted and has not come. Never: emits outputs;
-//! chooses by latency (that is [`super::pace`]).
+//! [`super::Download`] sends the requests, and [`super::pace`] ranks the replicas by latency.
 
 use super::candidate::{Candidate, distinct};
 use super::pace::Pace;
@@ -10,24 +9,24 @@ use crate::limits::{
 };
 use crate::{Cid, Fault, Instant, Kind, PeerId, Prng};
 
-/// Candidates at the head of the list that are equally good but for their latency, where a block belongs to none of them.
+/// When no assigned replica is left, this many leading candidates are compared by latency.
 const BEST_FEW: usize = 4;
 
-/// Further holders that are asked for a block because others are slow.
+/// Hedged requests per block and pass.
 const HEDGES_MAX: u8 = 3;
 
-/// What one holder said in this round.
+/// The state of one candidate in the current pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Untried,
     Asked {
         since: Instant,
     },
-    /// Did not answer in time. A late answer is as good as any.
+    /// The request timed out. A late response is still accepted.
     Overdue {
         since: Instant,
     },
-    /// Asked to come back.
+    /// The peer responded `busy`, and may be retried at `until`.
     Busy {
         until: Instant,
     },
@@ -44,42 +43,42 @@ struct Slot {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Waiting for the shell to say who may hold the block.
+    /// Waiting for the caller to supply candidates.
     Locating,
     Asking,
-    /// No candidate gave it; waiting for the shell to say who else has it.
+    /// Every candidate failed. Waiting for the caller to supply other holders.
     LocatingStray,
-    /// As [`Stage::Asking`], with those too.
+    /// Like [`Stage::Asking`], including those other holders.
     AskingStray,
-    /// Nobody had it; the next round begins at `until`.
+    /// The pass failed, and the next starts at `until`.
     Pausing {
         until: Instant,
     },
 }
 
-/// What to do next for a block.
+/// The next action for a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Nothing, until an input or a deadline.
+    /// Wait for an input or a deadline.
     Wait,
     Ask(PeerId),
-    /// Begin another round: ask the shell again who may hold it.
+    /// Start another pass by requesting fresh candidates.
     Locate,
-    /// Ask the shell who has it besides these.
+    /// Request holders other than these.
     LocateStray(Vec<PeerId>),
     GiveUp(Fault),
 }
 
-/// One block on its way.
+/// The state of one block being fetched.
 #[derive(Debug)]
 pub(super) struct Fetch {
-    /// Which block of the download this is, in order of delivery.
+    /// The block's position in delivery order.
     pub order: u64,
-    /// Bytes expected; what its requests are charged with.
+    /// The expected size, which each request adds to its peer's load.
     pub bytes_expected: u64,
-    /// Bytes that it will deliver, over all its places in the object.
+    /// The bytes that it will deliver, over all its occurrences.
     pub bytes_reserved: u64,
-    /// Places in the object that wait for it.
+    /// Occurrences in the object that are waiting for it.
     pub places: usize,
     is_root: bool,
     stage: Stage,
@@ -91,7 +90,7 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
-    /// Returns the fetching of a block of which no holder is known.
+    /// Returns a fetch that is waiting for its candidates.
     pub(super) const fn new(order: u64, bytes_expected: u64, is_root: bool) -> Self {
         Self {
             order,
@@ -108,13 +107,14 @@ impl Fetch {
         }
     }
 
-    /// Notes one more place in the object that waits for the block, and takes `bytes` there.
+    /// Adds another occurrence of the block, which delivers `bytes`.
     pub(super) const fn want_again(&mut self, bytes: u64) {
         self.bytes_reserved = self.bytes_reserved.saturating_add(bytes);
         self.places += 1;
     }
 
-    /// Begins a round with these candidates, or goes on with who has a stray copy. Ignored unless the shell was asked for them.
+    /// Starts a pass with `candidates`, or adds stray holders to the current one. Ignored unless
+    /// candidates were requested.
     pub(super) fn locate(&mut self, candidates: Vec<Candidate>) {
         match self.stage {
             Stage::Locating => {
@@ -129,41 +129,41 @@ impl Fetch {
             if self.slots.iter().any(|slot| slot.candidate.peer == candidate.peer) {
                 continue;
             }
-            // A second read of a corrupt copy would give the same bytes.
+            // Reading a corrupt replica again would return the same bytes.
             let is_corrupt = self.corrupt.contains(&candidate.peer);
             let state = if is_corrupt { State::Corrupt } else { State::Untried };
             self.slots.push(Slot { candidate, state });
         }
     }
 
-    /// Forgets who was asked: their answers were cancelled.
+    /// Discards the pass after its requests were cancelled.
     pub(super) fn forget(&mut self) {
         self.slots.clear();
         self.hedges = 0;
     }
 
-    /// Returns since when `peer` has been asked, or `None` when no answer of it is expected.
+    /// Returns when the open request to `peer` was sent, if there is one.
     pub(super) fn asked_since(&self, peer: PeerId) -> Option<Instant> {
         self.slots.iter().find(|slot| slot.candidate.peer == peer)?.open_since()
     }
 
-    /// Returns the peers whose answer is open.
+    /// Returns the peers with an open request.
     pub(super) fn open(&self) -> impl Iterator<Item = PeerId> + '_ {
         self.slots.iter().filter(|slot| slot.open_since().is_some()).map(|slot| slot.candidate.peer)
     }
 
-    /// Returns the peers whose copy is corrupt.
+    /// Returns the peers whose replica is corrupt.
     pub(super) fn corrupt(&self) -> &[PeerId] {
         &self.corrupt
     }
 
-    /// Notes that `peer` hasn't got the block. Says whether it was asked besides another one.
+    /// Records that `peer` lacks the block. Returns whether another request is still pending.
     pub(super) fn missing(&mut self, peer: PeerId) -> bool {
         self.answer(peer, State::Missing);
         self.asked().next().is_some()
     }
 
-    /// Notes that the copy of `peer` is corrupt.
+    /// Records that the replica on `peer` is corrupt.
     pub(super) fn corrupted(&mut self, peer: PeerId) {
         self.answer(peer, State::Corrupt);
         if !self.corrupt.contains(&peer) {
@@ -171,8 +171,7 @@ impl Fetch {
         }
     }
 
-    /// Notes that `peer` failed to answer with the block. Returns until when it is to be left alone,
-    /// if it is busy.
+    /// Records a failed request. Returns the retry time if the peer was busy and may be retried.
     pub(super) fn failed(&mut self, now: Instant, peer: PeerId, kind: Kind) -> Option<Instant> {
         if kind == Kind::Busy && self.busy_answers < BUSY_RETRIES_MAX {
             let until = now.after(BUSY_PAUSE * 2u32.pow(u32::from(self.busy_answers)));
@@ -190,7 +189,7 @@ impl Fetch {
         }
     }
 
-    /// Notes requests that passed `timeout`; calls `late` with each peer.
+    /// Marks the requests older than `timeout` as overdue, and calls `late` with each peer.
     pub(super) fn expire(
         &mut self,
         now: Instant,
@@ -207,8 +206,8 @@ impl Fetch {
         }
     }
 
-    /// Returns the peer to hedge with, if the only request under way has been open for too long: again, where the last one
-    /// that was asked besides had nothing.
+    /// Returns a peer to hedge with if the only pending request is slow. It can hedge again after a
+    /// hedged request fails.
     pub(super) fn hedge(
         &mut self,
         now: Instant,
@@ -235,13 +234,13 @@ impl Fetch {
         Some(since.after(pace.hedge_after()).max(spare_from))
     }
 
-    /// Returns from when each holder may be asked that was not asked and is thought alive.
+    /// Returns the earliest request time of each live, untried candidate.
     fn spares_from(&self, pace: &Pace) -> impl Iterator<Item = Instant> {
         let spare = |slot: &&Slot| slot.state == State::Untried && slot.candidate.usable;
         self.slots.iter().filter(spare).map(|slot| pace.aside_until(slot.candidate.peer))
     }
 
-    /// Decides what to do next; marks the peer that is to be asked.
+    /// Decides the next action, and marks a selected peer as requested.
     pub(super) fn step(
         &mut self,
         now: Instant,
@@ -263,7 +262,7 @@ impl Fetch {
             return Step::Wait;
         }
         for reach in [Reach::Willing, Reach::Returning, Reach::Anybody] {
-            // A busy holder is known to be alive: rather wait for it than ask one that is thought dead.
+            // A busy peer is known to be alive, so wait for it before trying one that seems dead.
             if reach == Reach::Anybody && self.return_at(pace).is_some_and(|at| at > now) {
                 return Step::Wait;
             }
@@ -272,13 +271,13 @@ impl Fetch {
                 return Step::Ask(peer);
             }
         }
-        // A list that is full may have left somebody out.
+        // A full candidate list may have omitted a holder.
         if self.stage == Stage::Asking && self.slots.len() == CANDIDATES_MAX {
             self.stage = Stage::LocatingStray;
             return Step::LocateStray(self.slots.iter().map(|slot| slot.candidate.peer).collect());
         }
-        // Everybody denies the root: there is no such object, and waiting would not make one.
-        // Any other block must exist, so that its holders may be moving it.
+        // If every candidate lacks the root, the object does not exist. Any other block must exist
+        // and may be in the middle of a move, so it is retried.
         if self.rounds >= HOLDER_ROUNDS_MAX || (self.is_root && self.all_missing()) {
             return Step::GiveUp(self.fault(cid));
         }
@@ -287,7 +286,7 @@ impl Fetch {
         Step::Wait
     }
 
-    /// Returns when [`Fetch::step`] or [`Fetch::expire`] has something to do without an input.
+    /// Returns when [`Fetch::step`] or [`Fetch::expire`] next has work to do.
     pub(super) fn next_deadline(
         &self,
         timeout: core::time::Duration,
@@ -305,12 +304,12 @@ impl Fetch {
         }
     }
 
-    /// Returns when the first busy holder may be asked again, for this block or another one.
+    /// Returns when the first busy candidate may be retried, whichever block it was busy for.
     fn return_at(&self, pace: &Pace) -> Option<Instant> {
         self.slots.iter().filter_map(Slot::busy_until).chain(self.spares_from(pace)).min()
     }
 
-    /// Returns since when each request that is not overdue has been open.
+    /// Returns the send time of each request that has not timed out.
     fn asked(&self) -> impl Iterator<Item = Instant> + '_ {
         self.slots.iter().filter_map(|slot| match slot.state {
             State::Asked { since } => Some(since),
@@ -342,7 +341,7 @@ impl Fetch {
             }
         };
         let fitting = || self.slots.iter().filter(fits).map(|slot| slot.candidate);
-        // A copy on this very peer costs no network at all, unless its disk is the one that is slow.
+        // Prefer the local replica, unless the local disk is much slower than a remote one.
         let others = || {
             let others = fitting().filter(|fit| fit.belongs && Some(fit.peer) != local);
             others.map(|fit| fit.peer)
@@ -364,7 +363,7 @@ impl Fetch {
         !self.slots.is_empty() && self.slots.iter().all(|slot| slot.state == State::Missing)
     }
 
-    /// Returns why the block could not be had.
+    /// Returns the user-facing error for a block that no replica supplied.
     fn fault(&self, cid: Cid) -> Fault {
         let (mut missing, mut corrupt, mut late, mut failed) = (0usize, 0usize, 0usize, 0usize);
         for slot in &self.slots {
@@ -390,14 +389,14 @@ impl Fetch {
     }
 }
 
-/// Which holders may be chosen.
+/// The candidates that a selection may use.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reach {
-    /// Not asked yet, thought alive, and not set aside.
+    /// Untried, alive and not busy.
     Willing,
-    /// Were busy, and asked to come back by now.
+    /// Busy earlier, and due for a retry.
     Returning,
-    /// Not asked yet, thought dead or set aside.
+    /// Untried, even if dead or busy.
     Anybody,
 }
 

@@ -1,7 +1,8 @@
-//! Upload and download of one object, as machines: acknowledgements, replacement, hedging, order.
+//! State machines that upload and download one object, with quorums, failover, hedging and
+//! ordering.
 //!
-//! Both know blocks, peers and time, and nothing of placement: the shell says who may hold a block.
-//! Never: IO, clocks, entropy; the bytes of an upload (the shell keeps them until `BlockDone`).
+//! They know nothing about placement: the caller supplies each block's candidate peers and performs
+//! the I/O. It also keeps an upload's block data until `BlockDone`.
 
 mod candidate;
 mod copies;

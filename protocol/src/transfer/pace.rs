@@ -1,9 +1,10 @@
-//! How fast holders answer this peer: whom to prefer, when to hedge, how often.
+//! Latency and load estimates for replicas, used to select one and to decide when to hedge.
 //!
-//! Shared by all downloads of a peer, so that one of a single block knows what the others learned. What was learned fades:
-//! a holder that was slow is tried again before long. Never: asks anybody; reads a clock.
-//! Source: Mitzenmacher, "The power of two choices in randomized load balancing", 2001 (choice);
-//! Dean and Barroso, "The tail at scale", 2013 (hedges under a budget).
+//! All downloads on a peer share the estimates, so even a one-block download benefits from them.
+//! They decay, so a replica that was slow is soon tried again.
+//!
+//! Sources: Mitzenmacher, "The power of two choices in randomized load balancing", 2001; Dean and
+//! Barroso, "The tail at scale", 2013 (hedging within a budget).
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -14,51 +15,54 @@ use crate::limits::{
 };
 use crate::{Instant, PeerId, Prng};
 
-/// Latencies that the hedge threshold is drawn from.
+/// Recent latencies from which the hedge delay is computed.
 const SAMPLES_MAX: usize = 64;
-/// Answers before it can be said that everything is slow.
+/// Samples needed to conclude that all replicas are slow.
 const SAMPLES_MIN: usize = 8;
-/// What a holder is thought to take before it answered once. Low, so that every holder gets its chance.
+/// Assumed latency of a replica that has never responded. It is low, so that every replica is
+/// tried.
 const LATENCY_MICROS_UNKNOWN: u64 = 1_000;
 
-/// How many times longer a copy on the very peer that reads may take than one elsewhere: that costs the network.
+/// A local read may be this many times slower than a remote one and still be preferred, because it
+/// saves network traffic.
 const OUTRUN_TIMES: u64 = 4;
 
-/// What is known of one holder.
+/// The estimates for one remote or local replica holder.
 #[derive(Clone, Copy, Debug, Default)]
 struct Holder {
-    /// Moving average of the time to answer, in microseconds; 0 before the first answer.
+    /// Moving average of its response time; 0 before the first response.
     latency_micros: u64,
-    /// When that was last learned.
+    /// When the average was last updated.
     learned: Instant,
-    /// Bytes asked for and not answered.
+    /// Bytes requested and not yet received.
     bytes_in_flight: u64,
-    /// Until when it is left alone, because it is busy.
+    /// End of its backoff after a `busy` response.
     aside_until: Instant,
 }
 
 impl Holder {
-    /// Returns the time to answer as it is worth now, in microseconds.
+    /// Returns the decayed latency estimate, in microseconds.
     fn latency_at(&self, now: Instant) -> u64 {
         if self.latency_micros == 0 {
             return LATENCY_MICROS_UNKNOWN;
         }
         let lives = now.since(self.learned).as_nanos() / PACE_HALF_LIFE.as_nanos().max(1);
         let faded = self.latency_micros >> u32::try_from(lives).unwrap_or(63).min(63);
-        // A fast one does not become slow by being left alone.
+        // Decay must not raise the estimate of a fast replica.
         faded.max(self.latency_micros.min(LATENCY_MICROS_UNKNOWN))
     }
 }
 
-/// The pace of all holders that a peer reads from.
+/// The replica latency estimates and hedge budget that a peer's downloads share.
 #[derive(Clone, Debug)]
 pub struct Pace {
     holders: BTreeMap<PeerId, Holder>,
     samples: VecDeque<u64>,
     hedge_after: Duration,
-    /// Whether half of the answers take longer than any hedge waits: more requests would make that worse.
+    /// Whether the median latency exceeds the longest hedge delay. Hedging would then only add
+    /// load.
     is_slow: bool,
-    /// In units of requests: a hedge costs [`HEDGE_PRICE`].
+    /// Each ordinary request earns 1, and a hedge costs [`HEDGE_PRICE`].
     hedge_credit: u32,
 }
 
@@ -69,14 +73,14 @@ impl Default for Pace {
             samples: VecDeque::new(),
             hedge_after: HEDGE_AFTER_MAX,
             is_slow: false,
-            // One to begin with: the first objects that are read have a tail too.
+            // Start with one hedge, because the first reads can be slow too.
             hedge_credit: HEDGE_PRICE,
         }
     }
 }
 
 impl Pace {
-    /// Notes that `peer` was asked for a block of about `bytes`.
+    /// Records a request to `peer` for about `bytes`.
     pub(super) fn asked(&mut self, peer: PeerId, bytes: u64, is_hedge: bool) {
         if self.holders.len() >= PACE_HOLDERS_MAX && !self.holders.contains_key(&peer) {
             self.holders.retain(|_, holder| holder.bytes_in_flight > 0);
@@ -90,26 +94,27 @@ impl Pace {
         };
     }
 
-    /// Notes that a request for a block of about `bytes` is no longer open.
+    /// Records that a request for about `bytes` has ended.
     pub(super) fn closed(&mut self, peer: PeerId, bytes: u64) {
         let holder = self.holders.entry(peer).or_default();
         holder.bytes_in_flight = holder.bytes_in_flight.saturating_sub(bytes);
     }
 
-    /// Takes back the price of a hedge: whoever was asked had nothing to read.
+    /// Refunds a hedge whose target did not have the block.
     pub(super) fn refund(&mut self) {
         let most = HEDGES_SAVED_MAX * HEDGE_PRICE;
         self.hedge_credit = self.hedge_credit.saturating_add(HEDGE_PRICE).min(most);
     }
 
-    /// Notes that a copy on the very peer that reads took so long, which says nothing of how soon others should answer.
+    /// Records the latency of a local read, which does not affect the hedge delay. Returns it in
+    /// microseconds.
     pub(super) fn read(&mut self, now: Instant, peer: PeerId, latency: Duration) -> u64 {
         let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX).max(1);
         self.learn(now, peer, micros);
         micros
     }
 
-    /// Notes that another peer delivered a block after `latency`.
+    /// Records that a remote peer delivered a block after `latency`.
     pub(super) fn answered(&mut self, now: Instant, peer: PeerId, latency: Duration) {
         let micros = self.read(now, peer, latency);
         if self.samples.len() == SAMPLES_MAX {
@@ -124,7 +129,7 @@ impl Pace {
         self.is_slow = sorted.len() >= SAMPLES_MIN && median > Some(HEDGE_AFTER_MAX);
     }
 
-    /// Notes that `peer` has not answered for `elapsed`: it is at least as slow as that.
+    /// Records that `peer` has not responded within `elapsed`, a lower bound on its latency.
     pub(super) fn lagged(&mut self, now: Instant, peer: PeerId, elapsed: Duration) {
         let micros = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
         if self.holders.entry(peer).or_default().latency_at(now) < micros {
@@ -136,7 +141,7 @@ impl Pace {
         let holder = self.holders.entry(peer).or_default();
         holder.latency_micros = match holder.latency_micros {
             0 => micros,
-            // A quarter of what is new: follows a change within a few blocks, forgets one outlier.
+            // A weight of 1/4 follows a change within a few blocks and dampens a single outlier.
             _ => {
                 let known = holder.latency_at(now);
                 (known / 4).saturating_mul(3).saturating_add(micros / 4).max(1)
@@ -145,18 +150,18 @@ impl Pace {
         holder.learned = now;
     }
 
-    /// Notes that `peer` is busy, and is left alone until `until`.
+    /// Avoids a busy peer until `until`.
     pub(super) fn set_aside(&mut self, peer: PeerId, until: Instant) {
         let holder = self.holders.entry(peer).or_default();
         holder.aside_until = holder.aside_until.max(until);
     }
 
-    /// Returns until when `peer` is set aside; a time gone by when it is not.
+    /// Returns the end of a peer's busy backoff, which is in the past if it is not busy.
     pub(super) fn aside_until(&self, peer: PeerId) -> Instant {
         self.holders.get(&peer).map_or(Instant::ZERO, |holder| holder.aside_until)
     }
 
-    /// Says whether a peer takes far longer than one of the others is thought to.
+    /// Returns whether `peer` is much slower than the fastest of `others`.
     pub(super) fn is_outrun(
         &self,
         now: Instant,
@@ -165,12 +170,12 @@ impl Pace {
     ) -> bool {
         let latency = |peer| self.holders.get(&peer).copied().unwrap_or_default().latency_at(now);
         let own = latency(peer);
-        // Below this, the jitter of a busy machine looks slow.
+        // Lower latencies may just be scheduling jitter.
         let is_slow = u128::from(own) > HEDGE_AFTER_MIN.as_micros();
         is_slow && others.map(latency).min().is_some_and(|least| own / OUTRUN_TIMES > least)
     }
 
-    /// Returns the better of two of `peers`, drawn by chance, or `None` when there are none.
+    /// Returns the better of two random `peers`, or `None` if the list is empty.
     pub(super) fn better_of_two(
         &self,
         now: Instant,
@@ -188,20 +193,20 @@ impl Pace {
         })
     }
 
-    /// Returns how long `peer` is expected to take for one more block, for comparison only: microseconds
-    /// times bytes under way.
+    /// Returns a relative cost of one more request to `peer`: its latency times its bytes in
+    /// flight.
     fn expected_cost(&self, now: Instant, peer: PeerId) -> u64 {
         let holder = self.holders.get(&peer).copied().unwrap_or_default();
         let queue = holder.bytes_in_flight.saturating_add(u64::from(CHUNK_BYTES));
         holder.latency_at(now).saturating_mul(queue)
     }
 
-    /// Returns how long a request may be open before a second holder is asked.
+    /// Returns how long a request may be open before it is hedged.
     pub(super) const fn hedge_after(&self) -> Duration {
         self.hedge_after
     }
 
-    /// Says whether the budget allows one more hedge, and it may be of use.
+    /// Returns whether a hedge is within the budget and likely to help.
     pub(super) const fn may_hedge(&self) -> bool {
         !self.is_slow && self.hedge_credit >= HEDGE_PRICE
     }

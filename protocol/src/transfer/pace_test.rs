@@ -1,4 +1,4 @@
-//! What downloads of one block each learn from one another.
+//! Tests of the latency estimates that consecutive one-block downloads share.
 
 use bytes::Bytes;
 
@@ -10,19 +10,19 @@ use crate::dag::ByteRange;
 use crate::limits::HEDGE_PRICE;
 use crate::{Cid, Codec, Instant, PeerId, Prng};
 
-/// A peer that reads one block after the other.
+/// A peer that reads one block at a time.
 struct Reader {
-    /// The peer that reads, where it may have copies.
+    /// The reading peer, if it may hold replicas.
     local: Option<PeerId>,
     pace: Pace,
     prng: Prng,
     now: Instant,
-    /// Requests that were sent, and those that were sent besides others.
+    /// Total requests sent. `hedges` counts the extra ones to peers that had the block.
     gets: u64,
     hedges: u64,
 }
 
-/// How one block was read.
+/// The peers contacted for one block, and the time taken.
 struct Read {
     asked: Vec<PeerId>,
     took_ms: u64,
@@ -34,7 +34,8 @@ impl Reader {
         Self { local: None, pace, prng, now: ms(0), gets: 0, hedges: 0 }
     }
 
-    /// Reads a block of these candidates, each of which answers after its time, with the block or without one.
+    /// Reads one block. `answer` gives each peer's latency in milliseconds and whether it has the
+    /// block.
     fn read(&mut self, candidates: &[Candidate], answer: impl Fn(PeerId) -> (u64, bool)) -> Read {
         let bytes = Bytes::copy_from_slice(&self.prng.below(u64::MAX).to_be_bytes());
         let cid = Cid::of(Codec::Raw, &bytes);
@@ -84,7 +85,7 @@ impl Reader {
     }
 }
 
-/// C is a second late.
+/// Makes `C` take a second to respond.
 fn c_is_late(peer: PeerId) -> (u64, bool) {
     (if peer == C { 1_000 } else { 5 }, true)
 }
@@ -99,7 +100,7 @@ fn who_is_slow_is_known_to_all_downloads_and_tried_again_after_a_while() {
         }
         let late = (0..200).filter(|_| reader.read(&holders, c_is_late).asked.contains(&C)).count();
         assert!(late <= 1, "seed {seed}: asked {late} times again");
-        // It has got better.
+        // The replica has recovered.
         reader.now = reader.now.after(core::time::Duration::from_secs(60));
         let asked =
             (0..30).filter(|_| reader.read(&holders, |_| (5, true)).asked.contains(&C)).count();
@@ -129,7 +130,7 @@ fn extra_reads_stay_below_five_per_cent_over_all_downloads() {
             reader.read(&holders, |_| (5, true));
         }
         for round in 0..2_000_u64 {
-            // Another one is slow each time, so that nothing that was learned helps.
+            // The slow replica keeps changing, so the estimates do not help.
             let slow = [A, B, C, D][usize::try_from(round / 3 % 4).unwrap()];
             reader.read(&holders, |peer| (if peer == slow { 400 } else { 5 }, true));
         }
@@ -173,7 +174,7 @@ fn one_that_has_nothing_is_no_help_and_costs_nothing() {
     for _ in 0..100 {
         reader.read(&holders, |_| (5, true));
     }
-    // B is slow, C has nothing, and the block lies with D besides.
+    // B is slow, C is dead, A lacks the block and D has a stray replica.
     let holders = vec![candidate(B, 2), dead(candidate(C, 3)), spare(candidate(D, 4))];
     let holders = [holders, vec![spare(candidate(A, 1))]].concat();
     let before = reader.gets;
@@ -182,7 +183,7 @@ fn one_that_has_nothing_is_no_help_and_costs_nothing() {
     assert!(read.took_ms <= 70, "{} ms through {:?}", read.took_ms, read.asked);
     assert!(reader.gets - before <= 3);
 
-    // Who has read nothing yet may hedge once, and still may after one that met nobody with the block.
+    // A new peer has credit for one hedge, and keeps it if that hedge finds no block.
     for seed in 0..20 {
         let mut reader = Reader::new(seed);
         let answer = |peer| (if peer == B { 60_000 } else { 5 }, ![A, C].contains(&peer));
@@ -218,7 +219,7 @@ fn what_an_abandoned_download_asked_for_is_open_no_more() {
         download.handle(ms(0), In::Holders { cid, candidates }, &mut pace, &mut out);
         let to_a = out.iter().any(|output| matches!(output, Out::Get { peer, .. } if *peer == A));
         asked[usize::from(to_a)] += 1;
-        // Only those to A are given up at once; with the others, B has more and more to do.
+        // Only the requests to A are abandoned, so the load on B keeps growing.
         if to_a {
             download.handle(ms(0), In::Abandon, &mut pace, &mut out);
         }
@@ -235,9 +236,9 @@ fn a_copy_of_its_own_is_read_first_unless_its_disk_is_the_slow_one() {
         reads.filter(|read| read.asked.first() == Some(&A)).count()
     };
     assert_eq!(asks_itself(12), 100, "no network is quicker by so much");
-    // It is tried again now and then.
+    // A slow local disk is retried occasionally.
     assert!((1..10).contains(&asks_itself(400)), "{}", asks_itself(400));
-    // Who is not to have it is no reason to ask elsewhere.
+    // An unassigned peer is never preferred to the local replica.
     let mut reader = Reader { local: Some(A), ..Reader::new(9) };
     for _ in 0..20 {
         let read = reader.read(&[candidate(A, 1), spare(candidate(B, 2))], |peer| (400, peer == A));

@@ -1,7 +1,7 @@
-//! How long an upload waits for holders that bring copies to each other, and for whom it does not.
+//! Adaptive timeouts for the replicas that holders forward to each other during an upload.
 //!
-//! Owns what one upload has seen of them. Where everybody takes long, as on one slow disk, nobody is slow: patience grows with
-//! what copies take. Never: waits; reads a clock.
+//! The timeouts grow with the median write time, so no peer is singled out when all are slow, for
+//! example on a shared disk. A peer that misses a timeout is not waited for again for a while.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -9,20 +9,21 @@ use std::collections::{BTreeMap, VecDeque};
 use super::SpreadRule;
 use crate::{Instant, PeerId};
 
-/// Copies that the usual time is drawn from: what is under way at a time, and some.
+/// Write times from which the median is taken, a few more than are in flight at once.
 const SAMPLES_MAX: usize = 32;
 
-/// How many times longer than usual a copy may take.
+/// A write may take this many times the median.
 const USUAL_TIMES: u32 = 4;
 
-/// How many times longer patience gets at most: both waits together end before the upload gives a holder up, see
-/// [`crate::limits::BLOCK_REQUEST_TIMEOUT`].
+/// Maximum factor on the timeouts. Both together must end before the upload gives up on the target;
+/// see [`crate::limits::BLOCK_REQUEST_TIMEOUT`].
 const GROWTH_MAX: u32 = 4;
 
-/// For how long nobody waits for a peer that was slow once: a disk that cleans up is as fast as before soon.
+/// How long a peer counts as slow after a timeout. It is short, because a disk that stalled for
+/// housekeeping soon recovers.
 const SLOW_FOR: Duration = Duration::from_secs(10);
 
-/// What one upload has seen of its holders.
+/// One upload's recent write times and slow peers.
 #[derive(Clone, Debug)]
 pub struct Patience {
     rule: SpreadRule,
@@ -31,13 +32,13 @@ pub struct Patience {
 }
 
 impl Patience {
-    /// Returns that nothing was seen yet.
+    /// Returns a tracker with no samples.
     #[must_use]
     pub const fn new(rule: SpreadRule) -> Self {
         Self { rule, took: VecDeque::new(), slow_until: BTreeMap::new() }
     }
 
-    /// Notes how long a copy took from when it was begun until it was durable.
+    /// Records the time from the start of a write until it was durable.
     pub fn took(&mut self, elapsed: Duration) {
         if self.took.len() == SAMPLES_MAX {
             self.took.pop_front();
@@ -45,30 +46,30 @@ impl Patience {
         self.took.push_back(elapsed);
     }
 
-    /// Notes that a peer did not take or bring a copy in time.
+    /// Records that a peer did not store or forward a replica in time.
     pub fn ran_out(&mut self, now: Instant, peer: PeerId) {
         self.slow_until.insert(peer, now.after(SLOW_FOR));
     }
 
-    /// Says whether nobody is to wait for a peer.
+    /// Returns whether the upload should not wait for `peer`.
     #[must_use]
     pub fn is_slow(&self, now: Instant, peer: PeerId) -> bool {
         self.slow_until.get(&peer).is_some_and(|until| now < *until)
     }
 
-    /// Returns how long the other copies of a block wait for the first one.
+    /// Returns how long a block's other replicas wait for the first.
     #[must_use]
     pub fn for_first(&self) -> Duration {
         self.rule.first_patience * self.growth()
     }
 
-    /// Returns how long a holder may take to bring a copy.
+    /// Returns how long a holder may take to forward a replica.
     #[must_use]
     pub fn for_brought(&self) -> Duration {
         self.rule.bring_patience * self.growth()
     }
 
-    /// Returns how many times longer than by the rule everything takes, at least 1.
+    /// Returns the factor on the configured timeouts, at least 1.
     fn growth(&self) -> u32 {
         let mut took: Vec<Duration> = self.took.iter().copied().collect();
         took.sort_unstable();

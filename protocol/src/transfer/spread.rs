@@ -1,7 +1,7 @@
-//! How the copies of a block spread without all leaving the gateway: it sends one, and a holder brings the others.
+//! Replica forwarding: the gateway sends a block to one peer, which copies it to the others.
 //!
-//! A copy that a holder brings costs two messages and some milliseconds more, and the gateway's uplink nothing: worth it
-//! once an upload is long. Never: chooses who holds a block.
+//! A forwarded replica costs two more messages and a few milliseconds, but none of the gateway's
+//! uplink. That pays off only in long uploads.
 
 use core::time::Duration;
 
@@ -9,17 +9,17 @@ use crate::timeouts::TimeoutPreset;
 use crate::work::{JobKind, JobSpec, Moved, Priority, Subject};
 use crate::{Cid, OwnerId, PeerId};
 
-/// Which blocks spread from holder to holder.
+/// Decides which blocks of an upload are forwarded between replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpreadRule {
-    /// Bytes at the beginning of an upload that the gateway sends to all holders itself: whoever uploads little waits for
-    /// every message.
+    /// The gateway sends this many initial bytes to all replicas itself, because small uploads are
+    /// sensitive to latency.
     pub after_bytes: u64,
-    /// Blocks smaller than this, in bytes, it always sends itself.
+    /// Smaller blocks are always sent directly.
     pub block_bytes_min: u32,
-    /// How long the other copies wait for the first one.
+    /// How long a block's other replicas wait for the first.
     pub first_patience: Duration,
-    /// How long a holder may take to bring a copy. After that the gateway sends it.
+    /// How long a holder may take to forward a replica before the gateway sends it itself.
     pub bring_patience: Duration,
 }
 
@@ -45,24 +45,24 @@ impl SpreadRule {
         }
     }
 
-    /// Says whether a block spreads that comes after `offered_bytes` of its upload.
+    /// Returns whether to forward a block that follows `offered_bytes` of its upload.
     #[must_use]
     pub const fn applies(&self, offered_bytes: u64, bytes_len: u32) -> bool {
         offered_bytes >= self.after_bytes && bytes_len >= self.block_bytes_min
     }
 }
 
-/// What a job needs to know besides the block that is to be brought.
+/// The arguments of a job that forwards a newly uploaded block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bring {
-    /// On whose behalf it is kept.
+    /// The owner of the reference to add.
     pub owner: OwnerId,
-    /// Who gets it.
+    /// The peer that receives the block.
     pub target: PeerId,
 }
 
 impl Bring {
-    /// Returns the job of bringing a block of `bytes_len` bytes that `holder` holds.
+    /// Returns the job, reserved for `holder`, which has the block.
     #[must_use]
     pub fn job(self, cid: Cid, bytes_len: u32, holder: PeerId) -> JobSpec {
         JobSpec {
@@ -75,7 +75,7 @@ impl Bring {
         }
     }
 
-    /// Reads what [`Self::job`] wrote; `None` for a job that it did not.
+    /// Decodes a job built by [`Self::job`]. Returns `None` for any other job.
     #[must_use]
     pub fn of(spec: &JobSpec) -> Option<(Cid, Self)> {
         let Moved { cid, owner, target, sources } = spec.moved()?;

@@ -1,4 +1,4 @@
-//! Names and small makers for the tests of transfers.
+//! Fixtures for the upload and download tests.
 
 use std::collections::BTreeMap;
 
@@ -15,43 +15,42 @@ pub(super) const C: PeerId = peer(3);
 pub(super) const D: PeerId = peer(4);
 pub(super) const E: PeerId = peer(5);
 
-/// Returns the peer of a number.
 pub(super) const fn peer(number: u8) -> PeerId {
     PeerId::from_public_key([number; 32])
 }
 
-/// Returns the point this many milliseconds after the start of a test.
+/// Returns the time `millis` after the start of a test.
 pub(super) const fn ms(millis: u64) -> Instant {
     Instant::from_millis(millis)
 }
 
-/// Returns the CID of a block that is named by a number.
+/// Returns the CID of a numbered block.
 pub(super) fn block(number: u64) -> Cid {
     Cid::of(Codec::Raw, &number.to_be_bytes())
 }
 
-/// Returns usable candidates, each in a zone of its own.
+/// Returns live candidates, each in its own zone.
 pub(super) fn apart(peers: &[PeerId]) -> Vec<Candidate> {
     let zone = |peer: &PeerId| u16::from(peer.public_key()[0]);
     peers.iter().map(|peer| candidate(*peer, zone(peer))).collect()
 }
 
-/// Returns a usable candidate in a zone.
+/// Returns a live, assigned candidate.
 pub(super) const fn candidate(peer: PeerId, zone: u16) -> Candidate {
     Candidate { peer, zone: ZoneIndex(zone), usable: true, belongs: true }
 }
 
-/// Returns the candidate as the failure detector shows it when it is dead.
+/// Marks a candidate as dead.
 pub(super) const fn dead(candidate: Candidate) -> Candidate {
     Candidate { usable: false, ..candidate }
 }
 
-/// Returns the candidate as one where the block does not belong.
+/// Marks a candidate as not assigned the block.
 pub(super) const fn spare(candidate: Candidate) -> Candidate {
     Candidate { belongs: false, ..candidate }
 }
 
-/// A download, and a pace that nobody else knows.
+/// A download with its own latency estimates.
 #[derive(Debug)]
 pub(super) struct Reading {
     pub download: Download,
@@ -81,7 +80,7 @@ impl Reading {
     }
 }
 
-/// An object whose blocks are all known.
+/// An object and all of its blocks.
 #[derive(Clone, Debug)]
 pub(super) struct Object {
     pub root: Cid,
@@ -89,7 +88,7 @@ pub(super) struct Object {
     pub blocks: BTreeMap<Cid, Bytes>,
 }
 
-/// Returns the object of `bytes` with leaves of `leaf_bytes`.
+/// Builds an object from `bytes`, with leaves of `leaf_bytes`.
 pub(super) fn object(bytes: Vec<u8>, leaf_bytes: usize) -> Object {
     let mut blocks = BTreeMap::new();
     let mut nodes = Vec::new();
@@ -107,7 +106,6 @@ pub(super) fn object(bytes: Vec<u8>, leaf_bytes: usize) -> Object {
     Object { root, bytes, blocks }
 }
 
-/// Returns bytes that differ from place to place.
 pub(super) fn random_bytes(prng: &mut Prng, len: usize) -> Vec<u8> {
     (0..len).map(|_| u8::try_from(prng.below(256)).unwrap()).collect()
 }

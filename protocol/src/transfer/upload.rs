@@ -1,8 +1,8 @@
-//! Upload of one object: each block to its replica set, acknowledged at the write quorum.
+//! The state machine that writes an object's blocks to their replicas.
 //!
-//! The shell feeds blocks with their candidates, performs the puts and reports what became of them.
-//! Owns the progress of the blocks that are not finished; never their bytes. Never: decides where a
-//! block belongs; acknowledges a block that fewer than a write quorum of distinct peers hold durably.
+//! It acknowledges the object only when a write quorum of distinct peers has stored every block
+//! durably. The caller supplies the blocks with their candidates, keeps their data, sends the puts
+//! and reports the results.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -17,16 +17,17 @@ use crate::limits::{
 use crate::topology::ReplicaCount;
 use crate::{Cid, Fault, Instant, Kind, PeerId};
 
-/// How an upload behaves.
+/// Upload settings.
 #[derive(Clone, Debug)]
 pub struct UploadConfig {
-    /// Copies wanted of each block; a majority of them is the write quorum.
+    /// Replicas per block. A majority of them is the write quorum.
     pub replicas: ReplicaCount,
-    /// Bytes of blocks below their write quorum, and again above it with copies on the way.
+    /// Limit on the bytes of blocks below quorum. The same limit applies separately to durable
+    /// blocks with replicas still in flight.
     pub window_bytes: u32,
-    /// How long a put may take before another peer is asked. A late answer still counts.
+    /// Time after which another peer is tried. A late response still counts.
     pub request_timeout: Duration,
-    /// How long copies beyond the write quorum may hold up the acknowledgement, or a full window.
+    /// How long replicas beyond the quorum may delay the acknowledgement or keep the window full.
     pub late_copy_grace: Duration,
     /// Kept for compatibility. Use [`crate::fault_injection`] instead.
     #[doc(hidden)]
@@ -34,7 +35,7 @@ pub struct UploadConfig {
 }
 
 impl UploadConfig {
-    /// Returns the configuration that [`crate::limits`] gives for this many copies.
+    /// Returns the defaults from [`crate::limits`].
     #[must_use]
     pub const fn new(replicas: ReplicaCount) -> Self {
         Self {
@@ -47,102 +48,84 @@ impl UploadConfig {
     }
 }
 
-/// What happened to an upload.
+/// An event for an upload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UploadInput {
-    /// One more block. The same block may come again; it is stored once.
+    /// Adds a block. A repeated block is stored once.
     Block {
-        /// Its name.
         cid: Cid,
-        /// Its length, in bytes.
         bytes_len: u32,
-        /// Who should hold it, best first, then the spares.
+        /// The assigned replicas, best first, followed by the fallbacks.
         candidates: Vec<Candidate>,
     },
-    /// `peer` holds the block durably: synced, not only received.
+    /// `peer` has synced the block to disk.
     Stored {
-        /// The block.
         cid: Cid,
-        /// The holder: one of the block's candidates.
+        /// Ignored unless it is one of the block's candidates.
         peer: PeerId,
     },
-    /// `peer` did not take the block.
+    /// A put to `peer` failed.
     Failed {
-        /// The block.
         cid: Cid,
-        /// Who failed.
         peer: PeerId,
-        /// Why. [`Kind::Full`] is told to the user when no other peer is left.
+        /// [`Kind::Full`] is reported to the user if no other peer is left.
         kind: Kind,
     },
-    /// The connection to a peer is gone, or the failure detector declared it dead.
+    /// A peer disconnected, or the failure detector declared it dead.
     PeerLost(PeerId),
-    /// Time went by; see [`Upload::next_deadline`].
+    /// [`Upload::next_deadline`] was reached.
     Tick,
     /// There are no more blocks.
     End,
-    /// Whoever uploads has gone.
+    /// The client cancelled the upload.
     Abandon,
 }
 
-/// What an upload wants done.
+/// An action for the caller of an upload to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UploadOutput {
-    /// Send the block to the peer, and report [`UploadInput::Stored`] or [`UploadInput::Failed`].
-    /// May be asked again for the same peer, after a failure.
-    Put {
-        /// The block.
-        cid: Cid,
-        /// Who should store it.
-        peer: PeerId,
-    },
-    /// The answer to this put matters no more: stop sending.
-    Cancel {
-        /// The block.
-        cid: Cid,
-        /// Who was asked.
-        peer: PeerId,
-    },
-    /// Nothing more will be asked for this block: drop its bytes. It has its write quorum.
+    /// Send the block to `peer`, then report [`UploadInput::Stored`] or [`UploadInput::Failed`]. It
+    /// may be repeated for the same peer after a failure.
+    Put { cid: Cid, peer: PeerId },
+    /// Cancel a put whose result is no longer needed.
+    Cancel { cid: Cid, peer: PeerId },
+    /// The block has its write quorum and needs no more puts, so its data can be dropped.
     BlockDone {
-        /// The block.
         cid: Cid,
-        /// Distinct peers that hold it.
+        /// Number of peers that hold it.
         copies: usize,
     },
-    /// A block will have fewer copies than wanted by this upload alone: somebody has to bring the others later. Comes before
-    /// its [`UploadOutput::BlockDone`].
+    /// The upload leaves this block under-replicated, and the caller must arrange the missing
+    /// replicas. Precedes the block's [`UploadOutput::BlockDone`].
     CopiesLack {
-        /// The block.
         cid: Cid,
-        /// Its bytes.
         bytes_len: u32,
-        /// Who holds it.
+        /// The peers that hold it.
         stored: Vec<PeerId>,
     },
-    /// Every block has its write quorum. Comes once, after [`UploadInput::End`].
+    /// Every block has its write quorum. Emitted once, after [`UploadInput::End`].
     Durable,
-    /// Tell the user that the object is stored. Comes once, after `Durable`: when all is complete, or
-    /// the grace for late copies is over.
+    /// Report success to the client. Emitted once after `Durable`, when all replicas are stored or
+    /// the grace period for late ones ends.
     Acknowledge,
-    /// Every block has all its copies, or late ones were given up. The last output.
+    /// Every replica was stored or given up. This is the last output.
     Complete,
-    /// A block can't reach its write quorum. The last output; never after `Durable`.
+    /// A block cannot reach its write quorum. This is the last output, and never follows `Durable`.
     FailedUpload {
-        /// What to tell the user.
+        /// The error for the user.
         fault: Fault,
     },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// Blocks may come.
+    /// Accepting blocks.
     Open,
-    /// All blocks came; some lack their quorum.
+    /// All blocks were added, and some are below quorum.
     Ended,
-    /// Everything may be acknowledged; late copies are on their way.
+    /// Every block is durable, and the acknowledgement is waiting for late replicas.
     Durable { since: Instant },
-    /// Was acknowledged; late copies are on their way.
+    /// Acknowledged, with late replicas still in flight.
     Acknowledged,
     /// Complete, failed or abandoned.
     Over,
@@ -150,8 +133,8 @@ enum Phase {
 
 /// The upload of one object.
 ///
-/// Holds bookkeeping for at most twice [`UPLOAD_BLOCKS_MAX`] blocks and twice `window_bytes`, if the
-/// shell feeds blocks only while [`Upload::wants_more`]; plus the blocks of one such feeding.
+/// If the caller adds blocks only while [`Upload::wants_more`], it tracks at most twice
+/// [`UPLOAD_BLOCKS_MAX`] blocks and twice `window_bytes`, plus the last batch added.
 #[derive(Debug)]
 pub struct Upload {
     config: UploadConfig,
@@ -163,7 +146,7 @@ pub struct Upload {
 }
 
 impl Upload {
-    /// Returns an upload without blocks.
+    /// Returns an upload with no blocks.
     #[must_use]
     pub fn new(config: UploadConfig) -> Self {
         let rule = Rule {
@@ -189,7 +172,7 @@ impl Upload {
         self
     }
 
-    /// Says whether another block should be fed now. Changes only with [`Upload::handle`].
+    /// Returns whether there is room for another block. This changes only in [`Upload::handle`].
     #[must_use]
     pub fn wants_more(&self) -> bool {
         self.phase == Phase::Open
@@ -197,20 +180,20 @@ impl Upload {
             && self.has_room(self.late())
     }
 
-    /// Returns the bytes of blocks that were fed and not yet reported by `BlockDone`: what the shell
-    /// keeps in memory for this upload.
+    /// Returns the bytes that the caller must keep in memory: those of blocks without a
+    /// `BlockDone`.
     #[must_use]
     pub fn bytes_held(&self) -> u64 {
         self.blocks.values().map(|copies| u64::from(copies.bytes_len)).sum()
     }
 
-    /// Says whether the upload has given its last output.
+    /// Returns whether the upload has emitted its last output.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.phase == Phase::Over
     }
 
-    /// Returns when [`UploadInput::Tick`] is due, if nothing else happens first.
+    /// Returns when [`UploadInput::Tick`] is due.
     ///
     /// Cost: O(blocks · candidates).
     #[must_use]
@@ -224,7 +207,7 @@ impl Upload {
         blocks.chain(acknowledge_at).chain(stall_at).min()
     }
 
-    /// Takes one input; adds what is to be done to `out`, in order.
+    /// Handles one input and appends the resulting actions to `out`.
     pub fn handle(&mut self, now: Instant, input: UploadInput, out: &mut Vec<UploadOutput>) {
         if self.phase == Phase::Over {
             return;
@@ -278,7 +261,7 @@ impl Upload {
     ) {
         match self.phase {
             Phase::Open => {}
-            // A block that comes too late would be missing from what is acknowledged.
+            // A block added now would not be covered by the acknowledgement.
             Phase::Ended | Phase::Durable { .. } => {
                 let detail = format!("block {cid} arrived after its upload ended");
                 return self.fail(Fault::new(Kind::Internal, detail), out);
@@ -306,13 +289,13 @@ impl Upload {
         self.advance(now, cid, out);
     }
 
-    /// Asks for what `cid` needs now, and notes when it becomes durable, finished or hopeless.
+    /// Sends the puts that a block needs, and handles it becoming durable, finished or impossible.
     fn advance(&mut self, now: Instant, cid: Cid, out: &mut Vec<UploadOutput>) {
         let Some(copies) = self.blocks.get_mut(&cid) else { return };
         let mut targets = Vec::new();
         copies.choose(now, &self.rule, &self.shunned, &mut targets);
         out.extend(targets.into_iter().map(|peer| UploadOutput::Put { cid, peer }));
-        // Once durable, always durable: a zone that comes back must not unmake a quorum.
+        // Durability is permanent: a zone that becomes available again must not revoke it.
         if copies.late_since.is_none() && copies.is_durable(now, &self.rule, &self.shunned) {
             copies.late_since = Some(now);
         }
@@ -370,7 +353,7 @@ impl Upload {
         }
     }
 
-    /// Stops waiting for the copies of `cid` that are under way; asks spares instead, if there are any.
+    /// Stops waiting for a block's pending replicas, and tries fallback peers if there are any.
     fn stall(&mut self, now: Instant, cid: Cid, out: &mut Vec<UploadOutput>) {
         let Some(copies) = self.blocks.get_mut(&cid) else { return };
         let mut overdue = Vec::new();
@@ -383,10 +366,11 @@ impl Upload {
         self.advance(now, cid, out);
     }
 
-    /// Returns the block whose late copies have held up the upload the longest, and until when they
-    /// may. None while there is room for more late blocks.
+    /// Returns the block that has waited longest for late replicas, and the end of its grace
+    /// period. Returns `None` while such blocks do not fill the window.
     fn next_stall(&self) -> Option<(Instant, Cid)> {
-        // After the end nothing is held up: the acknowledgement has its own grace.
+        // After the last block nothing is stalled, and the acknowledgement has its own grace
+        // period.
         if self.phase != Phase::Open || self.has_room(self.late()) {
             return None;
         }
@@ -440,7 +424,8 @@ impl Upload {
         self.blocks.values().filter(|copies| copies.late_since.is_some())
     }
 
-    /// Says whether one more block of the largest size fits the window beside `blocks`, or there are none.
+    /// Returns whether the window has room for a maximum-size block beside `blocks`. An empty
+    /// window always does.
     fn has_room<'a>(&self, blocks: impl Iterator<Item = &'a Copies>) -> bool {
         let (mut count, mut bytes) = (0, 0u64);
         for copies in blocks {
@@ -452,10 +437,10 @@ impl Upload {
     }
 }
 
-/// Returns how long a peer that failed so is a last resort for the other blocks of the upload.
+/// Returns how long the upload's other blocks avoid a peer after this kind of failure.
 const fn shun_time(kind: Kind, request_timeout: Duration) -> Duration {
     match kind {
-        // Room does not come back while an upload is waiting for it.
+        // These conditions, such as a full disk, are unlikely to clear during the upload.
         Kind::Full
         | Kind::Denied
         | Kind::Invalid
@@ -463,12 +448,12 @@ const fn shun_time(kind: Kind, request_timeout: Duration) -> Duration {
         | Kind::Precondition
         | Kind::NotFound => request_timeout.saturating_mul(3),
         Kind::Unavailable | Kind::Corrupt | Kind::Internal => Duration::from_secs(1),
-        // It comes back soon, and a spare that took its blocks would hold them in the wrong place.
+        // A busy peer recovers soon, and a fallback would hold its blocks in the wrong place.
         Kind::Busy => Duration::ZERO,
     }
 }
 
-/// The blocks that were finished last, at most [`UPLOAD_RECENT_BLOCKS_MAX`].
+/// The last [`UPLOAD_RECENT_BLOCKS_MAX`] finished blocks, for deduplication.
 #[derive(Debug, Default)]
 struct Recent {
     copies: BTreeMap<Cid, usize>,

@@ -1,6 +1,6 @@
-//! Uploads to simulated holders that are slow, lose and repeat messages, crash, fill up and damage.
+//! Model test of uploads to replicas that are slow, busy, full or crashed, over a lossy network.
 //!
-//! What the holders really have is kept apart from what they say, and compared at the acknowledgement.
+//! The model tracks what each replica really stores, and checks that at the acknowledgement.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,8 +12,8 @@ use crate::limits::CHUNK_BYTES;
 use crate::topology::ReplicaCount;
 use crate::{Cid, Instant, Kind, PeerId, Prng};
 
-/// Virtual time after which an upload that is not over counts as hanging: each of 8 candidates may time out
-/// three times, one after the other, for the last block.
+/// Virtual time after which an upload counts as hung. For the last block, each of 8 candidates may
+/// time out three times in sequence.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ struct Holder {
 enum Event {
     /// A put arrives at its target.
     Arrive(Cid, PeerId),
-    /// An answer, or news of a connection, arrives at the uploader.
+    /// A response or a connection event reaches the uploader.
     Tell(UploadInput),
     Crash(PeerId),
     Restart(PeerId),
@@ -97,7 +97,7 @@ impl World {
         self.events.insert((at, self.events_made), event);
     }
 
-    /// Sends one message: it may be lost or repeated, and each copy takes its own time.
+    /// Sends a message that may be lost or duplicated, with a random delay for each copy.
     fn send(&mut self, now: Instant, latency_ms: u64, make: impl Fn() -> Event) {
         let copies = if self.prng.chance(self.lost_percent, 100) {
             0
@@ -158,14 +158,14 @@ impl World {
     }
 }
 
-/// How one run ended.
+/// The result of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
     Complete,
     Failed(Kind),
 }
 
-/// Uploads some blocks in the world of `seed`. Returns how it ended, or which property broke.
+/// Runs one seeded upload. Returns its result, or the property that it violated.
 #[expect(
     clippy::too_many_lines,
     reason = "one loop, in which every property is checked where it may break"
@@ -183,7 +183,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
         quorum.min(zones.len())
     };
 
-    // Some blocks come more than once.
+    // Some blocks are repeated.
     let mut to_feed: Vec<Cid> =
         (0..world.prng.below(60)).map(|_| block(world.prng.below(40))).collect();
     let all: BTreeSet<Cid> = to_feed.iter().copied().collect();
@@ -194,7 +194,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
     let mut block_done: BTreeSet<Cid> = BTreeSet::new();
     let mut lacking: BTreeSet<Cid> = BTreeSet::new();
     for _ in 0..200_000 {
-        // Given the shell: it feeds while there is room, then takes what happens next.
+        // Act as the caller: add blocks while there is room, and otherwise process the next event.
         let input = if upload.wants_more() && !to_feed.is_empty() {
             let cid = to_feed.pop().unwrap();
             let candidates = world.candidates(&cid);
@@ -208,7 +208,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
             match (event_at, deadline) {
                 (None, None) => return Err(format!("hangs without a deadline: {upload:?}")),
                 (event_at, Some(deadline)) if event_at.is_none_or(|at| deadline <= at) => {
-                    // One that lies in the past is due at once.
+                    // A deadline in the past is due at once.
                     now = now.max(deadline);
                     UploadInput::Tick
                 }
@@ -332,7 +332,7 @@ fn an_acknowledged_object_is_held_by_a_quorum_whatever_the_network_does() {
             Err(broken) => panic!("seed {seed}: {broken}"),
         }
     }
-    // Then every kind of end was seen: the worlds are neither too kind nor too hostile.
+    // Every outcome must occur, or the faults are too mild or too severe.
     for end in ["Complete", "Failed(Full)", "Failed(Unavailable)"] {
         assert!(ends.get(end).is_some_and(|count| *count > 20), "{ends:?}");
     }
@@ -344,7 +344,7 @@ fn counting_one_holder_twice_is_found() {
     let mut found = 0;
     for seed in 0..300 {
         let Err(broken) = run(seed, true) else { continue };
-        // It shows as too few holders, and upsets nothing else.
+        // The bug must show up only as too few holders.
         assert!(broken.ends_with(" holders"), "seed {seed}: {broken}");
         found += 1;
     }

@@ -1,4 +1,4 @@
-//! What an upload does, input by input.
+//! Tests of the upload state machine, one input at a time.
 
 use super::testing::{A, B, C, D, E, apart, block, candidate, dead, ms};
 use super::{Candidate, Upload, UploadConfig, UploadInput as In, UploadOutput as Out};
@@ -44,7 +44,7 @@ fn done(cid: Cid, copies: usize) -> Out {
     Out::BlockDone { cid, copies }
 }
 
-/// Returns the fault of an upload whose last output says that it failed.
+/// Returns the error from the last output of a failed upload.
 fn fault(out: &[Out]) -> Fault {
     let Some(Out::FailedUpload { fault }) = out.last() else { panic!("no failure in {out:?}") };
     fault.clone()
@@ -123,16 +123,16 @@ fn answers_of_strangers_do_not_count() {
 
 #[test]
 fn the_quorum_needs_distinct_zones_while_zones_last() {
-    // Given two peers in one zone and a third elsewhere.
+    // Given two peers in one zone and a third in another.
     let b = block(1);
     let candidates = vec![candidate(A, 1), candidate(B, 1), candidate(C, 2)];
     let mut upload = upload(3);
     step(&mut upload, ms(0), feed(b, candidates));
     step(&mut upload, ms(0), In::End);
-    // When both of one zone have stored the block, then the other zone is waited for ...
+    // Two replicas in the same zone are not enough while the other zone is available.
     assert_eq!(step(&mut upload, ms(1), stored(b, A)), []);
     assert_eq!(step(&mut upload, ms(2), stored(b, B)), []);
-    // ... until it turns out that there is nobody left in it.
+    // They are enough once the other zone's only peer fails.
     assert_eq!(
         step(&mut upload, ms(3), failed(b, C, Kind::Unavailable)),
         [lack(b, &[A, B]), done(b, 2), Out::Durable, Out::Acknowledge, Out::Complete]
@@ -152,10 +152,10 @@ fn a_zone_without_a_copy_goes_before_a_better_rank() {
 fn the_dead_are_asked_only_when_the_quorum_needs_them() {
     let b = block(1);
     let [a, c, d] = [candidate(A, 1), candidate(C, 3), candidate(D, 4)];
-    // Given a quorum of living peers, then the dead one is left alone.
+    // With a quorum of live peers, the dead one is skipped.
     let mut one_dead = upload(3);
     assert_eq!(step(&mut one_dead, ms(0), feed(b, vec![dead(a), c, d])), [put(b, C), put(b, D)]);
-    // Given too few, then the detector may be wrong.
+    // With too few, a dead one is tried in case the failure detector is wrong.
     let mut two_dead = upload(3);
     assert_eq!(
         step(&mut two_dead, ms(0), feed(b, vec![dead(a), c, dead(d)])),
@@ -208,7 +208,7 @@ fn a_busy_peer_is_asked_again_when_the_quorum_needs_it() {
     assert_eq!(step(&mut upload, ms(0), failed(b, C, Kind::Full)), []);
     let retry_at = upload.next_deadline().unwrap();
     assert_eq!(step(&mut upload, retry_at, In::Tick), [put(b, B)]);
-    // Every further pause is longer, and the third failure is the last.
+    // Each pause is longer, and the third failure is final.
     assert_eq!(step(&mut upload, retry_at, failed(b, B, Kind::Busy)), []);
     let second = upload.next_deadline().unwrap();
     assert!(second.since(retry_at) > retry_at.since(ms(0)));
@@ -288,7 +288,7 @@ fn late_copies_delay_the_acknowledgement_by_the_grace_and_no_more() {
     assert_eq!(upload.next_deadline(), Some(ms(2_002)));
     assert_eq!(step(&mut upload, ms(2_001), In::Tick), []);
     assert_eq!(step(&mut upload, ms(2_002), In::Tick), [Out::Acknowledge]);
-    // The copy goes on in the background, until it comes or its time is over.
+    // The put continues in the background until it succeeds or times out.
     assert_eq!(upload.next_deadline(), Some(ms(10_000)));
     let end = [cancel(b, C), lack(b, &[A, B]), done(b, 2), Out::Complete];
     assert_eq!(step(&mut upload, ms(10_000), In::Tick), end);
@@ -313,7 +313,7 @@ fn the_window_closes_on_blocks_below_their_quorum() {
 fn a_hung_target_stalls_the_stream_for_the_grace_and_no_longer() {
     let mut upload = upload(3);
     let mut number = 0;
-    // Given a C that never answers, and peers that answer at once.
+    // Given that C never responds and the others respond at once.
     let mut feed_all = |upload: &mut Upload, now: Instant| {
         let before = number;
         while upload.wants_more() && number < 100 {
@@ -329,7 +329,7 @@ fn a_hung_target_stalls_the_stream_for_the_grace_and_no_longer() {
         number - before
     };
     assert_eq!(feed_all(&mut upload, ms(0)), 15);
-    // When the grace is over, then the late copies go to the spare, and C is left alone.
+    // After the grace period, the late replicas go to the fallback and C is avoided.
     assert_eq!(upload.next_deadline(), Some(ms(2_000)));
     let puts = step(&mut upload, ms(2_000), In::Tick);
     assert!(

@@ -1,12 +1,11 @@
-//! How far a download may fetch ahead while others are under way.
-//!
-//! Never: counts the others; fetches.
+//! Sizes a download's read-ahead window from the memory that all transfers share.
 
 use crate::limits::{CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES, TRANSFER_BYTES_MAX};
 
-/// Returns how many bytes a download may fetch ahead whose consumer has taken `taken` bytes, among `transfers` that are
-/// under way: its share of what all of them may hold, and no more than it has shown that it takes, so that one that
-/// is not read holds little. At least a chunk, so that everybody moves.
+/// Returns the read-ahead window for a download whose consumer has read `taken` bytes.
+///
+/// The window is an equal share among `transfers`. It also grows only with the bytes consumed, so
+/// an unread download holds little memory. It is at least one chunk, so every download progresses.
 #[must_use]
 pub fn window_bytes(transfers: u32, taken: u64) -> u32 {
     window_bytes_within(TRANSFER_BYTES_MAX, transfers, taken)
