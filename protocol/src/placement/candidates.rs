@@ -1,23 +1,24 @@
-//! The members that may come to hold each partition: those with the best scores under starting weights.
+//! Narrows each partition's choice to the members with the best initial scores, to speed up weight
+//! tuning.
 //!
-//! With thousands of peers, choosing among all for every partition, again and again while weights are
-//! tuned, would take minutes; some two dozen do as well. Whether they sufficed is checked for every choice,
-//! and the few partitions where they did not are decided among all members.
+//! Scoring thousands of members for every partition in every tuning step would take minutes, and
+//! about two dozen candidates almost always give the same result. Each selection is checked, and
+//! the few that could be wrong are repeated over all members.
 
 use super::contest::{Choice, Contest, Entrant};
 use super::score::{draw, partition_key, waiting};
 use super::table::put;
 use crate::limits::PARTITIONS;
 
-/// Candidates of a partition on average. With 24, one choice in thousands needs all members.
+/// Average candidates per partition. With 24, one selection in thousands needs all members.
 const CANDIDATES_MEAN: usize = 24;
 
-/// Finds the candidates of partitions.
+/// Finds the members whose score for a partition is within a bound.
 #[derive(Debug)]
 pub(super) struct Sieve {
-    /// Seed, largest draw that makes a candidate, and zone, by member.
+    /// For each member: its seed, the largest draw that makes it a candidate, and its zone.
     limits: Vec<(u64, u64, u16)>,
-    /// Worst score of a candidate.
+    /// The worst score that a candidate can have.
     bound: i32,
 }
 
@@ -32,7 +33,7 @@ impl Sieve {
         }
     }
 
-    /// Adds the candidates of a partition, with the waiting times of weight one, to `found`.
+    /// Appends a partition's candidates to `found`, with unweighted scores.
     pub(super) fn pass(&self, partition: u32, found: &mut Vec<Entrant>) {
         let key = partition_key(partition);
         for (member, (seed, limit, zone)) in (0u16..).zip(&self.limits) {
@@ -43,25 +44,25 @@ impl Sieve {
         }
     }
 
-    /// Returns the worst score of a candidate.
+    /// Returns the worst score that a candidate can have.
     pub(super) fn bound(&self) -> i32 {
         self.bound
     }
 }
 
-/// The candidates of partitions 0..n, and the weights they were found under.
+/// The cached candidates of the first partitions, and the weights under which they were found.
 #[derive(Debug)]
 pub(super) struct Candidates {
-    /// Scores are waiting times: without weights.
+    /// The candidates of all partitions, with unweighted scores.
     entrants: Vec<Entrant>,
-    /// Where the candidates of each partition end.
+    /// The end offset of each partition's candidates.
     ends: Vec<u32>,
     sieve: Sieve,
     weights: Vec<i32>,
 }
 
 impl Candidates {
-    /// Returns the candidates of the first `count` partitions. Cost: O(members · count), 2 ns each.
+    /// Finds the candidates of the first `count` partitions. Cost: O(members · count), 2 ns each.
     pub(super) fn new(contest: &Contest, count: u32) -> Self {
         let sieve = Sieve::new(contest);
         let weights = contest.members.iter().map(|member| member.weight).collect();
@@ -76,13 +77,13 @@ impl Candidates {
         Self { entrants, ends, sieve, weights }
     }
 
-    /// Returns the worst score at which a choice among candidates is sure, under today's weights.
+    /// Returns the score up to which no non-candidate can compete under the current weights.
     pub(super) fn bound(&self, contest: &Contest) -> i32 {
         let raised = contest.members.iter().zip(&self.weights).map(|(m, weight)| m.weight - weight);
         self.sieve.bound().saturating_sub(raised.max().unwrap_or(0))
     }
 
-    /// Fills `entrants` with the candidates' scores under today's weights.
+    /// Fills `entrants` with a partition's candidates, scored under the current weights.
     pub(super) fn enter(&self, contest: &Contest, partition: u32, entrants: &mut Vec<Entrant>) {
         let at = partition as usize;
         let end = |at: usize| self.ends.get(at).map_or(0, |end| *end as usize);
@@ -97,17 +98,18 @@ impl Candidates {
     }
 }
 
-/// Where the entrants of a partition come from.
+/// The members to consider for a partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Source<'a> {
-    /// All members, each time.
+    /// Score every member each time.
     All,
-    /// Candidates found before.
+    /// Use cached candidates.
     Found(&'a Candidates),
 }
 
 impl Source<'_> {
-    /// Returns the worst score at which a choice is sure, under today's weights. Cost: O(members).
+    /// Returns the score up to which a selection is exact under the current weights. Cost:
+    /// O(members).
     pub(super) fn bound(self, contest: &Contest) -> i32 {
         match self {
             Self::All => i32::MAX,
@@ -115,7 +117,7 @@ impl Source<'_> {
         }
     }
 
-    /// Chooses the members of a partition, without `excluded`; `bound` as of [`Self::bound`].
+    /// Selects a partition's replicas, without `excluded`. `bound` comes from [`Self::bound`].
     pub(super) fn choose(
         self,
         contest: &Contest,
@@ -135,7 +137,7 @@ impl Source<'_> {
         contest.choose(entrants, excluded)
     }
 
-    /// Returns the table under today's weights.
+    /// Returns the placement table under the current weights.
     pub(super) fn table(self, contest: &Contest) -> Vec<u16> {
         let mut table = vec![0; contest.copies * PARTITIONS as usize];
         let mut entrants = Vec::new();
@@ -148,17 +150,17 @@ impl Source<'_> {
     }
 }
 
-/// Returns the score below which `wanted` members are expected for a partition.
+/// Returns the score that `wanted` members are expected to beat in a partition.
 fn bound_for(contest: &Contest, wanted: usize) -> i32 {
     let expected = |bound: i32| {
         let draws = contest.members.iter().map(|m| u128::from(largest_draw(bound, m.weight)));
         usize::try_from(draws.sum::<u128>() >> 64).unwrap_or(usize::MAX)
     };
-    // Scores are logarithms between -64 and 6, less a weight.
+    // A score is a logarithm between -64 and 6, minus a weight.
     let weights = || contest.members.iter().map(|m| m.weight);
     let mut low = -(64 << 20) - weights().max().unwrap_or(0);
     let mut high = (6 << 20) - weights().min().unwrap_or(0);
-    // To a hundredth: the count need not be exact.
+    // Stop at a precision of about 1%, since the count need not be exact.
     while high - low > 1 << 13 {
         let middle = low + (high - low) / 2;
         if expected(middle) >= wanted { high = middle } else { low = middle }
@@ -166,7 +168,7 @@ fn bound_for(contest: &Contest, wanted: usize) -> i32 {
     high
 }
 
-/// Returns the largest draw whose score is at most `bound` for a member of this weight.
+/// Returns the largest draw that gives a member of this weight a score of at most `bound`.
 fn largest_draw(bound: i32, weight: i32) -> u64 {
     let target = bound.saturating_add(weight);
     let (mut low, mut high) = (0u64, u64::MAX);

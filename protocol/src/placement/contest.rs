@@ -1,8 +1,8 @@
-//! The contest of peers for a partition: who scores how much, and who is chosen.
+//! Zone-aware rendezvous hashing: scores the members for a partition and selects its replicas.
 //!
-//! Zones take turns: in each turn every zone that has a peer left sends its best one, and within a turn
-//! the best scores win. So copies lie in distinct zones while zones last, and are spread evenly over the
-//! zones after that. A score is better when it is lower; ties go to the lower peer id.
+//! Selection proceeds in turns. In each turn, every zone with a member left offers its best one,
+//! and the best scores win. Replicas therefore go to distinct zones while possible, and are spread
+//! evenly after that. Lower scores are better, and ties go to the lower peer id.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::PeerId;
 use crate::limits::REPLICAS_MAX;
 use crate::topology::{Topology, Weight, Zone};
 
-/// A peer that takes part: one with capacity.
+/// A peer with storage capacity.
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub(super) id: PeerId,
@@ -22,9 +22,9 @@ pub(super) struct Member {
     pub(super) weight: i32,
 }
 
-/// A member's score for one partition.
+/// A member's score for one partition, ordered by score and then by member.
 ///
-/// Ordered by score, then by member. Has the zone with it, because choosing is what takes the time.
+/// It includes the zone to save a lookup in the selection loop, which dominates the cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entrant {
     pub(super) score: i32,
@@ -32,7 +32,7 @@ pub(super) struct Entrant {
     pub(super) zone: u16,
 }
 
-/// The chosen members of one partition, best first.
+/// The members selected for one partition, best first.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Choice {
     chosen: [Entrant; REPLICAS_MAX as usize],
@@ -40,7 +40,6 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    /// Returns the chosen members, best first.
     pub(super) fn as_slice(&self) -> &[Entrant] {
         self.chosen.get(..self.len).unwrap_or_default()
     }
@@ -52,8 +51,7 @@ impl Choice {
         }
     }
 
-    /// Puts an entrant where its score belongs, in place of the one at `at`, or of nobody when that is the
-    /// end. The one at `at` is worse.
+    /// Inserts `entrant` in score order, evicting the worse one at `at` unless `at` is the end.
     fn put(&mut self, entrant: Entrant, at: usize) {
         let mut at = at;
         self.len = self.len.max(at + 1).min(self.chosen.len());
@@ -69,25 +67,25 @@ impl Choice {
     }
 }
 
-/// The members of a topology with their zones and weights.
+/// The members of a topology, with their zones and weights.
 #[derive(Clone, Debug)]
 pub(super) struct Contest {
-    /// In order of their ids.
+    /// Sorted by id.
     pub(super) members: Vec<Member>,
-    /// Members of each zone.
+    /// Number of members in each zone.
     pub(super) zone_sizes: Vec<usize>,
-    /// Copies of each partition: the replica count, or all members when they are fewer.
+    /// Replicas per partition: the replica count, or the number of members if that is lower.
     pub(super) copies: usize,
 }
 
 impl Contest {
-    /// Returns the contest of a topology; weights are 0 where it has none.
+    /// Collects the members of a topology. Missing weights are 0.
     pub(super) fn new(topology: &Topology) -> Self {
         let mut zones: BTreeMap<&Zone, u16> = BTreeMap::new();
         let mut members = Vec::new();
         let mut zone_sizes: Vec<usize> = Vec::new();
         for (index, peer) in topology.peers().iter().enumerate() {
-            // `CLUSTER_PEERS_MAX` is far below; more would not fit the table's indexes.
+            // The table's indexes are 16 bits, which is far above `CLUSTER_PEERS_MAX`.
             if peer.capacity_bytes == 0 || members.len() >= usize::from(u16::MAX) {
                 continue;
             }
@@ -117,7 +115,7 @@ impl Contest {
         fair_shares(&peers, &zone_bounds(&self.zone_sizes, self.copies), self.copies)
     }
 
-    /// Returns the sum over each zone of a value of each member.
+    /// Sums one value per member by zone.
     pub(super) fn zone_sums(&self, values: &[u64]) -> Vec<u64> {
         let mut sums = vec![0; self.zone_sizes.len()];
         for (member, value) in self.members.iter().zip(values) {
@@ -128,7 +126,7 @@ impl Contest {
         sums
     }
 
-    /// Returns the index of a member by its id.
+    /// Returns the index of the member with this id.
     pub(super) fn find(&self, id: PeerId) -> Option<u16> {
         let index = self.members.binary_search_by_key(&id, |member| member.id).ok()?;
         u16::try_from(index).ok()
@@ -138,7 +136,7 @@ impl Contest {
         self.members.get(usize::from(member)).map_or(0, |m| m.zone)
     }
 
-    /// Returns the score of one member for a partition. Cost: 5 ns.
+    /// Returns a member's score for a partition. Cost: 5 ns.
     pub(super) fn score(&self, member: u16, partition: u32) -> i32 {
         self.members
             .get(usize::from(member))
@@ -156,7 +154,7 @@ impl Contest {
         }));
     }
 
-    /// Returns a row of the table as the choice it came from. Cost: O(copies).
+    /// Rebuilds the selection that a table row represents. Cost: O(replicas).
     pub(super) fn choice_of(&self, row: &[u16], partition: u32) -> Choice {
         let mut entrants = [Entrant::default(); REPLICAS_MAX as usize];
         for (entrant, member) in entrants.iter_mut().zip(row) {
@@ -166,7 +164,7 @@ impl Contest {
         self.choose(entrants.get(..row.len()).unwrap_or_default(), None)
     }
 
-    /// Returns the best `copies` of the entrants, without `excluded`. Cost: O(entrants).
+    /// Selects the best `copies` of `entrants`, without `excluded`. Cost: O(candidates).
     pub(super) fn choose(&self, entrants: &[Entrant], excluded: Option<u16>) -> Choice {
         let zones = self.zone_sizes.len();
         if zones > 1 && zones < self.copies {
@@ -177,7 +175,7 @@ impl Contest {
             others.into_iter().take(self.copies).for_each(|entrant| choice.push(entrant));
             return choice;
         }
-        // The turns of one zone are its order; with zones to spare there is only one turn.
+        // With one zone, turns follow score order. With enough zones, there is only one turn.
         let is_distinct = zones > 1;
         let mut choice = Choice::default();
         let mut worst = Entrant { score: i32::MAX, member: u16::MAX, zone: u16::MAX };
@@ -200,7 +198,7 @@ impl Contest {
         choice
     }
 
-    /// Sorts entrants into the order in which they deserve the partition: by turn, then by score.
+    /// Sorts `entrants` into rank order: by turn, then by score.
     pub(super) fn take_turns(&self, entrants: &mut Vec<Entrant>) {
         entrants.sort_unstable();
         let mut turns = vec![0u32; self.zone_sizes.len()];
@@ -220,7 +218,8 @@ impl Contest {
         entrants.extend(order.into_iter().map(|(_, entrant)| entrant));
     }
 
-    /// Says whether a choice made from the entrants with scores up to `bound` is the choice from all.
+    /// Returns whether a selection among the members scoring up to `bound` equals the selection
+    /// among all.
     pub(super) fn is_final(&self, choice: &Choice, bound: i32) -> bool {
         let chosen = choice.as_slice();
         if chosen.len() < self.copies || chosen.iter().any(|entrant| entrant.score > bound) {
@@ -233,18 +232,19 @@ impl Contest {
         let held =
             |zone: usize| chosen.iter().filter(|entrant| usize::from(entrant.zone) == zone).count();
         let last_turn = (0..zones).map(held).max().unwrap_or(0).saturating_sub(1);
-        // A zone that missed a turn before the last may have a peer beyond the bound.
+        // A zone that skipped a turn before the last may have a member beyond the bound.
         let mut sizes = self.zone_sizes.iter().enumerate();
         sizes.all(|(zone, size)| held(zone) >= last_turn.min(*size))
     }
 
-    /// Returns which of the chosen gives way when a new member of `zone` does best there, or `None` when
-    /// the zone had no peer left for its turn: then the new one is chosen whatever its score is.
+    /// Returns the selected member that a top-scoring new member of `zone` would displace. Returns
+    /// `None` if the zone had run out of members, so that the new one is selected whatever its
+    /// score.
     pub(super) fn displaced(&self, choice: &Choice, zone: u16) -> Option<Entrant> {
         let chosen = choice.as_slice();
         let held = |zone| chosen.iter().filter(|e| e.zone == zone).count();
         let last_turn = chosen.iter().map(|e| held(e.zone)).max()?.saturating_sub(1);
-        // Within a zone the choice is in order of score, so the one of its turn `n` is its nth.
+        // A zone's selected members are in score order, so its nth belongs to turn n.
         let of_turn =
             |zone: u16, turn: usize| chosen.iter().filter(|e| e.zone == zone).nth(turn).copied();
         let mine = held(zone);
@@ -254,7 +254,7 @@ impl Contest {
         if mine < last_turn {
             return None;
         }
-        // The zone's worst is pushed into the last turn, where it contends with those that won it.
+        // The zone's worst member moves into the last turn and competes with that turn's winners.
         let pushed = mine.checked_sub(1).and_then(|turn| of_turn(zone, turn));
         let winners = chosen.iter().filter_map(|e| of_turn(e.zone, last_turn));
         winners.chain(pushed).max()

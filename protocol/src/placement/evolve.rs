@@ -1,8 +1,8 @@
-//! Change by one peer: weights are carried forward, so that little more moves than has to.
+//! Updates a placement when one peer joins or leaves, moving little more data than necessary.
 //!
-//! Whoever joins gets the weight at which it wins its fair share; the others keep theirs, so they only
-//! lose to it. When a peer leaves, the others keep their weights too, and only gain. Only those whom
-//! the change leaves above their caps shed some copies, within a budget that bounds what moves.
+//! The other peers keep their weights. A new peer gets the weight that wins its fair share, so the
+//! others only lose partitions to it. When a peer leaves, the others only gain. Peers that end up
+//! above their cap then shed some replicas, within a movement budget.
 
 use std::cmp::Ordering;
 
@@ -15,19 +15,20 @@ use crate::PeerId;
 use crate::limits::PARTITIONS;
 use crate::topology::{Epoch, Topology, TopologyPeer};
 
-/// Of the copies that a change moves, one in this many more may move to bring others under their caps.
-/// What is still above its cap then waits for the next change.
+/// Enforcing the caps may move one extra replica for every this many that the change moves. Any
+/// remaining excess waits for the next change.
 const SHED_PART: u64 = 11;
 
-/// Stands in a table for a member that has left.
+/// Marks the table slots of a member that has left.
 const NOBODY: u16 = u16::MAX;
 
 impl Placement {
-    /// Returns the placement with one more peer, or with another zone or capacity of a known one.
+    /// Returns the placement with a peer added, or with a known peer's zone or capacity changed.
     ///
-    /// Its [`Self::topology`] carries the weights: commit that value, and everybody computes the same.
-    /// Moves: the newcomer's fair share and at most an eleventh more. Cost: O(partitions), 10 ms,
-    /// and up to 200 ms when some have to shed.
+    /// Commit its [`Self::topology`], which carries the weights, and every peer computes the same
+    /// table. It moves the new peer's fair share and at most an eleventh more.
+    ///
+    /// Cost: O(partitions); 10 ms, or up to 200 ms if peers must shed replicas.
     #[must_use]
     pub fn with_peer(&self, epoch: Epoch, peer: TopologyPeer) -> Self {
         if self.topology.peer(peer.id).is_some() {
@@ -43,7 +44,7 @@ impl Placement {
         let topology = Topology::new(epoch, tuned.replicas(), peers);
         let before = self.contest.members.len();
         if has_capacity && before <= tuned.replicas().get() {
-            // Everybody holds everything, whatever its weight: there is nothing to carry forward.
+            // Every member holds every partition, so there are no weights worth keeping.
             return Self::new(&topology);
         }
         let mut contest = Contest::new(&topology.clone().with_weights(weights));
@@ -57,11 +58,12 @@ impl Placement {
         Self { topology, contest, table }.tuned()
     }
 
-    /// Returns the placement without a peer; the same one at the new epoch when there is no such peer.
+    /// Returns the placement without a peer. If the peer is unknown, only the epoch changes.
     ///
-    /// Its [`Self::topology`] carries the weights: commit that value, and everybody computes the same.
-    /// Moves: what the peer held and at most an eleventh more. Cost: O(partitions), 10 ms,
-    /// and up to 200 ms when some have to shed.
+    /// Commit its [`Self::topology`], which carries the weights, and every peer computes the same
+    /// table. It moves what the peer held and at most an eleventh more.
+    ///
+    /// Cost: O(partitions); 10 ms, or up to 200 ms if peers must shed replicas.
     #[must_use]
     pub fn without_peer(&self, epoch: Epoch, id: PeerId) -> Self {
         let tuned = self.tuned_topology();
@@ -94,14 +96,14 @@ impl Placement {
     }
 }
 
-/// Gives a new member the weight at which it wins its fair share, and enters it into the table. Returns
-/// how many copies it won.
+/// Gives a new member the weight that wins its fair share, and adds it to the table. Returns the
+/// number of replicas that it won.
 fn admit(contest: &mut Contest, table: &mut [u16], newcomer: u16) -> u64 {
     let index = usize::from(newcomer);
     let Some(zone) = contest.members.get(index).map(|m| m.zone) else { return 0 };
     let share = contest.shares().get(index).copied().unwrap_or(0);
     let wanted = usize::try_from(share >> SHARE_BITS).unwrap_or(usize::MAX);
-    // The weight at which it wins each partition, and whom it displaces there.
+    // For each partition, the weight needed to win it and the member that would be displaced.
     let mut needs: Vec<(i32, Option<u16>)> = Vec::with_capacity(PARTITIONS as usize);
     for (partition, row) in (0..PARTITIONS).zip(table.chunks_exact(contest.copies)) {
         let choice = contest.choice_of(row, partition);
@@ -135,7 +137,7 @@ fn admit(contest: &mut Contest, table: &mut [u16], newcomer: u16) -> u64 {
     won
 }
 
-/// Chooses anew where a member has left. Returns how many copies that were.
+/// Selects again in every row that a member has left. Returns the number of such rows.
 fn replace_nobody(contest: &Contest, table: &mut [u16]) -> u64 {
     let mut entrants: Vec<Entrant> = Vec::new();
     let mut lost = 0;
@@ -150,8 +152,8 @@ fn replace_nobody(contest: &Contest, table: &mut [u16]) -> u64 {
     lost
 }
 
-/// Brings those above their caps back under them, within the budget of a change that moved `moved` copies
-/// away from the table `before`.
+/// Sheds replicas from members above their cap. The budget follows from `moved`, the number of
+/// replicas that the change moved relative to the table `before`.
 fn settle(contest: &mut Contest, table: &mut [u16], before: &[u16], moved: u64) {
     let caps: Vec<u32> = contest.shares().iter().map(|share| hard_cap(*share)).collect();
     let counts = held(table, contest.members.len());

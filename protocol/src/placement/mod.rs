@@ -1,13 +1,15 @@
-//! Which peers should hold a block, and what moves when the topology changes.
+//! Maps blocks to the peers that should hold them.
 //!
-//! A CID's digest names its [`Partition`]; a [`Placement`] is the table of replica sets of all partitions
-//! for one [`crate::topology::Topology`]: weighted rendezvous hashing, distinct zones while zones last, and
-//! weights tuned until no peer holds more than a twentieth above its fair share. Every peer computes the
-//! same table from the same topology, so placement needs no messages. Why it is done so, with the
-//! measurements behind it: `docs/design-decisions.md` and `docs/benchmarks.md`.
-//! Never: IO, clocks, floating point (ties would differ between machines), who is alive.
-//! Source: Thaler & Ravishankar, "Using name-based mappings to increase hit rates", 1998;
-//! Mirrokni, Thorup & Zadimoghaddam, "Consistent hashing with bounded loads", 2016.
+//! A CID's digest determines its [`Partition`]. A [`Placement`] is the table of every partition's
+//! replica set for one [`crate::topology::Topology`]. It uses weighted rendezvous hashing over
+//! distinct zones, with weights tuned until no peer holds more than 5% above its fair share.
+//!
+//! Every peer computes the same table from the same topology, so placement needs no messages. It
+//! ignores liveness, and avoids floating point because ties could break differently between
+//! machines. See `docs/design-decisions.md` and `docs/benchmarks.md`.
+//!
+//! Sources: Thaler and Ravishankar, "Using name-based mappings to increase hit rates", 1998;
+//! Mirrokni, Thorup and Zadimoghaddam, "Consistent hashing with bounded loads", 2016.
 
 mod candidates;
 mod contest;

@@ -1,4 +1,4 @@
-//! What moves between two placements.
+//! Lists the partition replicas that move between two placements.
 
 use std::collections::BTreeMap;
 
@@ -6,33 +6,32 @@ use super::partition::Partition;
 use super::table::Placement;
 use crate::PeerId;
 
-/// One copy of a partition that a peer comes to hold.
+/// One partition replica that is assigned to a new peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
-    /// What moves.
     pub partition: Partition,
-    /// Who held it and no longer should. `None`: the number of copies grew.
+    /// The peer that loses the replica, or `None` if the replica count grew.
     pub from: Option<PeerId>,
-    /// Who should hold it now and did not before.
+    /// The peer that gains it.
     pub to: PeerId,
 }
 
-/// The difference between two placements. Holds no memory of its own.
+/// The difference between two placements, computed lazily.
 #[derive(Clone, Copy, Debug)]
 pub struct Movement<'a> {
     before: &'a Placement,
     after: &'a Placement,
 }
 
-/// Returns what moves from one placement to the other.
+/// Returns the movement from `before` to `after`.
 #[must_use]
 pub const fn moved<'a>(before: &'a Placement, after: &'a Placement) -> Movement<'a> {
     Movement { before, after }
 }
 
 impl<'a> Movement<'a> {
-    /// Returns the moves in order of partitions; those who lose a copy are paired with those who gain one,
-    /// best with best. Cost: O(partitions).
+    /// Returns the moves in partition order. Losing and gaining peers are paired in rank order.
+    /// Cost: O(partitions).
     pub fn moves(&self) -> impl Iterator<Item = Move> + use<'a> {
         let Self { before, after } = *self;
         Partition::all().flat_map(move |partition| {
@@ -45,13 +44,13 @@ impl<'a> Movement<'a> {
         })
     }
 
-    /// Returns how many copies of partitions have to be made. Cost: O(partitions).
+    /// Returns the number of partition replicas to copy. Cost: O(partitions).
     #[must_use]
     pub fn copies_moved(&self) -> u64 {
         self.moves().count() as u64
     }
 
-    /// Returns how many partitions each peer comes to hold; peers without any are left out.
+    /// Returns the number of partitions that each peer gains, omitting peers that gain none.
     #[must_use]
     pub fn received(&self) -> BTreeMap<PeerId, u64> {
         let mut received = BTreeMap::new();

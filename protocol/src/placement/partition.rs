@@ -3,7 +3,7 @@
 use crate::Cid;
 use crate::limits::PARTITIONS;
 
-/// Leading bits of a digest that name its partition.
+/// Leading digest bits that select the partition.
 const BITS: u32 = PARTITIONS.trailing_zeros();
 const _: () = assert!(PARTITIONS.is_power_of_two() && BITS >= 1 && BITS <= 32);
 
@@ -12,33 +12,33 @@ const _: () = assert!(PARTITIONS.is_power_of_two() && BITS >= 1 && BITS <= 32);
 pub struct Partition(u32);
 
 impl Partition {
-    /// Returns the partition of a block: the leading bits of its digest. The codec has no part in it,
-    /// so that the same bytes under two codecs lie on the same peers.
+    /// Returns a block's partition, from the leading bits of its digest. The codec is ignored, so
+    /// the same bytes go to the same peers under any codec.
     #[must_use]
     pub fn of(cid: &Cid) -> Self {
         let [a, b, c, d, ..] = *cid.digest();
         Self(u32::from_be_bytes([a, b, c, d]) >> (32 - BITS))
     }
 
-    /// Returns the partition of an index, or `None` when there are not so many.
+    /// Returns the partition with this index, or `None` if it is out of range.
     #[must_use]
     pub fn new(index: u32) -> Option<Self> {
         (index < PARTITIONS).then_some(Self(index))
     }
 
-    /// Returns every partition, in the order of their digests.
+    /// Returns every partition, in digest order.
     pub fn all() -> impl ExactSizeIterator<Item = Self> + DoubleEndedIterator {
         (0..PARTITIONS).map(Self)
     }
 
-    /// Returns the four bytes with which the least digest of this partition begins; what follows them is zero. All
-    /// digests from there to the next partition's are of this one.
+    /// Returns the first four bytes of the partition's lowest digest, whose other bytes are zero.
+    /// The partition extends to the next partition's lowest digest.
     #[must_use]
     pub const fn first_digest(self) -> [u8; 4] {
         (self.0 << (32 - BITS)).to_be_bytes()
     }
 
-    /// Returns the index: 0..[`PARTITIONS`].
+    /// Returns the index, which is below [`PARTITIONS`].
     #[must_use]
     pub const fn index(self) -> usize {
         self.0 as usize

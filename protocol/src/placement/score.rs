@@ -1,34 +1,37 @@
-//! The draw of a peer for a partition, as the logarithm of an exponential waiting time.
+//! The fixed-point arithmetic of weighted rendezvous scores.
 //!
-//! Peer `i` of weight `w` waits `-log2(1 - v) / w` for a partition, `v` uniform in (0, 1) from a hash of
-//! both: whoever waits least comes first, with a probability in proportion to its weight, and without it the
-//! rest keep their order. Here all is kept as base-2 logarithms, in units of 2^-20: dividing by the
-//! weight is a subtraction, and a weight is corrected by an addition. Integers only.
+//! A peer of weight `w` has the exponential waiting time `-log2(1 - v) / w` for a partition, where
+//! `v` in (0, 1) is a hash of the two. The shortest wait wins. A peer thus wins with a probability
+//! proportional to its weight, and removing it leaves the order of the others unchanged.
+//!
+//! All values are integer base-2 logarithms in units of 2^-20, so dividing by a weight is a
+//! subtraction.
 
 use twox_hash::XxHash3_64;
 
 use crate::PeerId;
 
-/// One, in the fixed-point logarithms of this module: 20 fractional bits.
+/// The value 1 with 20 fractional bits.
 pub(super) const ONE: i32 = 1 << 20;
 
 /// `log2(1 + k / 1024)` for k in 0..=1024.
 static LOG2: [i32; 1025] = log2_table();
 
-/// `log2(-log2(1 - v) / v)` for v = k / 256, k in 0..=256: what makes a waiting time of a uniform draw.
+/// `log2(-log2(1 - v) / v)` for v = k / 256, k in 0..=256. Adding it to `log2(v)` gives the
+/// logarithm of the waiting time.
 static STRETCH: [i32; 257] = stretch_table();
 
-/// Returns the seed that stands for a peer in [`draw`].
+/// Returns a peer's input to [`draw`].
 pub(super) fn peer_seed(id: PeerId) -> u64 {
     XxHash3_64::oneshot(id.public_key())
 }
 
-/// Returns the key that stands for a partition in [`draw`].
+/// Returns a partition's input to [`draw`].
 pub(super) const fn partition_key(partition: u32) -> u64 {
     mix((partition as u64 + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15))
 }
 
-/// Returns the uniform draw of a peer for a partition.
+/// Returns a uniform hash of a peer and a partition.
 #[inline]
 pub(super) const fn draw(seed: u64, key: u64) -> u64 {
     mix(seed ^ key)
@@ -42,15 +45,15 @@ const fn mix(mut z: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// Returns the logarithm of the waiting time of a draw for a peer of weight one. It rises with the draw.
+/// Returns the logarithm of a draw's waiting time at weight one. It increases with the draw.
 #[inline]
 pub(super) fn waiting(draw: u64) -> i32 {
-    // Through the small side of the draw, because the winners among thousands have tiny waiting times,
-    // whose logarithm `-log2(1 - v)` in fixed point would not tell apart.
+    // Start from `log2(v)`. Among thousands of peers the winners have tiny waiting times, which
+    // `-log2(1 - v)` in fixed point could not distinguish.
     log2(draw) - 64 * ONE + between(&STRETCH, draw, 8)
 }
 
-/// Returns `log2(x)`; of 0 as of 1. Error below 2^-21.
+/// Returns `log2(x)`, treating 0 as 1. The error is below 2^-21.
 #[inline]
 pub(super) fn log2(x: u64) -> i32 {
     let shift = (x | 1).leading_zeros();
@@ -58,12 +61,12 @@ pub(super) fn log2(x: u64) -> i32 {
     whole + between(&LOG2, (x | 1) << shift << 1, 10)
 }
 
-/// Returns the value of `table` at `at / 2^64` of its length, straight between two entries.
+/// Linearly interpolates `table` at the fraction `at / 2^64` of its length.
 #[inline]
 fn between(table: &[i32], at: u64, bits: u32) -> i32 {
     let index = usize::try_from(at >> (64 - bits)).unwrap_or(0);
     let (Some(low), Some(high)) = (table.get(index), table.get(index + 1)) else { return 0 };
-    // 20 bits of the way: the product stays below 2^43.
+    // A 20-bit fraction keeps the product below 2^43.
     let way = ((at << bits) >> 44).cast_signed();
     let rise = (i64::from(high - low) * way) >> 20;
     low + i32::try_from(rise).unwrap_or(0)
@@ -73,7 +76,7 @@ const fn log2_table() -> [i32; 1025] {
     let mut table = [0; 1025];
     let mut k = 0;
     while k < 1024 {
-        // Source: the bit-by-bit logarithm: squaring doubles it, a carry is its next bit.
+        // Compute the logarithm bit by bit: squaring doubles it, and a carry is its next bit.
         let mut y: u128 = (1024 + k as u128) << 52;
         let mut bits = 0;
         let mut n = 0;
@@ -113,7 +116,7 @@ const fn stretch_table() -> [i32; 257] {
     table
 }
 
-/// [`log2`] for tables: to the nearest entry below, of 10 bits behind the leading one.
+/// A `const` version of [`log2`] for building tables, indexed by the 10 bits after the leading one.
 const fn exact_log2(log: &[i32; 1025], x: usize) -> i32 {
     let whole = x.ilog2();
     let scaled = ((x as u64) << 32) >> whole;

@@ -1,25 +1,26 @@
-//! The fair share of each peer: copies in proportion to capacity, as far as distinct zones let it.
+//! Computes each peer's fair share of replicas: proportional to capacity, within the zone
+//! constraints.
 //!
-//! A peer holds at most one copy of a partition. Zones take turns: while zones last each holds one copy,
-//! then each a second one, and so on. What a peer or a zone cannot take for that reason the others take,
-//! in proportion again (water-filling).
+//! A peer holds at most one replica of a partition, and replicas are spread evenly over zones.
+//! Whatever a peer or zone cannot take for these reasons is divided proportionally among the rest
+//! (water-filling).
 
 use crate::limits::PARTITIONS;
 
-/// Fractional bits of a share in copies.
+/// Fractional bits of a share, which is measured in partition replicas.
 pub(super) const SHARE_BITS: u32 = 16;
 
-/// Copies that one peer at most can hold, as a share.
+/// The largest possible share: one replica of every partition.
 pub(super) const SHARE_MAX: u64 = (PARTITIONS as u64) << SHARE_BITS;
 
-/// What bounds the copies that the peers of a zone hold together, as shares.
+/// The smallest and largest total share of a zone's peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ZoneBounds {
     pub(super) least: u64,
     pub(super) most: u64,
 }
 
-/// Returns the bounds of each zone, given the number of its peers.
+/// Returns the bounds of each zone, given its number of peers.
 pub(super) fn zone_bounds(sizes: &[usize], copies: usize) -> Vec<ZoneBounds> {
     let (mut turns, mut left) = (0, copies);
     loop {
@@ -38,10 +39,10 @@ pub(super) fn zone_bounds(sizes: &[usize], copies: usize) -> Vec<ZoneBounds> {
         .collect()
 }
 
-/// Returns the share of each peer, in copies with [`SHARE_BITS`] fractional bits.
+/// Returns each peer's share, with [`SHARE_BITS`] fractional bits.
 ///
-/// `peers`: capacity above 0 and zone index of each. `copies`: at most as many as peers.
-/// Cost: O(peers · 100).
+/// `peers` gives each peer's non-zero capacity and zone index. `copies` must not exceed their
+/// number. Cost: O(peers · 100).
 pub(super) fn fair_shares(
     peers: &[(u64, usize)],
     bounds: &[ZoneBounds],
@@ -66,7 +67,7 @@ pub(super) fn fair_shares(
         let sums = by_zone(level);
         sums.iter().zip(bounds).map(|(sum, b)| (*sum).clamp(b.least, b.most)).sum::<u64>() >= wanted
     });
-    // Zones at a bound have a level of their own.
+    // A zone at one of its bounds has its own water level.
     let levels: Vec<u128> = by_zone(level)
         .iter()
         .zip(bounds)
@@ -88,14 +89,14 @@ pub(super) fn fair_shares(
         .collect()
 }
 
-/// Returns how much of a peer's part lies under water of this level.
+/// Returns the share of a peer with this fraction of the capacity at a water level.
 fn filled(part: u128, level: u128) -> u64 {
     u64::try_from((part * level) >> 40).unwrap_or(u64::MAX).min(SHARE_MAX)
 }
 
-/// Returns the lowest level at which `is_enough`, which never turns false again above it.
+/// Returns the lowest level that satisfies `is_enough`, which must be monotonic.
 fn lowest_level(is_enough: impl Fn(u128) -> bool) -> u128 {
-    // The smallest part is 2^-40 of the whole.
+    // The smallest fraction of the capacity is 2^-40.
     let (mut low, mut high) = (0, u128::from(SHARE_MAX) << 41);
     while low < high {
         let middle = low + (high - low) / 2;

@@ -1,4 +1,4 @@
-//! The table of replica sets of one topology.
+//! The placement table, which gives the replica set of every partition in one topology.
 
 use super::candidates::Sieve;
 use super::contest::{Choice, Contest, Entrant};
@@ -10,21 +10,22 @@ use crate::topology::{Topology, Weight};
 
 /// The replica set of every partition at one epoch.
 ///
-/// Memory: 2 bytes for each copy of a partition. Share it behind an `Arc`.
+/// It uses 2 bytes per partition replica, so share it in an `Arc`.
 #[derive(Clone, Debug)]
 pub struct Placement {
     pub(super) topology: Topology,
     pub(super) contest: Contest,
-    /// Members by index, `contest.copies` for each partition, best first.
+    /// One row of `contest.copies` member indexes per partition, best first.
     pub(super) table: Vec<u16>,
 }
 
 impl Placement {
-    /// Returns the placement of a topology.
+    /// Computes the placement of a topology.
     ///
-    /// A topology with weights is placed by them; for one without, weights are tuned first, which is
-    /// deterministic and depends on ids, zones, capacities and the replica count alone. CPU: 60 ms for
-    /// 20 peers, 2 s for 1,000, some 20 s for 10,000. See `docs/benchmarks.md`.
+    /// If the topology has no weights, they are tuned first. Tuning is deterministic, and depends
+    /// only on ids, zones, capacities and the replica count.
+    ///
+    /// CPU: 60 ms for 20 peers, 2 s for 1,000 and about 20 s for 10,000. See `docs/benchmarks.md`.
     #[must_use]
     pub fn new(topology: &Topology) -> Self {
         let mut contest = Contest::new(topology);
@@ -36,14 +37,13 @@ impl Placement {
         Self { topology: topology.clone(), contest, table }
     }
 
-    /// Returns the topology that is placed.
     #[must_use]
     pub const fn topology(&self) -> &Topology {
         &self.topology
     }
 
-    /// Returns the topology with the weights by which it is placed: the value to commit, whose placement
-    /// is this one again.
+    /// Returns the topology with its tuned weights. This is the value to commit, because it
+    /// reproduces this placement.
     #[must_use]
     pub fn tuned_topology(&self) -> Topology {
         let weight = |id| {
@@ -54,9 +54,9 @@ impl Placement {
         self.topology.clone().with_weights(weights)
     }
 
-    /// Returns the peers that should hold a partition, best first, in distinct zones while zones last.
+    /// Returns the peers assigned a partition, best first and in distinct zones where possible.
     ///
-    /// Result: as many as the topology's replica count, fewer only when fewer peers have capacity. Cost: O(1).
+    /// There are as many as the replica count, unless fewer peers have capacity. Cost: O(1).
     pub fn replica_set(
         &self,
         partition: Partition,
@@ -64,16 +64,16 @@ impl Placement {
         self.row(partition).iter().map(|member| self.id(*member))
     }
 
-    /// Says whether a peer should hold a partition. Cost: O(1).
+    /// Returns whether `peer` is assigned a partition. Cost: O(1).
     #[must_use]
     pub fn is_replica(&self, partition: Partition, peer: PeerId) -> bool {
         self.replica_set(partition).any(|id| id == peer)
     }
 
-    /// Returns the first `count` peers with capacity in the order in which they deserve a partition:
-    /// the replica set, then spares, in distinct zones while zones last.
+    /// Returns the first `count` peers in a partition's rank order: the replica set, then the
+    /// fallbacks, in distinct zones where possible.
     ///
-    /// Result: `count` distinct peers, or all when fewer have capacity. Cost: O(peers · log peers).
+    /// Only peers with capacity are included. Cost: O(peers · log peers).
     #[must_use]
     pub fn ranked(&self, partition: Partition, count: usize) -> Vec<PeerId> {
         if count <= self.contest.copies {
@@ -85,14 +85,14 @@ impl Placement {
         entrants.iter().take(count).map(|entrant| self.id(entrant.member)).collect()
     }
 
-    /// Returns the partitions that a peer should hold, in order. Cost: O(partitions).
+    /// Returns the partitions assigned to `peer`, in order. Cost: O(partitions).
     pub fn partitions_of(&self, peer: PeerId) -> impl Iterator<Item = Partition> + '_ {
         let member = self.contest.find(peer);
         Partition::all()
             .filter(move |partition| member.is_some_and(|m| self.row(*partition).contains(&m)))
     }
 
-    /// Returns what each peer with capacity holds beside its fair share. Cost: O(peers + partitions).
+    /// Returns the actual and fair share of each peer with capacity. Cost: O(peers + partitions).
     #[must_use]
     pub fn loads(&self) -> Vec<Load> {
         let held = held(&self.table, self.contest.members.len());
@@ -120,23 +120,22 @@ impl Placement {
     }
 }
 
-/// What a peer holds of all partition copies.
+/// A peer's share of the partition replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
-    /// Who.
     pub peer: PeerId,
-    /// Partitions that it should hold.
+    /// Partitions assigned to it.
     pub copies: u32,
-    /// Its fair share of them, times 2^16: in proportion to capacity, as far as distinct zones let it.
+    /// Its fair share, times 2^16: proportional to capacity, within the zone constraints.
     pub fair_copies_q16: u64,
 }
 
-/// Returns the index of a partition as a number.
+/// Returns a partition's index as a `u32`.
 pub(super) fn partition_number(partition: Partition) -> u32 {
     u32::try_from(partition.index()).unwrap_or(PARTITIONS - 1)
 }
 
-/// Returns the partitions that each member holds in a table.
+/// Counts each member's partitions in a table.
 pub(super) fn held(table: &[u16], members: usize) -> Vec<u32> {
     let mut held = vec![0; members];
     for member in table {
@@ -147,14 +146,14 @@ pub(super) fn held(table: &[u16], members: usize) -> Vec<u32> {
     held
 }
 
-/// Writes a choice into its row of a table.
+/// Writes a selection to a partition's row.
 pub(super) fn put(table: &mut [u16], partition: u32, copies: usize, choice: &Choice) {
     let start = partition as usize * copies;
     let row = table.get_mut(start..start + copies).unwrap_or_default();
     row.iter_mut().zip(choice.as_slice()).for_each(|(slot, entrant)| *slot = entrant.member);
 }
 
-/// Returns the table that the weights of a contest give. Cost: O(members · partitions), 2 ns each.
+/// Computes the table for the current weights. Cost: O(members · partitions), 2 ns each.
 pub(super) fn table_of(contest: &Contest) -> Vec<u16> {
     let sieve = Sieve::new(contest);
     let mut table = vec![0; contest.copies * PARTITIONS as usize];

@@ -1,4 +1,4 @@
-//! Properties of placements: distinct zones, bounded load, bounded movement, one result for one topology.
+//! Tests that placement is deterministic, separates zones, and bounds load and movement.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use crate::placement::{Partition, Placement, moved};
 use crate::topology::{Epoch, ReplicaCount, Topology, TopologyPeer, Weight, Zone};
 use crate::{PeerId, Prng};
 
-/// Peers of a seed: `zones` in turn, capacities 1..=`spread` in turn.
+/// Returns seeded peers that cycle through `zones` zones and the capacities `1..=spread` TiB.
 fn peers(seed: u64, count: usize, zones: usize, spread: u64) -> Vec<TopologyPeer> {
     let mut prng = Prng::new(seed);
     (0..count)
@@ -28,7 +28,7 @@ fn topology(replicas: u8, peers: Vec<TopologyPeer>) -> Topology {
     Topology::new(Epoch(1), ReplicaCount::new(replicas).unwrap(), peers)
 }
 
-/// Some partitions, spread over all.
+/// Returns an evenly spaced sample of partitions.
 fn some() -> impl Iterator<Item = Partition> {
     Partition::all().step_by(PARTITIONS as usize / 256)
 }
@@ -52,7 +52,7 @@ fn copies_lie_in_distinct_zones_while_zones_last() {
             let in_zones: BTreeSet<Zone> = set.iter().map(|id| zone_of(*id)).collect();
             assert_eq!(set.len(), usize::from(replicas));
             assert_eq!(in_zones.len(), zones.min(usize::from(replicas)));
-            // And evenly: no zone has two copies more than another.
+            // The spread is even: no zone has two replicas more than another.
             let held = |zone| set.iter().filter(|id| zone_of(**id) == zone).count();
             assert!(
                 in_zones
@@ -97,7 +97,7 @@ fn the_replica_set_leads_the_ranking() {
             let set: Vec<PeerId> = placement.replica_set(partition).collect();
             assert_eq!(all[..usize::from(replicas)], set);
             assert_eq!(placement.ranked(partition, 2), set[..2]);
-            // Spares go on in distinct zones.
+            // The fallbacks continue in distinct zones.
             let first: BTreeSet<_> =
                 all[..zones].iter().map(|id| &topology.peer(*id).unwrap().zone).collect();
             assert_eq!(first.len(), zones);
@@ -146,7 +146,7 @@ fn a_join_and_a_leave_move_at_most_a_tenth_more_than_they_have_to() {
         let moves = moved(&placement, &joined).copies_moved();
         assert!(moves * 10 <= (load.fair_copies_q16 >> 16) * 11, "{moves} for {load:?}");
         assert!(fullest_above_share(&joined) <= 50, "{count} peers in {zones} zones");
-        // And everybody computes the same from the committed value.
+        // Every peer computes the same table from the committed topology.
         let committed = Placement::new(joined.topology());
         assert_eq!(moved(&joined, &committed).copies_moved(), 0);
         assert_eq!(joined.topology().epoch(), Epoch(2));
@@ -162,7 +162,7 @@ fn a_join_and_a_leave_move_at_most_a_tenth_more_than_they_have_to() {
 
 #[test]
 fn a_cluster_that_grows_and_shrinks_peer_by_peer_stays_placed() {
-    // Given every passage: fewer peers than copies, fewer zones than copies, gateways among them.
+    // Cover fewer peers than replicas, fewer zones than replicas, and a peer without capacity.
     let list = peers(30, 7, 4, 3);
     let mut placement = Placement::new(&topology(3, Vec::new()));
     let mut steps = Vec::new();
@@ -214,8 +214,8 @@ fn moves_lead_from_one_placement_to_the_other() {
 
 #[test]
 fn the_placement_of_a_known_topology_never_changes() {
-    // Peers that disagree on one row store and look for blocks in different places: changing these
-    // needs an entry in `docs/design-decisions.md` and a way for clusters to change over.
+    // Peers that disagree on a row would store and look for blocks in different places. Changing
+    // these digests needs an entry in `docs/design-decisions.md` and a migration path.
     let digest = |topology: &Topology| {
         let placement = Placement::new(topology);
         let mut bytes = Vec::new();

@@ -1,10 +1,12 @@
-//! Finding the weights under which everybody holds its fair share.
+//! Tunes the weights until every peer holds its fair share.
 //!
-//! Weights equal to capacities do not do: heavy peers are under-served, because nobody is chosen twice, and
-//! with few copies for each peer chance alone loads some by a quarter too much. So weights are corrected
-//! in two ways. *Balancing* moves all weights towards their targets by the ratio of what is wanted to what
-//! is held. *Shedding* lowers the weight of each peer above its cap by exactly as much as
-//! makes it lose its excess; what it loses goes to the next best, and nobody else is touched.
+//! Using capacities as weights is not enough. Large peers get too little, because no peer is
+//! selected twice for a partition. With few replicas per peer, chance alone overloads some by a
+//! quarter. Two corrections fix this:
+//!
+//! - *Balancing* adjusts every weight by the ratio of its target to its actual share.
+//! - *Shedding* lowers the weight of each peer above its cap just enough to lose the excess. Those
+//!   replicas go to the next best peers, and nothing else moves.
 
 use super::candidates::{Candidates, Source};
 use super::contest::{Contest, Entrant};
@@ -13,32 +15,33 @@ use super::share::{SHARE_BITS, SHARE_MAX, zone_bounds};
 use super::table::{held, put, table_of};
 use crate::limits::PARTITIONS;
 
-/// Logarithm that stands for a certainty: a peer or zone that must be in every replica set.
+/// The log-odds of a peer or zone that must be in every replica set.
 const CERTAIN: i32 = 32 * ONE;
 
-/// Copies a peer holds in the sample of partitions on which weights are balanced: their chance error of
-/// 1.5 % is what a small cluster is off by before shedding.
+/// Replicas per peer in the sample of partitions used for balancing. The sampling error of 1.5% is
+/// a small cluster's imbalance before shedding.
 const SAMPLE_COPIES: usize = 4096;
 
-/// Partitions on which weights are first brought near.
+/// Partitions in the first, coarse sample.
 const COARSE_PARTITIONS: usize = 4096;
 
-/// Steps of balancing at most: on the coarse sample, on the larger one, on all partitions.
+/// Maximum balancing steps on the coarse sample, the larger sample and all partitions.
 const COARSE_STEPS: usize = 5;
 const SAMPLE_STEPS: usize = 6;
 const FINE_STEPS: usize = 8;
 
-/// Above this many members weights are aimed, not balanced: a thousand copies each have a chance error
-/// that a ratio amplifies.
+/// Above this many members, weights are solved for directly. With only about a thousand replicas
+/// each, a ratio would amplify the random error.
 const BALANCED_MEMBERS_MAX: usize = 400;
 
-/// Steps of aiming. Each leaves a third to a half of what was off; after six, one copy in 400 is.
+/// Steps of direct solving. Each leaves a third to a half of the error, and six leave 1 replica in
+/// 400.
 const AIM_STEPS: usize = 6;
 
-/// Rounds of shedding at most; measured: 5 to 40.
+/// Maximum shedding rounds. Measured runs need 5 to 40.
 const SHED_ROUNDS_MAX: usize = 64;
 
-/// Tunes the weights of a contest from nothing, and returns the table they give.
+/// Tunes the weights from scratch and returns the resulting table.
 pub(super) fn found(contest: &mut Contest) -> Vec<u16> {
     let shares = contest.shares();
     let targets = Targets::new(contest, shares);
@@ -65,17 +68,17 @@ pub(super) fn found(contest: &mut Contest) -> Vec<u16> {
     table
 }
 
-/// Returns the most copies that a peer of this share should ever hold: 1.05 of it, or its share rounded
-/// up for those who are to hold less than ten copies.
+/// Returns the most replicas that a peer with this share may hold: 105% of it, or the share rounded
+/// up if it is below ten.
 pub(super) fn hard_cap(share: u64) -> u32 {
     let floor = |share: u64| u32::try_from(share >> SHARE_BITS).unwrap_or(u32::MAX);
     let cap = floor(share + share / 20);
-    // Rounding down by more than a tenth would leave too little room for all copies.
+    // Rounding down by more than a tenth would leave too little room for all replicas.
     if (u64::from(cap) << SHARE_BITS) < share - share / 10 { cap + 1 } else { cap }
 }
 
-/// Returns the caps of a founding: lower than the hard ones, so that others can leave later without
-/// pushing anybody above those.
+/// Returns the caps for a new placement. They are below the hard caps, so that peers can leave
+/// later without pushing others over those.
 fn founding_caps(shares: &[u64]) -> Vec<u32> {
     let soft = |share: u64| {
         let near = u32::try_from((share + share / 32) >> SHARE_BITS).unwrap_or(u32::MAX);
@@ -96,11 +99,12 @@ fn founding_caps(shares: &[u64]) -> Vec<u32> {
     hard.into_iter().map(|cap| cap + 1).collect()
 }
 
-/// What peers and zones are to hold.
+/// The target shares of peers and zones.
 struct Targets {
     shares: Vec<u64>,
     zones: Vec<ZoneTarget>,
-    /// Whether each zone sends at most one peer: then only its best counts.
+    /// Whether each zone holds at most one replica of a partition, so that only its best peer
+    /// competes.
     is_distinct: bool,
 }
 
@@ -120,7 +124,7 @@ impl Targets {
         Self { zones: zones.collect(), is_distinct: count > 1 && count >= contest.copies, shares }
     }
 
-    /// Sets weights that would do if choices were independent.
+    /// Sets initial weights, assuming that selections are independent.
     fn guess(&self, contest: &mut Contest) {
         for (member, share) in contest.members.iter_mut().zip(&self.shares) {
             let Some(zone) = self.zones.get(usize::from(member.zone)) else { continue };
@@ -128,16 +132,17 @@ impl Targets {
         }
     }
 
-    /// Returns the weight that holds `share` in a zone that holds `zone_share` if choices were independent.
+    /// Returns the weight that would win `share` in a zone with `zone_share`, if selections were
+    /// independent.
     fn attraction(&self, share: u64, zone_share: u64, zone_most: u64) -> i32 {
         if !self.is_distinct {
             return odds(share, SHARE_MAX);
         }
-        // The zone contends as a whole, and within it only the best counts.
+        // The zone competes as a whole, and then its members compete within it.
         odds(zone_share, zone_most) + log2(share.max(1)) - log2(zone_share.max(1))
     }
 
-    /// Corrects weights by what the first `sample` partitions give, at most `steps` times.
+    /// Adjusts the weights up to `steps` times, from the shares in the first `sample` partitions.
     fn balance(&self, contest: &mut Contest, candidates: &Candidates, sample: usize, steps: usize) {
         let mut entrants = Vec::new();
         for _ in 0..steps {
@@ -166,7 +171,7 @@ impl Targets {
                 let (Some(target), Some(sum)) = (self.zones.get(zone), sums.get(zone)) else {
                     continue;
                 };
-                // Half a copy stands for none: of nothing there is no logarithm.
+                // Count zero as half a replica, because zero has no logarithm.
                 let wanted = self.attraction(*share, target.share, target.most);
                 let got = self.attraction((*holds).max(scale / 2), *sum, target.most);
                 member.weight += (wanted - got).clamp(-2 * ONE, 2 * ONE);
@@ -174,10 +179,9 @@ impl Targets {
         }
     }
 
-    /// Gives each member the weight at which it would hold its share if the others kept theirs, again
-    /// and again.
+    /// Repeatedly gives each member the weight that would win its share if the others kept theirs.
     ///
-    /// With few copies for each member this is exact where a ratio of copies says little.
+    /// Unlike a ratio, this is exact even with few replicas per member.
     fn aim(&self, contest: &mut Contest, candidates: &Candidates) {
         let mut needs: Vec<Vec<i32>> = vec![Vec::new(); contest.members.len()];
         for _ in 0..AIM_STEPS {
@@ -197,15 +201,15 @@ impl Targets {
         }
     }
 
-    /// Says whether everybody holds its share up to a copy of the sample or one per cent.
+    /// Returns whether every share is met to within one sampled replica or 1%.
     fn are_met(&self, holds: &[u64], copy: u64) -> bool {
         let mut pairs = self.shares.iter().zip(holds);
         pairs.all(|(share, holds)| share.abs_diff(*holds) <= copy.max(share / 100))
     }
 }
 
-/// Collects the weight that each member needs to hold each partition it is a candidate for, the others
-/// keeping theirs. Returns how many it holds.
+/// Collects the weight that each member needs to win each partition for which it is a candidate, if
+/// the others keep theirs. Returns how many partitions each holds.
 fn find_needs(contest: &Contest, candidates: &Candidates, needs: &mut [Vec<i32>]) -> Vec<u32> {
     let source = Source::Found(candidates);
     let bound = source.bound(contest);
@@ -234,8 +238,8 @@ fn find_needs(contest: &Contest, candidates: &Candidates, needs: &mut [Vec<i32>]
     counts
 }
 
-/// Lowers the weights of those who hold more than their caps until nobody does, or until `budget` copies
-/// have moved since the table was `before`.
+/// Lowers the weights of members above their caps until none is, or until `budget` replicas differ
+/// from the table `before`.
 pub(super) fn shed(
     contest: &mut Contest,
     table: &mut [u16],
@@ -252,7 +256,7 @@ pub(super) fn shed(
         let excess: Vec<u32> =
             counts.iter().zip(caps).map(|(count, cap)| excess_of(*count, *cap)).collect();
         let all = excess.iter().map(|excess| u64::from(*excess)).sum::<u64>();
-        // The last hundredth is not worth the rounds.
+        // The last 1% of the budget is not worth more rounds.
         if all == 0 || moved >= budget - budget / 128 {
             break;
         }
@@ -260,7 +264,7 @@ pub(super) fn shed(
         let allowed = (budget - moved).min(all);
         for ((member, excess), margins) in contest.members.iter_mut().zip(&excess).zip(&mut margins)
         {
-            // Rounded up: the last copy of the budget may be spent by several.
+            // Rounding up lets several members spend the budget's last replica.
             let count = (u64::from(*excess) * allowed).div_ceil(all);
             lower(&mut member.weight, margins, usize::try_from(count).unwrap_or(usize::MAX));
             margins.clear();
@@ -269,21 +273,23 @@ pub(super) fn shed(
     }
 }
 
-/// Returns how many copies are to go when `count` are held: somewhat more than the excess, so that those
-/// who pass copies to each other come to an end.
+/// Returns how many replicas to shed. It is slightly more than the excess, so that members passing
+/// replicas to each other converge.
 fn excess_of(count: u32, cap: u32) -> u32 {
     if count <= cap { 0 } else { count - (cap - cap / 256) }
 }
 
-/// Lowers a weight until the `count` copies with the smallest margins are lost, and on to where the next
-/// one would be: otherwise two peers at their caps could pass one copy back and forth by tiny steps.
-/// Source: the bid of Bertsekas' auction algorithm, 1988.
+/// Lowers a weight enough to lose the `count` replicas with the smallest margins, and further to
+/// just short of the next. Otherwise two peers at their caps could pass one replica back and forth
+/// in tiny steps.
+///
+/// Source: the bid in Bertsekas' auction algorithm, 1988.
 fn lower(weight: &mut i32, margins: &mut [i32], count: usize) {
     if count == 0 {
         return;
     }
     margins.sort_unstable();
-    // A margin without end belongs to a copy that nobody else can take.
+    // An infinite margin means that no other member can take the replica.
     let finite = margins.partition_point(|margin| *margin < i32::MAX);
     let finite = margins.get(..finite).unwrap_or_default();
     let last = finite.get(count - 1).or(finite.last()).copied().unwrap_or(0);
@@ -291,8 +297,8 @@ fn lower(weight: &mut i32, margins: &mut [i32], count: usize) {
     *weight -= next.max(last);
 }
 
-/// Collects by how much the weight of each peer with an excess has to fall for it to lose each of its
-/// partitions, and returns those partitions.
+/// For each member with an excess, collects how far its weight must fall to lose each of its
+/// partitions. Returns those partitions.
 fn find_margins(
     contest: &Contest,
     table: &[u16],
@@ -314,7 +320,7 @@ fn find_margins(
             let others = source.choose(contest, partition, bound, &mut entrants, Some(*member));
             let mut next = others.as_slice().iter().filter(|e| !row.contains(&e.member));
             let margin = next.next().map_or(i32::MAX, |next| {
-                // One more when a tie would go to the holder.
+                // Add one if the holder would win a tie.
                 let tie = i32::from(*member < next.member);
                 next.score.saturating_sub(contest.score(*member, partition)).saturating_add(tie)
             });
@@ -329,8 +335,8 @@ fn find_margins(
     affected
 }
 
-/// Chooses anew for some partitions, and returns how many copies then differ from `before`, of which
-/// `moved` did.
+/// Selects again for some partitions. `moved` counts the replicas that differ from `before`, and
+/// its updated value is returned.
 fn choose_again(
     contest: &Contest,
     table: &mut [u16],
@@ -354,12 +360,12 @@ fn choose_again(
     moved
 }
 
-/// Returns how many members of a row were not in the old one.
+/// Counts the members of `row` that are not in `old`.
 fn copies_moved(row: &[u16], old: &[u16]) -> u64 {
     row.iter().filter(|member| !old.contains(member)).count() as u64
 }
 
-/// Returns the logarithm of `part : whole - part`, within what stands for certainty.
+/// Returns the log-odds `part / (whole - part)`, clamped to [`CERTAIN`].
 fn odds(part: u64, whole: u64) -> i32 {
     let part = part.min(whole);
     (log2(part.max(1)) - log2((whole - part).max(1))).clamp(-CERTAIN, CERTAIN)
