@@ -1,29 +1,28 @@
-//! Names whose objects may be another than the index has them: what is to be looked at again.
+//! The object names that changed and must be reindexed.
 //!
-//! Owns the names, each once, [`SEARCH_BACKLOG_MAX`] at most: beyond that everything is looked at. Never: reads an object.
+//! Each name is kept once. Beyond [`SEARCH_BACKLOG_MAX`] names, the backlog becomes a full rescan.
 
 use std::collections::BTreeSet;
 
 use crate::limits::SEARCH_BACKLOG_MAX;
 use crate::metadata::ObjectName;
 
-/// What is to be looked at again.
+/// The objects to reindex.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Backlog {
-    /// Everything: how an index begins, and after something was missed.
+    /// Every object: the initial state, and the result of missed changes.
     All,
-    /// These.
+    /// Only these objects.
     Some(BTreeSet<ObjectName>),
 }
 
 impl Backlog {
-    /// Returns a backlog of nothing.
     #[must_use]
     pub const fn empty() -> Self {
         Self::Some(BTreeSet::new())
     }
 
-    /// Notes that an object changed.
+    /// Records that an object changed.
     pub fn note(&mut self, name: ObjectName) {
         if let Self::Some(names) = self {
             names.insert(name);
@@ -33,18 +32,18 @@ impl Backlog {
         }
     }
 
-    /// Says whether nothing is to be looked at.
+    /// Returns whether there is nothing to reindex.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         matches!(self, Self::Some(names) if names.is_empty())
     }
 
-    /// Returns all of it, and leaves nothing.
+    /// Returns the backlog and leaves it empty.
     pub fn take(&mut self) -> Self {
         core::mem::replace(self, Self::empty())
     }
 
-    /// Puts back what was taken in vain.
+    /// Restores a taken backlog that could not be indexed.
     pub fn put_back(&mut self, taken: Self) {
         match taken {
             Self::All => *self = Self::All,

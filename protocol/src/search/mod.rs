@@ -1,8 +1,8 @@
-//! Searching: what people type, read into what is looked for (`query`), what makes a hit relevant (`relevance`), and what an index
-//! has to look at again (`backlog`); and for names that are too many to be copied, what is known of them (`summary`, `summaries`),
-//! held against a query (`wish`), and whom to ask (`route`).
+//! Query parsing, relevance scores and the routing of searches to remote clusters.
 //!
-//! Never: keeps an index; decides who may see what.
+//! A catalog too large to copy is represented by a [`Summary`] of its words. A query is converted
+//! to a [`Wish`] and evaluated against the cached [`Summaries`], and [`route()`] picks the clusters
+//! to contact. The index and access control are in `node`.
 
 mod backlog;
 mod query;

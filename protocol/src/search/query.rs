@@ -1,72 +1,64 @@
-//! What people type to find objects, read into what is looked for.
+//! The parser for search queries.
 //!
-//! Words that stand beside each other must all be found. `word*` finds what begins with it, `"two words"` a phrase, and
-//! `-` before either finds what has none of it. `tag:` `type:` `size:` `owner:` `bucket:` `cluster:` look into one
-//! property each. Whoever means one of these signs itself puts it in quotes.
-//! Never: divides text into words as an index does; says what is alike.
+//! All terms must match. `word*` matches a prefix, `"two words"` a phrase, and a leading `-`
+//! negates a term. The filters `tag:`, `type:`, `size:`, `owner:`, `bucket:` and `cluster:` each
+//! test one property. Quotes make these characters literal. Tokenisation is left to the index.
 
 use core::fmt;
 
 use crate::byte_count;
 use crate::limits::{SEARCH_CLAUSES_MAX, SEARCH_QUERY_BYTES_MAX};
 
-/// What is looked for: all of these at once.
+/// A parsed query: a conjunction of clauses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query {
-    /// In the order in which they were typed; none finds everything.
+    /// In the order typed. An empty list matches everything.
     pub clauses: Vec<Clause>,
-    /// As it was typed.
+    /// The original text.
     pub text: String,
 }
 
-/// One condition.
+/// One condition of a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clause {
-    /// Whether it must not hold.
+    /// Whether the condition is negated.
     pub excludes: bool,
-    /// What it says.
     pub wanted: Wanted,
 }
 
-/// What a condition is about. No text is empty.
+/// The condition that a clause tests. Its text is never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
-    /// A word of the name, of a tag or of the content type, or one much like it.
+    /// A word, possibly misspelt, in the name, tags or content type.
     Word(String),
-    /// A word there begins with this.
+    /// A word in those fields starts with this text.
     Prefix(String),
-    /// These words stand there in this order, just so.
+    /// These exact words occur in those fields, in this order.
     Phrase(String),
-    /// There is this tag.
+    /// The object has this tag.
     Tag {
-        /// Its name.
         name: String,
-        /// Its value; any when absent.
+        /// `None` matches any value.
         value: Option<String>,
     },
-    /// The content type is this, or `image` for all of `image/*`.
+    /// The content type. A main type such as `image` matches all of `image/*`.
     Type(String),
-    /// The bytes of the content are in this range, both ends included.
-    Size {
-        /// The fewest.
-        least: u64,
-        /// The most.
-        most: u64,
-    },
-    /// This user wrote it.
+    /// The content length in bytes is within this inclusive range.
+    Size { least: u64, most: u64 },
+    /// This user wrote the object.
     Owner(String),
-    /// It lies in this bucket.
+    /// The object is in this bucket.
     Bucket(String),
-    /// It is of the cluster with this name or id.
+    /// The object belongs to the cluster with this name or id.
     Cluster(String),
 }
 
-/// What is wrong with a query.
+/// A syntax error in a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryError {
-    /// Where: characters before it.
+    /// The offset of the error, in characters.
     pub at: usize,
-    /// What, and what would be right.
+    /// What is wrong and what was expected.
     pub detail: String,
 }
 
@@ -78,17 +70,17 @@ impl fmt::Display for QueryError {
 
 impl core::error::Error for QueryError {}
 
-/// Why signs alone are refused.
+/// The error for a term that consists only of punctuation.
 const NO_WORD: &str = "a search term must contain a letter or digit";
 
-/// The properties that can be named.
+/// The available filters, for error messages.
 const FIELDS: &str = "tag, type, size, owner, bucket, cluster";
 
 impl Query {
-    /// Reads a query. Cost: O(bytes).
+    /// Parses a query. Cost: O(bytes).
     ///
     /// # Errors
-    /// [`QueryError`] for the first thing that is wrong.
+    /// [`QueryError`] for the first error.
     pub fn parse(text: &str) -> Result<Self, QueryError> {
         if text.len() > SEARCH_QUERY_BYTES_MAX {
             let detail = format!("a query can have at most {SEARCH_QUERY_BYTES_MAX} bytes");
@@ -106,8 +98,9 @@ impl Query {
         Ok(Self { clauses, text: text.to_owned() })
     }
 
-    /// Returns what other clusters are asked, and what their peers may ask: the same, but for conditions on owners and clusters,
-    /// which nobody else knows or is to know. `None`: only objects of this cluster can fit.
+    /// Returns the query as remote clusters may send or receive it. Owner and cluster filters are
+    /// removed, because that information is private or local. Returns `None` if only local objects
+    /// can match.
     #[must_use]
     pub fn for_others(&self) -> Option<String> {
         let mut reader = Reader { rest: &self.text, at: 0 };
@@ -135,7 +128,7 @@ impl Query {
 
 struct Reader<'a> {
     rest: &'a str,
-    /// Characters before it.
+    /// The offset of `rest`, in characters.
     at: usize,
 }
 
@@ -144,7 +137,7 @@ impl<'a> Reader<'a> {
         Err(QueryError { at, detail: detail.into() })
     }
 
-    /// Goes on by so many bytes, and returns them.
+    /// Consumes and returns `bytes` bytes.
     fn take(&mut self, bytes: usize) -> &'a str {
         let (taken, rest) = self.rest.split_at(bytes);
         self.at += taken.chars().count();
@@ -152,7 +145,7 @@ impl<'a> Reader<'a> {
         taken
     }
 
-    /// Returns the next condition and where it begins, or `None` at the end.
+    /// Returns the next clause and its offset, or `None` at the end.
     fn clause(&mut self) -> Result<Option<(usize, Clause)>, QueryError> {
         let blank = self.rest.len() - self.rest.trim_start().len();
         self.take(blank);
@@ -197,13 +190,13 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns what stands up to the next blank.
+    /// Consumes the text up to the next whitespace.
     fn bare(&mut self) -> &'a str {
         let bytes = self.rest.find(char::is_whitespace).unwrap_or(self.rest.len());
         self.take(bytes)
     }
 
-    /// Returns what stands between quotes.
+    /// Consumes a quoted string and returns its contents.
     fn quoted(&mut self) -> Result<&'a str, QueryError> {
         let at = self.at;
         let Some(bytes) = self.rest[1..].find('"') else {
@@ -251,12 +244,12 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Says whether there is anything to be found by: signs are in no index.
+/// Returns whether `text` has a letter or digit. Punctuation is not indexed.
 fn has_word(text: &str) -> bool {
     text.contains(char::is_alphanumeric)
 }
 
-/// Reads a range of sizes; one that holds nothing is none.
+/// Parses a size range. Returns `None` if it is malformed or empty.
 fn size(text: &str) -> Option<(u64, u64)> {
     let (least, most) = if let Some((least, most)) = text.split_once("..") {
         (byte_count::parse(least)?, byte_count::parse(most)?)

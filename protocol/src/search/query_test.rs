@@ -1,4 +1,4 @@
-//! What queries mean, and where they are wrong.
+//! Tests of query parsing and its error messages.
 
 use proptest::prelude::*;
 
@@ -28,7 +28,7 @@ fn words_prefixes_phrases_and_what_must_not_be_there() {
             (true, Wanted::Phrase(text("two words"))),
         ]
     );
-    // Signs inside of words are theirs, and quotes make text of anything.
+    // Punctuation inside a word is part of it, and quotes make anything literal.
     assert_eq!(one("holiday-2024"), Wanted::Word(text("holiday-2024")));
     assert_eq!(one("\"tag:x\""), Wanted::Phrase(text("tag:x")));
     assert_eq!(one("Ærø"), Wanted::Word(text("Ærø")));

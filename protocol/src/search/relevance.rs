@@ -1,13 +1,11 @@
-//! What makes a hit relevant: shared by the index that ranks hits, and by who estimates them from a summary.
-//!
-//! Never: ranks; that is an index's.
+//! Scoring constants and typo limits, shared by the index and by estimates from summaries.
 
-/// How much more a word counts that is in the name.
+/// Score multiplier for a match in the object's name.
 pub const NAME_BOOST: f32 = 2.0;
 
-/// What a word counts that begins as it should, or that is much alike: less than the rarest one that is just so.
+/// Score of a prefix match. It is meant to rank below exact matches.
 pub const PREFIX_SCORE: f32 = 0.5;
-/// See [`PREFIX_SCORE`].
+/// Score of a match with a typo, which ranks below a prefix match.
 pub const ALIKE_SCORE: f32 = 0.2;
 
 /// Score of a match on part of a word, such as `budget` in `BudgetDraft`: above a typo, and below
@@ -16,18 +14,18 @@ pub const PART_SCORE: f32 = 0.3;
 /// Score of a match on part of a word with a typo.
 pub const PART_ALIKE_SCORE: f32 = 0.1;
 
-/// Letters that a word has in which one error is forgiven, and two: shorter ones are like too many others.
+/// Minimum length of a word that may have one typo. Shorter words resemble too many others.
 const ONE_ERROR_CHARS: usize = 4;
-/// See [`ONE_ERROR_CHARS`].
+/// Minimum length of a word that may have two typos.
 const TWO_ERRORS_CHARS: usize = 8;
 
-/// Letters from which on one error is forgiven at most, and none: what looks for words that are alike grows with them, so that a query of
-/// long ones would keep a processor busy, and who types so many copies them.
+/// From this length only one typo is allowed. Fuzzy matching gets expensive for long words, and
+/// users usually paste them.
 const LONG_CHARS: usize = 17;
-/// See [`LONG_CHARS`].
+/// From this length no typo is allowed.
 const LONGEST_CHARS: usize = 25;
 
-/// Returns how many typing errors are forgiven in a word.
+/// Returns how many typos are allowed in a word.
 #[must_use]
 pub fn errors_forgiven(word: &str) -> u8 {
     match word.chars().count() {

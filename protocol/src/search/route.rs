@@ -1,12 +1,10 @@
-//! Whom to ask: those few whose names fill the first places of an answer.
-//!
-//! Never: asks; looks into a summary, whose estimates it takes.
+//! Chooses the few remote clusters that are expected to supply a query's top hits.
 
 use super::Estimate;
 use crate::limits::ROUTE_PLACES;
 
-/// Returns how many to ask at most where so many may be asked.
-// Guess: what is found by asking so many is for `testnet sim --scenario federation` to measure.
+/// Returns how many clusters to query at most, out of `clusters` candidates.
+// These limits are estimates. `testnet sim --scenario federation` measures the resulting recall.
 pub(super) const fn route_max(clusters: usize) -> usize {
     match clusters {
         0..=100 => 8,
@@ -15,17 +13,18 @@ pub(super) const fn route_max(clusters: usize) -> usize {
     }
 }
 
-/// Somebody who may be asked.
+/// A cluster that may be queried.
 struct Candidate {
     at: usize,
-    /// Hits that are better than the last of the first places, and as good.
+    /// Its hits that score above the last of the top hits. `equal` counts those that tie with it.
     above: usize,
     equal: usize,
     first: f32,
 }
 
-/// Returns whom to ask, by their places in `estimates`, the one that is missed most first: at most so many, and only who has
-/// something. Hits with the same score can stand for each other. Cost: O(estimates · `at_most`).
+/// Returns the indexes in `estimates` of up to `at_most` clusters to query, most valuable first.
+/// Clusters without hits are omitted, and hits with equal scores are interchangeable. Cost:
+/// O(estimates · `at_most`).
 #[must_use]
 pub fn route(estimates: &[Estimate], at_most: usize) -> Vec<usize> {
     let mut best: Vec<f32> =
@@ -33,7 +32,7 @@ pub fn route(estimates: &[Estimate], at_most: usize) -> Vec<usize> {
     best.sort_unstable_by(|a, b| b.total_cmp(a));
     best.truncate(ROUTE_PLACES);
     let Some(last) = best.last().copied() else { return Vec::new() };
-    // Places that any of the hits can fill that are as good as the last.
+    // The top positions that any hit tying with the last one can fill.
     let mut open = best.iter().filter(|score| **score == last).count();
     let candidate = |(at, Estimate { best, .. }): (usize, &Estimate)| {
         let above = best.iter().filter(|score| **score > last).count();
@@ -44,7 +43,7 @@ pub fn route(estimates: &[Estimate], at_most: usize) -> Vec<usize> {
     let mut chosen = Vec::new();
     while chosen.len() < at_most {
         let worth = |one: &Candidate| one.above + one.equal.min(open);
-        // Behind those who fill places come those who nearly do: an estimate may be wrong.
+        // Break ties by the best score, so that near misses come next in case an estimate is wrong.
         let most = (0..left.len()).max_by(|a, b| {
             let (a, b) = (&left[*a], &left[*b]);
             let order = worth(a).cmp(&worth(b)).then(a.first.total_cmp(&b.first));
@@ -72,7 +71,7 @@ mod tests {
         let ones = |count| vec![1.0; count];
         let all =
             [of(&ones(3)), of(&[2.0, 1.0]), of(&[]), of(&ones(9)), of(&[3.0, 2.0]), of(&[0.5])];
-        // 3, 2, 2, and seven of those that are worth 1.
+        // The top ten are 3, 2, 2 and seven hits that score 1.
         assert_eq!(route(&all, 9), [3, 4, 1, 0, 5]);
         assert_eq!(route(&all, 2), [3, 4]);
         assert_eq!(route(&[], 5), Vec::<usize>::new());

@@ -1,6 +1,6 @@
-//! Summaries of catalogs that are too large to be kept, and what is known of those who gave them.
+//! A bounded cache of remote catalog summaries, with each cluster's record of accuracy and speed.
 //!
-//! Bounded together: who comes when there is no room pushes out only those that had their time and were of no use. Never: fetches one.
+//! When it is full, a new summary can evict only those that have gone unused for a while.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -11,39 +11,41 @@ use super::{Estimate, Statistics, Summary, Wish};
 use crate::limits::SUMMARIES_BYTES_MAX;
 use crate::{ClusterId, Instant};
 
-/// Memory that a summary takes for each of its bytes, or so.
+/// Approximate memory used per encoded byte of a summary.
 const MEMORY_TIMES: usize = 3;
 
-/// After this time one doubt less is had of a cluster.
+/// A cluster's penalty drops by one after this time.
 const DOUBTED_FOR: Duration = Duration::from_secs(300);
 
-/// Doubts that count: an eighth of what it promises is believed of a cluster that had less again and again, or that did not answer. That
-/// may have been for a reason that is over, and this peer's own.
+/// The highest penalty, which scales a cluster's estimates by 1/8. It is capped because the cause
+/// of its failures may be temporary or local.
 const DOUBTS_MAX: u32 = 3;
 
-/// How long a summary stays that was of no use, where others want its room.
+/// How long an unused summary is protected from eviction.
 const KEPT_FOR: Duration = Duration::from_secs(3_600);
 
-/// An answer that takes no longer holds nobody up: one from the other side of the world.
+/// A response within this time does not count as a delay. It allows for an intercontinental round
+/// trip.
 const QUICK: Duration = Duration::from_millis(300);
 
-/// For how long a cluster may have held up searches before it is asked no more for a while.
+/// Accumulated delay after which a cluster is skipped for a while.
 const HELD_UP_MAX: Duration = Duration::from_millis(500);
 
-/// How much longer it takes until that is forgiven: so no cluster can hold up searches for more than a hundredth of the time.
+/// A delay takes this many times its length to expire, so a cluster can delay searches for at most
+/// 1% of the time.
 const FORGIVEN_AFTER: u32 = 100;
 
-/// For how long searches waited for a cluster.
+/// Tracks how much a cluster has delayed searches.
 #[derive(Clone, Copy, Debug, Default)]
 struct HeldUp {
-    /// When all of it is forgiven.
+    /// When all recorded delay will have expired.
     forgiven_at: Instant,
-    /// Up to when it was counted.
+    /// The end of the last recorded delay.
     counted_until: Instant,
 }
 
 impl HeldUp {
-    /// Notes that a search waited for so long until now. Of several that waited at the same time, one counts.
+    /// Records a wait that ended now. Concurrent waits count once.
     fn add(&mut self, waited: Duration, now: Instant) {
         let more = waited.saturating_sub(QUICK).min(now.since(self.counted_until));
         if !more.is_zero() {
@@ -57,7 +59,7 @@ impl HeldUp {
     }
 }
 
-/// How often a cluster had less than it promised, lately.
+/// How often a cluster recently returned fewer hits than its summary predicted.
 #[derive(Clone, Copy, Debug, Default)]
 struct Doubts {
     times: u32,
@@ -71,22 +73,22 @@ impl Doubts {
     }
 }
 
-/// A summary, and what is known of who gave it.
+/// A summary and its cluster's track record.
 #[derive(Debug)]
 struct Given {
     summary: Arc<Summary>,
     doubts: Doubts,
     held_up: HeldUp,
-    /// When its cluster last had what somebody looked for, or else since when there is one.
+    /// When its cluster last returned a hit, or else when it was first cached.
     of_use_at: Instant,
 }
 
-/// See the module.
+/// The cache of remote catalog summaries.
 #[derive(Debug)]
 pub struct Summaries {
     bytes_max: usize,
     kept: BTreeMap<ClusterId, Given>,
-    /// Memory that is set aside for those that are being fetched.
+    /// Memory reserved for summaries being fetched.
     coming: BTreeMap<ClusterId, usize>,
 }
 
@@ -97,13 +99,13 @@ impl Default for Summaries {
 }
 
 impl Summaries {
-    /// Returns room for summaries that take so much memory together.
+    /// Returns an empty cache with a memory limit of `bytes_max`.
     #[must_use]
     pub const fn new(bytes_max: usize) -> Self {
         Self { bytes_max, kept: BTreeMap::new(), coming: BTreeMap::new() }
     }
 
-    /// Returns how much all others take.
+    /// Returns the memory used or reserved by all other clusters.
     fn taken(&self, cluster: ClusterId) -> usize {
         let kept = self.kept.iter().filter(|(other, _)| **other != cluster);
         let coming = self.coming.iter().filter(|(other, _)| **other != cluster);
@@ -111,10 +113,11 @@ impl Summaries {
             + coming.map(|(_, bytes)| *bytes).sum::<usize>()
     }
 
-    /// Returns whose summaries give way, so that so much of a cluster has room beside all others: those that were of no use for
-    /// [`KEPT_FOR`]. Names cost nothing, and whoever came first would keep out all others for ever. `None`: there is no room.
+    /// Returns the summaries to evict so that `bytes` fit for `cluster`, or `None` if that is
+    /// impossible. Those unused for [`KEPT_FOR`] can be evicted, or clusters that arrived first
+    /// would lock out all others.
     fn room(&self, cluster: ClusterId, bytes: usize, now: Instant) -> Option<Vec<ClusterId>> {
-        // What is set aside may be more than there is, while others are to give way for it.
+        // Reservations may exceed the limit, because their evictions have not happened yet.
         let lacking = (self.taken(cluster) + bytes).saturating_sub(self.bytes_max);
         let idle = |given: &Given| now.since(given.of_use_at);
         let others = self.kept.iter().filter(|(other, _)| **other != cluster);
@@ -131,7 +134,8 @@ impl Summaries {
         (freed >= lacking).then_some(gone)
     }
 
-    /// Sets memory aside for a summary that is said to have so many bytes, until [`Self::settle`]. Returns whether there is any.
+    /// Reserves memory for a summary of `bytes` encoded bytes until [`Self::settle`]. Returns
+    /// whether there is room.
     pub fn expect(&mut self, cluster: ClusterId, bytes: usize, now: Instant) -> bool {
         let has_room = self.room(cluster, bytes * MEMORY_TIMES, now).is_some();
         if has_room {
@@ -140,12 +144,13 @@ impl Summaries {
         has_room
     }
 
-    /// Frees what was set aside.
+    /// Releases a reservation.
     pub fn settle(&mut self, cluster: ClusterId) {
         self.coming.remove(&cluster);
     }
 
-    /// Keeps a summary, if there is room for what it takes in truth. Others may give way for it: see [`Self::has`].
+    /// Caches a summary if its actual size fits, and returns whether it did. It may evict others;
+    /// see [`Self::has`].
     pub fn keep(&mut self, cluster: ClusterId, summary: Summary, now: Instant) -> bool {
         let Some(gone) = self.room(cluster, summary.memory(), now) else { return false };
         gone.iter().for_each(|other| drop(self.kept.remove(other)));
@@ -159,25 +164,25 @@ impl Summaries {
         true
     }
 
-    /// Forgets those of all other clusters than these.
+    /// Drops the summaries of unwanted clusters.
     pub fn retain(&mut self, is_wanted: impl Fn(ClusterId) -> bool) {
         self.kept.retain(|cluster, _| is_wanted(*cluster));
     }
 
-    /// Says whether there is one of a cluster.
+    /// Returns whether a cluster's summary is cached.
     #[must_use]
     pub fn has(&self, cluster: ClusterId) -> bool {
         self.kept.contains_key(&cluster)
     }
 
-    /// Returns the one of a cluster, with how often that had less than it promises.
+    /// Returns a cluster's summary and its current penalty.
     #[must_use]
     pub fn get(&self, cluster: ClusterId, now: Instant) -> Option<(Arc<Summary>, u32)> {
         let Given { summary, doubts, .. } = self.kept.get(&cluster)?;
         Some((Arc::clone(summary), doubts.at(now)))
     }
 
-    /// Notes how many hits a cluster had that answered, and whether its summary had promised no more.
+    /// Records a cluster's response: `had` hits, and whether that met its summary's prediction.
     pub fn judge(&mut self, cluster: ClusterId, had: usize, has_kept: bool, now: Instant) {
         if let Some(given) = self.kept.get_mut(&cluster) {
             let times = given.doubts.at(now);
@@ -190,22 +195,24 @@ impl Summaries {
         }
     }
 
-    /// Notes that a search waited for a cluster for so long until now, whether it answered then or not.
+    /// Records that a search waited `time` for a cluster, whether or not it responded.
     pub fn waited(&mut self, cluster: ClusterId, time: Duration, now: Instant) {
         if let Some(given) = self.kept.get_mut(&cluster) {
             given.held_up.add(time, now);
         }
     }
 
-    /// Says whether a cluster is not to be asked, since it held up searches for too long lately.
+    /// Returns whether to skip a cluster because it has recently delayed searches too much.
     #[must_use]
     pub fn is_late(&self, cluster: ClusterId, now: Instant) -> bool {
         self.kept.get(&cluster).is_some_and(|given| given.held_up.is_too_long(now))
     }
 }
 
-/// Returns whom to ask of those who gave these summaries, each with how often it had less than that promises: their places, and how
-/// many names each promises; 0 where a summary does not know all that is asked for. Cost: O(names).
+/// Selects the clusters to query, given their summaries and penalties.
+///
+/// Returns each one's index and predicted number of hits. The prediction is 0 if a summary cannot
+/// evaluate the whole query. Cost: O(names).
 #[must_use]
 pub fn whom_to_ask(wish: &Wish, summaries: &[(Arc<Summary>, u32)]) -> Vec<(usize, u32)> {
     let mut statistics = Statistics::default();
@@ -232,7 +239,7 @@ mod tests {
         ClusterId::from_bytes([number; 16])
     }
 
-    /// Returns a summary of so many names that are alike.
+    /// Returns a summary of `names` identical names.
     fn summary(names: u32) -> Summary {
         let mut outline = Outline::default();
         (0..names).for_each(|_| outline.add(["word".to_owned()], []));
@@ -253,7 +260,7 @@ mod tests {
                 let waits = !summaries.is_late(slow, now);
                 let took = if waits { answers_after } else { QUICK };
                 now = now.after(took);
-                // Several searches wait for it at a time, and it answers some at once in between.
+                // Many searches wait concurrently, with some fast responses in between.
                 for _ in 0..if waits { 64 } else { 0 } {
                     summaries.waited(slow, took, now);
                     summaries.waited(slow, QUICK, now);
@@ -303,7 +310,7 @@ mod tests {
         let bytes = one.memory() / MEMORY_TIMES;
         assert!(!summaries.expect(cluster(99), bytes, now));
         now = now.after(KEPT_FOR);
-        // All but one are of use still.
+        // All but one are still useful.
         (0..most).filter(|number| *number != 2).for_each(|number| {
             summaries.judge(cluster(number), 1, true, now);
         });

@@ -1,7 +1,7 @@
-//! A query as it is held against summaries: its words, once for all of them.
+//! A query compiled once for evaluation against many catalog summaries.
 //!
-//! A summary says less than an index. What it does not know is taken to hold: sizes, the order of words, the case of tags; so it
-//! promises too much at times, and never too little. Never: divides text into words; its caller does, as its index does.
+//! A summary lacks sizes, word order and the case of tags. Conditions on these are assumed to hold,
+//! so an estimate may be too high but never too low. The caller supplies the index's tokeniser.
 
 use core::fmt;
 use std::sync::{Arc, LazyLock};
@@ -13,20 +13,20 @@ use super::relevance::{errors_forgiven, part_errors_forgiven};
 use super::summary::{kept, part_term};
 use super::{Clause, Query, Wanted};
 
-/// What words are alike by: their making takes milliseconds.
+/// The Levenshtein automaton builder for one typo. It takes milliseconds to create.
 static ONE_ERROR: LazyLock<LevenshteinAutomatonBuilder> =
     LazyLock::new(|| LevenshteinAutomatonBuilder::new(1, true));
-/// See [`ONE_ERROR`].
+/// The same for two typos.
 static TWO_ERRORS: LazyLock<LevenshteinAutomatonBuilder> =
     LazyLock::new(|| LevenshteinAutomatonBuilder::new(2, true));
 
-/// See the module.
+/// A query in the form that summaries evaluate.
 #[derive(Clone, Debug, Default)]
 pub struct Wish {
     pub(super) parts: Vec<Part>,
-    /// Whether it asks for what no other cluster tells.
+    /// Whether no remote object can match.
     pub(super) is_vain: bool,
-    /// Whether it asks for more than a summary knows.
+    /// Whether it has conditions that a summary cannot evaluate.
     is_vague: bool,
 }
 
@@ -46,7 +46,7 @@ pub struct SplitWord {
 /// The summary terms that match one part of a query word. Any of them is enough.
 pub(super) type Subword = Vec<(String, How)>;
 
-/// A word that is looked for.
+/// One word of the query.
 #[derive(Clone, Debug)]
 pub(super) struct Part {
     pub(super) excludes: bool,
@@ -55,21 +55,21 @@ pub(super) struct Part {
     pub(super) how: How,
     /// A name that contains all of these matches too.
     pub(super) subwords: Vec<Subword>,
-    /// Whether it says something of relevance.
+    /// Whether it contributes to the score.
     pub(super) ranks: bool,
 }
 
-/// Where a word stands.
+/// The fields in which a term may match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Place {
     Anywhere,
-    /// In the name.
+    /// Only the object name.
     Name,
-    /// In what else it is found by.
+    /// Only the other searchable fields.
     Rest,
 }
 
-/// How a word stands there.
+/// How a term is matched against a summary's words.
 #[derive(Clone, Debug)]
 pub(super) enum How {
     Exactly,
@@ -77,7 +77,7 @@ pub(super) enum How {
     Alike(Alike),
 }
 
-/// What takes words that are much like one.
+/// An automaton that accepts the words within a few typos of one word.
 #[derive(Clone)]
 pub(super) struct Alike(Arc<DFA>);
 
@@ -108,13 +108,14 @@ impl Automaton for Alike {
 }
 
 impl Wish {
-    /// Says whether a summary knows all that this asks for, so that what it promises is there.
+    /// Returns whether a summary can evaluate the whole query, so that its predicted hits must
+    /// exist.
     #[must_use]
     pub const fn is_known(&self) -> bool {
         !self.is_vague
     }
 
-    /// Returns what a query looks for. `words`: divides a text as the indexes do whose names are summed up.
+    /// Compiles a query. `words` must tokenise text as the summarised indexes do.
     #[must_use]
     pub fn of(query: &Query, mut words: impl FnMut(&str) -> Vec<String>) -> Self {
         let unsplit = |whole| SplitWord { whole, parts: Vec::new() };
@@ -136,7 +137,7 @@ impl Wish {
                 }
                 Wanted::Type(text) => (text.clone(), Place::Rest, false),
                 Wanted::Bucket(text) => (text.clone(), Place::Name, false),
-                // A catalog does not say who wrote something.
+                // Catalogs do not reveal owners.
                 Wanted::Owner(_) => {
                     wish.is_vain |= !excludes;
                     continue;
@@ -148,9 +149,9 @@ impl Wish {
                 Wanted::Cluster(_) => continue,
             };
             let words = words(&text);
-            // The order of words is not known, nor which value is of which tag.
+            // A summary records neither word order nor which value belongs to which tag.
             wish.is_vague |= words.len() != 1 || !ranks;
-            // One of several words may be there without the others.
+            // A name may contain some of the words without matching the whole negated clause.
             if *excludes && (words.len() != 1 || !ranks) {
                 continue;
             }

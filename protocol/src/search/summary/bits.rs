@@ -1,14 +1,17 @@
-//! Bits one behind the other, and how numbers and sets of numbers stand in them.
+//! Bit-level encoding of numbers and sorted sets.
 //!
-//! A set is written by its middle, then both halves within what that leaves them: numbers that lie close together cost little, and
-//! a run of them nothing. Whatever the bits are, what is read is a set within its bounds. Never: a byte of text.
-//! Source: Elias (1975) for the gamma code; Moffat and Stuiver, "Binary interpolative coding for effective index compression", 2000.
+//! A set is written as its middle element, then each half within the range that remains. Clustered
+//! values are cheap, and a run that fills its range is free. Any input decodes to a valid set
+//! within its bounds, or fails.
+//!
+//! Sources: Elias (1975) for the gamma code; Moffat and Stuiver, "Binary interpolative coding for
+//! effective index compression", 2000.
 
-/// What is written.
+/// Writes a bit stream, least significant bit first.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     bytes: Vec<u8>,
-    /// Bits that are written.
+    /// Number of bits written.
     bits: usize,
 }
 
@@ -26,7 +29,7 @@ impl Writer {
         }
     }
 
-    /// Writes a value below `range`, in the fewest bits that tell it from the others.
+    /// Writes a value below `range` in truncated binary encoding.
     pub(super) fn put_below(&mut self, value: u64, range: u64) {
         let (bits, short) = widths(range);
         if bits == 0 {
@@ -40,7 +43,7 @@ impl Writer {
         }
     }
 
-    /// Writes any number; small ones take less.
+    /// Writes a number in the Elias gamma code, which favours small values.
     pub(super) fn put_number(&mut self, value: u64) {
         let above = value + 1;
         let bits = above.ilog2();
@@ -49,7 +52,7 @@ impl Writer {
         self.put(above, bits);
     }
 
-    /// Writes a set in order of its numbers, all of which are within `from..to`. How many they are is to be known to who reads it.
+    /// Writes a sorted set within `from..to`. The reader must know its size.
     pub(super) fn put_set(&mut self, set: &[u32], from: u32, to: u32) {
         let middle = set.len() / 2;
         let Some(value) = set.get(middle).filter(|_| set.len() < (to - from) as usize) else {
@@ -66,17 +69,17 @@ impl Writer {
     }
 }
 
-/// Returns the bits of a value below `range`, and how many values have one bit less.
+/// Returns the bit width for values below `range`, and how many of them need one bit less.
 fn widths(range: u64) -> (u32, u64) {
     let bits = range.checked_sub(1).filter(|last| *last > 0).map_or(0, |last| last.ilog2() + 1);
     (bits, (1 << bits) - range)
 }
 
-/// What reads them again. Behind the end there is nothing.
+/// Reads a bit stream. Reading past the end returns `None`.
 #[derive(Clone, Debug)]
 pub(super) struct Reader<'a> {
     bytes: &'a [u8],
-    /// Bits before the next one.
+    /// The current bit offset.
     pub(super) at: usize,
 }
 
@@ -127,8 +130,8 @@ impl<'a> Reader<'a> {
         Some((1 << bits | self.take(bits)?) - 1)
     }
 
-    /// Reads a set of `count` numbers within `from..to`, in their order, and gives them to `found`. A run is given as one: its
-    /// first number, and the one behind its last. Cost: O(bits).
+    /// Reads a set of `count` numbers within `from..to`. Calls `found` with its elements in order,
+    /// as half-open ranges. Cost: O(bits).
     pub(super) fn take_set(
         &mut self,
         count: u32,

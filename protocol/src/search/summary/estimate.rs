@@ -1,6 +1,6 @@
-//! How well the names of a summary fit a query: the scores that an index of them would give, without the age of what is named.
+//! Estimates a query's hits from a summary, using the index's scores without their recency factor.
 //!
-//! Source: Robertson and Zaragoza, "The probabilistic relevance framework: BM25 and beyond", 2009, with the constants of the index.
+//! Source: Robertson and Zaragoza, "The probabilistic relevance framework: BM25 and beyond", 2009.
 
 use core::iter::zip;
 
@@ -12,35 +12,35 @@ use super::Summary;
 use super::field::{Field, kept};
 use crate::limits::ROUTE_PLACES;
 
-/// What a word counts more that stands there again, at most; and how much long names count less.
+/// BM25's term frequency saturation, as in the index.
 const K1: f32 = 1.2;
-/// See [`K1`].
+/// BM25's length normalisation, as in the index.
 const B: f32 = 0.75;
 
-/// What is counted over all names that are searched, so that scores of different clusters are of one measure.
+/// Corpus statistics over all searched summaries, which make their scores comparable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Statistics {
     names: u64,
-    /// Words of all names, and of what else they are found by.
+    /// Total words in each of the two fields.
     lengths: [u64; 2],
-    /// Names that have each word of the query, in either.
+    /// For each query term, the number of names that contain it in each field.
     counts: Vec<[u64; 2]>,
 }
 
-/// How well the names of a cluster fit.
+/// The predicted result of a query on one cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Estimate {
-    /// Names that fit.
+    /// Number of matching names.
     pub found: u32,
-    /// Scores of the best, best first: [`ROUTE_PLACES`] at most.
+    /// Up to [`ROUTE_PLACES`] top scores, best first.
     pub best: Vec<f32>,
 }
 
-/// The score of a name that does not fit: nothing makes up for it.
+/// The score of a name that does not match. Adding other scores does not change it.
 const UNFIT: f32 = f32::NEG_INFINITY;
 
 impl Estimate {
-    /// Returns it as it counts of somebody who had less than he promised so many times more often than not: half for each.
+    /// Halves the scores `times` times, for a cluster that has returned less than predicted.
     #[must_use]
     pub fn doubted(mut self, times: u32) -> Self {
         let share = 0.5_f32.powi(i32::try_from(times.min(100)).unwrap_or(100));
@@ -50,7 +50,7 @@ impl Estimate {
 }
 
 impl Statistics {
-    /// Counts the names of a summary.
+    /// Adds a summary to the statistics.
     pub fn add(&mut self, summary: &Summary, wish: &Wish) {
         self.names += u64::from(summary.names);
         self.counts.resize(wish.parts.len(), [0; 2]);
@@ -62,7 +62,7 @@ impl Statistics {
         }
     }
 
-    /// Returns what the rarity of a word counts.
+    /// Returns a term's inverse document frequency, scaled by `1 + K1`.
     #[expect(clippy::cast_precision_loss, reason = "a measure of rarity")]
     fn rarity(&self, part: usize, field: usize) -> f32 {
         let count = self.counts.get(part).map_or(0, |counts| counts[field]).min(self.names);
@@ -70,7 +70,7 @@ impl Statistics {
         (1.0 + others / (count as f32 + 0.5)).ln() * (1.0 + K1)
     }
 
-    /// Returns the words of a name on average.
+    /// Returns the average number of words in a field.
     #[expect(clippy::cast_precision_loss, reason = "an average")]
     fn length(&self, field: usize) -> f32 {
         (self.lengths[field] as f32 / self.names.max(1) as f32).max(f32::MIN_POSITIVE)
@@ -78,8 +78,8 @@ impl Statistics {
 }
 
 impl Summary {
-    /// Returns how well its names fit. `statistics`: of all summaries that are compared, this one among them. Cost: O(names), and
-    /// eight bytes of memory for each of them.
+    /// Estimates the query's hits. `statistics` must cover all summaries being compared, including
+    /// this one. Cost: O(names), and eight bytes of memory per name.
     #[must_use]
     pub fn estimate(&self, wish: &Wish, statistics: &Statistics) -> Estimate {
         if wish.is_vain {
@@ -106,7 +106,7 @@ impl Summary {
         Estimate { found, best: fits }
     }
 
-    /// Returns what a word counts in each name.
+    /// Returns one term's score in each name.
     fn scores(&self, number: usize, part: &Part, statistics: &Statistics) -> Vec<f32> {
         let mut scores = vec![UNFIT; self.names as usize];
         for (at, field) in self.fields.iter().enumerate() {
@@ -157,7 +157,7 @@ impl Summary {
     }
 }
 
-/// Returns what a word counts in a name: more when it stands there again, and less in a long one.
+/// Returns BM25's term frequency factor, which rises for a repeated word and falls for a long name.
 fn weight(field: &Field, name: u32, length: f32, is_again: bool) -> f32 {
     let times = if is_again { 2.0 } else { 1.0 };
     let relative = f32::from(field.length_of(name)) / length;

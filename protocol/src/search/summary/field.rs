@@ -1,9 +1,8 @@
-//! The words of one part of all names, each with the names in which it stands.
+//! The inverted index of one summary field: its words and the names that contain each.
 //!
-//! In bytes: the words in order, each as what differs from the one before, followed by its names. In memory: a transducer that finds
-//! words, and where the names of each begin. The transducer is made here, from words that were read: one that others made could
-//! lead anywhere.
-//! Never: a score.
+//! The encoding lists the words in sorted order, each with its shared prefix omitted and followed
+//! by its posting list. In memory, a finite-state transducer maps words to their lists. It is built
+//! locally from the decoded words, because one from a remote peer could not be trusted.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +13,16 @@ use super::COUNT_BITS;
 use super::bits::{Reader, Writer};
 use crate::limits::{SUMMARY_WORD_BYTES_MAX, SUMMARY_WORDS_MAX};
 
-/// Follows a word where those names are meant in which it stands more than once. It is in no word.
+/// Appended to a word to list the names that contain it more than once. No word contains this byte.
 const AGAIN: u8 = 0;
 
-/// Returns what is kept of a word: long ones are hashes and the like, which their beginning tells as well.
+/// Truncates a word to the stored length. Longer words are mostly hashes, which a prefix
+/// identifies.
 pub(in crate::search) fn kept(word: &str) -> &str {
     &word[..word.floor_char_boundary(SUMMARY_WORD_BYTES_MAX)]
 }
 
-/// Words on their way into bytes.
+/// The posting lists of a field under construction.
 #[derive(Debug, Default)]
 pub(super) struct Lists(BTreeMap<Vec<u8>, Vec<u32>>);
 
@@ -33,7 +33,7 @@ impl Lists {
             if word.is_empty() {
                 continue;
             }
-            // Numbers come in order: the last one says whether the word was there already.
+            // Names are added in order, so the list's last element shows whether this is a repeat.
             let is_new = self.put(word.to_vec(), number);
             if !is_new {
                 self.put([word, &[AGAIN]].concat(), number);
@@ -41,7 +41,7 @@ impl Lists {
         }
     }
 
-    /// Notes that a name has a word. Returns whether that was new.
+    /// Adds a name to a word's list. Returns false if it was already there.
     fn put(&mut self, word: Vec<u8>, number: u32) -> bool {
         let numbers = self.0.entry(word).or_default();
         let is_new = numbers.last() != Some(&number);
@@ -69,8 +69,8 @@ impl Lists {
     }
 }
 
-/// The signs that mostly follow: behind a digit digits, and else letters. Two more say that the word ends, and that another byte
-/// comes.
+/// Returns the first character and size of the alphabet expected next: digits after a digit,
+/// otherwise letters. Two further codes mean end of word and a literal byte.
 fn signs(before: Option<u8>) -> (u8, u8) {
     if before.is_some_and(|before| before.is_ascii_digit()) { (b'0', 10) } else { (b'a', 26) }
 }
@@ -90,7 +90,7 @@ fn put_letter(writer: &mut Writer, before: Option<u8>, letter: Option<u8>) {
     }
 }
 
-/// Reads a letter; `Some(None)` where the word ends.
+/// Reads a character. Returns `Some(None)` at the end of a word.
 fn take_letter(reader: &mut Reader<'_>, before: Option<u8>) -> Option<Option<u8>> {
     let (first, count) = signs(before);
     let sign = u8::try_from(reader.take_below(u64::from(count) + 2)?).ok()?;
@@ -103,16 +103,16 @@ fn take_letter(reader: &mut Reader<'_>, before: Option<u8>) -> Option<Option<u8>
     }
 }
 
-/// See the module.
+/// One decoded field of a summary.
 #[derive(Clone, Debug)]
 pub(super) struct Field {
-    /// Words by their place among all.
+    /// Maps each word to its index.
     words: Map<Vec<u8>>,
-    /// Where the names of each word begin: bits.
+    /// The bit offset of each word's posting list.
     starts: Vec<u32>,
-    /// Words of each name.
+    /// Number of words in each name.
     lengths: Vec<u8>,
-    /// All of these.
+    /// Total number of words in all names.
     pub(super) length: u64,
 }
 
@@ -122,7 +122,7 @@ impl Field {
         let mut words = MapBuilder::memory();
         let (mut starts, mut lengths) = (Vec::new(), vec![0_u8; names as usize]);
         let mut length = 0;
-        // A run of names costs no bits, so that their number is bounded by itself.
+        // A run of names costs no bits, so the input size does not bound the total.
         let length_max = u64::from(names) * SUMMARY_WORDS_MAX as u64;
         let mut word: Vec<u8> = Vec::new();
         for place in 0..count {
@@ -130,12 +130,12 @@ impl Field {
             word.truncate(word.len().checked_sub(dropped)?);
             while let Some(letter) = take_letter(reader, word.last().copied())? {
                 word.push(letter);
-                // One more says that the word stands there again.
+                // Allow one extra byte for the repeat marker.
                 if word.len() > SUMMARY_WORD_BYTES_MAX + 1 {
                     return None;
                 }
             }
-            // Refuses what is not in order, or there already.
+            // This rejects unsorted and duplicate words.
             words.insert(&word, place).ok()?;
             starts.push(u32::try_from(reader.at).ok()?);
             let count = take_count(reader)?;
@@ -156,12 +156,12 @@ impl Field {
         self.words.as_fst().size() + 4 * self.starts.len() + self.lengths.len()
     }
 
-    /// Returns the words that stand in a name.
+    /// Returns the number of words in a name.
     pub(super) fn length_of(&self, name: u32) -> u8 {
         self.lengths.get(name as usize).copied().unwrap_or(0)
     }
 
-    /// Returns how many names have a word.
+    /// Returns how many names contain `word`.
     pub(super) fn count(&self, bytes: &[u8], word: &str) -> u32 {
         let at = self.words.get(kept(word)).and_then(|place| self.names_at(bytes, place));
         at.map_or(0, |(count, _)| count)
@@ -173,16 +173,17 @@ impl Field {
         Some((take_count(&mut reader)?, reader))
     }
 
-    /// Tells of each run of names that have a word: the first, and the one behind the last.
+    /// Calls `found` with each half-open range of names in a word's posting list.
     fn each(&self, bytes: &[u8], place: Option<u64>, mut found: impl FnMut(u32, u32)) {
         let names = u32::try_from(self.lengths.len()).unwrap_or(u32::MAX);
         if let Some((count, mut reader)) = place.and_then(|place| self.names_at(bytes, place)) {
-            // It was read to its end before.
+            // Cannot fail, because the list was validated when the field was read.
             let _is_whole = reader.take_set(count, 0, names, &mut found);
         }
     }
 
-    /// Tells of each name that has a word, in order, whether it has it more than once.
+    /// Calls `found` with each name that contains `word`, in order, and whether the word is
+    /// repeated.
     pub(super) fn names_of(&self, bytes: &[u8], word: &str, mut found: impl FnMut(u32, bool)) {
         let word = kept(word).as_bytes();
         let mut again = Vec::new();
@@ -194,12 +195,12 @@ impl Field {
         });
     }
 
-    /// Returns of each name whether it has a word with this beginning.
+    /// Returns for each name whether it has a word with this prefix.
     pub(super) fn names_beginning(&self, bytes: &[u8], word: &str) -> Vec<bool> {
         self.names_like(bytes, Str::new(kept(word)).starts_with())
     }
 
-    /// Returns of each name whether it has a word that an automaton takes.
+    /// Returns for each name whether it has a word that the automaton accepts.
     pub(super) fn names_like(&self, bytes: &[u8], like: impl Automaton) -> Vec<bool> {
         let mut found = vec![false; self.lengths.len()];
         let mut words = self.words.search(like).into_stream();

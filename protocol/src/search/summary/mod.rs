@@ -1,8 +1,9 @@
-//! A summary of many names: which words stand in which of them, and nothing else of them.
+//! A catalog summary: a compact inverted index of which words occur in which object names.
 //!
-//! Who has it knows how well another's names fit a query, without having the names. `field` has the words of a part of all names,
-//! `bits` how they stand in bytes, `estimate` what they say of a query. The bytes are fixed; none is believed.
-//! Never: divides text into words; learns of what is private.
+//! It lets a peer estimate how well a remote catalog matches a query without having its names.
+//! `field` holds the words, `bits` the encoding and `estimate` the scoring. The format is frozen,
+//! and the decoder treats its input as untrusted. The caller tokenises the text and supplies only
+//! public names.
 
 mod bits;
 mod estimate;
@@ -18,10 +19,10 @@ use crate::limits::{SUMMARY_BYTES_MAX, SUMMARY_NAMES_MAX};
 pub use self::estimate::{Estimate, Statistics};
 pub(super) use self::field::kept;
 
-/// Version of the bytes.
+/// Format version.
 const VERSION: u8 = 1;
 
-/// Bits of a count of names or words.
+/// Width of a count of names or words.
 const COUNT_BITS: u32 = 32;
 
 /// Returns the term under which a summary lists part of a compound word.
@@ -33,8 +34,7 @@ pub fn part_term(part: &str) -> String {
     format!("+++{part}")
 }
 
-/// What a summary is made of: names are added one by one, those that are alike behind each other where that is possible, since
-/// they take less then.
+/// Builds a summary. Add similar names consecutively where possible, because they compress better.
 #[derive(Debug, Default)]
 pub struct Outline {
     names: u32,
@@ -42,7 +42,7 @@ pub struct Outline {
 }
 
 impl Outline {
-    /// Adds a name: the words of it, and those of what else it is found by.
+    /// Adds an object, given the words of its name and of its other searchable fields.
     pub fn add(
         &mut self,
         name: impl IntoIterator<Item = String>,
@@ -54,10 +54,10 @@ impl Outline {
         self.names += 1;
     }
 
-    /// Returns the bytes of the summary. Cost: O(words).
+    /// Encodes the summary. Cost: O(words).
     ///
     /// # Errors
-    /// [`FormatError`] when there are more names or bytes than others take.
+    /// [`FormatError`] if it has more names or bytes than other peers accept.
     pub fn encode(self) -> Result<Bytes, FormatError> {
         if self.names > SUMMARY_NAMES_MAX {
             return Err(malformed("too many names"));
@@ -77,34 +77,34 @@ impl Outline {
     }
 }
 
-/// What errors call it.
+/// The name of this format in error messages.
 const WHAT: &str = "a catalog summary";
 
-/// Bytes of memory that a search takes for each name while it lasts.
+/// Temporary memory that a search needs per name.
 const SEARCHED_BYTES: usize = 8;
 
-/// Bytes that a name counts as at least: what ordinary names take. Searches look at each, so that names that are all alike and take next
-/// to nothing would have them take longer than all that there is room for otherwise.
+/// Minimum memory charged per name, about what a typical name takes. Searches visit every name, so
+/// highly compressible names could otherwise make them arbitrarily slow within the memory limit.
 const NAME_BYTES_MIN: usize = 24;
 
-/// And each word of each name: searches look at all names of every word that is like one of theirs. Names of eight words count as
-/// much by these as by themselves.
+/// Minimum memory charged per word of each name, because searches walk the posting list of every
+/// similar word. At eight words per name, both minimums are equal.
 const WORD_BYTES_MIN: u64 = 3;
 
-/// See the module. Memory: its bytes, and about as much to find words in them.
+/// A decoded catalog summary. It uses about twice its encoded size.
 #[derive(Clone, Debug)]
 pub struct Summary {
     bytes: Bytes,
     names: u32,
-    /// Words of names, and of what else they are found by.
+    /// The name field, and one for all other searchable text.
     fields: [Field; 2],
 }
 
 impl Summary {
-    /// Returns the summary of bytes. Memory and time are in proportion to their length.
+    /// Decodes a summary, in time and memory proportional to its length.
     ///
     /// # Errors
-    /// [`FormatError`] when they are none.
+    /// [`FormatError`] if it is malformed.
     pub fn decode(bytes: Bytes) -> Result<Self, FormatError> {
         if bytes.len() > SUMMARY_BYTES_MAX {
             let (bytes, bytes_max) = (bytes.len(), SUMMARY_BYTES_MAX);
@@ -121,7 +121,8 @@ impl Summary {
     fn read(bytes: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(bytes, 8);
         let names = u32::try_from(reader.take(COUNT_BITS)?).ok()?;
-        // Names that nothing is said of cost memory here, and nothing there.
+        // Names without words are free to encode but cost memory here, so bound them by the input
+        // size.
         if names > SUMMARY_NAMES_MAX || names as usize > bytes.len() * 8 {
             return None;
         }
@@ -130,13 +131,13 @@ impl Summary {
         is_whole.then(|| Self { bytes: bytes.clone(), names, fields })
     }
 
-    /// Returns how many names it is of.
+    /// Returns the number of names.
     #[must_use]
     pub const fn names(&self) -> u32 {
         self.names
     }
 
-    /// Returns bytes of memory that it takes, and that searches take for it, or counts as taking.
+    /// Returns the memory to charge for this summary, including what searching it needs.
     #[must_use]
     pub fn memory(&self) -> usize {
         let fields: usize = self.fields.iter().map(Field::memory).sum();
