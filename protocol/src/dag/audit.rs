@@ -1,10 +1,10 @@
-//! What a DAG that somebody else made says of itself, held against what is there: every node of a file has as many of its
-//! bytes in and below it as its parents say, and all that lies below a root is counted.
+//! Verifies the declared sizes of a DAG that a client built, and computes its total size.
 //!
-//! Nodes are read, leaves only measured. The walk goes down one path, and a node is done when all below it is: what it came to
-//! is all that is remembered of it, so that it is read once, in however many places it stands. The nodes that come next are
-//! named ahead. Owns the links of the nodes on the path, and what nodes came to. Never: fetches, verifies a hash; believes
-//! a `Tsize`, which other tools leave out or get wrong, and which no reader needs.
+//! The audit reads interior nodes and needs only the lengths of leaves. It walks depth first with a
+//! little read-ahead. It keeps just the totals of each finished node, so a shared subtree is read
+//! once. The caller fetches and verifies the blocks.
+//!
+//! `Tsize` is ignored, because other tools omit it or get it wrong and no reader needs it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -23,68 +23,55 @@ use crate::limits::{
     DAG_DEPTH_MAX, READ_LINKS_MAX,
 };
 
-/// Links that are looked at to find a node to name ahead: enough for a few that are done.
+/// Links examined to find a node to read ahead, enough to skip a few finished ones.
 const LOOK_AHEAD_LINKS: usize = 8 * AUDIT_NODES_AHEAD;
 
-/// What an audit needs to know next.
+/// The information that an audit needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuditStep {
-    /// The bytes of a node, by [`Audit::node`].
+    /// Supply this node's bytes to [`Audit::node`].
     Read(Cid),
-    /// How long a leaf is, by [`Audit::leaf`].
+    /// Supply this leaf's length to [`Audit::leaf`].
     Measure(Cid),
 }
 
-/// What a DAG came to.
+/// The result of a successful audit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Audited {
-    /// What it is.
     pub content: Content,
-    /// Bytes of all its blocks, those that stand in several places counted in each: what IPFS tools call the cumulative size.
+    /// Total bytes of all blocks, counting each occurrence. IPFS tools call this the cumulative
+    /// size.
     pub dag_bytes: u64,
 }
 
-/// Why a DAG is not what it says. Whoever made it is to blame.
+/// A defect in an audited DAG, caused by the client that built it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuditError {
-    /// A node that no reader could read.
+    /// A node is invalid.
     #[error("block {cid}: {source}")]
-    Block {
-        /// Which.
-        cid: Cid,
-        /// What is wrong with it.
-        source: DagError,
-    },
-    /// A node that says something else of one below it than that one is.
+    Block { cid: Cid, source: DagError },
+    /// A node declares the wrong size for a child.
     #[error("block {parent} declares {said} file bytes for block {child}, which has {found}")]
     Sizes {
-        /// Who says so.
         parent: Cid,
-        /// Of which.
         child: Cid,
-        /// How many it should have.
+        /// The size that the parent declares.
         said: u64,
-        /// How many it has.
+        /// The child's actual size.
         found: u64,
     },
-    /// More nodes than are looked through.
+    /// The DAG exceeds the node limit.
     #[error("{root} has more than {AUDIT_NODES_MAX} nodes")]
-    TooManyNodes {
-        /// Of what.
-        root: Cid,
-    },
-    /// A path to a node that is longer, or has more links along it, than is followed.
+    TooManyNodes { root: Cid },
+    /// A path exceeds the limit on depth or on the links along it.
     #[error(
         "block {cid} lies more than {AUDIT_DEPTH_MAX} levels or {AUDIT_LINKS_MAX} links below the root"
     )]
-    TooDeep {
-        /// Which.
-        cid: Cid,
-    },
+    TooDeep { cid: Cid },
 }
 
 impl AuditError {
-    /// Returns the kind of failure this is to whoever wants to keep the content.
+    /// Returns the error kind to report to the client.
     #[must_use]
     pub const fn kind(&self) -> Kind {
         match self {
@@ -96,7 +83,7 @@ impl AuditError {
     }
 }
 
-/// A link, and the bytes of the file that its node says are below it; none in a directory.
+/// A link, with the file bytes that its parent declares for it. Directory links declare none.
 #[derive(Clone, Copy, Debug)]
 struct Edge {
     cid: Cid,
@@ -105,34 +92,35 @@ struct Edge {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Shape {
-    /// No block: what the root hangs on.
+    /// A placeholder parent of the root.
     Start,
     File,
     Directory,
-    /// A symbolic link, or data of other programs: kept, and read by nobody here.
+    /// A symlink or foreign data, which is stored but not interpreted.
     Other,
 }
 
-/// A node that was read, and whose links are not done.
+/// A node that has been read and has unfinished links.
 #[derive(Debug)]
 struct Open {
     cid: Cid,
     shape: Shape,
-    /// Bytes of the file in and below it, as it says.
+    /// The declared file bytes in this node and its descendants.
     file_bytes: Option<u64>,
-    /// Links to nodes that are not done, the next one last. The last one of all but the deepest is the next on the path.
+    /// Unfinished links to nodes, the next one last. In all but the deepest open node, that one is
+    /// also the next on the path.
     nodes: Vec<Edge>,
-    /// Links to leaves that were not asked for, the next one last.
+    /// Links to leaves not yet requested, the next one last.
     leaves: Vec<Edge>,
-    /// Links to leaves that are being measured.
+    /// Leaf lengths requested and not yet received.
     measuring: usize,
-    /// Bytes of it and of all below it that is done.
+    /// Block bytes of this node and its finished descendants.
     dag_bytes: u64,
-    /// Levels of the file below it.
+    /// Levels of the file below this node.
     height: usize,
 }
 
-/// What a node came to.
+/// The totals of a finished subtree.
 #[derive(Clone, Copy, Debug)]
 struct Below {
     file_bytes: Option<u64>,
@@ -140,27 +128,28 @@ struct Below {
     height: usize,
 }
 
-/// Where a leaf that is being measured stands: the place of its node on the path, and what that says.
+/// An occurrence of a requested leaf: its parent's depth on the path, and the declared size.
 #[derive(Clone, Copy, Debug)]
 struct Place {
     depth: usize,
     said: Option<u64>,
 }
 
-/// Walks a DAG and counts what it has. Memory is in proportion to its nodes, some 100 bytes each, whatever their leaves;
-/// beside that, the links of the nodes on the path, at most [`AUDIT_LINKS_MAX`].
+/// An audit in progress. It cannot continue after an error.
 ///
-/// The caller decides how many leaves are measured at a time. After an error an audit is of no more use.
+/// It uses about 100 bytes per interior node and none per finished leaf, plus up to
+/// [`AUDIT_LINKS_MAX`] links on the current path. The caller decides how many leaves to request
+/// concurrently.
 #[derive(Debug)]
 pub struct Audit {
     root: Cid,
     path: Vec<Open>,
     on_path: BTreeSet<Cid>,
     links_open: usize,
-    /// Nodes that were named so far.
+    /// Nodes requested so far.
     nodes_named: usize,
     reading: BTreeSet<Cid>,
-    /// Read ahead of their turn.
+    /// Nodes that were read ahead.
     read: BTreeMap<Cid, Open>,
     done: BTreeMap<Cid, Below>,
     measuring: BTreeMap<Cid, Vec<Place>>,
@@ -169,7 +158,7 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// Returns an audit that has seen nothing yet.
+    /// Starts an audit at `root`.
     #[must_use]
     pub fn new(root: Cid) -> Self {
         let mut start = Open::new(root, Shape::Start, None, 0);
@@ -189,8 +178,10 @@ impl Audit {
         }
     }
 
-    /// Returns what is to be found out next; `None` while nothing more can be asked before something is answered, and at the
-    /// end. A node is asked for once; a leaf once for a while. Cost: O(depth + log nodes).
+    /// Returns the next request. Returns `None` at the end, and while it must wait for a response.
+    ///
+    /// A node is requested once, and a leaf again only after its length leaves the cache. Cost:
+    /// O(depth + log nodes).
     ///
     /// # Errors
     /// Any [`AuditError`].
@@ -224,7 +215,7 @@ impl Audit {
         }
     }
 
-    /// Gives the bytes of a node that was asked for, verified against `cid`. Cost: O(bytes).
+    /// Supplies the verified bytes of a requested node. Cost: O(bytes).
     ///
     /// # Errors
     /// Any [`AuditError`].
@@ -237,7 +228,7 @@ impl Audit {
         Ok(())
     }
 
-    /// Says how long a leaf is that was asked for; one that nobody asked for is passed over.
+    /// Supplies the length of a requested leaf. Other leaves are ignored.
     ///
     /// # Errors
     /// Any [`AuditError`].
@@ -250,7 +241,7 @@ impl Audit {
         self.settle()
     }
 
-    /// Says whether a leaf was asked for and is not measured yet.
+    /// Returns whether this leaf's length is requested and still missing.
     #[must_use]
     pub fn wants_leaf(&self, cid: &Cid) -> bool {
         self.measuring.contains_key(cid)
@@ -274,13 +265,13 @@ impl Audit {
         above.chain([cid]).skip(2).collect()
     }
 
-    /// Returns what the DAG came to, once all of it was looked through.
+    /// Returns the result once the audit is complete.
     #[must_use]
     pub const fn found(&self) -> Option<Audited> {
         self.found
     }
 
-    /// Returns a node to read that nobody was asked for: the one that the walk needs now, or one that it will need soon.
+    /// Returns an unrequested node that the walk needs now or soon.
     fn next_node(&self) -> Option<Cid> {
         let is_new = |cid: &Cid| {
             let sets = [&self.reading, &self.on_path];
@@ -289,7 +280,7 @@ impl Audit {
                 && !self.done.contains_key(cid)
         };
         let (top, others) = self.path.split_last()?;
-        // In any case: else nodes that were read ahead could keep it from being read.
+        // Always request the node needed now, or read-ahead could block it.
         if let Some(edge) = top.nodes.last()
             && is_new(&edge.cid)
         {
@@ -310,7 +301,7 @@ impl Audit {
         open.add(Edge { cid, said: place.said }, below)
     }
 
-    /// Goes on along the path as far as it is known.
+    /// Advances the walk as far as the available data allows.
     fn settle(&mut self) -> Result<(), AuditError> {
         while let Some(top) = self.path.last_mut() {
             if let Some(edge) = top.nodes.last().copied() {
@@ -346,7 +337,7 @@ impl Audit {
         Ok(())
     }
 
-    /// Takes the deepest node off the path: all below it is done.
+    /// Pops the deepest node, whose descendants are all finished.
     fn leave(&mut self) {
         let Some(open) = self.path.pop() else { return };
         let Open { cid, shape, file_bytes, dag_bytes, height, .. } = open;
@@ -370,7 +361,7 @@ impl Open {
         Self { cid, shape, file_bytes, nodes, leaves, measuring: 0, dag_bytes, height: 0 }
     }
 
-    /// Returns the node of a dag-pb block.
+    /// Decodes a dag-pb block.
     fn of(cid: Cid, bytes: &Bytes) -> Result<Self, DagError> {
         let node = Node::decode(bytes, READ_LINKS_MAX)?;
         let kind = match &node.data {
@@ -405,7 +396,7 @@ impl Open {
         }
     }
 
-    /// Counts what is below a link, and holds it against what this node says.
+    /// Adds a finished child and checks it against the declared size.
     fn add(&mut self, edge: Edge, below: Below) -> Result<(), AuditError> {
         let wrong = |cid, source| Err(AuditError::Block { cid, source });
         if let Some(said) = edge.said {
@@ -429,7 +420,8 @@ impl Open {
     }
 }
 
-/// The leaves that were measured last, at most [`AUDIT_LEAVES_REMEMBERED`]: runs of equal ones (zeros) are measured once.
+/// The lengths of the last [`AUDIT_LEAVES_REMEMBERED`] leaves, so that a repeated leaf such as
+/// zeros is requested once.
 #[derive(Debug, Default)]
 struct Measured {
     bytes: BTreeMap<Cid, u64>,

@@ -1,4 +1,4 @@
-//! DAGs that are what they say, and DAGs that are not.
+//! Tests of the audit with correct and incorrect DAGs.
 
 use std::collections::BTreeMap;
 
@@ -14,22 +14,22 @@ use super::{Content, DagError};
 use crate::limits::{AUDIT_DEPTH_MAX, AUDIT_NODES_AHEAD, DAG_DEPTH_MAX};
 use crate::{Cid, Codec, Prng};
 
-/// A part of a DAG, as whoever links to it should know it.
+/// A subtree and its true sizes.
 #[derive(Clone, Copy, Debug)]
 struct Part {
     cid: Cid,
-    /// None of a directory.
+    /// `None` for a directory.
     file_bytes: Option<u64>,
     dag_bytes: u64,
 }
 
-/// Blocks, and a lie about one link on the way, if there is to be one.
+/// Builds DAGs, optionally with one wrong declared size.
 #[derive(Default)]
 struct Maker {
     blocks: BTreeMap<Cid, Bytes>,
-    /// How many links of files were made.
+    /// File links created so far.
     links: u64,
-    /// At which of them a lie is told, and what is added.
+    /// The index of the link to falsify, and the amount to add to its size.
     lie: Option<(u64, i64)>,
 }
 
@@ -48,7 +48,8 @@ impl Maker {
         (block.cid, len)
     }
 
-    /// Makes a node of a file that fits itself, and its children unless there is a lie. Its `Tsize`s are nonsense.
+    /// Builds a self-consistent file node with meaningless `Tsize` values. It may misstate one
+    /// child.
     fn file(&mut self, children: &[Part], data: &'static [u8]) -> Part {
         let mut unixfs = UnixFs::new(NodeKind::File);
         unixfs.data = (!data.is_empty()).then(|| Bytes::from_static(data));
@@ -67,7 +68,7 @@ impl Maker {
         Part { cid, file_bytes: Some(size), dag_bytes: below + len }
     }
 
-    /// Makes a directory of few entries, whose `Tsize`s are nonsense.
+    /// Builds a flat directory with meaningless `Tsize` values.
     fn folder(&mut self, entries: &[Part]) -> Part {
         let link = |(number, part): (usize, &Part)| Link {
             cid: part.cid,
@@ -81,7 +82,7 @@ impl Maker {
         Part { cid, file_bytes: None, dag_bytes: below + len }
     }
 
-    /// Makes a tree in which the same part often stands in several places.
+    /// Builds a random DAG with many shared subtrees.
     fn random(&mut self, prng: &mut Prng) -> Part {
         let mut files: Vec<Part> = Vec::new();
         for number in 0..1 + prng.below(6) {
@@ -102,7 +103,7 @@ impl Maker {
                 (0..prng.below(7)).map(|_| files[prng.index(files.len()).unwrap()]).collect();
             files.push(self.folder(&entries));
             if prng.chance(1, 2) {
-                // Directories are files to directories alone.
+                // A directory cannot be a child of a file.
                 files.retain(|part| part.file_bytes.is_none());
             }
         }
@@ -110,16 +111,16 @@ impl Maker {
     }
 }
 
-/// What an audit asked for.
+/// The requests that an audit made.
 #[derive(Debug, Default)]
 struct Asked {
     nodes: usize,
     leaves: usize,
-    /// Most nodes under way at a time.
+    /// The most nodes in flight at once.
     ahead: usize,
 }
 
-/// Has a DAG audited with up to `window` questions under way, which are answered in an order drawn from `prng`.
+/// Audits a DAG with up to `window` requests in flight, completing them in random order.
 fn audit(
     root: Cid,
     blocks: &BTreeMap<Cid, Bytes>,
@@ -190,7 +191,8 @@ proptest! {
         let false_root = maker.random(&mut Prng::new(seed));
         let mut prng = Prng::new(seed);
         let audited = audit(false_root.cid, &maker.blocks, window, &mut prng).map(|(found, _)| found);
-        // A lie in what nothing below the root links to is none, nor one that takes away from nothing.
+        // The root is unchanged if the falsified link is unreachable, or its size saturated at
+        // zero.
         if false_root.cid == root.cid {
             prop_assert_eq!(audited.unwrap().dag_bytes, root.dag_bytes);
         } else {
@@ -258,7 +260,7 @@ fn a_file_has_no_directory_in_it_and_a_root_is_one_of_both() {
     let link = Node { links: Vec::new(), data: Some(UnixFs::new(NodeKind::Symlink).encode()) };
     let (cid, len) = maker.put(&link);
     assert_eq!(quick(&maker, cid), Err(AuditError::Block { cid, source }));
-    // In a directory it is kept, and counted.
+    // Inside a directory, a symlink is accepted and counted.
     let link = Part { cid, file_bytes: None, dag_bytes: len };
     let root = maker.folder(&[link, link]);
     assert_eq!(quick(&maker, root.cid).unwrap().dag_bytes, root.dag_bytes);
@@ -274,12 +276,12 @@ fn a_small_dag_that_stands_for_an_endless_one_is_walked_once() {
     let (found, asked) = audit(part.cid, &maker.blocks, 4, &mut Prng::new(1)).unwrap();
     assert_eq!((found.dag_bytes, asked.nodes), (part.dag_bytes, DAG_DEPTH_MAX));
     assert_eq!(asked.leaves, 1);
-    // One level more is deeper than any reader goes.
+    // One more level exceeds the readers' depth limit.
     let deeper = maker.file(&[part], b"");
     assert!(
         matches!(quick(&maker, deeper.cid), Err(AuditError::Block { cid, .. }) if cid == deeper.cid)
     );
-    // Sums that no number holds are refused; directories may be deeper, but not endless.
+    // Overflowing totals are rejected. Directories have a higher depth limit.
     let mut folder = maker.folder(&[part; 100]);
     for _ in 0..20 {
         let below = Part { dag_bytes: 0, ..folder };

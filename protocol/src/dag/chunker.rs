@@ -1,25 +1,27 @@
-//! Where a file is cut into leaves.
+//! Splits a file into leaf chunks, of fixed or content-defined size.
 //!
-//! Fixed cuts are those of the profile `unixfs-v1-2025`. Content-defined ones move with the content, so
-//! that an insertion changes a few leaves only; the DAG above them has the same form.
-//! Holds at most one unfinished chunk. Never: cuts differently when the same bytes come in other pieces.
-//! Source: FastCDC, Xia et al., 2020, as the package `fastcdc` does it with normalization level 1.
+//! Fixed chunks follow the `unixfs-v1-2025` profile. Content-defined boundaries move with the data,
+//! so an insertion changes only a few leaves. The DAG above them has the same form. At most one
+//! chunk is buffered, and boundaries do not depend on how the input is divided.
+//!
+//! Source: FastCDC, Xia et al., 2020, as implemented by the `fastcdc` crate at normalisation level
+//! 1.
 
 use bytes::{Bytes, BytesMut};
 use fastcdc::v2020::FastCDC;
 
 use crate::limits::{CDC_BYTES_AVERAGE, CDC_BYTES_MAX, CDC_BYTES_MIN, CHUNK_BYTES};
 
-/// Memory that a chunk begins with, in bytes; most objects are smaller.
+/// Initial buffer size. Most objects are smaller.
 const BUFFER_BYTES_FIRST: usize = 64 << 10;
 
-/// How a file is cut.
+/// The chunking algorithm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Chunker {
-    /// Every [`CHUNK_BYTES`] bytes.
+    /// Chunks of [`CHUNK_BYTES`] bytes.
     #[default]
     Fixed,
-    /// Where the content says so, between [`CDC_BYTES_MIN`] and [`CDC_BYTES_MAX`] bytes.
+    /// Content-defined chunks of [`CDC_BYTES_MIN`] to [`CDC_BYTES_MAX`] bytes.
     FastCdc,
 }
 
@@ -31,8 +33,8 @@ impl Chunker {
         }
     }
 
-    /// Returns where the first chunk of `window` ends: the next [`Chunker::chunk_bytes_max`] bytes of
-    /// the file, or all that are left. 0 only for nothing.
+    /// Returns the length of the first chunk in `window`, which holds the file's next
+    /// [`Chunker::chunk_bytes_max`] bytes or all that remain. It is 0 only for an empty window.
     fn cut(self, window: &[u8]) -> usize {
         match self {
             Self::Fixed => window.len(),
@@ -45,26 +47,25 @@ impl Chunker {
     }
 }
 
-/// Cuts a stream of bytes into chunks.
+/// Splits a byte stream into chunks.
 #[derive(Debug)]
 pub struct Splitter {
     chunker: Chunker,
-    /// Bytes after the last cut, fewer than the largest chunk has.
+    /// Bytes after the last boundary, fewer than a maximum-size chunk.
     buffer: BytesMut,
     has_cut: bool,
 }
 
 impl Splitter {
-    /// Returns a splitter that has seen no bytes yet.
     #[must_use]
     pub fn new(chunker: Chunker) -> Self {
         Self { chunker, buffer: BytesMut::new(), has_cut: false }
     }
 
-    /// Takes the next bytes of the file, and appends to `out` the chunks they complete.
+    /// Adds input and appends the completed chunks to `out`.
     ///
-    /// Chunks share memory with `bytes` where they lie in it whole, and are put together by one copy
-    /// where not. Cost: O(bytes).
+    /// A chunk that lies entirely within `bytes` shares its memory. Others are copied once. Cost:
+    /// O(bytes).
     pub fn push(&mut self, mut bytes: Bytes, out: &mut Vec<Bytes>) {
         let window = self.chunker.chunk_bytes_max();
         loop {
@@ -83,7 +84,7 @@ impl Splitter {
         }
     }
 
-    /// Ends a chunk here, because a leaf that was cut before comes next; appends what was left to `out`.
+    /// Forces a boundary, so that an existing leaf can follow. Appends the buffered data to `out`.
     pub fn interrupt(&mut self, out: &mut Vec<Bytes>) {
         while !self.buffer.is_empty() {
             let chunk = self.cut_buffer();
@@ -92,7 +93,7 @@ impl Splitter {
         self.has_cut = true;
     }
 
-    /// Appends the chunks of what is left to `out`: of an empty file, one empty chunk.
+    /// Appends the remaining chunks to `out`. An empty file yields one empty chunk.
     pub fn finish(mut self, out: &mut Vec<Bytes>) {
         while !self.buffer.is_empty() || !self.has_cut {
             let chunk = self.cut_buffer();
@@ -119,7 +120,7 @@ impl Splitter {
         if end == self.buffer.len() && self.buffer.capacity() <= 2 * end {
             return core::mem::take(&mut self.buffer).freeze();
         }
-        // A copy, because a part would keep the memory of the whole for as long as it lives.
+        // Copy, because a slice would keep the whole buffer alive.
         let chunk = Bytes::copy_from_slice(&self.buffer[..end]);
         let kept = self.buffer.len() - end;
         self.buffer.copy_within(end.., 0);
@@ -137,7 +138,7 @@ mod tests {
     use super::{CDC_BYTES_MAX, CDC_BYTES_MIN, Chunker, FastCDC, Splitter};
     use crate::Prng;
 
-    /// Returns bytes in which cuts are found: random ones, and a part that has none.
+    /// Returns random bytes with a constant stretch, which has no content-defined boundary.
     fn content(seed: u64, len: usize) -> Bytes {
         let mut prng = Prng::new(seed);
         let mut bytes: Vec<u8> =
@@ -183,7 +184,7 @@ mod tests {
 
     #[test]
     fn content_defined_cuts_are_the_same_for_ever() {
-        // Every name of content that was cut this way follows from these.
+        // The CIDs of all content-defined uploads depend on these boundaries.
         let chunks = split(Chunker::FastCdc, &content(1, 6 << 20), |_| 100_000);
         let cuts =
             [749_809, 456_551, 789_622, 1_048_576, 1_048_576, 703_755, 371_315, 633_571, 489_681];
@@ -216,7 +217,7 @@ mod tests {
                 prop_assert_eq!(lengths(&whole), lengths(&pieces));
                 prop_assert!(whole.concat() == bytes && pieces.concat() == bytes);
             }
-            // The same cuts as over the whole file at once.
+            // The boundaries match those of chunking the whole file at once.
             let chunks = split(Chunker::FastCdc, &bytes, |_| 10_000);
             if len > 0 {
                 let cdc = FastCDC::new(&bytes, CDC_BYTES_MIN, CDC_BYTES_AVERAGE, CDC_BYTES_MAX);

@@ -1,6 +1,4 @@
-//! What a root is: the first question about content of which only the name is known.
-//!
-//! Never: looks below the root block.
+//! Determines from a root block alone whether it is a file or a directory.
 
 use bytes::Bytes;
 
@@ -9,23 +7,21 @@ use super::error::DagError;
 use super::file_node::FileNode;
 use crate::cid::{Cid, Codec};
 
-/// What the DAG of a root is.
+/// The type of content under a root.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
-    /// A file.
     File {
-        /// Its bytes, as the root says. Readers check it on the way.
+        /// The length that the root declares. Readers verify it as they go.
         size: u64,
     },
-    /// A directory.
     Directory,
 }
 
 impl Content {
-    /// Returns what the block `cid` with the verified `bytes` is the root of. Cost: O(bytes).
+    /// Classifies a root block from its verified bytes. Cost: O(bytes).
     ///
     /// # Errors
-    /// [`DagError::NotAFile`] if it is neither, or what is wrong with the block.
+    /// [`DagError::NotAFile`] if it is neither type, or another error if the block is malformed.
     pub fn of_root(cid: Cid, bytes: &Bytes) -> Result<Self, DagError> {
         let node = match cid.codec() {
             Codec::Raw => Ok(FileNode::leaf(bytes.clone())),

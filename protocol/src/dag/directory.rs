@@ -1,9 +1,9 @@
-//! Directories: names that lead to files and other directories.
+//! Builds, lists and searches UnixFS directories.
 //!
-//! A directory whose block would be too large is spread over many nodes, as a HAMT.
-//! Names from other peers may be made to write outside a target directory; none such is let through.
-//! Never: knows what an entry is before its block is there; follows entries into other directories.
-//! Source: UnixFS specification; profile `unixfs-v1-2025` (IPIP-0499).
+//! A directory too large for one block is sharded as a HAMT. Entry names are untrusted, and any
+//! that could escape a target directory is rejected. Subdirectories are not followed.
+//!
+//! Source: the UnixFS specification, profile `unixfs-v1-2025` (IPIP-0499).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,36 +17,37 @@ use super::unixfs::{NodeKind, UnixFs};
 use crate::cid::{Cid, Codec, VersionedCid};
 use crate::limits::DIRECTORY_BYTES_MAX;
 
-/// Characters of a wrong name that an error repeats.
+/// Characters of an invalid name to include in an error.
 const NAME_CHARS_SHOWN: usize = 80;
 
 /// An entry of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Entry {
-    /// Its name: not empty, not `.` or `..`, without `/` and NUL.
+    /// Never empty, `.` or `..`, and never contains `/` or NUL.
     pub name: String,
     /// Root of the file or directory.
     pub cid: Cid,
-    /// Bytes of all its blocks, as in [`Root::dag_bytes`]. When read: what the directory's maker says.
+    /// Total block bytes, as in [`Root::dag_bytes`]. Unverified when read from a block.
     pub dag_bytes: u64,
 }
 
-/// What one block of a directory holds.
+/// The contents of one directory block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DirNode {
-    /// Entries that lie in the block itself.
+    /// The entries in this block.
     pub entries: Vec<Entry>,
-    /// Blocks that hold more entries of the same directory: only in a HAMT.
+    /// Child shards with further entries. Only a HAMT has them.
     pub shards: Vec<Cid>,
 }
 
-/// Builds a directory of `entries`, in any order, and appends its blocks to `out`, the root at the end.
+/// Builds a directory from `entries` in any order, and appends its blocks to `out` with the root
+/// last.
 ///
-/// Cost: O(entries · log entries), and SHA-256 over some 60 bytes an entry.
+/// Cost: O(entries · log entries), and SHA-256 over about 60 bytes per entry.
 ///
 /// # Errors
-/// [`DagError::NameInvalid`] or [`DagError::NameTwice`], before anything is appended;
-/// [`DagError::Malformed`] if names were made to have the same hash.
+/// [`DagError::NameInvalid`] or [`DagError::NameTwice`], before anything is appended.
+/// [`DagError::Malformed`] if two names have the same hash.
 pub fn build(mut entries: Vec<Entry>, out: &mut Vec<Block>) -> Result<Root, DagError> {
     entries.sort_by(|a, b| a.name.cmp(&b.name));
     for entry in &entries {
@@ -72,13 +73,13 @@ pub fn build(mut entries: Vec<Entry>, out: &mut Vec<Block>) -> Result<Root, DagE
     Ok(root)
 }
 
-/// Returns what a dag-pb block of a directory holds. [`Listing`] does this for a whole directory.
+/// Decodes one directory block. [`Listing`] reads a whole directory.
 ///
-/// Entries of one block have distinct names; those of several shards need not, if their maker is hostile.
-/// Cost: O(bytes).
+/// Names are unique within a block, but a malicious DAG can repeat one across shards. Cost:
+/// O(bytes).
 ///
 /// # Errors
-/// [`DagError::NotADirectory`], or what is wrong with the block or a name in it.
+/// [`DagError::NotADirectory`], or another error if the block or a name is invalid.
 pub fn parse_node(block: &Bytes) -> Result<DirNode, DagError> {
     match Parsed::of(block)? {
         Parsed::Flat(entries) => Ok(DirNode { entries, shards: Vec::new() }),
@@ -118,35 +119,35 @@ impl Parsed {
     }
 }
 
-/// Reads all entries of a directory from blocks that its caller fetches.
+/// Lists a directory from blocks that the caller fetches. It cannot continue after an error.
 ///
-/// Every entry is where its name's hash says, so no name occurs twice, and no small set of blocks can
-/// stand for an endless directory. After an error a listing is of no more use.
+/// It checks that each entry is in the shard that its hash selects. No name can therefore occur
+/// twice, and a few blocks cannot expand into an endless directory.
 #[derive(Debug)]
 pub struct Listing {
-    /// Known and not named; deepest last, so that there are few.
+    /// Shards not yet requested. The deepest is taken first, which keeps the list short.
     known: Vec<Cid>,
-    /// Known and not supplied.
+    /// Shards not yet supplied, with their positions in the HAMT.
     missing: BTreeMap<Cid, Path>,
 }
 
 impl Listing {
-    /// Returns a listing that wants the root first.
+    /// Starts a listing at `root`.
     #[must_use]
     pub fn new(root: Cid) -> Self {
         Self { known: vec![root], missing: BTreeMap::from([(root, Path::default())]) }
     }
 
-    /// Returns the next block to fetch, each once; `None` while nothing more can be named.
+    /// Returns the next block to fetch, or `None` until more blocks are supplied.
     pub fn next_wanted(&mut self) -> Option<Cid> {
         self.known.pop()
     }
 
-    /// Gives a block that was named, in any order, and returns the entries in it.
-    /// `bytes` were verified against `cid`. A block that nobody awaits has none.
+    /// Supplies the verified bytes of a requested block, in any order, and returns its entries.
+    /// Other blocks are ignored.
     ///
     /// # Errors
-    /// As [`parse_node`], or [`DagError::Malformed`] if an entry is not where it belongs.
+    /// As [`parse_node`], or [`DagError::Malformed`] if an entry is in the wrong shard.
     pub fn supply(&mut self, cid: Cid, bytes: &Bytes) -> Result<Vec<Entry>, DagError> {
         let Some(path) = self.missing.remove(&cid) else { return Ok(Vec::new()) };
         if cid.codec() == Codec::Raw {
@@ -161,7 +162,7 @@ impl Listing {
         };
         path.check(&shard)?;
         for (slot, cid) in shard.shards.iter().rev() {
-            // A part of two places would be wrong in one of them.
+            // A shard at two positions must be wrong in one of them.
             if self.missing.insert(*cid, path.below(&shard, *slot)).is_some() {
                 return Err(malformed("a directory shard is linked twice"));
             }
@@ -170,7 +171,7 @@ impl Listing {
         Ok(shard.entries.into_iter().map(|(_, entry)| entry).collect())
     }
 
-    /// Says whether all entries were returned.
+    /// Returns whether all entries have been returned.
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.missing.is_empty()
@@ -231,7 +232,7 @@ impl<'a> Lookup<'a> {
     }
 }
 
-/// Returns the entry of a link, whose name is `name`.
+/// Converts a link to an entry called `name`, validating the name.
 pub(super) fn entry_of(link: &Link, name: &[u8]) -> Result<Entry, DagError> {
     let name = core::str::from_utf8(name).map_err(|_| malformed("a name that is not UTF-8"))?;
     check_name(name)?;

@@ -1,4 +1,4 @@
-//! Directories built and listed again; and directories made to harm who lists them.
+//! Tests of building and listing directories, including malicious ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -38,7 +38,7 @@ fn list(root: Cid, blocks: &[Block]) -> Result<Vec<Entry>, DagError> {
     Ok(entries)
 }
 
-/// A node with links of these names, all to the same block.
+/// Encodes a node whose links have these names and all point to one block.
 fn node(names: &[&str], unixfs: &UnixFs) -> Bytes {
     let link = |name: &&str| Link {
         name: Bytes::copy_from_slice(name.as_bytes()),
@@ -116,7 +116,7 @@ fn nodes_of_other_hashes_or_with_impossible_slots_are_refused() {
     for fanout in [0, 1, 4, 100, 2048, 1 << 40, u64::MAX] {
         assert!(is_malformed(&shard(&[], 0x22, fanout)), "{fanout}");
     }
-    // Out of order, twice the same, lower case, too short, not a number, beyond the fan-out.
+    // Slots that are unordered, repeated, lowercase, too short, non-numeric or beyond the fan-out.
     for names in [&["01a", "00b"], &["01a", "01b"], &["0aa", "0b"], &["0", "00b"], &["+1a", "20b"]]
     {
         assert!(is_malformed(&shard(names, 0x22, 256)), "{names:?}");
@@ -125,7 +125,7 @@ fn nodes_of_other_hashes_or_with_impossible_slots_are_refused() {
     assert!(is_malformed(&shard(&["400"], 0x22, 1024)));
 }
 
-/// A HAMT of so many entries that it has nodes below the root: its blocks, the root last.
+/// Returns the blocks of a multi-level HAMT, root last, and its root.
 fn deep_hamt() -> (Vec<Block>, Cid) {
     let mut blocks = Vec::new();
     let root = hamt::build(&numbered(600), &mut blocks).unwrap();
@@ -138,7 +138,7 @@ fn an_entry_in_the_wrong_part_of_a_directory_is_refused() {
     let (mut blocks, root) = deep_hamt();
     assert_eq!(list(root, &blocks).unwrap().len(), 600);
 
-    // Given two parts below the root that changed places.
+    // Swap two child shards of the root.
     let mut top = Node::decode(&blocks.last().unwrap().bytes, usize::MAX).unwrap();
     let parts: Vec<usize> =
         (0..top.links.len()).filter(|index| top.links[*index].name.len() == 2).take(2).collect();
@@ -148,7 +148,7 @@ fn an_entry_in_the_wrong_part_of_a_directory_is_refused() {
     blocks.push(Block::of_node(&top));
     assert!(is_malformed(&list(blocks.last().unwrap().cid, &blocks)));
 
-    // And a part that stands in two places.
+    // Link one shard from two slots.
     top.links[parts[0]].cid = first;
     blocks.push(Block::of_node(&top));
     assert!(is_malformed(&list(blocks.last().unwrap().cid, &blocks)));
@@ -178,7 +178,7 @@ fn a_chain_of_parts_ends_with_the_bits_of_the_hash() {
     assert!(is_malformed(&list(blocks.last().unwrap().cid, &blocks)));
 }
 
-/// Built once: mutations are many.
+/// Built once, because many test cases mutate it.
 static DEEP_HAMT: LazyLock<Vec<Block>> = LazyLock::new(|| deep_hamt().0);
 
 proptest! {
@@ -211,7 +211,7 @@ proptest! {
         let cid = Cid::of(Codec::DagPb, &block);
         let mut listing = Listing::new(cid);
         listing.next_wanted();
-        // Most are refused; that is not the point.
+        // Only a panic would fail the test.
         drop(listing.supply(cid, &block));
     }
 }

@@ -1,8 +1,8 @@
-//! From leaves to the DAG of a file, as a stream.
+//! Builds a file's balanced DAG from a stream of leaves.
 //!
-//! Balanced: every leaf lies at the same depth, every node but the last of a level is full.
-//! Holds the links of one unfinished node a level, so memory is depth x width, about 60 KiB a level.
-//! Never: sees the bytes of a leaf; its caller hashed them already.
+//! All leaves are at the same depth, and every node but the last of its level is full. The builder
+//! holds one unfinished node per level, about 60 KiB each. The caller hashes the leaves.
+//!
 //! Source: profile `unixfs-v1-2025` (IPIP-0499).
 
 use bytes::Bytes;
@@ -12,53 +12,50 @@ use super::unixfs::{NodeKind, UnixFs};
 use crate::cid::{Cid, Codec};
 use crate::limits::NODE_LINKS_MAX;
 
-/// A block: bytes and the name they hash to.
+/// A block's bytes and their CID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
-    /// Its name.
     pub cid: Cid,
-    /// Its bytes.
     pub bytes: Bytes,
 }
 
 impl Block {
-    /// Returns the block of a node. Cost: one SHA-256 over it.
+    /// Encodes and hashes a node.
     pub(super) fn of_node(node: &Node) -> Self {
         let bytes = node.encode();
         Self { cid: Cid::of(Codec::DagPb, &bytes), bytes }
     }
 }
 
-/// What a finished DAG is known by.
+/// The root CID and sizes of a finished DAG.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Root {
-    /// The root block.
     pub cid: Cid,
-    /// Bytes of the file; 0 for a directory.
+    /// The file's length in bytes, or 0 for a directory.
     pub size: u64,
-    /// Bytes of all blocks of the DAG, repeated ones counted each time (`Tsize`).
+    /// Total bytes of all blocks, counting each occurrence (`Tsize`).
     pub dag_bytes: u64,
 }
 
-/// Builds the nodes of a file above its leaves.
+/// Builds the interior nodes of a file.
 #[derive(Clone, Debug, Default)]
 pub struct FileBuilder {
-    /// The unfinished node of each level, leaves' parents first. The last one is never empty.
+    /// The unfinished node of each level, lowest first. The last is never empty.
     levels: Vec<Vec<Root>>,
 }
 
 impl FileBuilder {
-    /// Returns a builder that has seen no leaf yet.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes the next leaf of the file, and appends to `out` the nodes that have no room for it. None of
-    /// them is the root: that comes out of [`Self::finish`] alone, so that it can be stored as what it is.
+    /// Adds the next leaf by its raw CID and length, and appends any completed nodes to `out`.
     ///
-    /// `cid`: the leaf's raw CID. `bytes_len`: its bytes. The leaf itself is not put into `out`.
-    /// Cost: constant, but every 1,024 leaves one node of about 50 KiB is written and hashed.
+    /// The leaf itself is not appended. Neither is the root: only [`Self::finish`] emits it, so
+    /// that the caller can store it as a root.
+    ///
+    /// Cost: constant, plus encoding and hashing a node of about 50 KiB every 1,024 leaves.
     pub fn leaf(&mut self, cid: Cid, bytes_len: u32, out: &mut Vec<Block>) {
         let bytes = u64::from(bytes_len);
         self.push(0, Root { cid, size: bytes, dag_bytes: bytes }, out);
@@ -81,10 +78,10 @@ impl FileBuilder {
         }
     }
 
-    /// Appends the last nodes to `out`, the root at the end, and returns what the file is known by.
+    /// Appends the remaining nodes to `out` with the root last, and returns the root.
     ///
-    /// A file of one leaf is that leaf. A file without leaves is the empty raw block, which the
-    /// caller has to store: `out` holds nodes only.
+    /// The root of a one-leaf file is that leaf. A file without leaves is the empty raw block,
+    /// which the caller must store because `out` receives only nodes.
     pub fn finish(mut self, out: &mut Vec<Block>) -> Root {
         let mut level = 0;
         // A carry can add a level, so the height is read on every pass.
@@ -102,7 +99,7 @@ impl FileBuilder {
     }
 }
 
-/// Makes a node of `parts`, which are empty afterwards.
+/// Drains `parts` into a new node.
 fn close(parts: &mut Vec<Root>, out: &mut Vec<Block>) -> Root {
     let mut unixfs = UnixFs::new(NodeKind::File);
     unixfs.block_sizes = parts.iter().map(|part| part.size).collect();

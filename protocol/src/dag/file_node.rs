@@ -1,6 +1,6 @@
-//! One block of a file, as a reader sees it: bytes of its own, and children with theirs.
+//! Decodes one block of a file into its inline data and its children's sizes.
 //!
-//! Sums are checked here, so that readers can add without overflow. Never: follows a link.
+//! The sizes are checked here, so readers can add them without overflow.
 
 use bytes::Bytes;
 
@@ -10,45 +10,45 @@ use super::unixfs::{NodeKind, UnixFs};
 use crate::cid::{Cid, Codec};
 use crate::limits::BLOCK_BYTES_MAX;
 
-/// A part of a file.
+/// One decoded block of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FileNode {
-    /// Bytes of the file in the block itself. They come before those of the children.
+    /// Inline file data, which precedes that of the children.
     pub(super) data: Bytes,
     pub(super) children: Vec<Child>,
-    /// Bytes of the file in and below the block: the sum of all the others.
+    /// The length of `data` plus the file bytes of all children.
     pub(super) file_bytes: u64,
 }
 
-/// A link of a file's node.
+/// A link in a file node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Child {
     pub(super) cid: Cid,
-    /// Bytes of the file below the link.
+    /// The declared file bytes under the link.
     pub(super) file_bytes: u64,
-    /// Bytes of the blocks below the link, as the node says.
+    /// The declared block bytes under the link.
     pub(super) dag_bytes: u64,
 }
 
 impl Child {
-    /// Returns how many bytes the child's block should have, if it is a leaf.
+    /// Returns the expected size of the child's block if it is a leaf.
     pub(super) fn bytes_hint(&self) -> u64 {
         match self.cid.codec() {
             Codec::Raw => self.file_bytes,
-            // A leaf with a wrapper is a little larger than its part of the file.
+            // A dag-pb leaf is slightly larger than its data.
             Codec::DagPb => self.dag_bytes.max(self.file_bytes).min(u64::from(BLOCK_BYTES_MAX)),
         }
     }
 }
 
 impl FileNode {
-    /// Returns the content of a raw block.
+    /// Wraps a raw block.
     pub(super) fn leaf(bytes: Bytes) -> Self {
         let file_bytes = bytes.len() as u64;
         Self { data: bytes, children: Vec::new(), file_bytes }
     }
 
-    /// Returns the content of a dag-pb block.
+    /// Decodes a dag-pb block.
     pub(super) fn decode(block: &Bytes) -> Result<Self, DagError> {
         let node = Node::decode(block, usize::MAX)?;
         let message = node.data.ok_or(DagError::NotAFile)?;
@@ -58,7 +58,7 @@ impl FileNode {
             NodeKind::Directory | NodeKind::HamtShard => return Err(DagError::IsDirectory),
             NodeKind::Metadata | NodeKind::Symlink => return Err(DagError::NotAFile),
         }
-        // This bounds the links too: no more sizes than `READ_LINKS_MAX` are read.
+        // This also bounds the links, because at most `READ_LINKS_MAX` sizes are decoded.
         if unixfs.block_sizes.len() != node.links.len() {
             return Err(malformed("the numbers of links and block sizes differ"));
         }

@@ -1,9 +1,11 @@
-//! Directories that are spread over many nodes by the hashes of their names.
+//! Sharded directories, stored as a hash array mapped trie (HAMT).
 //!
-//! A node has a slot for each value of the next bits of the hash; a slot that two names share holds a
-//! node one level deeper. The name of a link is the slot in hexadecimal, then the name of the entry.
-//! Never: reads a node with another hash, or deeper than the hash has bits.
-//! Source: UnixFS specification, HAMT; MurmurHash3 x64-128 by Appleby, its first 64 bits.
+//! Each shard has a slot for every value of the next few bits of a name's hash. A slot that several
+//! names share holds a child shard. A link's name is its slot in hexadecimal, followed by the
+//! entry's name.
+//!
+//! Source: the UnixFS specification. The hash is the first 64 bits of Appleby's MurmurHash3
+//! x64-128.
 
 use bytes::Bytes;
 
@@ -19,23 +21,24 @@ use crate::limits::{HAMT_FANOUT, HAMT_FANOUT_MAX};
 const MURMUR3_X64_64: u64 = 0x22;
 /// Bits of a name's hash.
 const HASH_BITS: u32 = u64::BITS;
-/// Bits of the hash that choose a slot of a node that is built here.
+/// Hash bits consumed per level in the shards that Shoal builds.
 const SLOT_BITS: u32 = HAMT_FANOUT.trailing_zeros();
 const _: () = assert!(HAMT_FANOUT == 1 << SLOT_BITS && HASH_BITS.is_multiple_of(SLOT_BITS));
 
-/// Returns the hash of a name. Its highest bits choose the slot in the root.
+/// Hashes a name. The highest bits select the slot in the root.
 fn hash(name: &str) -> u64 {
     let mut bytes = name.as_bytes();
     let wide = murmur3::murmur3_x64_128(&mut bytes, 0).expect("reading from memory does not fail");
     u64::try_from(wide & u128::from(u64::MAX)).expect("64 bits are left")
 }
 
-/// Returns the slot of a hash in a node whose `bits` follow the first `skipped` ones.
+/// Returns the `bits` bits of `hash` that follow the first `skipped`.
 const fn slot_of(hash: u64, skipped: u32, bits: u32) -> u64 {
     (hash << skipped) >> (HASH_BITS - bits)
 }
 
-/// Builds a HAMT of `entries` with distinct names, and appends its blocks to `out`, the root at the end.
+/// Builds a HAMT from entries with distinct names, and appends its blocks to `out` with the root
+/// last.
 pub(super) fn build(entries: &[Entry], out: &mut Vec<Block>) -> Result<Root, DagError> {
     let mut hashed: Vec<_> = entries.iter().map(|entry| (hash(&entry.name), entry)).collect();
     hashed.sort_unstable_by_key(|(hash, _)| *hash);
@@ -45,14 +48,14 @@ pub(super) fn build(entries: &[Entry], out: &mut Vec<Block>) -> Result<Root, Dag
     Ok(build_shard(&hashed, 0, out))
 }
 
-/// Builds the node of entries whose hashes agree in the first `skipped` bits, and those below it.
+/// Builds the subtree for entries whose hashes share their first `skipped` bits.
 fn build_shard(entries: &[(u64, &Entry)], skipped: u32, out: &mut Vec<Block>) -> Root {
     let slot = |(hash, _): &(u64, &Entry)| slot_of(*hash, skipped, SLOT_BITS);
     let mut slots_used = [0; HAMT_FANOUT / 8];
     let mut links = Vec::new();
     for group in entries.chunk_by(|a, b| slot(a) == slot(b)) {
         let at = usize::try_from(slot(&group[0])).expect("a slot is below the fan-out");
-        // One large number, its highest byte first.
+        // The bit field is one big-endian number.
         slots_used[HAMT_FANOUT / 8 - 1 - at / 8] |= 1 << (at % 8);
         links.push(match group {
             [(_, entry)] => {
@@ -78,19 +81,19 @@ fn build_shard(entries: &[(u64, &Entry)], skipped: u32, out: &mut Vec<Block>) ->
     root
 }
 
-/// A node of a HAMT, read.
+/// A decoded HAMT node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Shard {
-    /// Bits of the hash that choose a slot.
+    /// Hash bits that select a slot.
     slot_bits: u32,
     /// Entries, with their slots.
     pub(super) entries: Vec<(u64, Entry)>,
-    /// Nodes below, with their slots.
+    /// Child shards, with their slots.
     pub(super) shards: Vec<(u64, Cid)>,
 }
 
 impl Shard {
-    /// Returns the node with the given links and data.
+    /// Decodes a shard from a node's links and data.
     pub(super) fn read(links: &[Link], unixfs: &UnixFs) -> Result<Self, DagError> {
         if unixfs.hash != Some(MURMUR3_X64_64) {
             return Err(malformed("unsupported directory shard hash"));
@@ -107,7 +110,7 @@ impl Shard {
             let (prefix, name) =
                 link.name.split_at_checked(digits).ok_or(malformed("a link without a slot"))?;
             let slot = parse_slot(prefix)?;
-            // In order and below the fan-out: so there are no more links than slots.
+            // Ascending slots below the fan-out also bound the number of links.
             if slot < slot_next || slot >= fanout {
                 return Err(malformed("slots out of order"));
             }
@@ -122,7 +125,7 @@ impl Shard {
     }
 }
 
-/// Returns the number of a slot in upper-case hexadecimal.
+/// Parses a slot number in uppercase hexadecimal.
 fn parse_slot(digits: &[u8]) -> Result<u64, DagError> {
     digits.iter().try_fold(0, |slot, digit| match digit {
         b'0'..=b'9' => Ok(slot << 4 | u64::from(digit - b'0')),
@@ -131,11 +134,11 @@ fn parse_slot(digits: &[u8]) -> Result<u64, DagError> {
     })
 }
 
-/// The way from the root of a HAMT to one of its nodes: the first bits of all hashes below.
+/// A shard's position in a HAMT: the hash prefix that all its entries share.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Path {
     bits: u32,
-    /// The bits, as the lowest of a number.
+    /// The first `bits` bits of the hash, right-aligned.
     prefix: u64,
 }
 
@@ -151,8 +154,8 @@ impl Path {
         slot_of(hash(name), self.bits, shard.slot_bits)
     }
 
-    /// Checks that the hash has bits for the node at this path, that the node is not empty unless it is
-    /// the root, and that its entries belong there.
+    /// Checks that a shard at this path fits within the hash length, is not empty unless it is the
+    /// root, and holds only entries with this prefix.
     pub(super) fn check(self, shard: &Shard) -> Result<(), DagError> {
         if self.bits > 0 && shard.entries.is_empty() && shard.shards.is_empty() {
             return Err(malformed("empty directory shard"));

@@ -1,7 +1,7 @@
-//! The leaves of a file in order, without their bytes: what a new version can share with an old one.
+//! Lists a file's leaves in order without reading them, so that a new version can reuse them.
 //!
-//! Walks depth first and asks for one interior node at a time. Memory: the links of the nodes on the path.
-//! Never: asks for a leaf that is a block of plain bytes; its parent says all that is needed.
+//! The walk is depth first, fetches one interior node at a time and holds only the links on its
+//! path.
 
 use std::vec;
 
@@ -12,54 +12,53 @@ use super::file_node::{Child, FileNode};
 use crate::cid::{Cid, Codec};
 use crate::limits::{BLOCK_BYTES_MAX, DAG_DEPTH_MAX};
 
-/// A part of a file that one leaf holds.
+/// The range of a file that one leaf holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leaf {
-    /// Where it begins in the file, in bytes.
+    /// Its byte offset in the file.
     pub start: u64,
-    /// Its bytes.
     pub bytes_len: u32,
-    /// The block that holds these bytes and nothing else; `None` where a node of another tool has them
-    /// inside, so that no other file can share them as a leaf.
+    /// The raw block with exactly these bytes. `None` if another tool stored them inline in a node,
+    /// so that they cannot be reused as a leaf.
     pub cid: Option<Cid>,
 }
 
 impl Leaf {
-    /// Returns where it ends in the file: the byte after its last.
+    /// Returns the offset just past the leaf's last byte.
     #[must_use]
     pub const fn end(&self) -> u64 {
         self.start + self.bytes_len as u64
     }
 }
 
-/// What comes next.
+/// The next step of a [`Leaves`] walk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeafStep {
     /// The next leaf.
     Leaf(Leaf),
     /// Fetch this block, verify it, and give it to [`Leaves::supply`].
     Fetch(Cid),
-    /// There is no further leaf.
+    /// There are no more leaves.
     End,
 }
 
-/// Walks the leaves of one file.
+/// A walk over the leaves of one file.
 #[derive(Debug)]
 pub struct Leaves {
-    /// Children still to be visited, the innermost node's last.
+    /// The unvisited children of each node on the path, innermost last.
     path: Vec<vec::IntoIter<Child>>,
     /// The node that each entry of `path` came from.
     ancestors: Vec<Cid>,
-    /// Where the next leaf begins.
+    /// The offset of the next leaf.
     at: u64,
-    /// The node to be fetched, and the bytes of the file its parent says are below it; the root's are not known.
+    /// The node to fetch, and the file bytes that its parent declares. The root has no parent.
     awaited: Option<(Cid, Option<u64>)>,
-    /// Bytes that the node fetched last has inside.
+    /// The inline data of the last fetched node.
     inside: Option<Leaf>,
 }
 
 impl Leaves {
-    /// Returns the walk over the file `root` of `size` bytes.
+    /// Starts a walk over the file `root` of `size` bytes.
     #[must_use]
     pub fn new(root: Cid, size: u64) -> Self {
         let is_leaf = root.codec() == Codec::Raw;
@@ -69,10 +68,10 @@ impl Leaves {
         Self { path: Vec::new(), ancestors: Vec::new(), at: 0, awaited, inside: leaf }
     }
 
-    /// Returns what comes next. The same fetch is asked for until it is supplied.
+    /// Returns the next step. A fetch is repeated until it is supplied.
     ///
     /// # Errors
-    /// [`DagError::Malformed`] when a leaf is larger than any block.
+    /// [`DagError::Malformed`] if a leaf exceeds the block size limit.
     pub fn step(&mut self) -> Result<LeafStep, DagError> {
         if let Some((cid, _)) = self.awaited {
             return Ok(LeafStep::Fetch(cid));
@@ -112,10 +111,10 @@ impl Leaves {
         &self.ancestors
     }
 
-    /// Gives the block that was asked for. `bytes` were verified against its name.
+    /// Supplies the verified bytes of the requested block.
     ///
     /// # Errors
-    /// [`DagError`] when it does not fit the DAG, or is no part of a file.
+    /// [`DagError`] if it does not match its parent or is not part of a file.
     pub fn supply(&mut self, bytes: &Bytes) -> Result<(), DagError> {
         let Some((cid, said)) = self.awaited.take() else { return Ok(()) };
         let node = FileNode::decode(bytes)?;

@@ -1,7 +1,7 @@
-//! Objects as DAGs of blocks: how bytes become blocks, and which blocks a range of bytes needs.
+//! UnixFS DAGs: how files and directories become blocks, and which blocks a read needs.
 //!
-//! UnixFS under the profile `unixfs-v1-2025` (IPIP-0499), so that every IPFS tool computes the same root.
-//! Never: fetches or stores a block; hashes a leaf that its caller has hashed already.
+//! Shoal follows the `unixfs-v1-2025` profile (IPIP-0499), so other IPFS tools compute the same
+//! root. The caller fetches, verifies and stores the blocks.
 
 mod audit;
 #[cfg(test)]

@@ -1,9 +1,10 @@
-//! The dag-pb codec: a node is links and data.
+//! The dag-pb codec, which encodes a node as links and data.
 //!
-//! Written by hand on varints, because the canonical bytes have `Links` (field 2) before `Data`
-//! (field 1), which no Protobuf library writes. Both orders are read.
-//! Never: copies what it reads, or allocates for a length that only the input claims.
-//! Source: the dag-pb specification of IPLD.
+//! It is written by hand because the canonical form puts `Links` (field 2) before `Data` (field 1),
+//! which Protobuf libraries do not do. The decoder accepts both orders. It does not copy its input,
+//! or allocate for a length that the input merely claims.
+//!
+//! Source: the IPLD dag-pb specification.
 
 use bytes::Bytes;
 use unsigned_varint::{decode, encode};
@@ -18,28 +19,27 @@ const LINK_HASH: u64 = 1;
 const LINK_NAME: u64 = 2;
 const LINK_DAG_BYTES: u64 = 3;
 
-/// A link of a node to another block.
+/// A link from a node to another block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// The block it leads to.
     pub cid: Cid,
-    /// Name of the entry in a directory; empty in a file.
+    /// The entry name in a directory; empty in a file.
     pub name: Bytes,
-    /// What its maker says are the bytes of all blocks below it and itself (`Tsize`). A hint.
+    /// The declared total block bytes of the target's DAG (`Tsize`). Only a hint.
     pub dag_bytes: u64,
 }
 
 /// A dag-pb node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
-    /// Links, in the order of the block.
+    /// In encoded order.
     pub links: Vec<Link>,
-    /// Data beside them: UnixFS in everything that Shoal stores.
+    /// The payload, which is UnixFS in everything that Shoal stores.
     pub data: Option<Bytes>,
 }
 
 impl Node {
-    /// Returns the canonical bytes.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(self.encoded_len());
@@ -57,20 +57,20 @@ impl Node {
         out.into()
     }
 
-    /// Returns how many bytes [`Node::encode`] makes, without making them. Cost: O(links).
+    /// Returns the length of [`Node::encode`]'s result without encoding. Cost: O(links).
     #[must_use]
     pub fn encoded_len(&self) -> usize {
         let links: usize = self.links.iter().map(|link| bytes_field_len(link.encoded_len())).sum();
         links + self.data.as_ref().map_or(0, |data| bytes_field_len(data.len()))
     }
 
-    /// Returns the node of a block, with at most `links_max` links.
+    /// Decodes a block with at most `links_max` links.
     ///
-    /// Cost: O(bytes); names and data share memory with `block`.
+    /// Cost: O(bytes). Names and data share memory with `block`.
     ///
     /// # Errors
-    /// [`DagError::Malformed`] if these are not the bytes of a node, or too many;
-    /// [`DagError::LinkUnsupported`] if a link leads to a block that is not stored here.
+    /// [`DagError::Malformed`] if the block is invalid or exceeds a limit.
+    /// [`DagError::LinkUnsupported`] if a link has a type of CID that Shoal does not store.
     pub fn decode(block: &Bytes, links_max: usize) -> Result<Self, DagError> {
         if block.len() > BLOCK_BYTES_MAX as usize {
             return Err(malformed("the block exceeds the size limit"));
@@ -108,7 +108,7 @@ impl Link {
             + varint_len(self.dag_bytes)
     }
 
-    /// Returns the link in `bytes`, a part of `block`.
+    /// Decodes a link from `bytes`, which is a slice of `block`.
     fn decode(block: &Bytes, bytes: &[u8]) -> Result<Self, DagError> {
         let (mut cid, mut name, mut dag_bytes) = (None, None, None);
         let mut fields = Fields::new(bytes);
@@ -164,16 +164,16 @@ const WIRE_FIXED_64: u64 = 1;
 const WIRE_BYTES: u64 = 2;
 const WIRE_FIXED_32: u64 = 5;
 
-/// What a field holds.
+/// The value of a Protobuf field.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Value<'a> {
     Number(u64),
     Bytes(&'a [u8]),
-    /// Four or eight bytes, which no field that is read here has.
+    /// A fixed-width value, which no known field uses.
     Fixed,
 }
 
-/// The fields of a Protobuf message, one after the other.
+/// Iterates over the fields of a Protobuf message.
 #[derive(Debug)]
 pub(super) struct Fields<'a> {
     rest: &'a [u8],
@@ -230,13 +230,13 @@ fn put_key(out: &mut Vec<u8>, number: u64, wire: u64) {
     put_varint(out, number << 3 | wire);
 }
 
-/// Appends a field that holds a number.
+/// Appends a varint field.
 pub(super) fn put_number(out: &mut Vec<u8>, field: u64, number: u64) {
     put_key(out, field, WIRE_NUMBER);
     put_varint(out, number);
 }
 
-/// Appends a field that holds bytes, or text.
+/// Appends a length-delimited field.
 pub(super) fn put_bytes(out: &mut Vec<u8>, field: u64, bytes: &[u8]) {
     put_key(out, field, WIRE_BYTES);
     put_varint(out, bytes.len() as u64);
@@ -247,7 +247,7 @@ fn varint_len(number: u64) -> usize {
     encode::u64(number, &mut encode::u64_buffer()).len()
 }
 
-/// Bytes of a field with a one-byte key that holds `len` bytes.
+/// Returns the encoded size of a field with a one-byte key and `len` bytes of content.
 fn bytes_field_len(len: usize) -> usize {
     1 + varint_len(len as u64) + len
 }
@@ -302,7 +302,8 @@ mod tests {
             let read = Node::decode(&block.into(), 2);
             assert!(matches!(read, Err(DagError::Malformed { .. })), "{read:?}");
         };
-        // Larger than a block; a length beyond the end; a number without end; unknown fields; no CID.
+        // An oversized block, a length past the end, an endless varint, an unknown field, a missing
+        // CID and too many links.
         refused(vec![0; BLOCK_BYTES_MAX as usize + 1]);
         refused(vec![0x0A, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0x7F]);
         refused(vec![0xFF; 11]);

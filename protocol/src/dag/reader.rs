@@ -1,10 +1,11 @@
-//! Reading a range of a file: which blocks it needs, and its bytes in order.
+//! Reads a byte range of a file: decides which blocks to fetch, and returns their bytes in order.
 //!
-//! A reader knows parts of the file by where they start. A part is *known* from its parent, then *named*
-//! to the caller, then *supplied*: a leaf becomes bytes that are ready, a node its children.
-//! Leaves are named in the order of the file, never past a node that is still awaited, so that the
-//! caller's window fills with the bytes that are due first. Nodes are named some way ahead.
-//! Owns the ready bytes, and the links of the nodes on the path. Never: fetches, verifies a hash.
+//! Parts of the file are keyed by offset. A part is first *known* from its parent, then
+//! *requested*, then *supplied*. A supplied leaf becomes ready bytes, and a supplied node adds its
+//! children.
+//!
+//! Leaves are requested in file order and never past a missing node, so the caller's window fills
+//! with the bytes needed first. Nodes are prefetched. The caller fetches and verifies the blocks.
 
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,65 +20,62 @@ use crate::limits::{
     READ_LINKS_MAX,
 };
 
-/// Which bytes of a file are read.
+/// A half-open byte range of a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ByteRange {
-    /// First byte.
     pub start: u64,
-    /// Byte after the last; `None` for the end of the file. Cut to the file.
+    /// `None` means the end of the file. A larger value is clamped to it.
     pub end: Option<u64>,
 }
 
 /// A block to fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// Its name.
     pub cid: Cid,
-    /// Bytes that it should have; 0 if unknown, as for the root and interior nodes.
+    /// Its expected size in bytes, or 0 if unknown, as for the root and interior nodes.
     pub bytes_hint: u64,
 }
 
-/// A part of the file that begins at a known place.
+/// A subtree of the file at a known offset.
 #[derive(Clone, Copy, Debug)]
 struct Part {
     cid: Cid,
-    /// Bytes of the file in it; `None` for the root.
+    /// Its declared file bytes; `None` for the root.
     bytes: Option<u64>,
     bytes_hint: u64,
     depth: usize,
 }
 
-/// Reads a range of a file from blocks that its caller fetches.
+/// Reads a range of a file from blocks that the caller fetches. It cannot finish after an error.
 ///
-/// A file may have the same block in several places. Each is named by itself, and supplying the block
-/// once serves all places that were named until then; a block that nobody awaits is ignored.
+/// A block that occurs several times is requested for each occurrence. Supplying it once serves all
+/// occurrences requested so far. Unrequested blocks are ignored.
 ///
-/// How far ahead to ask is the caller's choice, by what is under way and [`Reader::bytes_ready`]; and by
-/// the count of blocks, because a file may have leaves of one byte.
-/// When nothing is under way and [`Reader::next_bytes`] gives none, ask, however full the window seems.
-/// After an error a reader does not finish.
+/// The caller limits read-ahead by the bytes in flight plus [`Reader::bytes_ready`]. It should also
+/// limit the block count, because leaves may be tiny. If nothing is in flight and
+/// [`Reader::next_bytes`] returns `None`, it must request a block even if the window seems full.
 #[derive(Debug)]
 pub struct Reader {
     wanted: ByteRange,
     size: Option<u64>,
-    /// What is still to be handed out. Empty until the size is known.
+    /// The range still to return. Empty until the size is known.
     left: Range<u64>,
-    /// Known and not named, by the place in the file: what should be leaves, and what cannot be.
+    /// Known and unrequested parts that look like leaves, by offset. `nodes` has the rest.
     leaves: BTreeMap<u64, Part>,
     nodes: BTreeMap<u64, Part>,
-    /// Named and not supplied.
+    /// Parts requested and not yet supplied.
     awaited: BTreeMap<u64, Part>,
     awaited_by_cid: BTreeMap<Cid, BTreeSet<u64>>,
-    /// Of these, what cannot be a leaf; and what may have links, be it taken for a leaf or not.
+    /// The awaited parts that cannot be leaves. `awaited_dag_pb` has all that may have links.
     awaited_nodes: BTreeSet<u64>,
     awaited_dag_pb: BTreeSet<u64>,
-    /// Supplied and not handed out, cut to the range.
+    /// Supplied bytes not yet returned, trimmed to the range.
     ready: BTreeMap<u64, Bytes>,
     bytes_ready: u64,
 }
 
 impl Reader {
-    /// Returns a reader that wants the root first.
+    /// Starts a read at `root`.
     #[must_use]
     pub fn new(root: Cid, range: ByteRange) -> Self {
         let part = Part { cid: root, bytes: None, bytes_hint: 0, depth: 0 };
@@ -96,12 +94,12 @@ impl Reader {
         }
     }
 
-    /// Returns the next block to fetch, or `None` while nothing more can be named before something
-    /// is supplied, and when all was named.
+    /// Returns the next block to fetch. Returns `None` when all are requested, and while it must
+    /// wait for a node.
     ///
-    /// Every place of the file is named once; only a node that comes when [`READ_LINKS_AHEAD_MAX`] links
-    /// are known ahead is dropped, and named again in its turn. No sane file has one.
-    /// Cost: O(log links).
+    /// Each part is requested once. The exception is a node that arrives when
+    /// [`READ_LINKS_AHEAD_MAX`] links are already known, which is dropped and requested again
+    /// later. Normal files never cause that. Cost: O(log links).
     pub fn next_wanted(&mut self) -> Option<Wanted> {
         let naming_at = self.naming_at()?;
         if let Some((start, part)) =
@@ -112,17 +110,18 @@ impl Reader {
             self.awaited_nodes.insert(start);
             return Some(self.name(start, part));
         }
-        // Only a leaf that comes before every node, be it awaited or not named yet.
+        // A leaf is requested only if it precedes every missing node.
         let part = self.leaves.remove(&naming_at)?;
         Some(self.name(naming_at, part))
     }
 
-    /// Gives a block that was named, in any order. `bytes` were verified against `cid`.
+    /// Supplies the verified bytes of a requested block, in any order.
     ///
     /// Cost: O(1) for a leaf, O(links · log links) for a node.
     ///
     /// # Errors
-    /// [`DagError`] if the block does not fit the DAG, the content is no file, or the range lies outside.
+    /// [`DagError`] if the block does not match its parent, the content is not a file, or the range
+    /// is outside it.
     pub fn supply(&mut self, cid: Cid, bytes: Bytes) -> Result<(), DagError> {
         let Some(places) = self.awaited_by_cid.remove(&cid) else { return Ok(()) };
         if bytes.len() > BLOCK_BYTES_MAX as usize {
@@ -142,8 +141,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Returns the next bytes of the range, in order; `None` while they are not there, and at the end.
-    /// Never empty.
+    /// Returns the next bytes of the range, never empty. Returns `None` at the end, and while they
+    /// are missing.
     pub fn next_bytes(&mut self) -> Option<Bytes> {
         let bytes = self.ready.remove(&self.left.start)?;
         self.left.start += bytes.len() as u64;
@@ -151,19 +150,19 @@ impl Reader {
         Some(bytes)
     }
 
-    /// Returns the bytes of the whole file, once the root was supplied.
+    /// Returns the file's total length, once the root has been supplied.
     #[must_use]
     pub const fn size(&self) -> Option<u64> {
         self.size
     }
 
-    /// Returns how many bytes were supplied and wait to be handed out.
+    /// Returns the bytes supplied and not yet returned.
     #[must_use]
     pub const fn bytes_ready(&self) -> u64 {
         self.bytes_ready
     }
 
-    /// Says whether everything of the range was handed out.
+    /// Returns whether the whole range has been returned.
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.size.is_some() && self.left.is_empty()
@@ -177,7 +176,7 @@ impl Reader {
                     <= READ_LINKS_AHEAD_MAX)
     }
 
-    /// Returns how many links are remembered and not named: what hostile DAGs would like to be many.
+    /// Returns the number of known, unrequested links, which a malicious DAG could try to inflate.
     pub(super) fn links_known(&self) -> usize {
         self.leaves.len() + self.nodes.len()
     }
@@ -191,7 +190,7 @@ impl Reader {
         Wanted { cid: part.cid, bytes_hint: part.bytes_hint }
     }
 
-    /// Puts the content of a part where the part was.
+    /// Replaces the part at `start` with its data and children.
     fn place(&mut self, start: u64, part: Part, content: &FileNode) -> Result<(), DagError> {
         match part.bytes {
             None => self.learn_size(content.file_bytes)?,
@@ -200,8 +199,8 @@ impl Reader {
             }
             Some(_) => {}
         }
-        // Children that come early are remembered only while they are few; those that are due always,
-        // so that reading goes on.
+        // Keep the children of a prefetched node only within the limit. Always keep those needed
+        // next, so that the read progresses.
         let links = content.children.len();
         let is_too_many = links > 0 && self.links_known() + links > READ_LINKS_AHEAD_MAX;
         if is_too_many && !self.is_due(start) {
@@ -240,8 +239,8 @@ impl Reader {
         let fits_block = child.file_bytes <= u64::from(BLOCK_BYTES_MAX);
         match child.cid.codec() {
             Codec::Raw if !fits_block => return Err(malformed("a leaf larger than any block")),
-            // Other tools wrap leaves into nodes. What fits a block is taken for one of those: if it is
-            // not, the parts after it were named a little early, and no more.
+            // Other tools wrap leaves in dag-pb nodes, so treat anything that fits in a block as a
+            // leaf. If that is wrong, later parts are merely requested a little early.
             Codec::DagPb if !fits_block => {
                 self.nodes.insert(start, part);
             }
@@ -253,20 +252,20 @@ impl Reader {
         Ok(())
     }
 
-    /// Returns where the first part lies that was not named, or whose children cannot be yet.
+    /// Returns the offset of the first part that is unrequested or is a missing node.
     fn naming_at(&self) -> Option<u64> {
         let leaf = self.leaves.first_key_value().map(|(start, _)| *start);
         let node = self.nodes.first_key_value().map(|(start, _)| *start);
         [leaf, node, self.awaited_nodes.first().copied()].into_iter().flatten().min()
     }
 
-    /// Says whether no part before `start` is unnamed, or awaited and perhaps with links.
+    /// Returns whether every part before `start` is requested and cannot add more links.
     fn is_due(&self, start: u64) -> bool {
         let awaited = self.awaited_dag_pb.first().copied();
         [self.naming_at(), awaited].into_iter().flatten().all(|other| start <= other)
     }
 
-    /// Keeps of `bytes`, which lie at `place` in the file, what is in the range.
+    /// Stores the portion of `bytes`, located at `place` in the file, that is within the range.
     fn put_ready(&mut self, place: Range<u64>, bytes: &Bytes) {
         let start = place.start.max(self.left.start);
         let end = place.end.min(self.left.end);

@@ -1,4 +1,4 @@
-//! Files built and read again: any range, any order of arrival; and DAGs made to harm a reader.
+//! Tests of reading files over any range and in any arrival order, including malicious DAGs.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ type Blocks = BTreeMap<Cid, Bytes>;
 
 const ALL: ByteRange = ByteRange { start: 0, end: None };
 
-/// Builds a file of the given leaves; also returns every block and the bytes of the file.
+/// Builds a file from `leaves`. Returns its root, blocks and content.
 fn build(leaves: &[Bytes]) -> (Root, Blocks, Vec<u8>) {
     let (mut builder, mut nodes, mut blocks) = (FileBuilder::new(), Vec::new(), Blocks::new());
     for leaf in leaves {
@@ -33,7 +33,7 @@ fn build(leaves: &[Bytes]) -> (Root, Blocks, Vec<u8>) {
     (root, blocks, leaves.concat())
 }
 
-/// Reads a range with up to `ahead` blocks under way, which arrive in an order drawn from `prng`.
+/// Reads a range with up to `ahead` blocks in flight, which arrive in random order.
 fn read(
     root: Cid,
     range: ByteRange,
@@ -74,7 +74,7 @@ fn put(blocks: &mut Blocks, node: &Node) -> Cid {
     block.cid
 }
 
-/// A node over `children`, which are links with the bytes of the file below them.
+/// Returns a file node over `children`, each a CID and its declared size.
 fn node_of(children: &[(Cid, u64)]) -> Node {
     let mut unixfs = UnixFs::new(NodeKind::File);
     unixfs.block_sizes = children.iter().map(|(_, bytes)| *bytes).collect();
@@ -99,7 +99,7 @@ fn first_error(root: Cid, blocks: &Blocks) -> DagError {
 }
 
 fn arbitrary_leaves() -> impl Strategy<Value = Vec<Bytes>> {
-    // Few different bytes, so that the same leaf often occurs twice.
+    // Use few distinct bytes, so that leaves often repeat.
     let leaf = prop::collection::vec(0..2u8, 1..5).prop_map(Bytes::from);
     prop::collection::vec(leaf, 1..40)
 }
@@ -129,7 +129,7 @@ proptest! {
         let block = Bytes::from(block);
         let mut reader = Reader::new(Cid::of(Codec::DagPb, &block), ALL);
         let wanted = reader.next_wanted().unwrap();
-        // An arbitrary block is hardly ever a node; that it is refused is not the point.
+        // Only a panic would fail the test.
         drop(reader.supply(wanted.cid, block));
     }
 
@@ -183,8 +183,8 @@ fn a_file_of_three_levels_is_read_whole_and_by_ranges() {
     }
 }
 
-/// Grows a random tree with everything that old and odd tools make: leaves in nodes, data beside
-/// links, empty parts, parts at different depths. Returns its root, and appends the bytes of the file.
+/// Builds a random tree with the quirks of other tools: dag-pb leaves, inline data beside links,
+/// empty parts and uneven depth. Returns its root and appends its content to `bytes`.
 fn grow(prng: &mut Prng, depth: usize, blocks: &mut Blocks, bytes: &mut Vec<u8>) -> Cid {
     let own: Vec<u8> = (0..prng.below(6)).map(|_| if prng.chance(1, 2) { 0 } else { 1 }).collect();
     let own = Bytes::from(own);
@@ -233,14 +233,14 @@ fn one_block_serves_every_place_that_was_named() {
     reader.supply(root.cid, blocks[&root.cid].clone()).unwrap();
     assert_eq!(reader.size(), Some(12));
 
-    // When two of the three places are named, one block serves both, and a second one nobody.
+    // With two of three occurrences requested, one block serves both and a duplicate is ignored.
     let leaf = reader.next_wanted().unwrap().cid;
     assert_eq!(reader.next_wanted().unwrap().cid, leaf);
     reader.supply(leaf, zeros.clone()).unwrap();
     reader.supply(leaf, zeros.clone()).unwrap();
     assert_eq!(reader.bytes_ready(), 8);
 
-    // Then the third is named by itself.
+    // The third occurrence is requested separately.
     assert_eq!(reader.next_wanted().unwrap().cid, leaf);
     assert_eq!(reader.next_wanted(), None);
     reader.supply(leaf, zeros).unwrap();
@@ -248,7 +248,7 @@ fn one_block_serves_every_place_that_was_named() {
     assert!(reader.is_finished());
 }
 
-/// Builds the nodes of a file of so many MiB, whose leaves nobody made.
+/// Builds the interior nodes of a file with `leaves` fictitious 1 MiB leaves.
 fn build_large(leaves: u32) -> (Root, Blocks) {
     let (mut builder, mut nodes) = (FileBuilder::new(), Vec::new());
     for index in 0..leaves {
@@ -260,7 +260,7 @@ fn build_large(leaves: u32) -> (Root, Blocks) {
     (root, nodes.into_iter().map(|node| (node.cid, node.bytes)).collect())
 }
 
-/// Names all that can be named, and says of each whether it is a leaf.
+/// Requests every available block, and returns each with whether it is a leaf.
 fn name_all(reader: &mut Reader) -> Vec<(Cid, bool)> {
     core::iter::from_fn(|| reader.next_wanted())
         .map(|wanted| (wanted.cid, wanted.bytes_hint == 1 << 20))
@@ -274,12 +274,12 @@ fn the_next_node_is_asked_for_before_its_leaves_are_due() {
     assert_eq!(name_all(&mut reader), [(root.cid, false)]);
     reader.supply(root.cid, blocks[&root.cid].clone()).unwrap();
 
-    // Given a first node: the second is a GiB away, and not asked for.
+    // Only the first node is requested, because the second is a GiB ahead.
     let named = name_all(&mut reader);
     assert_eq!(named.len(), 1);
     reader.supply(named[0].0, blocks[&named[0].0].clone()).unwrap();
 
-    // When its leaves are asked for, the second node comes 64 MiB before its place; no leaf after it.
+    // The second node is requested 64 MiB ahead of its offset, and no leaf beyond it is.
     let named = name_all(&mut reader);
     let place = named.iter().position(|(_, is_leaf)| !is_leaf);
     assert_eq!((named.len(), place), (1025, Some(960)));
@@ -382,7 +382,7 @@ fn what_is_no_file_is_told_apart() {
     assert_eq!(first_error(shard, &blocks), DagError::IsDirectory);
     assert_eq!(first_error(link, &blocks), DagError::NotAFile);
     assert_eq!(first_error(bare, &blocks), DagError::NotAFile);
-    // A directory within a file is no part of it.
+    // A directory cannot be part of a file.
     let inner = put(&mut blocks, &node_of(&[(directory, 4)]));
     assert_eq!(first_error(inner, &blocks), DagError::IsDirectory);
 
@@ -396,7 +396,7 @@ fn what_is_no_file_is_told_apart() {
 
 #[test]
 fn nodes_disguised_as_leaves_do_not_fill_the_memory() {
-    // Given a file of parts that could be leaves by their size, each with as many links as are followed.
+    // Given children that are small enough to be leaves but each have the maximum number of links.
     let parts = 3 * READ_LINKS_AHEAD_MAX / READ_LINKS_MAX;
     let (mut blocks, mut bytes, mut children) = (Blocks::new(), Vec::new(), Vec::new());
     for index in 0..parts {
@@ -409,7 +409,7 @@ fn nodes_disguised_as_leaves_do_not_fill_the_memory() {
     }
     let root = put(&mut blocks, &node_of(&children));
 
-    // When nodes arrive before leaves, and the last ones first.
+    // When nodes arrive before leaves, in reverse order.
     let mut reader = Reader::new(root, ALL);
     let (mut under_way, mut read): (Vec<Cid>, Vec<u8>) = (Vec::new(), Vec::new());
     let (mut nodes_count, mut leaves_count, mut links_max) = (0, 0, 0);
@@ -430,8 +430,8 @@ fn nodes_disguised_as_leaves_do_not_fill_the_memory() {
         }
     }
 
-    // Then the file is read, and the reader never knew more links than it may: those ahead, and those
-    // of the two nodes above the place it reads.
+    // Then the file is read, and the known links never exceed the read-ahead limit plus those of
+    // the two nodes above the read position.
     assert!(read == bytes);
     assert_eq!(leaves_count, bytes.len());
     assert!(links_max <= READ_LINKS_AHEAD_MAX + READ_LINKS_MAX + parts, "{links_max}");
@@ -446,7 +446,7 @@ fn no_leaf_is_asked_for_before_a_node_that_comes_first() {
     let mut reader = Reader::new(root, ALL);
     reader.next_wanted();
     reader.supply(root, blocks[&root].clone()).unwrap();
-    // The node first, because it is due soon; then what comes before it, but not what comes after.
+    // The node is prefetched first, followed by only the leaf that precedes it.
     assert_eq!(name_all(&mut reader), [(inner, false), (leaf(3).0, true)]);
     reader.supply(inner, blocks[&inner].clone()).unwrap();
     let rest = [leaf(0), leaf(1), leaf(2), leaf(4)].map(|(cid, _)| (cid, true));

@@ -1,8 +1,9 @@
-//! UnixFS: the data of a dag-pb node, which says what part of a file or directory the node is.
+//! Encodes and decodes the UnixFS payload of a dag-pb node, which gives the node's type and sizes.
 //!
-//! Mode and time of files by other tools are skipped; the profile has none.
-//! Never: judges whether a node fits its links; readers do.
-//! Source: the UnixFS specification of IPFS.
+//! The mode and time fields that other tools write are skipped, since the profile has none. Readers
+//! check the payload against the node's links.
+//!
+//! Source: the IPFS UnixFS specification.
 
 use bytes::Bytes;
 
@@ -17,20 +18,20 @@ const BLOCK_SIZES: u64 = 4;
 const HASH: u64 = 5;
 const FANOUT: u64 = 6;
 
-/// What a node is part of.
+/// The UnixFS type of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NodeKind {
-    /// A leaf of a file, by old tools.
+    /// A file leaf, as written by older tools.
     Raw,
     /// A flat directory.
     Directory,
     /// A file, or a part of one.
     File,
-    /// Data about a file; nobody makes these.
+    /// File metadata, which is unused in practice.
     Metadata,
     /// A symbolic link.
     Symlink,
-    /// A part of a directory that is spread over many nodes.
+    /// One shard of a sharded directory.
     HamtShard,
 }
 
@@ -54,15 +55,15 @@ impl NodeKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct UnixFs {
     pub(super) kind: NodeKind,
-    /// Bytes of a file that lie in the node itself, or the bit field of a HAMT.
+    /// Inline file data, or the bit field of a HAMT shard.
     pub(super) data: Option<Bytes>,
-    /// Bytes of the file below the node.
+    /// Total file bytes in and below the node.
     pub(super) file_bytes: Option<u64>,
-    /// For each link, the bytes of the file below it.
+    /// The file bytes under each link.
     pub(super) block_sizes: Vec<u64>,
-    /// Multicodec of the hash that spreads a HAMT.
+    /// The multicodec of a HAMT's hash function.
     pub(super) hash: Option<u64>,
-    /// Slots of a HAMT node.
+    /// Slots per HAMT shard.
     pub(super) fanout: Option<u64>,
 }
 
@@ -93,7 +94,7 @@ impl UnixFs {
         out.into()
     }
 
-    /// Returns what `message` says. Fields of later versions are skipped.
+    /// Decodes a payload, skipping unknown fields.
     pub(super) fn decode(message: &Bytes) -> Result<Self, DagError> {
         let mut read = Self::new(NodeKind::Raw);
         let mut kind = None;

@@ -1,7 +1,7 @@
-//! Which way leads from a root to each block that a reader wants.
+//! Tracks the path of links from a root to each block that a reader needs.
 //!
-//! Whoever may only see what is below a public root says how a block is below it. Owns the parents of nodes that were met, and of
-//! leaves until they are asked for. Never: more ways than one for a block.
+//! A non-member must present that path to prove that a block belongs to public content. One parent
+//! is kept per block: permanently for nodes, and for leaves until they are requested.
 
 use std::collections::BTreeMap;
 
@@ -12,28 +12,28 @@ use super::pb::Node;
 use crate::cid::{Cid, Codec};
 use crate::limits::{DAG_DEPTH_MAX, READ_LINKS_MAX, WAYS_MAX};
 
-/// See the module. Memory: some 100 bytes for each node, and for each leaf of which the parent was met and which was not asked for:
-/// [`WAYS_MAX`] of both together.
+/// The known paths below one root. Uses about 100 bytes per node and per unrequested leaf, up to
+/// [`WAYS_MAX`] in total.
 #[derive(Clone, Debug)]
 pub struct Ways {
     root: Cid,
-    /// Interior nodes: a parent, and in how many places they were seen since they were read.
+    /// For each interior node, a parent and its new occurrences since it was last read.
     nodes: BTreeMap<Cid, (Cid, u32)>,
-    /// Leaves: a parent, and in how many places they are still to be asked for.
+    /// For each leaf, a parent and its occurrences not yet requested.
     leaves: BTreeMap<Cid, (Cid, u32)>,
 }
 
 impl Ways {
-    /// Returns the ways below a root, which leads nowhere yet.
+    /// Returns a tracker that knows only `root`.
     #[must_use]
     pub const fn new(root: Cid) -> Self {
         Self { root, nodes: BTreeMap::new(), leaves: BTreeMap::new() }
     }
 
-    /// Notes where a block leads to. Cost: O(links).
+    /// Records a block's links. Cost: O(links).
     ///
     /// # Errors
-    /// [`DagError`] when it is no block that can be read, or there are too many.
+    /// [`DagError`] if the block is malformed or the limit is reached.
     pub fn learn(&mut self, cid: Cid, bytes: &Bytes) -> Result<(), DagError> {
         if cid.codec() != Codec::DagPb {
             return Ok(());
@@ -42,7 +42,7 @@ impl Ways {
         if self.nodes.len() + self.leaves.len() + links.len() > WAYS_MAX {
             return Err(malformed("too many pending blocks"));
         }
-        // One that stands in several places may be read once for all of them, or for each.
+        // A repeated node may be read once for all its occurrences, or once for each.
         let places = self.nodes.get_mut(&cid).map_or(1, |(_, places)| core::mem::take(places));
         if places == 0 {
             return Ok(());
@@ -56,10 +56,11 @@ impl Ways {
         Ok(())
     }
 
-    /// Returns the blocks on the way to one that is wanted now, itself at the end, the root not among them.
+    /// Returns the path to a block that is being requested. It excludes the root and ends with the
+    /// block.
     ///
     /// # Errors
-    /// [`DagError`] when none is known.
+    /// [`DagError`] if no path is known.
     pub fn to(&mut self, cid: Cid) -> Result<Vec<Cid>, DagError> {
         let mut way = Vec::new();
         let mut at = cid;
