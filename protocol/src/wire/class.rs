@@ -1,22 +1,22 @@
-//! Classes of traffic: what must not wait behind what.
+//! The traffic classes that separate urgent messages from bulk data.
 //!
-//! Each class has its own long-lived streams between two peers, under its own protocol name, so
-//! that a heartbeat never queues behind blocks. Never: schedules; the driver does.
+//! Each class has its own protocol name and long-lived streams, so a heartbeat never queues behind
+//! blocks.
 
 use super::frame::VERSION;
 use crate::ClusterId;
 
-// Protocol names spell the version out; a new one needs a new name.
+// The version is part of the protocol names, so a new version changes them.
 const _: () = assert!(VERSION == 1);
 
-/// What kind of traffic a stream carries.
+/// The kind of traffic that a stream carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
-    /// Small and urgent: gossip, questions, agreement.
+    /// Small, urgent messages: gossip, queries and Raft.
     Control,
-    /// Blocks that somebody waits for.
+    /// Blocks that a client is waiting for.
     Bulk,
-    /// Blocks that nobody waits for: repair, rebalancing, late copies.
+    /// Blocks for repair, rebalancing and late replicas.
     Background,
 }
 
@@ -35,9 +35,9 @@ impl Class {
     }
 }
 
-/// Returns the protocol (stream) name of a class inside a cluster: `/shoal/<cluster id>/<class>/1`.
+/// Returns the stream protocol name for a class: `/shoal/<cluster id>/<class>/1`.
 ///
-/// The cluster's id is part of it, so that peers of different clusters agree on no stream at all.
+/// It includes the cluster id, so peers of different clusters cannot negotiate these streams.
 #[must_use]
 pub fn protocol_name(cluster: ClusterId, class: Class) -> String {
     format!("/shoal/{cluster}/{}/{VERSION}", class.name())

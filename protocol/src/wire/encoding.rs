@@ -1,9 +1,8 @@
-//! Between messages and frames: every field is checked here, in both directions.
+//! Converts between messages and frames, validating every field in both directions.
 //!
-//! A head is at most [`FRAME_HEAD_BYTES_MAX`] bytes, which bounds what parsing it can allocate: an
-//! empty list element takes 2 bytes on the wire and 32 in memory, so a hostile head grows to 2 MiB
-//! for the moment of its parsing (lists double as they grow), and is refused by the limit of its
-//! list right after. Blocks are shared with the frame, never copied. Never: decides what to answer.
+//! The head limit, [`FRAME_HEAD_BYTES_MAX`], bounds what parsing can allocate. An empty list
+//! element takes 2 bytes on the wire and 32 in memory, and vectors double, so a malicious head can
+//! briefly use 2 MiB before its list limit rejects it. A block shares its frame's memory.
 
 use bytes::Bytes;
 use core::time::Duration;
@@ -25,13 +24,12 @@ use crate::topology::Zone;
 use crate::{Cid, OwnerId, PeerId};
 
 impl Message {
-    /// Returns the frame of this message. Cost: the head is encoded, the body shared.
+    /// Encodes the message as a frame that shares its body.
     ///
-    /// The text of a fault is made one line of at most [`DETAIL_BYTES_MAX`] bytes.
+    /// An error's text is reduced to one line of at most [`DETAIL_BYTES_MAX`] bytes.
     ///
     /// # Errors
-    /// [`WireError::TooMany`] or [`WireError::Field`] when the message breaks a limit of the
-    /// protocol.
+    /// [`WireError::TooMany`] or [`WireError::Field`] if the message exceeds a protocol limit.
     pub fn encode(&self) -> Result<Frame, WireError> {
         let mut body = Bytes::new();
         let payload = match self {
@@ -63,10 +61,10 @@ impl Message {
         Ok(Frame { head, body })
     }
 
-    /// Returns the message of a frame. Cost: the head is decoded, the body shared.
+    /// Decodes a frame, sharing its body. Allocation is bounded by the size of the head.
     ///
     /// # Errors
-    /// Any [`WireError`]; what is allocated on the way is bounded by the size of a head.
+    /// Any [`WireError`].
     pub fn decode(frame: &Frame) -> Result<Self, WireError> {
         fits("body", frame.body.len(), FRAME_BODY_BYTES_MAX)?;
         let message = match decode_head(frame)? {
@@ -96,8 +94,8 @@ impl Message {
         Ok(message)
     }
 
-    /// Returns the id of the request in a frame, even if [`Message::decode`] refuses the rest: so
-    /// that a question of a later version is refused at once rather than left to time out.
+    /// Returns a frame's request id even if [`Message::decode`] rejects it, so that a request from
+    /// a newer version gets an error instead of a timeout.
     #[must_use]
     pub fn request_id(frame: &Frame) -> Option<u64> {
         match decode_head(frame).ok()? {
@@ -106,7 +104,7 @@ impl Message {
         }
     }
 
-    /// Says whether this message carries bytes in the body of its frame.
+    /// Returns whether this message uses the frame's body.
     const fn has_body(&self) -> bool {
         matches!(
             self,
@@ -129,7 +127,7 @@ impl Message {
 }
 
 fn decode_head(frame: &Frame) -> Result<Payload, WireError> {
-    // Frames off a stream are bounded by their header; this holds the bound for all others.
+    // The frame header already bounds frames read from a stream. This covers all others.
     fits("head", frame.head.len(), FRAME_HEAD_BYTES_MAX)?;
     let head = schema::Head::decode(frame.head.clone()).map_err(|_| WireError::Malformed)?;
     head.payload.ok_or(WireError::Field { field: "message" })
@@ -211,7 +209,7 @@ fn decode_request(kind: RequestKind, body: &Bytes) -> Result<Request, WireError>
     })
 }
 
-/// Checks that there is a length for each block or none at all.
+/// Checks that there is one length per block, or none at all.
 fn check_held(held: &[bool], bytes: &[u32]) -> Result<(), WireError> {
     at_most("held", held.len(), HAS_CIDS_MAX)?;
     if bytes.is_empty() || bytes.len() == held.len() {
@@ -291,7 +289,7 @@ fn encode_fault(fault: &Fault) -> schema::Fault {
     }
 }
 
-/// Clips rather than refuses: whoever tells of a failure should be understood.
+/// Truncates an overlong error instead of rejecting it, so that the failure is still reported.
 fn decode_fault(fault: &schema::Fault) -> Fault {
     Fault {
         kind: Kind::from_wire_code(fault.kind),
@@ -370,8 +368,8 @@ pub(super) fn decode_owner(bytes: &Bytes) -> Result<OwnerId, WireError> {
     Ok(OwnerId::from_bytes(bytes))
 }
 
-/// Returns `text` as one line of at most [`DETAIL_BYTES_MAX`] bytes: it ends up in logs and
-/// terminals, where control characters of a hostile peer could forge lines.
+/// Reduces `text` to one line of at most [`DETAIL_BYTES_MAX`] bytes. It reaches logs and terminals,
+/// where a malicious peer's control characters could forge lines.
 fn one_line(text: &str) -> String {
     let clipped = text.get(..text.floor_char_boundary(DETAIL_BYTES_MAX)).unwrap_or(text);
     clipped.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()

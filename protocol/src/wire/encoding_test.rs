@@ -59,8 +59,7 @@ fn gossip(entries: Vec<GossipEntry>) -> Message {
     Message::Notice(Notice::Gossip { entries, answer: true })
 }
 
-/// One message of every kind, with the head that it must have for as long as this version is
-/// spoken.
+/// One message of each kind, with the head that this protocol version requires.
 fn golden() -> Vec<(Message, String)> {
     let bytes = Bytes::from_static(b"block");
     let dag = Cid::from_digest(Codec::DagPb, [2; 32]);
@@ -234,7 +233,7 @@ fn lists_beyond_their_limit_are_refused_in_both_directions() {
     chatty.addresses = vec!["/a".to_owned(); 7];
     assert!(too_many(gossip(vec![chatty])));
 
-    // Given the same off the wire, as empty elements: two bytes each.
+    // The decoder rejects them too. Empty elements take only two bytes each.
     let elements = vec![Bytes::new(); 20_000];
     let payloads = [
         schema::Payload::Gossip(schema::Gossip { entries: elements.clone(), answer: false }),
@@ -288,12 +287,12 @@ fn the_largest_messages_fit_a_head() {
 
 #[test]
 fn what_a_later_version_adds_is_skipped_or_refused_by_name() {
-    // Given a known message with an unknown field 99 in front: it is skipped.
+    // An unknown field 99 before a known message is skipped.
     let mut frame = reply(Ok(Reply::Put(BlockOutcome::Stored))).encode().unwrap();
     frame.head = [&[0x9A, 0x06, 1, 0xFF], frame.head.as_ref()].concat().into();
     assert_eq!(Message::decode(&frame), Ok(reply(Ok(Reply::Put(BlockOutcome::Stored)))));
 
-    // Given a request of unknown kind 60, the id can still be told.
+    // A request of unknown kind 60 still yields its id.
     let head = Bytes::from_static(&[0x0A, 5, 0x08, 9, 0xE2, 0x03, 0]);
     let frame = Frame { head, body: Bytes::new() };
     assert_eq!(Message::decode(&frame), Err(WireError::Field { field: "request.kind" }));

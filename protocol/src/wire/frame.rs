@@ -1,61 +1,59 @@
-//! Frames: the unit that crosses a stream between two peers.
+//! The framing of messages on a stream between two peers.
 //!
-//! Layout, big-endian: version (1 byte), reserved (1 byte, zero), head length (u16), body length (u32),
-//! head, body. The head is a Protobuf message, the body the bytes of a block, so that a block is never
-//! copied to be encoded. Never: reads or writes a stream.
+//! The layout is big-endian: version (1 byte), reserved (1 byte, zero), head length (`u16`), body
+//! length (`u32`), head, body. The head is a Protobuf message. The body holds raw data such as a
+//! block, which therefore needs no copy to be encoded.
 
 use bytes::Bytes;
 
 use crate::limits::{FRAME_BODY_BYTES_MAX, FRAME_HEAD_BYTES_MAX, FRAME_HEADER_BYTES};
 
-/// Version of the framing and of the messages inside. Another version is another protocol name.
+/// Version of the framing and its messages. It is part of the stream protocol name.
 pub const VERSION: u8 = 1;
 
-// The head's length travels as u16.
+// The head's length is encoded as a `u16`.
 const _: () = assert!(FRAME_HEAD_BYTES_MAX <= u16::MAX as u32);
 
-/// One message with its bytes.
+/// One encoded message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Frame {
-    /// Protobuf of the message.
+    /// The message's Protobuf encoding.
     pub head: Bytes,
-    /// Bytes of the block it carries, or empty.
+    /// The raw data that it carries, if any.
     pub body: Bytes,
 }
 
 impl Frame {
-    /// Returns the bytes of this frame on a stream.
+    /// Returns the frame's total size on a stream.
     #[must_use]
     pub fn wire_bytes(&self) -> usize {
         FRAME_HEADER_BYTES + self.head.len() + self.body.len()
     }
 }
 
-/// Why bytes are no frame. The stream they came from cannot be read any further.
+/// An invalid frame header. The stream cannot be read past it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// Another version, or no Shoal at all.
+    /// The stream uses another version or protocol.
     #[error("frame has version {found}, expected {VERSION}")]
     Version { found: u8 },
-    /// A field that must be zero is not.
+    /// The reserved byte is not zero.
     #[error("frame has reserved byte {found}")]
     Reserved { found: u8 },
-    /// Longer than any frame may be.
+    /// The frame exceeds the size limit.
     #[error("invalid frame size: {head}-byte header and {body}-byte body")]
     TooLarge { head: u64, body: u64 },
 }
 
-/// The fixed part in front of a frame.
+/// The fixed-size prefix of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameHeader {
-    /// Bytes of the head.
     pub head_bytes: u16,
-    /// Bytes of the body.
     pub body_bytes: u32,
 }
 
 impl FrameHeader {
-    /// Returns the header of a frame.
+    /// Returns the header for a frame.
     ///
     /// # Errors
     /// [`FrameError::TooLarge`]
@@ -70,7 +68,6 @@ impl FrameHeader {
         Ok(Self { head_bytes, body_bytes })
     }
 
-    /// Returns the bytes of this header.
     #[must_use]
     pub fn encode(self) -> [u8; FRAME_HEADER_BYTES] {
         let mut bytes = [0; FRAME_HEADER_BYTES];
@@ -80,7 +77,7 @@ impl FrameHeader {
         bytes
     }
 
-    /// Returns the header of these bytes, before anything of its size was allocated.
+    /// Decodes and validates a header, so that the caller can safely allocate for the frame.
     ///
     /// # Errors
     /// Any [`FrameError`].

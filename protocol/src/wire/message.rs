@@ -1,7 +1,6 @@
-//! Messages between the peers of a cluster.
+//! The validated messages that the members of a cluster exchange.
 //!
-//! [`Message`] is what the program handles: checked values. Their Protobuf form is in `schema.rs`,
-//! the way between the two in `encoding.rs`. Never: decides what to answer.
+//! `schema.rs` defines their Protobuf form, and `encoding.rs` converts between the two.
 
 use bytes::Bytes;
 
@@ -12,10 +11,10 @@ use crate::topology::Zone;
 use crate::{Cid, OwnerId, PeerId};
 use core::time::Duration;
 
-/// Why a frame is no message.
+/// A message could not be encoded or decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// Not Protobuf of this schema.
+    /// The head is not valid Protobuf for this schema.
     #[error("the frame header is not a valid message")]
     Malformed,
     /// A field is missing, or its value is outside what the protocol allows.
@@ -26,89 +25,72 @@ pub enum WireError {
     TooMany { field: &'static str, found: usize, max: usize },
 }
 
-/// Anything that crosses between two peers.
+/// A message between two members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// Asks for something; the reply carries the same id.
+    /// A request, which gets a reply with the same id.
     Request {
-        /// Chosen by the asker, unique among its requests under way to this peer and class.
+        /// Unique among the sender's outstanding requests to this peer in this class.
         id: u64,
-        /// How long the asker waits, in whole milliseconds on the wire. Work that would end later
-        /// may be left undone.
+        /// The sender's timeout, sent in whole milliseconds. The receiver may skip work that would
+        /// finish later.
         patience: Duration,
-        /// What is asked.
         request: Request,
     },
-    /// Answers the request of the same id.
-    Reply {
-        /// The request's id.
-        id: u64,
-        /// The answer, or why there is none.
-        outcome: Result<Reply, Fault>,
-    },
-    /// Tells something that wants no answer.
+    /// The reply to the request with the same id.
+    Reply { id: u64, outcome: Result<Reply, Fault> },
+    /// A one-way message.
     Notice(Notice),
-    /// Says something about work. Whoever wants an answer waits for a message of this kind.
+    /// A work-stealing message. Any response is another message of this kind.
     Work {
-        /// A [`crate::work::Message`]: the frame's body.
+        /// An encoded [`crate::work::Message`], sent as the frame's body.
         body: Bytes,
     },
 }
 
-/// What one peer may ask another of its cluster.
+/// A request to another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Keep this block, on behalf of an owner. Answered when it is durable.
+    /// Stores a block and adds an owner's reference. The reply follows once it is durable.
     PutBlock {
-        /// Its name, which the receiver checks.
+        /// The receiver verifies the bytes against this CID.
         cid: Cid,
-        /// Who refers to it.
         owner: OwnerId,
-        /// Whether it is the root of what the owner uploads.
+        /// Whether the block is the root of the owner's upload.
         root: bool,
-        /// Its bytes: the frame's body.
+        /// Sent as the frame's body.
         bytes: Bytes,
     },
-    /// Refer to these blocks on behalf of an owner, if you hold them already.
+    /// Adds an owner's reference to those of the blocks that the receiver already has.
     Claim {
-        /// Names, at most [`crate::limits::HAS_CIDS_MAX`].
+        /// At most [`crate::limits::HAS_CIDS_MAX`].
         cids: Vec<Cid>,
-        /// Who refers to them.
         owner: OwnerId,
-        /// Whether they are roots of what the owner uploads.
+        /// Whether the blocks are roots of the owner's upload.
         root: bool,
     },
-    /// Give me this block.
-    GetBlock {
-        /// Its name.
-        cid: Cid,
-    },
-    /// Which of these blocks do you hold?
+    /// Requests a block.
+    GetBlock { cid: Cid },
+    /// Reports which of the blocks the receiver has.
     HasBlocks {
-        /// Names, at most [`crate::limits::HAS_CIDS_MAX`].
+        /// At most [`crate::limits::HAS_CIDS_MAX`].
         cids: Vec<Cid>,
     },
-    /// An owner gives up its references; blocks that nobody else refers to are freed.
-    Release {
-        /// Who.
-        owner: OwnerId,
-    },
-    /// Which owners refer to this block as their root?
-    Owners {
-        /// The root.
-        cid: Cid,
-    },
-    /// A message of the peers' agreement (Raft). What it says is the daemon's business.
+    /// Drops an owner's references and frees the blocks that have no others.
+    Release { owner: OwnerId },
+    /// Lists the owners whose root is this block.
+    Owners { cid: Cid },
+    /// A Raft message, opaque at this layer.
     Meta {
-        /// The message: the frame's body.
+        /// Sent as the frame's body.
         body: Bytes,
     },
-    /// A question about inventories.
+    /// An inventory comparison request.
     Inventory {
-        /// A [`crate::repair::Question`]: the frame's body.
+        /// An encoded [`crate::repair::Question`], sent as the frame's body.
         body: Bytes,
     },
-    /// How does repair stand in the partitions that you see to?
+    /// Requests the repair status of the partitions that the receiver coordinates.
     RepairStatus,
     /// Reports which blocks at least one of the owners references. Needs feature level 2.
     Referenced {
@@ -129,51 +111,52 @@ pub enum Request {
     },
 }
 
-/// What became of a block that was to be kept.
+/// The result of a successful block write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockOutcome {
-    /// It is durable now.
+    /// The block was written durably.
     Stored,
-    /// It was durable before.
+    /// The block was already durable.
     AlreadyHeld,
 }
 
-/// Answers, one per request.
+/// The successful response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// To [`Request::PutBlock`].
     Put(BlockOutcome),
-    /// To [`Request::Claim`] and [`Request::HasBlocks`]: one answer per CID, in order.
+    /// To [`Request::Claim`] and [`Request::HasBlocks`], with one element per CID in order.
     Held {
-        /// Whether it is held.
+        /// Whether the receiver has each block.
         held: Vec<bool>,
-        /// To a claim: how many bytes it has, 0 where it is not held. Empty where it was not asked, or by an earlier build.
+        /// For a claim, each block's length, or 0 if it is absent. Empty for other requests and
+        /// from older builds.
         bytes: Vec<u32>,
     },
-    /// To [`Request::GetBlock`]: its bytes, the frame's body. The asker checks them.
+    /// To [`Request::GetBlock`], sent as the frame's body. The requester verifies the bytes.
     Block(Bytes),
-    /// To [`Request::Release`]: how many blocks were freed.
+    /// To [`Request::Release`].
     Released {
         /// Blocks freed.
         blocks: u64,
-        /// Their bytes.
+        /// Bytes freed.
         bytes: u64,
     },
-    /// To [`Request::Owners`]: at most [`crate::limits::OWNERS_MAX`] of them.
+    /// To [`Request::Owners`]; at most [`crate::limits::OWNERS_MAX`].
     Owners(Vec<OwnerId>),
-    /// To [`Request::Meta`]: the frame's body.
+    /// To [`Request::Meta`].
     Meta {
-        /// The answer.
+        /// Sent as the frame's body.
         body: Bytes,
     },
-    /// To [`Request::Inventory`]: the frame's body.
+    /// To [`Request::Inventory`].
     Inventory {
-        /// A [`crate::repair::Answer`].
+        /// An encoded [`crate::repair::Answer`], sent as the frame's body.
         body: Bytes,
     },
-    /// To [`Request::RepairStatus`]: the frame's body.
+    /// To [`Request::RepairStatus`].
     RepairStatus {
-        /// A [`crate::repair::RepairStatus`].
+        /// An encoded [`crate::repair::RepairStatus`], sent as the frame's body.
         body: Bytes,
     },
     /// To [`Request::GetBlocks`], in order. The caller verifies the bytes. `None` does not imply
@@ -184,52 +167,49 @@ pub enum Reply {
     Stored(Vec<Option<BlockOutcome>>),
 }
 
-/// What peers tell each other unasked.
+/// A message that is not a request or a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// What the sender knows of peers of the cluster.
+    /// Part of the sender's peer table.
     Gossip {
-        /// Entries, at most [`crate::limits::GOSSIP_ENTRIES_MAX`].
+        /// At most [`crate::limits::GOSSIP_ENTRIES_MAX`].
         entries: Vec<GossipEntry>,
-        /// Whether the receiver should tell what it knows in return.
+        /// Whether the receiver should gossip in return.
         answer: bool,
     },
 }
 
-/// How a peer is doing, by the teller's account.
+/// A peer's state in a gossip entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum GossipState {
-    /// Its heartbeat rises.
+    /// It has not left. The receiver judges liveness from its heartbeat.
     Alive,
-    /// It said good-bye: not a failure.
+    /// It left the cluster deliberately.
     Left,
 }
 
-/// What is told of one peer. Entries of one peer are ordered by (incarnation, heartbeat).
+/// The gossiped state of one peer. Its entries are ordered by incarnation, then heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GossipEntry {
-    /// Who.
     pub peer: PeerId,
-    /// Milliseconds of wall time at its start: a restart makes all earlier entries old.
+    /// Its start time in Unix milliseconds, so that a restart supersedes all earlier entries.
     pub incarnation: u64,
-    /// Counts up while it runs.
+    /// A counter that rises while it runs.
     pub heartbeat: u64,
-    /// How it is doing.
     pub state: GossipState,
-    /// Its name for people: at most [`NAME_BYTES_MAX`] bytes, no control characters.
+    /// Its display name: at most [`NAME_BYTES_MAX`] bytes, without control characters.
     pub name: String,
-    /// Where it is.
     pub zone: Zone,
-    /// Bytes it offers to hold.
+    /// The storage that it offers.
     pub capacity_bytes: u64,
-    /// Bytes it holds.
+    /// The storage in use.
     pub used_bytes: u64,
-    /// Multiaddresses it listens on, at most [`PEER_ADDRESSES_MAX`]. See [`is_address`].
+    /// Its listen multiaddresses; at most [`PEER_ADDRESSES_MAX`]. See [`is_address`].
     pub addresses: Vec<String>,
 }
 
 impl GossipEntry {
-    /// Checks the parts that their types leave open: name and addresses.
+    /// Validates the name and addresses, which their types do not constrain.
     ///
     /// # Errors
     /// [`WireError::Field`] or [`WireError::TooMany`].
@@ -249,9 +229,9 @@ impl GossipEntry {
     }
 }
 
-/// Says whether a text may travel as an address: at most [`ADDRESS_BYTES_MAX`] bytes, a slash in
-/// front, no white space or control characters. Whether it can be dialled is the network driver's
-/// to say.
+/// Returns whether `text` may be sent as an address: it starts with a slash, has at most
+/// [`ADDRESS_BYTES_MAX`] bytes, and has no whitespace or control characters. The network driver
+/// decides whether it can be dialled.
 #[must_use]
 pub fn is_address(text: &str) -> bool {
     text.len() <= ADDRESS_BYTES_MAX

@@ -1,7 +1,7 @@
-//! What peers say to each other: frames, messages, versions.
+//! The wire protocol between cluster members: frames, messages and traffic classes.
 //!
-//! `docs/protocol.md` is the specification of the same. Decoders refuse before they allocate, and
-//! never panic. Never: IO; the drivers move the bytes.
+//! `docs/protocol.md` is the specification. Decoders check limits before allocating and never
+//! panic.
 
 mod batch;
 mod class;

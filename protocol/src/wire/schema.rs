@@ -1,10 +1,8 @@
-//! The Protobuf form of messages, as `docs/protocol.md` specifies it.
+//! The Protobuf schema of messages, as `docs/protocol.md` specifies it.
 //!
-//! Plain fields, nothing checked; only `encoding.rs` touches them. A field number is never used
-//! again for another purpose, and unknown fields are skipped. Lists of messages are declared as
-//! lists of bytes, which is the same on the wire: so that their length is checked before the
-//! elements are parsed.
-//! Never: leaves this folder.
+//! These types are unvalidated and private to `wire`. Never reuse a field number. Unknown fields
+//! are skipped. Lists of messages are declared as lists of bytes, which is identical on the wire,
+//! so that their length can be checked before their elements are parsed.
 
 use bytes::Bytes;
 
@@ -54,7 +52,7 @@ pub(super) enum RequestKind {
     /// The message is the frame's body.
     #[prost(message, tag = "9")]
     Meta(Empty),
-    /// The question is the frame's body.
+    /// The request is the frame's body.
     #[prost(message, tag = "10")]
     Inventory(Empty),
     #[prost(message, tag = "11")]
@@ -155,13 +153,13 @@ pub(super) enum Outcome {
     Released(Released),
     #[prost(message, tag = "7")]
     Owners(Owners),
-    /// The answer is the frame's body.
+    /// The response is the frame's body.
     #[prost(message, tag = "8")]
     Meta(Empty),
-    /// The answer is the frame's body.
+    /// The response is the frame's body.
     #[prost(message, tag = "9")]
     Inventory(Empty),
-    /// The answer is the frame's body.
+    /// The response is the frame's body.
     #[prost(message, tag = "10")]
     RepairStatus(Empty),
     /// The frame's body is the concatenated blocks.
