@@ -1,4 +1,4 @@
-//! What the bytes of the index are, and that they lead back to what they were made of.
+//! Golden vectors and round-trip tests for the block index's keys and values.
 
 use proptest::prelude::*;
 
@@ -10,7 +10,7 @@ use crate::{Cid, OwnerId};
 
 #[test]
 fn the_bytes_of_a_value_are_fixed() {
-    // A change of these bytes is a new version of the format: they lie on disks.
+    // These bytes are stored on disk, so changing them needs a new format version.
     let small = Place::Small { bytes: 5, checksum: 6 };
     let segment = Place::Segment { number: 1, offset: 2 << 40, bytes: 3 };
     for (place, bytes) in [

@@ -1,14 +1,19 @@
-//! The index of the blocks that a peer holds: keys and values of its maps.
+//! The key and value formats of a peer's block index. The store in `node` reads and writes it.
 //!
-//! | map | key | value |
+//! | Map | Key | Value |
 //! |---|---|---|
 //! | `Blocks` | block | [`Place`] |
-//! | `Small` | block | the block's bytes |
-//! | `References` | `c` block owner · `o` owner block · `r` block owner (root) · `s` owner block (root) | empty |
-//! | `Segments` | `s` number · `p` number offset · `t` · `v` · `l` root | [`Segment`] · block · [`Totals`] · place of the scrub · lost block |
+//! | `Small` | block | The block's bytes |
+//! | `References` | `c` block owner, and `o` owner block | Empty; a reference |
+//! | `References` | `r` block owner, and `s` owner block | Empty; a reference to a root |
+//! | `Segments` | `s` number | [`Segment`] |
+//! | `Segments` | `p` number offset | The block in that record |
+//! | `Segments` | `t` | [`Totals`] |
+//! | `Segments` | `v` | The scrub cursor |
+//! | `Segments` | `l` root | A lost block of that root |
 //!
-//! References are written blindly: setting one twice is setting it once. The `p` keys tell what lies in a segment
-//! without reading it. Owns nothing. Never: reads or writes a map; says when a row changes (`node`'s store does).
+//! Adding a reference is idempotent, so it needs no read. The `p` keys list a segment's blocks
+//! without reading its file.
 
 mod key;
 mod value;

@@ -1,37 +1,36 @@
-//! Values of the index: where a block lies, what a segment file holds, and sums.
+//! The values of the block index: block locations, segment state and store totals.
 //!
-//! Fixed lengths behind a version byte, numbers big-endian; every value has one form.
-//! Never: knows a key.
+//! Each is a version byte followed by fixed-length big-endian fields, and has exactly one encoding.
 
 use bytes::Bytes;
 
 use crate::record::RECORD_HEADER_BYTES;
 
-/// Version of all values.
+/// Format version of all values.
 const VALUE_VERSION: u8 = 1;
 const PLACE_SMALL: u8 = 1;
 const PLACE_SEGMENT: u8 = 2;
 const PLACE_CORRUPT: u8 = 3;
 
-/// Where a block lies.
+/// Where a block's data is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// In the map `Small`.
+    /// Inline, in the `Small` map.
     Small { bytes: u32, checksum: u64 },
-    /// In a segment file: a record of `bytes` payload bytes.
+    /// In a segment file, as a record with `bytes` of payload.
     Segment { number: u32, offset: u64, bytes: u32 },
-    /// Nowhere any more: its bytes were found damaged. The entry remembers that references to it stand.
+    /// Its data was found corrupt and discarded. The entry remains because references to it do.
     Corrupt,
 }
 
 impl Place {
-    /// Says whether there are bytes at this place.
+    /// Returns whether the block's data is stored.
     #[must_use]
     pub const fn is_held(self) -> bool {
         !matches!(self, Self::Corrupt)
     }
 
-    /// Returns the length of the block, in bytes; 0 for one that is not held.
+    /// Returns the block's length, or 0 if it is corrupt.
     #[must_use]
     pub const fn block_bytes(self) -> u64 {
         match self {
@@ -40,7 +39,6 @@ impl Place {
         }
     }
 
-    /// Returns the value of this place.
     #[must_use]
     pub fn encode(self) -> Bytes {
         let mut value = Vec::with_capacity(18);
@@ -62,7 +60,7 @@ impl Place {
         value.into()
     }
 
-    /// Returns the place of a value, or `None` for one that this version never writes.
+    /// Returns `None` for a value that this version never writes.
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
         let (head, rest) = value.split_first_chunk::<2>()?;
@@ -81,23 +79,22 @@ impl Place {
     }
 }
 
-/// Returns the bytes that a block of `block_bytes` bytes takes on the disk, by the same measure for small ones and others.
+/// Returns the disk space charged for a block, whether it is stored inline or in a segment.
 #[must_use]
 pub const fn footprint(block_bytes: u64) -> u64 {
     RECORD_HEADER_BYTES as u64 + block_bytes
 }
 
-/// Sums over the whole store, kept in step with it by every batch.
+/// Totals for the whole store, updated in every write batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Blocks held.
+    /// Number of stored blocks.
     pub blocks: u64,
-    /// [`footprint`] of small blocks.
+    /// Total [`footprint`] of the inline blocks.
     pub small_bytes: u64,
 }
 
 impl Totals {
-    /// Returns the value of these sums.
     #[must_use]
     pub fn encode(self) -> Bytes {
         let mut value = vec![VALUE_VERSION];
@@ -106,7 +103,7 @@ impl Totals {
         value.into()
     }
 
-    /// Returns what a value says, or `None` for one that this version never writes.
+    /// Returns `None` for a value that this version never writes.
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
         match value.split_first()? {
@@ -118,19 +115,18 @@ impl Totals {
     }
 }
 
-/// What the index knows of a segment file.
+/// The indexed state of a segment file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Segment {
-    /// Bytes from its start whose records are indexed: all of it but an end to recover.
+    /// Length of the indexed prefix. Recovery replays the records after it.
     pub indexed: u64,
-    /// Bytes of records that blocks lie in.
+    /// Bytes of live records.
     pub live: u64,
-    /// Its blocks were moved; the file is to be removed.
+    /// Whether compaction has moved its blocks, so that the file can be deleted.
     pub doomed: bool,
 }
 
 impl Segment {
-    /// Returns the value of this segment.
     #[must_use]
     pub fn encode(self) -> Bytes {
         let mut value = vec![VALUE_VERSION];
@@ -140,7 +136,7 @@ impl Segment {
         value.into()
     }
 
-    /// Returns what a value says, or `None` for one that this version never writes.
+    /// Returns `None` for a value that this version never writes.
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
         match value.split_first()? {

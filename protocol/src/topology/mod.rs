@@ -1,55 +1,54 @@
-//! Who is in the cluster, where, and how much each can hold: the committed value that placement reads.
+//! The committed list of a cluster's peers, zones and capacities, from which placement is computed.
 //!
-//! A `Topology` is immutable; a change makes a new one with a higher epoch.
-//! Never: says who is alive. That is [`crate::membership`], and changes far more often.
+//! A [`Topology`] is immutable, and each change creates one with a higher epoch. Liveness changes
+//! far more often and is tracked separately, by [`crate::membership`].
 
 use serde::{Deserialize, Serialize};
 
 use crate::PeerId;
 use crate::limits::{NAME_BYTES_MAX, REPLICAS_MAX};
 
-/// Counts the committed changes of a topology. Higher is later.
+/// The version of a topology, which increases with each committed change.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Epoch(pub u64);
 
-/// How many copies of a block are wanted: 1..=[`REPLICAS_MAX`].
+/// The number of replicas per block, from 1 to [`REPLICAS_MAX`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "u8", into = "u8")]
 pub struct ReplicaCount(u8);
 
 impl ReplicaCount {
-    /// One copy.
+    /// One replica.
     pub const MIN: Self = Self(1);
 
-    /// Returns the count, or `None` when it is 0 or above [`REPLICAS_MAX`].
+    /// Returns `None` if `count` is 0 or above [`REPLICAS_MAX`].
     #[must_use]
     pub const fn new(count: u8) -> Option<Self> {
         if count >= 1 && count <= REPLICAS_MAX { Some(Self(count)) } else { None }
     }
 
-    /// Returns the count.
     #[must_use]
     pub const fn get(self) -> usize {
         self.0 as usize
     }
 
-    /// Returns how many holders must be durable before a write is acknowledged: a majority.
+    /// Returns the number of durable replicas needed to acknowledge a write: a majority.
     #[must_use]
     pub const fn write_quorum(self) -> usize {
         self.0 as usize / 2 + 1
     }
 }
 
-/// A place that fails as a whole: a room, a house, a site. Peers without one share the empty zone.
+/// A failure domain, such as a rack or a site. Peers without one share the empty zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Zone(String);
 
 impl Zone {
-    /// Returns the zone, or `None` when the name is longer than [`NAME_BYTES_MAX`] bytes or has
-    /// characters other than letters, digits, `.`, `_` and `-`.
+    /// Returns `None` if `name` exceeds [`NAME_BYTES_MAX`] bytes or has characters other than ASCII
+    /// letters, digits, `.`, `_` and `-`.
     #[must_use]
     pub fn new(name: &str) -> Option<Self> {
         let fits = name.len() <= NAME_BYTES_MAX
@@ -57,7 +56,6 @@ impl Zone {
         fits.then(|| Self(name.to_owned()))
     }
 
-    /// Returns the name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.0
@@ -95,18 +93,16 @@ impl TryFrom<String> for Zone {
 /// One peer of a topology.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopologyPeer {
-    /// Who.
     pub id: PeerId,
-    /// Where.
     pub zone: Zone,
-    /// Bytes of blocks it offers to hold. 0: a gateway that holds none.
+    /// The block storage that it offers. A peer with 0 is only a gateway.
     pub capacity_bytes: u64,
 }
 
-/// How strongly a peer attracts partitions: a base-2 logarithm in units of 2^-20.
+/// A peer's placement weight, as a base-2 logarithm in units of 2^-20.
 ///
-/// Made by [`crate::placement`] and carried in the topology, so that a change of one peer leaves the
-/// weights of the others, and with them what they hold, as they are.
+/// [`crate::placement`] computes it. It is stored in the topology so that a change to one peer
+/// leaves the weights of the others, and hence their data, in place.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -119,11 +115,11 @@ pub struct Topology {
     epoch: Epoch,
     replicas: ReplicaCount,
     peers: Vec<TopologyPeer>,
-    /// One for each peer, in the same order; or none, when placement is to find them by itself.
+    /// One per peer in the same order, or empty if placement must compute them.
     weights: Vec<Weight>,
 }
 
-/// A topology as it was stored or sent; [`Topology::new`] brings it into order.
+/// A decoded topology, before [`Topology::new`] normalises it.
 #[derive(Deserialize)]
 struct TopologyFields {
     epoch: Epoch,
@@ -134,8 +130,7 @@ struct TopologyFields {
 
 impl From<TopologyFields> for Topology {
     fn from(fields: TopologyFields) -> Self {
-        // In order and without doubles already, unless somebody else wrote it; then the weights, which
-        // go by position, are worth nothing.
+        // Weights are positional, so discard them if the peers are not sorted and unique.
         let in_order = fields.peers.is_sorted_by(|one, next| one.id < next.id);
         let weights = if in_order { fields.weights } else { Vec::new() };
         Self::new(fields.epoch, fields.replicas, fields.peers).with_weights(weights)
@@ -143,7 +138,7 @@ impl From<TopologyFields> for Topology {
 }
 
 impl Topology {
-    /// Returns the topology of `peers`, sorted by id. Of peers named twice the first is kept.
+    /// Returns a topology with `peers` sorted by id. The first of any duplicates is kept.
     #[must_use]
     pub fn new(epoch: Epoch, replicas: ReplicaCount, mut peers: Vec<TopologyPeer>) -> Self {
         peers.sort_by_key(|peer| peer.id);
@@ -151,35 +146,34 @@ impl Topology {
         Self { epoch, replicas, peers, weights: Vec::new() }
     }
 
-    /// Returns this topology with the weights that placement found for it, in the order of
-    /// [`Self::peers`]. Weights of another number are dropped: placement then finds its own.
+    /// Sets the weights, in the order of [`Self::peers`]. A list of the wrong length is dropped,
+    /// and placement then computes its own.
     #[must_use]
     pub fn with_weights(mut self, weights: Vec<Weight>) -> Self {
         self.weights = if weights.len() == self.peers.len() { weights } else { Vec::new() };
         self
     }
 
-    /// Returns the weight of each peer in the order of [`Self::peers`], or none when placement is to find
-    /// them by itself: for a cluster that only knows who is there, not in which order they came.
+    /// Returns the weights in the order of [`Self::peers`]. They are empty if placement must
+    /// compute them, as in a cluster that knows its members but not the order in which they joined.
     #[must_use]
     pub fn weights(&self) -> &[Weight] {
         &self.weights
     }
 
-    /// Returns the epoch.
     #[must_use]
     pub const fn epoch(&self) -> Epoch {
         self.epoch
     }
 
-    /// Returns how many copies of a block are wanted unless an upload says otherwise.
+    /// Returns the configured replica count, which an upload may override.
     #[must_use]
     pub const fn replicas(&self) -> ReplicaCount {
         self.replicas
     }
 
-    /// Returns how many copies a block gets unless an upload says otherwise: as many as are wanted, or as there
-    /// are peers that hold blocks, while there are fewer. Peers that are away count: a failure never lowers the bar.
+    /// Returns the effective replica count: the configured one, limited to the number of peers with
+    /// capacity. Offline peers count, so a failure never lowers it.
     #[must_use]
     pub fn copies(&self) -> ReplicaCount {
         let holders = self.peers.iter().filter(|peer| peer.capacity_bytes > 0).count();
@@ -187,13 +181,13 @@ impl Topology {
         holders.map_or(self.replicas, |holders| holders.min(self.replicas))
     }
 
-    /// Returns the peers in order of their ids.
+    /// Returns the peers, sorted by id.
     #[must_use]
     pub fn peers(&self) -> &[TopologyPeer] {
         &self.peers
     }
 
-    /// Returns the peer of an id. Cost: O(log peers).
+    /// Looks up a peer by id. Cost: O(log peers).
     #[must_use]
     pub fn peer(&self, id: PeerId) -> Option<&TopologyPeer> {
         let index = self.peers.binary_search_by_key(&id, |peer| peer.id).ok()?;
