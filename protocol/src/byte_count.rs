@@ -1,8 +1,8 @@
-//! Numbers of bytes as people write and read them: `500GB`, `1.5 TiB`.
+//! Parses and formats byte sizes such as `500GB` and `1.5 TiB`.
 //!
-//! Units as in IEC 80000-13: `kB` is 1,000 bytes and `KiB` 1,024. Never: guesses a unit from its case.
+//! Units follow IEC 80000-13 and are case-sensitive: `kB` is 1,000 bytes and `KiB` is 1,024.
 
-/// Units, largest binary one first.
+/// Binary units first, each group in descending order.
 const UNITS: [(&str, u64); 11] = [
     ("PiB", 1 << 50),
     ("TiB", 1 << 40),
@@ -17,15 +17,15 @@ const UNITS: [(&str, u64); 11] = [
     ("B", 1),
 ];
 
-/// Binary units among them.
+/// Number of binary units at the start of [`UNITS`].
 const BINARY: usize = 5;
 
-/// Reads a number of bytes: digits alone, or with a unit and then with up to three decimals. `None` for anything else, and
-/// beyond 2^64.
+/// Parses a plain integer, or a number with up to three decimals and a unit. Returns `None` for
+/// anything else and on overflow.
 #[must_use]
 pub fn parse(text: &str) -> Option<u64> {
     let text = text.trim();
-    // `parse` would also take a sign.
+    // `str::parse` would also accept a sign.
     let number = |digits: &str| {
         let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
         digits.parse::<u64>().ok().filter(|_| is_number)
@@ -45,7 +45,7 @@ pub fn parse(text: &str) -> Option<u64> {
     number(whole)?.checked_mul(unit)?.checked_add(u64::try_from(part).ok()?)
 }
 
-/// Returns a number of bytes for people: one decimal and a binary unit.
+/// Formats a size with one decimal and a binary unit.
 #[must_use]
 pub fn format(bytes: u64) -> String {
     match UNITS[..BINARY].iter().find(|(_, unit)| bytes >= *unit) {

@@ -1,9 +1,10 @@
-//! Content identifiers: the names of blocks.
+//! Content identifiers (CIDs), which name a block by its hash.
 //!
-//! Only what Shoal stores: version 1, raw or dag-pb, SHA-256. That makes a [`Cid`] a small `Copy`
-//! value, and rules out identity hashes (a name that carries its own data) and weak hashes.
-//! The one home of the packages `cid` and `multihash`. Never: IO.
-//! Source: CID specification (multiformats/cid), multicodec table.
+//! Shoal supports only version 1 with SHA-256 and the raw or dag-pb codec. That keeps a [`Cid`]
+//! small and `Copy`, and excludes weak hashes and identity hashes, which embed their data. Only
+//! this module uses the `cid` and `multihash` crates.
+//!
+//! Source: the CID specification (multiformats/cid) and the multicodec table.
 
 use core::fmt;
 use core::str::FromStr;
@@ -14,15 +15,15 @@ use serde::{Deserialize, Serialize};
 
 /// Multicodec of SHA-256.
 const SHA2_256: u64 = 0x12;
-/// Longest accepted text, in characters: base32 of a version-1 CID has 59, any other base fewer than this.
+/// Longest accepted text. A base32 CIDv1 has 59 characters, which leaves room for other bases.
 const TEXT_CHARS_MAX: usize = 128;
 
-/// How the bytes of a block are to be read.
+/// The format of a block's bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Codec {
-    /// Bytes of a file, as they are (`raw`, 0x55).
+    /// Plain file data (`raw`, 0x55).
     Raw,
-    /// A node with links, UnixFS inside (`dag-pb`, 0x70).
+    /// A UnixFS node with links (`dag-pb`, 0x70).
     DagPb,
 }
 
@@ -37,23 +38,23 @@ impl Codec {
     }
 }
 
-/// Why a text or bytes are not a CID that Shoal can hold.
+/// The input is not a CID that Shoal supports.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CidError {
-    /// Not a CID at all.
+    /// It is not a valid CID.
     #[error("{text:?} is not a CID")]
     Malformed { text: String },
-    /// A CID, but of a kind that is not stored here.
+    /// It is a valid CID with an unsupported codec or hash.
     #[error(
         "CID with version {version}, codec 0x{codec:x} and hash 0x{hash:x} is not supported (only raw or dag-pb with SHA-256)"
     )]
     Unsupported { version: u64, codec: u64, hash: u64 },
 }
 
-/// The name of a block: its codec and the SHA-256 of its bytes.
+/// A block's identifier: its codec and the SHA-256 of its bytes.
 ///
-/// Text: CIDv1 in base32 (`bafk…`, `bafy…`). Version 0 (`Qm…`) is read, and becomes version 1.
-/// As a serde value it is its fields, for binary formats.
+/// The text form is CIDv1 in base32 (`bafk…`, `bafy…`). Version 0 (`Qm…`) is parsed and converted
+/// to version 1. Serde encodes the fields, for use in binary formats.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Cid {
     digest: [u8; 32],
@@ -61,10 +62,10 @@ pub struct Cid {
 }
 
 impl Cid {
-    /// Bytes of the binary form: version, codec, hash code, hash length, digest.
+    /// Size of the binary form: version, codec, hash code, hash length and digest.
     pub const BYTES: usize = 36;
 
-    /// Returns the name of a block. Cost: one SHA-256 over `bytes`, about 0.5 ms a MiB.
+    /// Hashes a block. Cost: about 0.5 ms per MiB.
     #[must_use]
     pub fn of(codec: Codec, bytes: &[u8]) -> Self {
         let mut digest = [0; 32];
@@ -72,25 +73,24 @@ impl Cid {
         Self { digest, codec }
     }
 
-    /// Returns the CID of a digest that was computed before.
+    /// Returns the CID for an already computed digest.
     #[must_use]
     pub const fn from_digest(codec: Codec, digest: [u8; 32]) -> Self {
         Self { digest, codec }
     }
 
-    /// Says whether `bytes` are the block of this name. Cost: as [`Cid::of`].
+    /// Returns whether `bytes` hash to this CID. Cost: as [`Cid::of`].
     #[must_use]
     pub fn matches(&self, bytes: &[u8]) -> bool {
         Self::of(self.codec, bytes) == *self
     }
 
-    /// Returns how the block's bytes are to be read.
     #[must_use]
     pub const fn codec(&self) -> Codec {
         self.codec
     }
 
-    /// Returns the SHA-256 of the block: what placement and indexes go by.
+    /// Returns the block's SHA-256, which placement and the indexes use as its key.
     #[must_use]
     pub const fn digest(&self) -> &[u8; 32] {
         &self.digest
@@ -100,7 +100,7 @@ impl Cid {
     #[must_use]
     pub fn to_bytes(&self) -> [u8; Self::BYTES] {
         let mut bytes = [0; Self::BYTES];
-        // Both codec numbers fit one byte of varint.
+        // Both codec numbers fit in a one-byte varint.
         bytes[0] = 1;
         bytes[1] = match self.codec {
             Codec::Raw => 0x55,
@@ -112,7 +112,7 @@ impl Cid {
         bytes
     }
 
-    /// Returns the CID of its binary form, which must be all of `bytes`.
+    /// Parses a binary CID that spans all of `bytes`.
     ///
     /// # Errors
     /// [`CidError::Malformed`] or [`CidError::Unsupported`].
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn identity_hashes_and_nonsense_are_refused() {
-        // Given a CID whose identity hash carries the data itself.
+        // An identity hash embeds the data itself.
         let identity = [1, 0x55, 0x00, 2, b'h', b'i'];
         assert!(matches!(Cid::from_bytes(&identity), Err(CidError::Unsupported { hash: 0, .. })));
         let mut trailing = Cid::of(Codec::Raw, b"").to_bytes().to_vec();

@@ -1,33 +1,32 @@
-//! The closed list of things that can go wrong, as every peer, client and protocol tells them.
+//! The error type that peers, clients and protocols share.
 //!
-//! HTTP statuses, exit statuses and wire codes map from [`Kind`] here and nowhere else.
-//! Never: formats for one particular audience; that is done where the audience is.
+//! This is the only place that maps a [`Kind`] to an HTTP status, an exit status or a wire code.
 
 use core::fmt;
 use core::time::Duration;
 
-/// What kind of failure: one variant per reaction of the caller.
+/// The category of an error. Each calls for a different reaction from the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
-    /// What was asked for does not exist. Asking again gives the same.
+    /// The resource does not exist. Retrying will not help.
     NotFound,
-    /// The state of the target forbids it: it exists already, or somebody else was first.
+    /// The request conflicts with the current state, for example because the resource exists.
     Conflict,
-    /// The request itself is wrong. Correct it.
+    /// The request is invalid and must be corrected.
     Invalid,
-    /// The caller may not do this.
+    /// The caller lacks permission.
     Denied,
-    /// A bounded resource is taken. Try again after `retry_after`.
+    /// A bounded resource is exhausted. Retry after `retry_after`.
     Busy,
-    /// Too few peers answer in time. Try again later, or through another peer.
+    /// Too few peers responded in time. Retry later or through another peer.
     Unavailable,
-    /// There is no room for the bytes. Free some or add capacity.
+    /// There is not enough storage. Free space or add capacity.
     Full,
-    /// Stored bytes do not hash to their name.
+    /// Stored bytes do not match their CID.
     Corrupt,
-    /// A defect of Shoal itself, or of the machine below it.
+    /// A bug in Shoal, or a failure of the host.
     Internal,
-    /// The asker's own condition does not hold: what it expected is not so any more.
+    /// A precondition of the request no longer holds.
     Precondition,
 }
 
@@ -46,7 +45,7 @@ impl Kind {
         Self::Precondition,
     ];
 
-    /// Returns the name used in problem documents: lower case, underscores.
+    /// Returns the `snake_case` name used in problem documents.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -63,13 +62,12 @@ impl Kind {
         }
     }
 
-    /// Returns the kind of a name, or `None`.
+    /// The inverse of [`Self::name`].
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// Returns the HTTP status.
     #[must_use]
     pub const fn http_status(self) -> u16 {
         match self {
@@ -86,7 +84,7 @@ impl Kind {
         }
     }
 
-    /// Returns the exit status of the client `shoal`.
+    /// Returns the exit status of the `shoal` client.
     #[must_use]
     pub const fn exit_status(self) -> u8 {
         match self {
@@ -94,14 +92,15 @@ impl Kind {
             Self::Invalid => 2,
             Self::NotFound => 3,
             Self::Conflict | Self::Precondition => 4,
-            // An exhausted quota, or no room: unlike a peer that is busy or away, it refuses the next try too.
+            // Unlike a busy or offline peer, an exhausted quota or a full disk also fails the next
+            // attempt.
             Self::Denied | Self::Full => 5,
             Self::Busy | Self::Unavailable => 6,
             Self::Corrupt => 7,
         }
     }
 
-    /// Returns the code on the wire between peers.
+    /// Returns the code used in peer messages.
     #[must_use]
     pub const fn wire_code(self) -> u32 {
         match self {
@@ -118,7 +117,7 @@ impl Kind {
         }
     }
 
-    /// Returns the kind of a wire code. Codes of later versions read as [`Kind::Internal`].
+    /// The inverse of [`Self::wire_code`]. Unknown codes become [`Kind::Internal`].
     #[must_use]
     pub fn from_wire_code(code: u32) -> Self {
         Self::ALL.into_iter().find(|kind| kind.wire_code() == code).unwrap_or(Self::Internal)
@@ -131,26 +130,25 @@ impl fmt::Display for Kind {
     }
 }
 
-/// A failure as it is told to whoever asked: its kind, what failed and why, and when to try again.
+/// An error as it is reported to a client or another peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{detail}")]
 pub struct Fault {
-    /// What to do about it.
     pub kind: Kind,
-    /// One line for people: what failed, on what, why.
+    /// A one-line message: what failed, on what, and why.
     pub detail: String,
-    /// When trying again may help.
+    /// How long to wait before a retry may succeed.
     pub retry_after: Option<Duration>,
 }
 
 impl Fault {
-    /// Returns a failure without a hint when to try again.
+    /// Returns an error without a retry delay.
     #[must_use]
     pub fn new(kind: Kind, detail: impl Into<String>) -> Self {
         Self { kind, detail: detail.into(), retry_after: None }
     }
 
-    /// Returns a [`Kind::Busy`] failure that says when to try again.
+    /// Returns a [`Kind::Busy`] error with a retry delay.
     #[must_use]
     pub fn busy(detail: impl Into<String>, retry_after: Duration) -> Self {
         Self { kind: Kind::Busy, detail: detail.into(), retry_after: Some(retry_after) }

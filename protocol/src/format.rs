@@ -1,53 +1,38 @@
-//! The bytes of plain values, on the disk and between peers: one byte of version, then the value in postcard.
+//! The versioned binary encoding for values on disk and between peers: one version byte, then
+//! postcard.
 //!
-//! Postcard describes nothing: fields are never added, removed or moved within a version, and enums only grow at their
-//! end. The golden bytes in the tests of each module hold its values to that. Never: decides what a value means.
-//! Source: postcard wire format specification, 1.0.
+//! Postcard is not self-describing. Within a version, never add, remove or reorder fields, and add
+//! enum variants only at the end. Each module's golden vectors enforce this.
+//!
+//! Source: the postcard wire format specification, 1.0.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use postcard::ser_flavors::Flavor;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// Version of everything that is encoded here.
+/// The version byte of every value encoded here.
 pub const FORMAT_VERSION: u8 = 1;
 
-/// Why a value has no bytes, or bytes hold no value.
+/// A value could not be encoded or decoded. `what` names the type of value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
-    /// Written by a later version.
+    /// The format version is not supported, usually because it is newer.
     #[error("{what} has version {found}, expected {FORMAT_VERSION}; this peer may need an upgrade")]
-    Version {
-        /// What was read.
-        what: &'static str,
-        /// Its version.
-        found: u8,
-    },
-    /// More bytes than it may have.
+    Version { what: &'static str, found: u8 },
+    /// The encoding exceeds its size limit.
     #[error("{what} is {bytes} bytes long; the limit is {bytes_max}")]
-    TooLong {
-        /// What.
-        what: &'static str,
-        /// How many it has.
-        bytes: usize,
-        /// How many it may have.
-        bytes_max: usize,
-    },
-    /// Bytes that are no such value.
+    TooLong { what: &'static str, bytes: usize, bytes_max: usize },
+    /// The bytes are not a valid encoding.
     #[error("cannot decode {what}: {detail}")]
-    Malformed {
-        /// What was read.
-        what: &'static str,
-        /// Why not.
-        detail: String,
-    },
+    Malformed { what: &'static str, detail: String },
 }
 
-/// Returns the bytes of a value.
+/// Encodes a value. `what` names it in errors.
 ///
 /// # Errors
-/// [`FormatError::TooLong`] beyond `bytes_max`; [`FormatError::Malformed`] for what postcard cannot write, which no
-/// plain value is.
+/// [`FormatError::TooLong`] beyond `bytes_max`. [`FormatError::Malformed`] if postcard cannot
+/// represent the value, which does not happen for plain data.
 pub fn encode(
     what: &'static str,
     value: &impl Serialize,
@@ -63,7 +48,8 @@ pub fn encode(
     Ok(encoded)
 }
 
-/// Where encoded bytes go: a run of bytes is copied at once, which the library's own for vectors does one by one.
+/// A postcard output that appends slices in bulk. The library's own `Vec` output copies them byte
+/// by byte.
 struct Growing(BytesMut);
 
 impl Flavor for Growing {
@@ -84,7 +70,7 @@ impl Flavor for Growing {
     }
 }
 
-/// Returns the value of bytes, which must be all of them. Memory is in proportion to their length.
+/// Decodes a value that spans all of `bytes`, using memory proportional to their length.
 ///
 /// # Errors
 /// Any [`FormatError`].
@@ -108,7 +94,7 @@ pub fn decode<T: DeserializeOwned>(
     }
     Ok(value)
 }
-/// Bytes inside a value, written and read at once rather than one by one.
+/// A serde adapter that encodes a `Bytes` field in bulk instead of byte by byte.
 pub(crate) mod blob {
     use core::fmt;
 
@@ -139,6 +125,6 @@ pub(crate) mod blob {
     }
 }
 
-/// Bytes as a value of their own, where a list or a map has them.
+/// A byte string that is encoded in bulk, for use inside lists and maps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blob(#[serde(with = "blob")] pub Bytes);

@@ -1,7 +1,7 @@
-//! The names of peers, clusters and owners: fixed-size values with one text form each.
+//! The fixed-size identifiers of peers, clusters and block owners.
 //!
-//! As serde values they are their bytes, for binary formats; texts for people are made by `Display`.
-//! Never: generates an id. Random ones come from `node`.
+//! Serde encodes their bytes, for use in binary formats. `Display` and `FromStr` handle the one
+//! text form of each. Random ids are generated in `node`.
 
 use core::fmt;
 use core::str::FromStr;
@@ -10,12 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::cid::{Cid, Codec};
 
-/// Bytes before the key in a libp2p peer id of an Ed25519 key: identity multihash of 36 bytes,
-/// holding a Protobuf `PublicKey { type: Ed25519, data: 32 bytes }`.
-/// Source: libp2p specs, `peer-ids/peer-ids.md`.
+/// The bytes that precede an Ed25519 key in a libp2p peer id: a 36-byte identity multihash around
+/// the Protobuf `PublicKey { type: Ed25519, data }`. Source: libp2p specs, `peer-ids/peer-ids.md`.
 const PEER_ID_PREFIX: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
-/// A text that is no id of the kind that was asked for.
+/// The text is not a valid id of the expected type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not {expected}")]
 pub struct IdError {
@@ -23,24 +22,22 @@ pub struct IdError {
     expected: &'static str,
 }
 
-/// A peer, known by its Ed25519 public key. Text: the libp2p peer id, `12D3Koo…`.
+/// A peer's Ed25519 public key. The text form is its libp2p peer id, `12D3Koo…`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PeerId([u8; 32]);
 
 impl PeerId {
-    /// Returns the peer that holds the Ed25519 public key `key`.
     #[must_use]
     pub const fn from_public_key(key: [u8; 32]) -> Self {
         Self(key)
     }
 
-    /// Returns the peer's Ed25519 public key.
     #[must_use]
     pub const fn public_key(&self) -> &[u8; 32] {
         &self.0
     }
 
-    /// Returns the libp2p bytes of this id: the multihash that wraps the key.
+    /// Returns the binary libp2p peer id, a multihash that wraps the key.
     #[must_use]
     pub fn to_libp2p_bytes(&self) -> [u8; 38] {
         let mut bytes = [0; 38];
@@ -49,7 +46,7 @@ impl PeerId {
         bytes
     }
 
-    /// Returns the peer of libp2p id bytes, or `None` when its key is not an Ed25519 key.
+    /// Parses a binary libp2p peer id. Returns `None` unless it holds an Ed25519 key.
     #[must_use]
     pub fn from_libp2p_bytes(bytes: &[u8]) -> Option<Self> {
         let key = bytes.strip_prefix(&PEER_ID_PREFIX)?;
@@ -74,7 +71,7 @@ impl FromStr for PeerId {
 
     fn from_str(text: &str) -> Result<Self, IdError> {
         let mut bytes = [0; 38];
-        // The buffer bounds what is decoded, however long the text is.
+        // The fixed buffer bounds the decoding, however long the text is.
         match bs58::decode(text).onto(&mut bytes) {
             Ok(38) => Self::from_libp2p_bytes(&bytes),
             Ok(_) | Err(_) => None,
@@ -83,33 +80,32 @@ impl FromStr for PeerId {
     }
 }
 
-/// A cluster. Text: 32 lower-case hexadecimal digits.
+/// A cluster's id. The text form is 32 lowercase hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId([u8; 16]);
 
-/// Whoever holds references to blocks: one upload. Text: 32 lower-case hexadecimal digits.
+/// The id of an upload, which owns references to blocks. The text form is 32 lowercase hexadecimal
+/// digits.
 ///
-/// A block is kept while any owner refers to it, so that an abandoned upload can be taken back
-/// without touching blocks that another one shares.
+/// A block is kept while any owner references it, so releasing one upload does not affect the
+/// blocks that it shares with others.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct OwnerId([u8; 16]);
 
 impl OwnerId {
-    /// Nobody: marks a block that replaces a corrupt copy. It adds no reference, and is stored only where
-    /// somebody refers to the block already.
+    /// A pseudo-owner for a block that replaces a corrupt replica. It adds no reference, so the
+    /// block is stored only if it already has one.
     pub const REPAIR: Self = Self([0; 16]);
 }
 
 macro_rules! hex_id {
     ($name:ident, $expected:literal) => {
         impl $name {
-            /// Returns the id of these bytes.
             #[must_use]
             pub const fn from_bytes(bytes: [u8; 16]) -> Self {
                 Self(bytes)
             }
 
-            /// Returns the bytes of this id.
             #[must_use]
             pub const fn as_bytes(&self) -> &[u8; 16] {
                 &self.0
@@ -149,8 +145,8 @@ macro_rules! hex_id {
 }
 
 impl ClusterId {
-    /// Returns the id of the cluster that signs with this Ed25519 public key: the first half of its SHA-256. Two keys of one id
-    /// take 2^128 tries where one of them is given.
+    /// Derives a cluster's id from its Ed25519 public key, as the first half of a SHA-256. Finding
+    /// another key with a given id takes 2^128 attempts.
     #[must_use]
     pub fn of_key(key: &[u8; 32]) -> Self {
         let named = [b"shoal cluster".as_slice(), key].concat();
@@ -163,7 +159,7 @@ impl ClusterId {
 hex_id!(ClusterId, "a cluster id (32 hexadecimal digits)");
 hex_id!(OwnerId, "an owner id (32 hexadecimal digits)");
 
-/// Returns at most 80 characters of `text`: enough to recognise it in an error message.
+/// Truncates `text` to 80 characters for an error message.
 fn clipped(text: &str) -> String {
     text.chars().take(80).collect()
 }
@@ -174,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_peer_id_has_the_libp2p_text_form() {
-        // Given the all-zero key, whose libp2p id is well known to start with 12D3Koo.
+        // The libp2p id of every Ed25519 key starts with 12D3Koo.
         let peer = PeerId::from_public_key([0; 32]);
         let text = peer.to_string();
         assert!(text.starts_with("12D3Koo"), "{text}");

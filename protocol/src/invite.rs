@@ -1,8 +1,9 @@
-//! How a peer joins a cluster: the ticket it is given, what it says with it, and what it is told.
+//! The join ticket, and the request and response with which a peer joins a cluster.
 //!
-//! A ticket is a text that people copy. It names the cluster, addresses of peers with their ids, a secret that
-//! works once, and its end. The joining peer shows the secret to a peer whose id the ticket proves, so that
-//! nobody in between learns it. Never: decides whether a ticket is good; [`crate::metadata`] does.
+//! A ticket is a string that an operator copies. It holds the cluster id, some peers' addresses and
+//! ids, a single-use secret and an expiry time. The joining peer sends the secret only to a peer
+//! whose id is in the ticket, so it cannot be intercepted. [`crate::metadata`] validates the
+//! secret.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -18,45 +19,43 @@ use crate::topology::Zone;
 use crate::wire::is_address;
 use crate::{Cid, ClusterId, Codec, PeerId, WallTime};
 
-/// What every ticket begins with: the kind of text, and the version of what follows.
+/// The prefix of every ticket, which includes its format version.
 const TICKET_PREFIX: &str = "shoal1";
 
-/// Bytes of the digest that shows a slip of the pen. It protects against mistakes, not against anybody.
+/// Size of the ticket's checksum. It detects copying mistakes, not tampering.
 const CHECK_BYTES: usize = 4;
 
-/// Characters of a ticket's text. One with every address it may have is shorter.
+/// Length limit of a ticket, more than the maximum number of addresses needs.
 const TICKET_CHARS_MAX: usize = 4096;
 
-/// Peers that a newcomer is told of: enough to find the others by.
+/// Members listed in a join response, enough to discover the rest.
 pub const WELCOME_PEERS_MAX: usize = 32;
 
-/// Why a text is no ticket.
+/// A ticket could not be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TicketError {
-    /// It does not begin as one.
+    /// The text lacks the ticket prefix.
     #[error("this is not a ticket: join tickets start with {TICKET_PREFIX}")]
     Other,
-    /// It is cut, or was altered.
+    /// The ticket is truncated or altered.
     #[error(
         "the ticket is damaged or incomplete; copy it again or create a new one with `shoal cluster invite`"
     )]
     Damaged,
 }
 
-/// What an invited peer needs to join.
+/// An invitation for one peer to join a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ticket {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// Multiaddresses of peers of it, each with its peer id at the end.
+    /// Multiaddresses of some members, each ending in its peer id.
     pub addresses: Vec<String>,
-    /// What lets one peer in, once.
+    /// The single-use secret.
     pub secret: [u8; 32],
-    /// Until when.
     pub expires: WallTime,
 }
 
-/// A ticket's bytes: fields in this order, for good.
+/// The encoded form of a ticket. Its fields are frozen.
 #[derive(Serialize, Deserialize)]
 struct TicketBytes {
     cluster: [u8; 16],
@@ -66,10 +65,10 @@ struct TicketBytes {
 }
 
 impl Ticket {
-    /// Returns the text that people copy: letters and digits only.
+    /// Returns the ticket as an alphanumeric string.
     ///
     /// # Panics
-    /// Never: these values always have bytes.
+    /// Does not panic, because these fields can always be encoded.
     #[must_use]
     pub fn to_text(&self) -> String {
         let bytes = TicketBytes {
@@ -84,7 +83,7 @@ impl Ticket {
         format!("{TICKET_PREFIX}{}", bs58::encode(bytes).into_string())
     }
 
-    /// Reads a ticket's text.
+    /// Parses a ticket, ignoring surrounding whitespace.
     ///
     /// # Errors
     /// [`TicketError`]
@@ -113,7 +112,7 @@ impl Ticket {
     }
 }
 
-/// Returns what a cluster remembers of a secret: its SHA-256.
+/// Returns the SHA-256 of a secret, which the cluster stores in its place.
 #[must_use]
 pub fn secret_hash(secret: &[u8]) -> [u8; 32] {
     *Cid::of(Codec::Raw, secret).digest()
@@ -124,31 +123,29 @@ fn check(bytes: &[u8]) -> [u8; CHECK_BYTES] {
     [a, b, c, d]
 }
 
-/// What a newcomer says of itself. Who it is, its connection proves.
+/// A peer's request to join. Its connection authenticates its id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinRequest {
-    /// The cluster of its ticket.
+    /// The cluster id from the ticket.
     pub cluster: ClusterId,
     /// The ticket's secret.
     pub secret: [u8; 32],
     /// The Raft id that its data directory was formatted with.
     pub raft_id: u64,
-    /// Its name for people.
+    /// Its display name.
     pub name: String,
-    /// Where it is.
     pub zone: Zone,
-    /// Bytes of blocks it offers to hold.
+    /// The block storage that it offers.
     pub capacity_bytes: u64,
-    /// Multiaddresses it listens on, without its id.
+    /// Its listen multiaddresses, without its peer id.
     pub addresses: Vec<String>,
 }
 
-/// What a newcomer is told.
+/// The response to a successful join.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Welcome {
-    /// The cluster's name for people.
     pub cluster_name: String,
-    /// Some of its members and where they are: at most [`WELCOME_PEERS_MAX`].
+    /// Some members and their addresses; at most [`WELCOME_PEERS_MAX`].
     pub peers: Vec<(PeerId, Vec<String>)>,
 }
 
@@ -208,7 +205,7 @@ impl JoinRequest {
         Ok((Self::decode(request)?, options))
     }
 
-    /// Returns the question's bytes.
+    /// Encodes the request in version 1.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         bytes_of(&RequestBytes {
@@ -222,10 +219,10 @@ impl JoinRequest {
         })
     }
 
-    /// Reads a question of a stranger.
+    /// Decodes and validates a version 1 request from a non-member.
     ///
     /// # Errors
-    /// [`Kind::Invalid`], with what is wrong.
+    /// [`Kind::Invalid`], with the reason.
     pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
         let unfit = |what: &str| Fault::new(Kind::Invalid, format!("the join request has {what}"));
@@ -252,7 +249,7 @@ impl JoinRequest {
     }
 }
 
-/// Returns the bytes of an answer to a [`JoinRequest`].
+/// Encodes the response to a [`JoinRequest`].
 #[must_use]
 pub fn encode_answer(answer: &Result<Welcome, Fault>) -> Bytes {
     bytes_of(&match answer {
@@ -271,10 +268,10 @@ pub fn encode_answer(answer: &Result<Welcome, Fault>) -> Bytes {
     })
 }
 
-/// Reads an answer to a [`JoinRequest`].
+/// Decodes the response to a [`JoinRequest`].
 ///
 /// # Errors
-/// The refusal it holds, or [`Kind::Invalid`] when it is no such answer.
+/// The error that it contains, or [`Kind::Invalid`] if it is malformed.
 pub fn decode_answer(bytes: &[u8]) -> Result<Welcome, Fault> {
     let unfit = || Fault::new(Kind::Invalid, "cannot decode the join response");
     match decode("the join response", bytes, GUEST_ANSWER_BYTES_MAX).map_err(|_| unfit())? {

@@ -1,8 +1,8 @@
-//! What Shoal peers decide: pure values and state machines.
+//! Shoal's data formats and policies, as pure functions and state machines.
 //!
-//! Everything that chooses a peer, a count, an order or a time lives here, as a function or as a
-//! machine `handle(&mut self, now, input, &mut Vec<Output>)` with `next_deadline()`.
-//! Never: IO, clocks, entropy, threads, async. The crate's manifest is the proof.
+//! Every decision about peers, counts, order or timing is made here. A state machine has the form
+//! `handle(&mut self, now, input, &mut Vec<Output>)` plus `next_deadline()`. The crate has no I/O,
+//! clock, entropy, threads or async code.
 
 pub mod address;
 pub mod api;

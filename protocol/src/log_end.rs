@@ -1,56 +1,60 @@
-//! Where a log of RocksDB stops being readable, and whether that is a torn end or damage.
+//! Classifies the end of a RocksDB write-ahead log as a torn write or corruption.
 //!
-//! RocksDB cannot tell. It drops what is left of a part of 32 KiB after a record that it cannot read, takes one whose length
-//! was changed for the end of the log, and one whose kind was changed for that or for a reason to read it for ever. So its
-//! logs are looked through before it opens them. A log that ends in the middle of a record was being written when the
-//! power or the process went, and nobody was promised what is missing. Anything else was changed later.
-//! Never: understands what a record says; reads a file.
-//! Source: RocksDB, `db/log_format.h`: parts of 32 KiB; records of a masked CRC-32C, a length and a kind, none across two parts.
+//! RocksDB cannot tell them apart. After an unreadable record it drops the rest of the 32 KiB
+//! block. It treats a corrupt length as the end of the log, and a corrupt record type can also make
+//! it loop forever. Shoal therefore checks each log before RocksDB opens it.
+//!
+//! A log that ends inside a record was being written during a crash, and the missing data was never
+//! acknowledged. Any other defect is corruption.
+//!
+//! Source: RocksDB's `db/log_format.h`. A log consists of 32 KiB blocks of records, which never
+//! span blocks. A record has a masked CRC-32C, a length, a type and a payload.
 
 use core::ops::Range;
 
-/// Bytes of a part of a log.
+/// Size of a log block.
 const PART_BYTES: usize = 32 << 10;
-/// Bytes before the payload of a record: checksum, length and kind.
+/// Size of a record header: checksum, length and type.
 const HEAD_BYTES: usize = 7;
-/// Bytes that a file system writes together, at least: what it left out of a file begins with such a piece.
+/// The smallest unit that a file system writes. Unwritten data starts at a multiple of it.
 const SECTOR_BYTES: usize = 512;
-/// The kinds of records: whole, first, middle and last.
+/// The record types: full, first, middle and last.
 const KINDS: Range<u8> = 1..5;
 
-/// How a log ends.
+/// The state of the end of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogEnd {
-    /// With a whole record, in the middle of one, or with zeros that begin anywhere.
+    /// The log ends cleanly, inside a record, or in unwritten zeros.
     Torn,
-    /// With a record that cannot be read, although it was written whole.
+    /// A record was written completely but is unreadable.
     Damaged {
-        /// Where it stands, in bytes: what comes before are whole records.
+        /// The record's byte offset. Everything before it is valid.
         offset: usize,
-        /// Records, at least, that cannot be read or stand behind one that cannot.
+        /// A lower bound on the records lost: this one and those after it.
         records: u64,
     },
 }
 
-/// What stands at a place of a log.
+/// The result of parsing a log at one offset.
 enum Place {
-    /// A record that ends there.
+    /// A valid record that ends at this offset.
     Record(usize),
-    /// Nothing: the rest of a part is too short for a record.
+    /// Padding up to this offset, because the rest of the block is too short for a record.
     Rest(usize),
-    /// A record that is longer than the log.
+    /// A record that extends past the end of the log.
     Cut,
     Unreadable,
 }
 
-/// Returns how a log ends. Cost: a checksum of it; where it is damaged, one of a part for many of its bytes.
+/// Classifies the end of a log. Cost: one checksum pass, and for a corrupt log up to a block's
+/// checksum at many offsets.
 #[must_use]
 pub fn log_end(log: &[u8]) -> LogEnd {
     let mut at = 0;
     while at < log.len() {
         match place_at(log, at) {
             Place::Record(end) | Place::Rest(end) => at = end,
-            // What a file system left out of the end of a file reads as zeros.
+            // Data that the file system never wrote reads as zeros.
             _ if is_left_out(log, at) => return LogEnd::Torn,
             place @ (Place::Cut | Place::Unreadable) => {
                 let behind = records_behind(log, at);
@@ -149,14 +153,14 @@ fn record_end(log: &[u8], at: usize) -> usize {
     (at + HEAD_BYTES + length).min(log.len())
 }
 
-/// Says whether nothing but zeros follows, from a place on or from a sector that begins in the record there: the length of a file may be
-/// durable before its last bytes are.
+/// Returns whether only zeros follow `at`, or follow a sector boundary inside the record there. A
+/// file's length can become durable before its last bytes do.
 fn is_left_out(log: &[u8], at: usize) -> bool {
     let written = log.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     written <= at || written.next_multiple_of(SECTOR_BYTES) < record_end(log, at)
 }
 
-/// Returns where the part ends that a place is in, or the log.
+/// Returns the end of the block that contains `at`, or the end of the log if that is sooner.
 fn part_end(log: &[u8], at: usize) -> usize {
     (at - at % PART_BYTES + PART_BYTES).min(log.len())
 }
@@ -179,28 +183,28 @@ fn place_at(log: &[u8], at: usize) -> Place {
     }
 }
 
-/// Says whether the checksum of a record fits, if the log has all of it.
+/// Returns whether a record matches its checksum, or `None` if the log does not contain all of it.
 fn is_record(log: &[u8], range: Range<usize>) -> Option<bool> {
     let record = log.get(range)?;
     let (sum, summed) = (record.get(..4)?, record.get(6..)?);
-    // Masked, since the checksum of bytes with their own checksum among them tells little.
+    // RocksDB masks the CRC, because a CRC over data that contains CRCs is weak.
     let masked = crc32c::crc32c(summed).rotate_right(15).wrapping_add(0xa282_ead8);
     Some(sum == masked.to_le_bytes())
 }
 
-/// Says whether what is left of the log is one record, of which the length only was changed.
+/// Returns whether the rest of the log is one valid record whose length field alone is corrupt.
 fn ends_with_record(log: &[u8], at: usize) -> bool {
     is_record(log, at..part_end(log, at)) == Some(true)
 }
 
-/// Counts the records that stand behind one that cannot be read.
+/// Counts the valid records after an unreadable one.
 fn records_behind(log: &[u8], unreadable: usize) -> u64 {
     let (mut at, mut records) = (unreadable + 1, 0);
     while at < log.len() {
         match place_at(log, at) {
             Place::Record(end) => (at, records) = (end, records + 1),
             Place::Rest(end) => at = end,
-            // Where the next one begins in this part, nobody says. A new part begins with one.
+            // The next record's offset is unknown, so try every byte.
             Place::Cut | Place::Unreadable => at += 1,
         }
     }
@@ -221,12 +225,12 @@ mod tests {
         [&sum.to_le_bytes()[..], &length.to_le_bytes(), &summed].concat()
     }
 
-    /// Returns a log of three parts, and where its last record begins.
+    /// Returns a log of three blocks and the offset of its last record.
     fn log() -> (Vec<u8>, usize) {
         let mut log = Vec::new();
         let mut last = 0;
         for number in 0..200_u8 {
-            // A part is filled to its end, but for what is too short for a record.
+            // Fill each block, padding any space too short for a record.
             let left = PART_BYTES - log.len() % PART_BYTES;
             if left < HEAD_BYTES {
                 log.resize(log.len() + left, 0);

@@ -1,19 +1,18 @@
-//! Seeded pseudo-random numbers: every choice by chance in Shoal is drawn from one of these.
+//! The seeded pseudo-random generator behind every random choice in Shoal.
 //!
-//! Not for secrets: keys and tokens come from the operating system, in `node`.
-//! Never: seeds itself.
-//! Source: xoshiro256++ by Blackman and Vigna (2019), seeded through SplitMix64.
+//! It is not for secrets: `node` takes keys and tokens from the operating system.
+//!
+//! Source: xoshiro256++ by Blackman and Vigna (2019), seeded with SplitMix64.
 
 use core::time::Duration;
 
-/// A small, fast generator whose whole sequence follows from its seed.
+/// A small, fast generator whose sequence is determined by its seed.
 #[derive(Clone, Debug)]
 pub struct Prng {
     state: [u64; 4],
 }
 
 impl Prng {
-    /// Returns the generator of `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let mut mix = seed;
@@ -27,7 +26,6 @@ impl Prng {
         Self { state: [next(), next(), next(), next()] }
     }
 
-    /// Returns the next 64 bits.
     pub fn next_u64(&mut self) -> u64 {
         let s = &mut self.state;
         let out = s[0].wrapping_add(s[3]).rotate_left(23).wrapping_add(s[0]);
@@ -41,9 +39,9 @@ impl Prng {
         out
     }
 
-    /// Returns a number in `0..bound`, or 0 when `bound` is 0.
+    /// Returns a number in `0..bound`, or 0 if `bound` is 0.
     ///
-    /// The bias is below `bound / 2^64`: no use of it here can tell.
+    /// The bias is below `bound / 2^64`, which is negligible here.
     pub fn below(&mut self, bound: u64) -> u64 {
         let wide = u128::from(self.next_u64()) * u128::from(bound);
         u64::try_from(wide >> 64).unwrap_or(u64::MAX)
@@ -59,13 +57,13 @@ impl Prng {
         self.below(denominator) < numerator
     }
 
-    /// Returns a time between half and one and a half of `time`: those who would all do something at once part.
+    /// Returns `time` with ±50% jitter, to keep peers from acting in lockstep.
     pub fn about(&mut self, time: Duration) -> Duration {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         Duration::from_micros((micros / 2).saturating_add(self.below(micros)))
     }
 
-    /// Puts `items` into a random order. Source: Fisher and Yates.
+    /// Shuffles `items` with the Fisher-Yates algorithm.
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
             if let Some(pick) = self.index(last + 1) {

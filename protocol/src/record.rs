@@ -1,11 +1,12 @@
-//! Records: how blocks lie in segment files.
+//! The record format in which segment files store blocks.
 //!
-//! A segment file is records, one after the other, without gaps. A record is a header of
-//! [`RECORD_HEADER_BYTES`] bytes and the block's bytes. The header names the block and carries a checksum of
-//! itself and of the bytes, so that an index can be rebuilt from the files alone, and a torn end be told
-//! from a whole record. Layout, big-endian: magic (4 bytes), version, kind, flags, codec (1 each), payload
-//! length (u32), reserved (u32, zero), digest (32), owner (16), XXH3-64 of the payload (u64), XXH3-64 of all
-//! header bytes before it (u64). Never: reads or writes a file.
+//! A segment is a gapless sequence of records. Each is a header of [`RECORD_HEADER_BYTES`] bytes
+//! followed by a block. The header has the block's CID and checksums of itself and the block, so
+//! the index can be rebuilt from the files alone and a torn tail can be detected.
+//!
+//! The header is big-endian: magic (4 bytes); version, kind, flags and codec (1 each); payload
+//! length (`u32`); reserved (`u32`, zero); digest (32); owner (16); XXH3-64 of the payload; XXH3-64
+//! of the preceding header bytes.
 
 use twox_hash::XxHash3_64;
 
@@ -19,32 +20,32 @@ pub const RECORD_VERSION: u8 = 1;
 /// First bytes of every record.
 pub const RECORD_MAGIC: [u8; 4] = *b"ShBk";
 
-/// Bytes in front of a block's bytes.
+/// Size of a record header.
 pub const RECORD_HEADER_BYTES: usize = 80;
 
-/// The kind of a record that holds a block. There is no other yet.
+/// A record that holds a block, which is the only kind so far.
 const KIND_BLOCK: u8 = 1;
-/// The block is the root of what its owner uploaded.
+/// The block is the root of its owner's upload.
 const FLAG_ROOT: u8 = 1;
-/// The record is a copy made to regain space: it says nothing about who refers to the block.
+/// Compaction wrote the record, so it does not imply a reference.
 const FLAG_MOVED: u8 = 1 << 1;
 const FLAGS_KNOWN: u8 = FLAG_ROOT | FLAG_MOVED;
-/// Where the checksum of the header begins: it covers everything before.
+/// Offset of the header checksum, which covers everything before it.
 const CHECKSUM_AT: usize = RECORD_HEADER_BYTES - 8;
 
-/// Why bytes are no header of a record.
+/// An invalid record header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// Fewer bytes than a header has.
+    /// The input is shorter than a header.
     #[error("record header has {found} bytes, expected {RECORD_HEADER_BYTES}")]
     Short { found: usize },
-    /// Something else lies there, or nothing.
+    /// There is no record at this offset.
     #[error("record does not start with the magic bytes")]
     Magic,
-    /// The header is not as it was written.
+    /// The header is corrupt.
     #[error("record header does not match its checksum")]
     Checksum,
-    /// Written by a later Shoal.
+    /// The format version is not supported.
     #[error("record has version {found}, expected {RECORD_VERSION}")]
     Version { found: u8 },
     /// A field has a value that this version never writes.
@@ -52,28 +53,27 @@ pub enum RecordError {
     Field { field: &'static str },
 }
 
-/// What is written in front of a block.
+/// The header that precedes a block in a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordHeader {
-    /// The block's name.
     pub cid: Cid,
-    /// Who first referred to it.
+    /// The owner that first referenced the block.
     pub owner: OwnerId,
-    /// Whether it is the root of what the owner uploaded.
+    /// Whether the block is the root of the owner's upload.
     pub root: bool,
-    /// Whether the record is a copy made to regain space: then `owner` may have let go of it since.
+    /// Whether compaction wrote this record, in which case `owner` may have released the block.
     pub moved: bool,
-    /// Bytes of the block, at most [`BLOCK_BYTES_MAX`].
+    /// The block's length, at most [`BLOCK_BYTES_MAX`].
     pub payload_bytes: u32,
     /// [`checksum`] of the block's bytes.
     pub payload_checksum: u64,
 }
 
 impl RecordHeader {
-    /// Returns the header of a block. Cost: one XXH3 over `payload`, about 40 µs a MiB.
+    /// Returns the header for a block. Cost: one XXH3 pass, about 40 µs per MiB.
     ///
     /// # Errors
-    /// [`RecordError::Field`] when `payload` is longer than [`BLOCK_BYTES_MAX`].
+    /// [`RecordError::Field`] if `payload` exceeds [`BLOCK_BYTES_MAX`].
     pub fn of(cid: Cid, owner: OwnerId, root: bool, payload: &[u8]) -> Result<Self, RecordError> {
         let payload_bytes = u32::try_from(payload.len())
             .ok()
@@ -83,20 +83,19 @@ impl RecordHeader {
         Ok(Self { cid, owner, root, moved: false, payload_bytes, payload_checksum })
     }
 
-    /// Returns the bytes of the whole record, header and payload, in its file.
+    /// Returns the size of the whole record, header and payload.
     #[must_use]
     pub fn record_bytes(&self) -> u64 {
         RECORD_HEADER_BYTES as u64 + u64::from(self.payload_bytes)
     }
 
-    /// Says whether `payload` is what this header was written for.
+    /// Returns whether `payload` matches the header's length and checksum.
     #[must_use]
     pub fn fits(&self, payload: &[u8]) -> bool {
         payload.len() as u64 == u64::from(self.payload_bytes)
             && checksum(payload) == self.payload_checksum
     }
 
-    /// Returns the bytes of this header.
     #[must_use]
     pub fn encode(&self) -> [u8; RECORD_HEADER_BYTES] {
         let mut bytes = [0; RECORD_HEADER_BYTES];
@@ -114,7 +113,8 @@ impl RecordHeader {
         bytes
     }
 
-    /// Returns the header at the start of `bytes`, before anything of the payload's size was allocated.
+    /// Decodes and validates the header at the start of `bytes`, so that the caller can safely
+    /// allocate for the payload.
     ///
     /// # Errors
     /// Any [`RecordError`].
@@ -156,13 +156,14 @@ impl RecordHeader {
     }
 }
 
-/// Returns the checksum used on disk: XXH3-64. It finds accidents, not forgeries; the CID finds those.
+/// Returns the on-disk checksum, XXH3-64. It detects accidental corruption; the CID detects
+/// tampering.
 #[must_use]
 pub fn checksum(bytes: &[u8]) -> u64 {
     XxHash3_64::oneshot(bytes)
 }
 
-/// Returns the byte that stands for a codec on disk: its multicodec number.
+/// Returns a codec's on-disk byte, which is its multicodec number.
 #[must_use]
 pub const fn codec_byte(codec: Codec) -> u8 {
     match codec {
@@ -171,7 +172,7 @@ pub const fn codec_byte(codec: Codec) -> u8 {
     }
 }
 
-/// Returns the codec of its byte on disk, or `None`.
+/// The inverse of [`codec_byte`].
 #[must_use]
 pub const fn codec_of(byte: u8) -> Option<Codec> {
     match byte {
@@ -181,7 +182,7 @@ pub const fn codec_of(byte: u8) -> Option<Codec> {
     }
 }
 
-/// Returns `N` bytes of a header from `at` on; every call stays inside it.
+/// Returns the `N` header bytes at `at`, which must be in range.
 fn array<const N: usize>(header: &[u8; RECORD_HEADER_BYTES], at: usize) -> [u8; N] {
     let mut part = [0; N];
     part.copy_from_slice(&header[at..at + N]);
@@ -207,7 +208,7 @@ mod tests {
 
     #[test]
     fn the_bytes_of_a_header_are_fixed() {
-        // Given the record of the block "shoal"; a change of these bytes is a new version of the format.
+        // The record of the block "shoal". Changing these bytes needs a new format version.
         assert_eq!(hex(&header().encode()), GOLDEN);
         assert_eq!(RecordHeader::decode(&header().encode()), Ok(header()));
     }
@@ -223,7 +224,7 @@ mod tests {
         let reject = |at: usize, value: u8| {
             let mut bytes = header().encode();
             bytes[at] = value;
-            // Given a header that somebody wrote on purpose, with a checksum that fits.
+            // Recompute the checksum, so that only the field is wrong.
             let sum = checksum(&bytes[..72]);
             bytes[72..].copy_from_slice(&sum.to_be_bytes());
             RecordHeader::decode(&bytes).unwrap_err()
@@ -268,7 +269,7 @@ mod tests {
         fn bytes_of_any_kind_are_decoded_or_refused(bytes: Vec<u8>, framed: bool) {
             let mut bytes = bytes;
             if framed {
-                // Given bytes that get past the magic and the checksum.
+                // Make the bytes pass the magic and checksum checks.
                 bytes.resize(RECORD_HEADER_BYTES, 0);
                 bytes[..4].copy_from_slice(b"ShBk");
                 let sum = checksum(&bytes[..72]);
