@@ -16,3 +16,4 @@ mod s3_keys;
 mod sessions;
 mod timeouts;
 mod user_metadata;
+mod withdrawal;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, HeaderValue};
 use protocol::metadata::s3::{
     BucketChange, BucketConfig, Form, S3Op, S3Outcome, S3Refusal, Version, VersionChange,
-    VersionInfo, query as s3_query,
+    VersionInfo, is_public_read, query as s3_query,
 };
 use protocol::metadata::{
     Access, Actor, Bucket, BucketName, Need, ObjectKey, ObjectName, Op, Outcome, Principal,
@@ -196,7 +196,7 @@ impl Call {
     }
 
     /// Returns a version with content, for a caller with read access. With `honour_acl`, any
-    /// caller may read a `public-read` version.
+    /// caller may read a `public-read` version. The result has the ACL that is in effect.
     pub(super) async fn version(
         &mut self,
         key: &str,
@@ -206,15 +206,22 @@ impl Call {
         let (name, id) = (self.name(key)?, fields::version_id(id)?);
         let key = name.key.clone();
         let find = move |state: &dyn Source, opened: Opened| {
-            let found = s3_query::find(state, &opened.bucket.name, &key, id)?;
-            let is_public = match found.as_ref().filter(|found| found.object.content.is_some()) {
-                Some(found) => found.attributes.public_read,
-                None => opened.config.public_read,
-            };
-            if !(honour_acl && is_public) {
-                opened.require(Access::Read)?;
+            let mut found = s3_query::find(state, &opened.bucket.name, &key, id)?;
+            if let Some(found) = &mut found {
+                found.attributes.public_read =
+                    is_public_read(state, &opened.bucket.name, &key, found)?;
             }
-            Ok((found, opened))
+            let Err(denied) = opened.require(Access::Read) else { return Ok((found, opened)) };
+            match found.filter(|found| !found.object.is_delete_marker()) {
+                Some(found) if honour_acl && found.attributes.public_read => {
+                    Ok((Some(found), opened))
+                }
+                // A public listing shows which keys exist, but nothing of their history.
+                None if honour_acl && opened.config.public_read && id.is_none() => {
+                    Ok((None, opened))
+                }
+                Some(_) | None => Err(denied),
+            }
         };
         let (found, opened) = self.inspect(self.freshness, find).await?;
         if let Some(found) = &found

@@ -89,6 +89,9 @@ impl Step<'_> {
         self.drop_version(&mut record, key, version, release)?;
         let mut newest = self.newest(bucket, key, 1)?.pop();
         let is_empty = newest.is_none();
+        if let Some(newest) = &newest {
+            self.clear_withdrawn_acl(bucket, key, newest.version)?;
+        }
         // It may have been taken back from the public since it was current: to publish is a decision of its own.
         if let Some(newest) = newest.as_mut().filter(|newest| newest.public)
             && before.as_ref().map(|before| before.version) != Some(newest.version)

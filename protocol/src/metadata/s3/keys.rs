@@ -14,16 +14,19 @@ pub(in crate::metadata) enum Section {
     Lifecycle = 3,
     LifecycleRevision = 4,
     Pending = 5,
+    /// The log index at which a native bucket became a versioned one.
+    NativeUntil = 6,
 }
 
 impl Section {
-    pub(in crate::metadata) const ALL: [Self; 6] = [
+    pub(in crate::metadata) const ALL: [Self; 7] = [
         Self::Config,
         Self::Cors,
         Self::Tags,
         Self::Lifecycle,
         Self::LifecycleRevision,
         Self::Pending,
+        Self::NativeUntil,
     ];
 
     pub(in crate::metadata) fn prefix(self) -> Key {

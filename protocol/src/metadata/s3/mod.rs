@@ -3,6 +3,7 @@
 //! S3 objects are ordinary object versions. What S3 adds to a bucket or a version is stored in side
 //! tables, so a bucket or version without such a row behaves as it does at level 1.
 
+mod acl;
 mod attributes;
 mod checksum;
 mod command;
@@ -18,6 +19,7 @@ pub mod query;
 mod refusal;
 mod xml;
 
+pub use acl::is_public_read;
 pub use attributes::{
     Assembly, Attributes, Retention, RetentionMode, UserMetadata, Version, VersionId,
 };
@@ -36,6 +38,7 @@ pub use multipart::{ListedPart, Manifest, Multipart, Part, PartSummary, select_p
 pub use refusal::S3Refusal;
 pub use xml::{XmlError, check_xml};
 
+pub(super) use acl::keeps_acl;
 pub(super) use multipart::Pending;
 
 const DAY_MS: u64 = 86_400_000;

@@ -41,6 +41,9 @@ impl Step<'_> {
     ) -> Result<Outcome, Stop> {
         self.bucket_for(name, Access::Manage)?;
         let mut config = query::config(&self.draft, name)?;
+        if matches!(change, BucketChange::Versioning { .. }) {
+            self.end_native_mode(name)?;
+        }
         match change {
             BucketChange::Versioning { enabled: true } => config.versioning = Versioning::Enabled,
             BucketChange::Versioning { enabled: false } => {

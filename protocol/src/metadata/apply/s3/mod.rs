@@ -1,5 +1,6 @@
 //! Applies [`S3Op`], and provides the hooks through which native commands respect S3 state.
 
+mod acl;
 mod bucket;
 mod hooks;
 mod metadata;

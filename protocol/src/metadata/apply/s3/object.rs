@@ -143,7 +143,12 @@ impl Step<'_> {
         let attributes = &mut found.attributes;
         match change {
             VersionChange::Tags(_) => {}
-            VersionChange::PublicRead(public_read) => attributes.public_read = *public_read,
+            VersionChange::PublicRead(public_read) => {
+                if *public_read {
+                    self.check_publishable(bucket, key, found.object.version)?;
+                }
+                attributes.public_read = *public_read;
+            }
             VersionChange::Retention { retention, bypass } => {
                 self.need_object_lock(bucket)?;
                 self.check_retention(*retention)?;

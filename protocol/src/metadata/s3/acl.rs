@@ -1,0 +1,40 @@
+//! Decides whether a version's `public-read` ACL is in effect.
+//!
+//! As in S3, each version in a versioned bucket has its own ACL. A native bucket looks unversioned
+//! to S3 clients, who expect an overwrite or a delete to withdraw the content. The older versions
+//! that it keeps are therefore private, and stay so if versioning is enabled later.
+
+use super::keys::Section;
+use super::{Version, query};
+use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::source::{Source, SourceError};
+use crate::metadata::{query as native, table};
+
+/// Returns whether anonymous requests may read a version. Cost: at most three reads.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn is_public_read(
+    source: &dyn Source,
+    bucket: &BucketName,
+    key: &ObjectKey,
+    version: &Version,
+) -> Result<bool, SourceError> {
+    if !version.attributes.public_read || version.object.is_delete_marker() {
+        return Ok(false);
+    }
+    let number = version.object.version;
+    Ok(native::object(source, bucket, key)?.is_some_and(|current| current.version == number)
+        || keeps_acl(source, bucket, number)?)
+}
+
+/// Returns whether the version with this number keeps its ACL when it stops being current.
+pub(in crate::metadata) fn keeps_acl(
+    source: &dyn Source,
+    bucket: &BucketName,
+    number: u64,
+) -> Result<bool, SourceError> {
+    let native_until: Option<u64> = table::get(source, &Section::NativeUntil.of(bucket))?;
+    Ok(query::config(source, bucket)?.versioning.is_configured()
+        && native_until.is_none_or(|index| number > index))
+}
