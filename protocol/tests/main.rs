@@ -4,5 +4,6 @@
 mod access;
 mod cluster;
 mod decoders;
+mod quota;
 mod s3;
 mod unixfs_vectors;

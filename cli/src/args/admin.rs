@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use protocol::limits::TOKEN_TTL_MS_MAX;
 use protocol::timeouts::TimeoutPreset;
 
-use super::value::{bytes, duration, identifier};
+use super::value::{Limit, byte_limit, bytes, count_limit, duration, identifier};
 
 /// Shortest and longest lease of a lock: shorter ones are lost to a change of leader, which takes a second
 /// or two; after a longer one nobody remembers who died.
@@ -161,6 +161,21 @@ pub(crate) enum UserCommand {
         /// Let the user read every bucket
         #[arg(long, group = "change")]
         unrestricted: bool,
+    },
+    /// Show what a user stores, or limit it
+    #[command(
+        after_help = "Example: shoal user quota ann --bytes 50GB --buckets 3\n\nThe user's buckets, pins and unfinished uploads count. A limit of 0 allows nothing."
+    )]
+    Quota {
+        /// User name [default: the authenticated user]
+        #[arg(value_name = "NAME", value_parser = identifier)]
+        name: Option<String>,
+        /// Maximum total size, such as 50GB, or `none`
+        #[arg(long, value_name = "BYTES", value_parser = byte_limit, requires = "name")]
+        bytes: Option<Limit>,
+        /// Maximum number of owned buckets, or `none`
+        #[arg(long, value_name = "N", value_parser = count_limit, requires = "name")]
+        buckets: Option<Limit>,
     },
     /// List users
     #[command(after_help = "Example: shoal user ls")]

@@ -114,6 +114,27 @@ pub(crate) fn bytes(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "expected a number of bytes, such as 1000000, 500GB or 2TiB".to_owned())
 }
 
+/// A quota. `None` is unlimited.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limit(pub(crate) Option<u64>);
+
+/// Reads a number of bytes, or `none`.
+pub(crate) fn byte_limit(text: &str) -> Result<Limit, String> {
+    limit(text, byte_count::parse(text), "a number of bytes, such as 50GB")
+}
+
+/// Reads a count, or `none`.
+pub(crate) fn count_limit(text: &str) -> Result<Limit, String> {
+    limit(text, text.parse().ok(), "a whole number")
+}
+
+fn limit(text: &str, parsed: Option<u64>, expected: &str) -> Result<Limit, String> {
+    if parsed.is_none() && text != "none" {
+        return Err(format!("expected {expected}, or `none` for no limit"));
+    }
+    Ok(Limit(parsed))
+}
+
 /// Reads a time: `90` and `90s` are seconds; `500ms`, `10m`, `24h` and `7d`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     with_unit(text, &TIME_UNITS, 1_000).map(Duration::from_millis).ok_or_else(|| {

@@ -3,8 +3,8 @@
 //! Never: stores a token; it is printed once.
 
 use protocol::api::{
-    NewToken, NewUser, SecretDetails, SetUser, Token, TokenDetails, TokenList, UserDetails,
-    UserList,
+    NewToken, NewUser, SecretDetails, SetQuota, SetUser, Token, TokenDetails, TokenList,
+    UserDetails, UserList,
 };
 use reqwest::Method;
 use serde_json::json;
@@ -36,6 +36,11 @@ pub(crate) async fn users(
             let (path, doing) = (format!("users/{}", segment(name)), format!("change user {name}"));
             let request = Question::change(Method::PATCH, path, doing);
             show(&request.json(&SetUser { restricted: *restricted }).ask(endpoints).await?, json)
+        }
+        UserCommand::Quota { name, bytes, buckets } => {
+            let [quota_bytes, quota_buckets] = [bytes, buckets].map(|set| set.map(|limit| limit.0));
+            let change = SetQuota { quota_bytes, quota_buckets };
+            super::quota::run(endpoints, name.as_deref(), change, json).await
         }
         UserCommand::Ls => {
             let question = Question::get("users", "list users");

@@ -20,6 +20,7 @@ pub(crate) mod object;
 pub(crate) mod patch;
 pub(crate) mod publish;
 pub(crate) mod queue;
+mod quota;
 pub(crate) mod remove;
 pub(crate) mod repair;
 mod s3_key;

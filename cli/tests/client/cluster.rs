@@ -139,3 +139,26 @@ fn buckets_users_and_tokens_are_made_and_removed() {
     assert_eq!(body("POST /api/v1/tokens"), r#"{"user":"ann","label":"l"}"#);
     assert_eq!(names_in(home.path()), [""; 0], "no token is stored");
 }
+
+#[test]
+fn a_quota_is_shown_and_changed_one_limit_at_a_time() {
+    let (peer, home) = (Fake::start(), home());
+    let run =
+        |args: &[&str]| shoal(&[&peer.url], &[&["user", "quota"], args].concat(), home.path());
+    let report = r#"{"user":"ann","quota_bytes":null,"quota_buckets":3,"buckets":1,"bytes":10,"object_bytes":1,"part_bytes":2,"pin_bytes":3,"upload_bytes":4,"counting":false}"#;
+    peer.script("GET /api/v1/whoami", &[(200, r#"{"name":"ann","role":"user","created":"2026"}"#)]);
+    peer.script("GET /api/v1/users/ann/quota", &[(200, report)]);
+    assert!(text(&run(&[])).contains("buckets  1 of 3\nstored   10 B, no limit\n"));
+    let patch = "PATCH /api/v1/users/ann/quota";
+    peer.script(patch, &[(200, report)]);
+    for (flag, value, body) in [
+        ("--bytes", "1GB", r#"{"quota_bytes":1000000000}"#),
+        ("--bytes", "none", r#"{"quota_bytes":null}"#),
+        ("--buckets", "0", r#"{"quota_buckets":0}"#),
+    ] {
+        assert_exit(&run(&["ann", flag, value]), 0, "");
+        assert_eq!(peer.seen(patch).pop().unwrap().body, body);
+    }
+    assert_exit(&run(&["ann", "--buckets", "many"]), 2, "whole number");
+    assert_exit(&run(&["--bytes", "1GB"]), 2, "NAME");
+}

@@ -2,7 +2,7 @@
 
 import { PAGE_ROWS, apiUrl, request } from "./client.js";
 
-/** @import { AuditRecord, Grant, PageOf, Token, User } from "./types.js" */
+/** @import { AuditRecord, Grant, PageOf, Quota, Token, User } from "./types.js" */
 
 /**
  * @param {string | undefined} after
@@ -24,6 +24,22 @@ export function createUser(body) {
  */
 export function setRestricted(name, restricted) {
   return request("PATCH", apiUrl(["users", name]), { body: { restricted } });
+}
+
+/**
+ * @param {string} name
+ * @returns {Promise<Quota>}
+ */
+export function getQuota(name) {
+  return request("GET", apiUrl(["users", name, "quota"]));
+}
+
+/**
+ * @param {string} name
+ * @param {Pick<Quota, "quota_bytes" | "quota_buckets">} body
+ */
+export function setQuota(name, body) {
+  return request("PATCH", apiUrl(["users", name, "quota"]), { body });
 }
 
 /** @param {string} name */

@@ -10,6 +10,19 @@ export interface User {
   created: string;
 }
 
+export interface Quota {
+  user: string;
+  quota_bytes: number | null;
+  quota_buckets: number | null;
+  buckets: number;
+  bytes: number;
+  object_bytes: number;
+  part_bytes: number;
+  pin_bytes: number;
+  upload_bytes: number;
+  counting: boolean;
+}
+
 export interface Token {
   id: string;
   user: string;

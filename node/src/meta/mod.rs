@@ -39,6 +39,7 @@ mod status;
 mod timeouts;
 mod touch;
 mod types;
+mod usage_count;
 mod watch;
 
 pub use crate::compat::planted::MetaPlanted as Planted;

@@ -21,6 +21,7 @@ use protocol::{Cid, Fault, Instant, Kind, OwnerId};
 use super::idempotency::request_of;
 use super::propose::{COMMIT_TIMEOUT, submit, was_refused};
 use super::provenance::require_uploaded;
+use super::quota::UploadMeter;
 use super::upload::{
     OnFailure, Piece, UploadOptions, Uploaded, adopt, upload_block, upload_pieces,
 };
@@ -113,8 +114,14 @@ pub async fn upload_part<E: Env>(
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
 ) -> Result<Uploaded, Fault> {
-    let source = source.map(|piece| piece.map(Piece::Bytes));
-    let storing = upload_pieces(context, upload, source, options, OnFailure::Keep);
+    let storing = async {
+        let source = match UploadMeter::of(context, actor, upload).await? {
+            Some(meter) => meter.charging(source),
+            None => source.boxed(),
+        };
+        let source = source.map(|piece| piece.map(Piece::Bytes));
+        upload_pieces(context, upload, source, options, OnFailure::Keep).await
+    };
     while_renewed(context, actor, upload, storing).await
 }
 
@@ -130,6 +137,9 @@ pub async fn put_block<E: Env>(
     options: UploadOptions,
 ) -> Result<(), Fault> {
     renew(context, actor, upload).await?;
+    if let Some(meter) = UploadMeter::of(context, actor, upload).await? {
+        meter.charge(cid, bytes.len() as u64, false).await?;
+    }
     upload_block(context, cid, bytes, upload, options).await
 }
 
@@ -159,7 +169,14 @@ pub async fn refer<E: Env>(
         })?;
         let adopting = async {
             if let Some(principal) = principal.filter(Principal::is_restricted) {
-                require_uploaded(context, &principal.user().name, reference.root).await?;
+                let (user, root) = (&principal.user().name, reference.root);
+                let meter = UploadMeter::of(context, &actor, reference.upload).await?;
+                let metered = meter.as_ref().map(|_| reference.upload);
+                let shared = require_uploaded(context, user, root, metered).await?;
+                // Otherwise ending the other uploads would leave their blocks stored but uncharged.
+                if let Some(meter) = meter.filter(|_| shared > 0) {
+                    meter.charge(root, shared, true).await?;
+                }
             }
             adopt(context, reference.upload, reference.root).await
         };

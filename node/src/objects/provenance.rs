@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use protocol::dag::pb::Node;
 use protocol::limits::{
     AUDIT_NODES_MAX, BLOCK_REQUEST_TIMEOUT, HAS_CIDS_MAX, READ_LINKS_MAX, REFERENCED_OWNERS_MAX,
@@ -21,7 +21,11 @@ use super::{ObjectContext, Root, block};
 use crate::env::Env;
 use crate::meta::Freshness;
 
-/// Walks the DAG and reads each interior node only after it is confirmed.
+/// Blocks that are read concurrently to learn their sizes.
+const SIZE_READS_MAX: usize = 8;
+
+/// Walks the DAG and reads each interior node only after it is confirmed. Returns the size of the
+/// blocks that the upload `metered` does not reference yet, or 0 without one.
 ///
 /// # Errors
 /// [`Kind::Conflict`] names a block that `user` did not upload.
@@ -29,24 +33,28 @@ pub(super) async fn require_uploaded<E: Env>(
     context: &ObjectContext<E>,
     user: &UserName,
     root: Cid,
-) -> Result<(), Fault> {
+    metered: Option<OwnerId>,
+) -> Result<u64, Fault> {
     let _permit = context.admit()?;
     let name = user.clone();
     let uploads = move |state: &dyn Source| query::uploads_of(state, &name);
     let uploads = context.meta.read(Freshness::Latest, uploads).await?;
 
     let (mut nodes, mut seen) = (Vec::new(), BTreeSet::new());
-    let mut links = vec![root];
+    let (mut links, mut shared_bytes) = (vec![root], 0);
     loop {
         for batch in links.chunks(HAS_CIDS_MAX) {
             confirm(context, &uploads, batch).await?;
+            if let Some(upload) = metered {
+                shared_bytes += bytes_outside(context, upload, batch).await?;
+            }
         }
         nodes.extend(links.iter().filter(|cid| cid.codec() == Codec::DagPb && seen.insert(**cid)));
         if seen.len() > AUDIT_NODES_MAX {
             let detail = format!("{root} has more than {AUDIT_NODES_MAX} nodes");
             return Err(Fault::new(Kind::Invalid, detail));
         }
-        let Some(cid) = nodes.pop() else { return Ok(()) };
+        let Some(cid) = nodes.pop() else { return Ok(shared_bytes) };
         let node = Node::decode(&block(context, Root::Named(cid)).await?, READ_LINKS_MAX);
         let node =
             node.map_err(|error| Fault::new(Kind::Invalid, format!("block {cid}: {error}")))?;
@@ -54,12 +62,44 @@ pub(super) async fn require_uploaded<E: Env>(
     }
 }
 
-/// Asks one replica about each block, then all online peers about the blocks that remain.
+/// Returns the size of the blocks that `upload` does not reference. It reads them, because the sizes
+/// in their parents are not verified yet.
+async fn bytes_outside<E: Env>(
+    context: &ObjectContext<E>,
+    upload: OwnerId,
+    cids: &[Cid],
+) -> Result<u64, Fault> {
+    let outside = Vec::from_iter(unreferenced(context, &[upload], cids).await.0);
+    let mut bytes = 0;
+    for batch in outside.chunks(SIZE_READS_MAX) {
+        let blocks =
+            try_join_all(batch.iter().map(|cid| block(context, Root::Named(*cid)))).await?;
+        bytes += blocks.iter().map(|block| block.len() as u64).sum::<u64>();
+    }
+    Ok(bytes)
+}
+
 async fn confirm<E: Env>(
     context: &ObjectContext<E>,
     uploads: &[OwnerId],
     cids: &[Cid],
 ) -> Result<(), Fault> {
+    let (missing, failure) = unreferenced(context, uploads, cids).await;
+    let Some(cid) = missing.first() else { return Ok(()) };
+    let detail = format!(
+        "block {cid} is not part of your uploads: upload it first, or copy its object by name"
+    );
+    // A peer that failed may have the reference.
+    Err(failure.unwrap_or_else(|| Fault::new(Kind::Conflict, detail)))
+}
+
+/// Asks one replica about each block, then all online peers about the blocks that remain. Returns
+/// the blocks that none of `uploads` is known to reference, and the last failed request.
+async fn unreferenced<E: Env>(
+    context: &ObjectContext<E>,
+    uploads: &[OwnerId],
+    cids: &[Cid],
+) -> (BTreeSet<Cid>, Option<Fault>) {
     let mut missing: BTreeSet<Cid> = cids.iter().copied().collect();
     let mut failure = None;
     for ask_all in [false, true] {
@@ -75,12 +115,7 @@ async fn confirm<E: Env>(
             }
         }
     }
-    let Some(cid) = missing.first() else { return Ok(()) };
-    let detail = format!(
-        "block {cid} is not part of your uploads: upload it first, or copy its object by name"
-    );
-    // A peer that failed may have the reference.
-    Err(failure.unwrap_or_else(|| Fault::new(Kind::Conflict, detail)))
+    (missing, failure)
 }
 
 fn plan<E: Env>(

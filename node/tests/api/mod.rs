@@ -10,6 +10,7 @@ mod monitoring;
 mod objects;
 mod permissions;
 mod publishing;
+mod quotas;
 mod s3;
 mod s3_client;
 mod s3_keys;

@@ -14,6 +14,7 @@ mod lock;
 mod object;
 mod permissions;
 mod queue;
+mod quota;
 mod range;
 mod s3_key;
 mod search;
@@ -49,6 +50,7 @@ pub use permissions::{
     TokenDetails, TokenList, UserDetails, UserList, VERSION_HEADER,
 };
 pub use queue::{DeadLetter, Moved, Queue};
+pub use quota::{QuotaReport, SetQuota};
 pub use range::{Asked, Part};
 pub use s3_key::{S3_REGION, S3KeySecret};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::{AccessOp, Grant};
 use super::command::{Actor, Change, Op};
+use super::quota::QuotaOp;
 use super::s3::{BucketChange, S3Op};
 use super::value::Role;
 use crate::WallTime;
@@ -59,6 +60,7 @@ pub(super) const fn is_audited(op: &Op) -> bool {
             })
             | Op::Control(_)
             | Op::Access(_)
+            | Op::Quota(QuotaOp::Set { .. })
     )
 }
 
@@ -132,6 +134,11 @@ impl AuditEntry {
             }
             Op::Control(op) => ("cluster.control", op.describe()),
             Op::Access(op) => describe_access(op, id),
+            Op::Quota(QuotaOp::Set { user, bytes, buckets }) => {
+                let changes =
+                    changes([("byte quota", limit(*bytes)), ("bucket quota", limit(*buckets))]);
+                ("user.quota", format!("change user {user}: {changes}"))
+            }
             _ => ("other", "unknown action".to_owned()),
         }
     }

@@ -536,4 +536,6 @@ pub enum Op {
         /// The bucket.
         bucket: BucketName,
     },
+    /// User quotas and usage.
+    Quota(super::quota::QuotaOp),
 }

@@ -79,6 +79,7 @@ pub(super) mod table {
     pub(crate) const AUDIT: u8 = b'j';
     pub(crate) const AUDIT_RING: u8 = b'J';
     pub(crate) const S3_KEY: u8 = b'3';
+    pub(crate) const QUOTA: u8 = b'8';
 }
 
 /// Builds one key, part by part.

@@ -78,6 +78,7 @@ impl Op {
             }
             Self::Access(_) | Self::S3(_) | Self::CreateS3Key(_) => FeatureLevel::ACCESS_CONTROL,
             Self::ScanBucket { .. } => FeatureLevel::ACCESS_CONTROL,
+            Self::Quota(_) => FeatureLevel::DATA_SAFETY,
             _ => FeatureLevel::RELEASED,
         }
     }

@@ -22,6 +22,7 @@ mod outcome;
 mod principal;
 mod public_bucket;
 pub mod query;
+mod quota;
 mod reference;
 mod refusal;
 mod request;
@@ -74,6 +75,7 @@ pub use name::{
 pub use outcome::{Outcome, Written, decode_answer, encode_answer};
 pub use principal::Principal;
 pub use query::{ListQuery, Listing, NamedObject, UploadState};
+pub use quota::{QuotaOp, Usage, UserQuota};
 pub use reference::{DIRECTORY_TYPE, Misfit, Reference};
 pub use refusal::{Bounded, Need, Quota, Refusal};
 pub use request::{Asked, RequestId};

@@ -374,6 +374,28 @@ pub enum Refusal {
         /// The bucket.
         bucket: BucketName,
     },
+    /// A user would store more than their quota allows.
+    #[error(
+        "user {user} would exceed their quota of {limit} bytes, of which {used} are in use; `shoal user quota {user}` shows what counts, and an administrator can raise it"
+    )]
+    UserQuotaExceeded {
+        /// The user who pays for the data.
+        user: UserName,
+        /// The quota in bytes.
+        limit: u64,
+        /// The usage before the command, in bytes.
+        used: u64,
+    },
+    /// A user would own more buckets than their quota allows.
+    #[error(
+        "user {user} may own at most {limit} buckets; use an existing bucket, or ask an administrator to raise the quota"
+    )]
+    UserBucketsExceeded {
+        /// The user.
+        user: UserName,
+        /// The quota.
+        limit: u64,
+    },
 }
 
 fn needed(need: &Need) -> String {
@@ -449,7 +471,9 @@ impl Refusal {
                 | Bounded::CatalogEntries
                 | Bounded::Tickets => Kind::Full,
             },
-            Self::QuotaExceeded { .. } => Kind::Full,
+            Self::QuotaExceeded { .. }
+            | Self::UserQuotaExceeded { .. }
+            | Self::UserBucketsExceeded { .. } => Kind::Full,
             Self::NoUser { .. }
             | Self::NoToken { .. }
             | Self::NoBucket { .. }

@@ -107,6 +107,16 @@ impl<'a, S: Source + ?Sized> Draft<'a, S> {
         core::mem::take(&mut self.effects)
     }
 
+    /// Returns the state without this draft's changes.
+    pub(super) const fn base(&self) -> &'a S {
+        self.base
+    }
+
+    /// Returns what follows `prefix` in each changed key that starts with it.
+    pub(super) fn changed_under(&self, prefix: &[u8]) -> impl Iterator<Item = &[u8]> {
+        rows(&self.changes, prefix, None).map_while(move |(key, _)| key.strip_prefix(prefix))
+    }
+
     pub(super) fn effect(&mut self, effect: Effect) {
         // One hint of a kind is as good as many.
         if self.effects.last() != Some(&effect) {

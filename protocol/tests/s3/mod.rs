@@ -5,5 +5,5 @@ mod lifecycle;
 mod lock;
 mod metadata;
 mod multipart;
-mod store;
+pub(crate) mod store;
 mod versions;

@@ -10,6 +10,7 @@ import { badge, button, iconButton, loaded, pageHeader } from "../../ui/elements
 import { field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
+import { quotaDialog } from "./quota.js";
 import { newTokenDialog } from "./tokens.js";
 
 /** @import { User } from "../../api/types.js" */
@@ -53,6 +54,7 @@ export function usersPage(_params, signal) {
                 { style: "small" },
               ),
             ],
+        button("Quota", () => quotaDialog(name), { style: "small" }),
         button("New token", () => newTokenDialog(name), { style: "small" }),
         iconButton("trash", `Delete ${name}`, () => deleteDialog(name).then(pages.reload)),
       ],

@@ -57,6 +57,7 @@ pub(super) static ASSETS: &[Asset] = embed![
     "pages/admin/audit.js",
     "pages/admin/buckets.js",
     "pages/admin/grants.js",
+    "pages/admin/quota.js",
     "pages/admin/tokens.js",
     "pages/admin/users.js",
     "pages/cluster/charts.js",

@@ -6,7 +6,8 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use protocol::api;
-use protocol::metadata::{AccessOp, BucketName, Op, Source, UserName};
+use protocol::limits::KEEP_VERSIONS_MAX;
+use protocol::metadata::{AccessOp, BucketName, Op, Source, UserName, query};
 
 use super::auth::{Caller, GUARDED};
 use super::params::Params;
@@ -56,13 +57,29 @@ pub(super) async fn create(
     body: Option<Json<api::SetBucket>>,
 ) -> Result<(StatusCode, Json<api::BucketDetails>), Failure> {
     let name = named(BucketName::new(&name))?;
+    let settings = body.map(|Json(set)| set).filter(|set| *set != api::SetBucket::default());
+    if let Some(set) = &settings {
+        check_settings(&api, &caller, set).await?;
+    }
     proposed(&api, &caller, &headers, Op::CreateBucket { name: name.clone() }).await?;
-    if let Some(Json(set)) = body
-        && set != api::SetBucket::default()
-    {
+    if let Some(set) = settings {
         proposed(&api, &caller, &HeaderMap::new(), set_op(name.clone(), set)?).await?;
     }
     Ok((StatusCode::CREATED, Json(bucket(&api, caller, name).await?)))
+}
+
+/// Rejects settings before their bucket is created, because applying them is a second command.
+async fn check_settings(api: &Api, caller: &Caller, set: &api::SetBucket) -> Result<(), Failure> {
+    if set.owner.is_some() || set.quota_bytes.is_some() || set.quota_objects.is_some() {
+        caller.must_be_admin()?;
+    }
+    if set.keep_versions.is_some_and(|count| count > KEEP_VERSIONS_MAX) {
+        return Err(Failure::invalid(format!("keep_versions must be at most {KEEP_VERSIONS_MAX}")));
+    }
+    let Some(owner) = &set.owner else { return Ok(()) };
+    let owner = named(UserName::new(owner))?;
+    let read = move |state: &dyn Source| query::check_new_bucket(state, &owner);
+    Ok(api.node.meta().read(Freshness::Latest, read).await?.map_err(protocol::Fault::from)?)
 }
 
 /// Updates a bucket's owner, quotas or version limit.

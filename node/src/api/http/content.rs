@@ -20,7 +20,7 @@ use super::entity::{Entity, Payload};
 use super::params::Params;
 use super::problem::Failure;
 use super::{Api, body, documents, limit_of, named, proposed, request_id};
-use crate::objects::{Root, UploadOptions};
+use crate::objects::{Root, UploadOptions, within_quota};
 
 /// The end of a path that should be a CID, or why it is not even text.
 pub(super) type CidPath = Result<Path<String>, PathRejection>;
@@ -85,6 +85,7 @@ pub(super) async fn store(
         Some(upload) => api.node.upload_part(&caller.actor(), upload, pieces, options).await?,
         None => {
             let request = request_id(&api, &headers)?;
+            let pieces = within_quota(api.node.objects(), &caller.actor(), None, pieces);
             api.node.pin_content(caller.actor(), request, pieces, options).await?
         }
     };

@@ -27,6 +27,7 @@ mod params;
 pub(super) mod problem;
 pub(super) mod public;
 mod queue;
+mod quotas;
 mod repair;
 mod s3_keys;
 mod search;
@@ -196,6 +197,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, options: RouterOptions)
         .routes(routes!(users::whoami))
         .routes(routes!(users::list, users::create))
         .routes(routes!(users::set, users::remove))
+        .routes(routes!(quotas::show, quotas::set))
         .routes(routes!(grants::list))
         .routes(routes!(grants::set, grants::revoke))
         .routes(routes!(audit::list))

@@ -26,7 +26,9 @@ use super::{
     user_metadata,
 };
 use crate::meta::Freshness;
-use crate::objects::{Change, Description, EditAt, new_request, put_object_with_metadata};
+use crate::objects::{
+    Change, Description, EditAt, new_request, put_object_with_metadata, within_quota,
+};
 
 /// Header with the version of an object.
 const VERSION: HeaderName = HeaderName::from_static(api::VERSION_HEADER);
@@ -87,6 +89,7 @@ pub(super) async fn put(
     };
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
+    let pieces = within_quota(api.node.objects(), &change.actor, Some(name.bucket.clone()), pieces);
     let metadata = user_metadata::from_params(&mut params)?;
     let written = put_object_with_metadata(
         api.node.objects(),
@@ -129,6 +132,7 @@ pub(super) async fn patch(
     };
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
+    let pieces = within_quota(api.node.objects(), &change.actor, Some(name.bucket.clone()), pieces);
     let written = api.node.edit_object(change, at, pieces, options).await;
     let written =
         missing::check_bucket(&api, &caller, &name.bucket, written.map_err(Failure)).await?;

@@ -87,7 +87,7 @@ impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Self {
         let code = match refusal {
             Refusal::S3(refusal) => return refusal.into(),
-            Refusal::QuotaExceeded { .. } => {
+            Refusal::QuotaExceeded { .. } | Refusal::UserQuotaExceeded { .. } => {
                 return Self::custom("QuotaExceeded", StatusCode::FORBIDDEN, refusal.to_string());
             }
             Refusal::NoBucket { .. } => Code::NoSuchBucket,
@@ -96,7 +96,8 @@ impl From<Refusal> for Error {
                 Code::BucketAlreadyExists
             }
             Refusal::BucketNotEmpty { .. } => Code::BucketNotEmpty,
-            Refusal::TooMany { what: Bounded::Buckets, .. } => Code::TooManyBuckets,
+            Refusal::TooMany { what: Bounded::Buckets, .. }
+            | Refusal::UserBucketsExceeded { .. } => Code::TooManyBuckets,
             // The peer lost its session. Sending the request again works.
             Refusal::UploadExpired { .. } => Code::ServiceUnavailable,
             _ => return Fault::from(refusal).into(),

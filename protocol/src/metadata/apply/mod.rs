@@ -18,6 +18,7 @@ mod member;
 mod object;
 mod pin;
 mod public_bucket;
+mod quota;
 mod s3;
 mod s3_key;
 mod step;
@@ -142,6 +143,7 @@ impl Step<'_> {
         }
         self.enter(&command.actor)?;
         let outcome = self.dispatch(command)?;
+        self.settle_quotas(&command.op)?;
         if is_audited(&command.op) {
             self.audit(command.op.clone())?;
         }
@@ -210,6 +212,7 @@ impl Step<'_> {
             Op::Access(op) => self.change_access(op),
             Op::CreateS3Key(create) => self.create_s3_key(create),
             Op::ScanBucket { bucket } => self.scan_bucket(bucket),
+            Op::Quota(op) => self.quota(op),
         }
     }
 }

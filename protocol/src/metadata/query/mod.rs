@@ -12,6 +12,7 @@ mod list;
 mod lock;
 mod object;
 mod public_bucket;
+mod quota;
 mod s3_key;
 mod upload;
 mod user;
@@ -39,6 +40,7 @@ pub use object::{
 pub use public_bucket::{
     is_bucket_public, is_listed, is_object_public, is_scanning, scan_budget, scanning_buckets,
 };
+pub use quota::{check_new_bucket, check_size, is_counting_usage, user_quota, user_usage};
 pub use s3_key::{S3Key, s3_access_key, s3_key};
 pub use upload::{UploadState, is_upload_of, upload_state};
 pub use user::{is_valid, tokens, user, user_of_token, users};

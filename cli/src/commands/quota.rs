@@ -1,0 +1,60 @@
+//! `shoal user quota`: shows or changes what a user may store.
+
+use protocol::api::{QuotaReport, SetQuota, UserDetails};
+use reqwest::Method;
+
+use crate::args::target::segment;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+use crate::failure::Failure;
+use crate::output::{self, bytes_text};
+
+/// Applies `change`, if it has any field, and prints the quota of `user` or of the caller.
+pub(super) async fn run(
+    endpoints: &Endpoints,
+    user: Option<&str>,
+    change: SetQuota,
+    json: bool,
+) -> Result<(), Failure> {
+    let name = match user {
+        Some(name) => name.to_owned(),
+        None => {
+            let request = Question::get("whoami", "identify the current user");
+            let caller: UserDetails = request.ask(endpoints).await?;
+            caller.user.name
+        }
+    };
+    let path = format!("users/{}/quota", segment(&name));
+    let request = if change == SetQuota::default() {
+        Question::get(path, format!("get the quota of {name}"))
+    } else {
+        Question::change(Method::PATCH, path, format!("change the quota of {name}")).json(&change)
+    };
+    let report: QuotaReport = request.ask(endpoints).await?;
+    if json {
+        return output::json(&report);
+    }
+    let limit =
+        |limit: Option<String>| limit.map_or(", no limit".to_owned(), |n| format!(" of {n}"));
+    let mut lines = vec![
+        format!("user     {}", report.user),
+        format!(
+            "buckets  {}{}",
+            report.buckets,
+            limit(report.quota_buckets.map(|n| n.to_string()))
+        ),
+        format!(
+            "stored   {}{}",
+            bytes_text(report.bytes),
+            limit(report.quota_bytes.map(bytes_text))
+        ),
+        format!("  objects and their versions    {}", bytes_text(report.object_bytes)),
+        format!("  unfinished multipart uploads  {}", bytes_text(report.part_bytes)),
+        format!("  pins                          {}", bytes_text(report.pin_bytes)),
+        format!("  other uploaded blocks         {}", bytes_text(report.upload_bytes)),
+    ];
+    if report.counting {
+        lines.push("existing data is still being counted, so these sizes are too low".to_owned());
+    }
+    lines.iter().try_for_each(|line| output::line(&output::plain(line)))
+}

@@ -1,0 +1,65 @@
+//! User quotas and usage. Every function fails only if the state cannot be read.
+#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
+
+use crate::metadata::level::FeatureLevel;
+use crate::metadata::name::{BucketName, UserName};
+use crate::metadata::quota::{self, CountProgress, Usage, UserQuota};
+use crate::metadata::refusal::{Quota, Refusal};
+use crate::metadata::source::{Source, SourceError};
+use crate::metadata::table;
+
+/// Returns a user's limits. Cost: one read.
+pub fn user_quota(source: &dyn Source, user: &UserName) -> Result<UserQuota, SourceError> {
+    Ok(table::get(source, &quota::quota_key(user))?.unwrap_or_default())
+}
+
+/// Returns a user's usage. It is incomplete below level 3 and while [`is_counting_usage`] holds.
+pub fn user_usage(source: &dyn Source, user: &UserName) -> Result<Usage, SourceError> {
+    Ok(table::get(source, &quota::usage_key(user))?.unwrap_or_default())
+}
+
+/// Returns whether some buckets or pins that predate level 3 have yet to be counted.
+pub fn is_counting_usage(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(super::level(source)? >= FeatureLevel::DATA_SAFETY
+        && table::get(source, quota::PROGRESS_KEY)? != Some(CountProgress::Complete))
+}
+
+/// Rejects an object in `bucket`, or else a pin of `user`, whose size exceeds a quota whatever it
+/// replaces. A gateway uses this to stop a request body early. The commit makes the exact check.
+pub fn check_size(
+    source: &dyn Source,
+    user: &UserName,
+    bucket: Option<&BucketName>,
+    size: u64,
+) -> Result<Result<(), Refusal>, SourceError> {
+    let bucket = bucket.map(|name| super::bucket(source, name)).transpose()?.flatten();
+    if let Some(bucket) = &bucket
+        && let Some(limit) = bucket.quota_bytes.filter(|limit| size > bucket.bytes.max(*limit))
+    {
+        let bucket = bucket.name.clone();
+        return Ok(Err(Refusal::QuotaExceeded { bucket, quota: Quota::Bytes, limit }));
+    }
+    let user = bucket.map_or_else(|| user.clone(), |bucket| bucket.owner);
+    let used = user_usage(source, &user)?.total();
+    Ok(match user_quota(source, &user)?.bytes {
+        Some(limit) if size > limit.max(used) => {
+            Err(Refusal::UserQuotaExceeded { user, limit, used })
+        }
+        Some(_) | None => Ok(()),
+    })
+}
+
+/// Rejects a user who does not exist or cannot own another bucket.
+pub fn check_new_bucket(
+    source: &dyn Source,
+    owner: &UserName,
+) -> Result<Result<(), Refusal>, SourceError> {
+    let user = owner.clone();
+    Ok(match (super::user(source, owner)?, user_quota(source, owner)?.buckets) {
+        (None, _) => Err(Refusal::NoUser { user }),
+        (Some(found), Some(limit)) if found.buckets >= limit => {
+            Err(Refusal::UserBucketsExceeded { user, limit })
+        }
+        (Some(_), _) => Ok(()),
+    })
+}

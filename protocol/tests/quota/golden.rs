@@ -1,0 +1,52 @@
+//! The bytes of the commands, refusals and rows of user quotas. They must never change.
+
+use protocol::WallTime;
+use protocol::limits::USAGE_COUNT_STEP;
+use protocol::metadata::s3::hex;
+use protocol::metadata::{Actor, Command, Op, QuotaOp, Refusal, RequestId, upload_in};
+
+use super::{charge, pin, put, raise_level, set_quota};
+use crate::cluster::{Cluster, name};
+
+fn rows(cluster: &Cluster) -> Vec<String> {
+    let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'8');
+    rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))).collect()
+}
+
+#[test]
+fn encodings_are_unchanged() {
+    let mut cluster = Cluster::new();
+    for number in 0..USAGE_COUNT_STEP {
+        cluster.admin(Op::CreateBucket { name: name(&format!("b{number:04}")) });
+    }
+    put(&mut cluster, "ann", "mine/a", 1).unwrap();
+    pin(&mut cluster, "ann", "x", 2).unwrap();
+    raise_level(&mut cluster);
+    let mut lines = rows(&cluster);
+
+    let upload = upload_in(2, 9000);
+    cluster.run("ann", Op::BeginUpload { upload, ttl_ms: 300_000 }).unwrap();
+    for (user, op) in [
+        ("admin", Op::Quota(QuotaOp::Count)),
+        ("admin", set_quota("ann", Some(1000), None)),
+        (
+            "admin",
+            Op::Quota(QuotaOp::Set { user: name("ann"), bytes: None, buckets: Some(Some(3)) }),
+        ),
+        ("ann", charge(upload, 300, true)),
+    ] {
+        cluster.run(user, op.clone()).unwrap();
+        let (request, at) = (RequestId([3; 16]), WallTime::from_unix_millis(300));
+        let command = Command { request, at, actor: Actor::System, op };
+        lines.push(format!("command {}", hex(&command.encode().unwrap())));
+    }
+    for refusal in [
+        Refusal::UserQuotaExceeded { user: name("ann"), limit: 300, used: 7 },
+        Refusal::UserBucketsExceeded { user: name("ann"), limit: 300 },
+    ] {
+        lines.push(format!("refusal {}", hex(&refusal.encode().unwrap())));
+    }
+    lines.extend(rows(&cluster));
+    let found = lines.join("\n") + "\n";
+    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+}
