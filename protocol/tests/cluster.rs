@@ -6,9 +6,9 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use protocol::metadata::{
-    Access, AccessOp, Actor, Command, Content, ContentType, ControlOp, Draft, FeatureLevel, Grant,
-    Label, Member, MemberState, ObjectName, Op, Outcome, Precondition, Principal, Refusal,
-    RequestId, Role, Tags, apply, upload_in,
+    Access, AccessOp, Actor, ClockReading, Command, Content, ContentType, ControlOp, Draft,
+    FeatureLevel, Grant, Label, Member, MemberState, ObjectName, Op, Outcome, Precondition,
+    Principal, Refusal, RequestId, Role, StampedCommand, Tags, apply_stamped, upload_in,
 };
 use protocol::topology::{ReplicaCount, Zone};
 use protocol::{Cid, ClusterId, Codec, OwnerId, PeerId, WallTime};
@@ -57,6 +57,8 @@ pub(crate) struct Cluster {
     pub(crate) state: BTreeMap<Bytes, Bytes>,
     pub(crate) index: u64,
     pub(crate) now: WallTime,
+    /// The leader's monotonic clock, from level 3.
+    pub(crate) reading: Option<ClockReading>,
 }
 
 impl Cluster {
@@ -101,12 +103,22 @@ impl Cluster {
         self.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
     }
 
+    /// Raises the level to 3, where the leader starts to add clock readings.
+    pub(crate) fn start_cluster_time(&mut self) {
+        let level = FeatureLevel::DATA_SAFETY;
+        self.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+        self.reading = Some(ClockReading { leader: 1, term: 1, millis: 0 });
+        self.admin(Op::Purge { entries: Vec::new() });
+    }
+
     pub(crate) fn apply(&mut self, actor: Actor, op: Op) -> Applied {
         self.index += 1;
         let request = RequestId(u128::from(self.index).to_be_bytes());
-        let bytes = Command { request, at: self.now, actor, op }.encode().unwrap();
+        let command = Command { request, at: self.now, actor, op };
+        let bytes = StampedCommand { command, reading: self.reading }.encode().unwrap();
+        let entry = StampedCommand::decode(&bytes).unwrap();
         let mut draft = Draft::new(&self.state);
-        let result = apply(&mut draft, self.index, &Command::decode(&bytes).unwrap()).unwrap();
+        let result = apply_stamped(&mut draft, self.index, &entry).unwrap();
         for (key, value) in draft.into_changes() {
             match value {
                 Some(value) => self.state.insert(key, value),

@@ -2,8 +2,6 @@
 //!
 //! `vectors/unixfs-v1-2025.jsonl`: one vector a line. How the bytes are made is told at [`Stream`].
 
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
-
 use std::collections::BTreeMap;
 
 use bytes::Bytes;

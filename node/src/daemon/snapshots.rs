@@ -10,6 +10,8 @@ use anyhow::{Context, ensure};
 use node::Node;
 use node::env::real::RealEnv;
 use node::env::{Disk, Env};
+use node::meta::Freshness;
+use protocol::metadata::query;
 use tokio::io::AsyncWriteExt;
 use tracing::{debug, warn};
 
@@ -49,7 +51,7 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
     loop {
         tokio::time::sleep(delay).await;
         delay = interval;
-        let applied = node.meta().applied();
+        let applied = last_change(&node).await;
         // An idle cluster must not rotate its distinct snapshots out.
         if saved == Some(applied) {
             continue;
@@ -65,6 +67,12 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
             }
         }
     }
+}
+
+/// Returns a log position that stays the same while the leader only records the time.
+async fn last_change(node: &Node<RealEnv>) -> u64 {
+    let clock = node.meta().read(Freshness::Local, query::cluster_clock).await;
+    clock.ok().flatten().map_or_else(|| node.meta().applied(), |clock| clock.last_change + 1)
 }
 
 async fn save(node: &Node<RealEnv>, data_dir: &Path) -> anyhow::Result<PathBuf> {

@@ -1,43 +1,58 @@
-//! What is due is proposed to go for good, by the leader, a little at a time.
-//!
-//! Its clock is civil time, which may jump: something may go late, or early by as much as the leader's clock is
-//! wrong; nothing that must be correct depends on it. Never: removes anything itself.
+//! The leader's task that purges entries whose deadline has passed, and keeps cluster time running.
 
 use std::time::Duration;
 
 use protocol::limits::PURGE_ENTRIES_MAX;
-use protocol::metadata::{Actor, Op, query};
+use protocol::metadata::{Actor, ClockReading, DueEntry, Op, Source, SourceError, query};
+use protocol::{Fault, WallTime};
 use tracing::debug;
 
 use super::handle::Meta;
 use super::read::Freshness;
 use crate::env::Env;
 
-/// How often the leader looks: how late something goes, at most.
-const ROUND: Duration = Duration::from_secs(1);
-/// How long one proposal may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Purges what is due while this peer leads.
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How often an idle leader records cluster time, and so how much of it a change of leader loses.
+const TICK_INTERVAL_MS: u64 = 600_000;
+
 pub(super) async fn purge<E: Env>(meta: Meta<E>) {
     loop {
-        let now = meta.env().wall();
-        // What this peer has applied will do: an entry that is gone by now is passed over.
-        let due =
-            meta.read(Freshness::Local, move |source| query::due(source, now, PURGE_ENTRIES_MAX));
-        match due.await {
-            Ok(entries) if entries.is_empty() => {}
-            Ok(entries) => {
-                let count = entries.len();
-                match meta.propose(Op::Purge { entries }, Actor::System, PATIENCE).await {
-                    // There may be more right away.
-                    Ok(_) if count == PURGE_ENTRIES_MAX => continue,
-                    Ok(_) => {}
-                    Err(fault) => debug!(err = %fault, "cannot purge expired metadata"),
-                }
-            }
-            Err(fault) => debug!(err = %fault, "cannot read expired metadata"),
+        match purge_once(&meta).await {
+            Ok(true) => continue,
+            Ok(false) => {}
+            Err(fault) => debug!(err = %fault, "cannot purge expired metadata"),
         }
-        meta.env().sleep_until(meta.env().now().after(ROUND)).await;
+        meta.env().sleep_until(meta.env().now().after(POLL_INTERVAL)).await;
     }
+}
+
+/// Returns whether more entries may be due.
+async fn purge_once<E: Env>(meta: &Meta<E>) -> Result<bool, Fault> {
+    let (wall, reading) = (meta.env().wall(), meta.clock_reading());
+    // Local state suffices, because the state machine checks each entry again.
+    let plan = meta.read(Freshness::Local, move |state| plan(state, wall, reading));
+    let Some(entries) = plan.await? else { return Ok(false) };
+    let is_full = entries.len() == PURGE_ENTRIES_MAX;
+    meta.propose(Op::Purge { entries }, Actor::System, PROPOSAL_TIMEOUT).await?;
+    Ok(is_full)
+}
+
+/// Returns the entries of the purge to propose, if any. An empty purge only records the time.
+fn plan(
+    state: &dyn Source,
+    wall: WallTime,
+    reading: Option<ClockReading>,
+) -> Result<Option<Vec<DueEntry>>, SourceError> {
+    let (mut now, mut needs_tick) = (wall, false);
+    if let Some(reading) = reading {
+        let clock = query::cluster_clock(state)?;
+        let unrecorded = clock.and_then(|clock| reading.since(clock.reading?));
+        let Some((clock, unrecorded)) = clock.zip(unrecorded) else { return Ok(Some(Vec::new())) };
+        (now, needs_tick) = (clock.now.after_millis(unrecorded), unrecorded >= TICK_INTERVAL_MS);
+    }
+    let entries = query::due(state, now, PURGE_ENTRIES_MAX)?;
+    Ok((needs_tick || !entries.is_empty()).then_some(entries))
 }

@@ -76,6 +76,8 @@ struct Inner<E: Env> {
     corruption: OnceLock<String>,
     /// A lower level than this build's, when it stands in for an older one.
     level_limit: OnceLock<FeatureLevel>,
+    /// Whether the cluster is at a level where commands carry clock readings.
+    has_cluster_time: AtomicBool,
 }
 
 impl<E: Env> Clone for Meta<E> {
@@ -143,10 +145,12 @@ impl<E: Env> Meta<E> {
             quiet,
             corruption: OnceLock::new(),
             level_limit: OnceLock::new(),
+            has_cluster_time: AtomicBool::new(false),
             env,
         };
         let meta = Self { inner: Arc::new(inner) };
         meta.follow_timeouts().await;
+        meta.enable_cluster_time().await;
         meta.env().spawn("meta.watch", meta.clone().watch());
         // A founder has no other voters to wait for.
         meta.take_part_if_enough();
@@ -394,6 +398,10 @@ impl<E: Env> Meta<E> {
 
     pub(crate) fn supported_level(&self) -> FeatureLevel {
         self.inner.level_limit.get().copied().unwrap_or(FeatureLevel::LATEST)
+    }
+
+    pub(super) fn has_cluster_time(&self) -> &AtomicBool {
+        &self.inner.has_cluster_time
     }
 
     pub(super) fn quiet(&self) -> &Quiet {

@@ -18,7 +18,9 @@ use openraft::OptionalSend;
 use openraft::storage::{
     ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, SnapshotMeta,
 };
-use protocol::metadata::{Command, Draft, Effect, Source, apply, encode_answer, query};
+use protocol::metadata::{
+    Draft, Effect, Source, StampedCommand, apply_stamped, encode_answer, query,
+};
 use protocol::raft::{Configured, Content, Progress, Record, encode};
 
 use super::convert;
@@ -279,8 +281,9 @@ fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
             Content::Blank | Content::Configuration(_) => Bytes::new(),
             Content::Command(bytes) => {
                 let stop = |error: String| format!("cannot apply log entry {}: {error}", at.index);
-                let command = Command::decode(&bytes).map_err(|error| stop(error.to_string()))?;
-                let outcome = apply(&mut draft, at.index, &command);
+                let command =
+                    StampedCommand::decode(&bytes).map_err(|error| stop(error.to_string()))?;
+                let outcome = apply_stamped(&mut draft, at.index, &command);
                 let answer = outcome.map_err(|error| stop(error.to_string()))?;
                 effects.append(&mut draft.take_effects());
                 encode_answer(&answer).map_err(|error| stop(error.to_string()))?

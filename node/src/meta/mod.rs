@@ -11,6 +11,7 @@ mod backup;
 mod bucket_scan;
 mod check_in;
 mod clock;
+mod cluster_time;
 mod controller;
 mod convert;
 mod due;

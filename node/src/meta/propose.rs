@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
-use protocol::metadata::{Actor, Command, Op, Outcome, Refusal, RequestId, decode_answer};
+use protocol::metadata::{
+    Actor, Command, Op, Outcome, Refusal, RequestId, StampedCommand, decode_answer,
+};
 use protocol::raft::{Answer, Ask};
 use protocol::{Fault, Instant, Kind, PeerId, WallTime};
 
@@ -182,7 +184,7 @@ impl<E: Env> Meta<E> {
     async fn attempt_here(&self, command: &Bytes) -> Attempt {
         let stamped = Command::decode(command).and_then(|mut command| {
             command.at = self.env().wall();
-            command.encode()
+            StampedCommand { command, reading: self.clock_reading() }.encode()
         });
         // This fails only for a command forwarded by a newer release.
         let Ok(stamped) = stamped else { return Attempt::NotLeader(None) };

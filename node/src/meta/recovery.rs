@@ -8,7 +8,7 @@ use protocol::backup::{BackupHeader, Rows};
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::{
     Actor, Command, ControlOp, Draft, FeatureLevel, Member, Op, RequestId, Settings, Source,
-    SourceError, apply, query, recovery_index,
+    SourceError, StampedCommand, apply, apply_stamped, query, recovery_index,
 };
 use protocol::raft::{
     Ballot, Configuration, Configured, Content, Identity, Place, Progress, Record, decode, encode,
@@ -205,9 +205,9 @@ fn apply_tail(
                 return Ok(last);
             }
             if let Content::Command(bytes) = content {
-                let command = Command::decode(&bytes).map_err(failed)?;
+                let command = StampedCommand::decode(&bytes).map_err(failed)?;
                 // A rejected command is a normal part of the log.
-                drop(apply(state, at.index, &command).map_err(failed)?);
+                drop(apply_stamped(state, at.index, &command).map_err(failed)?);
                 state.take_effects();
             }
             last = Some(at);

@@ -142,6 +142,7 @@ impl<E: Env> Node<E> {
         env.spawn("locks", objects.locks.clone().follow(meta.clone()));
         env.spawn("collect", repair::run_gc(repair.clone()));
         env.spawn("drain", repair::drain(repair.clone()));
+        env.spawn("recovered", repair::restore_after_recovery(repair.clone(), self.heal.clone()));
         env.spawn("references", repair::restore_references(repair.clone(), self.heal.clone()));
         env.spawn("lost", repair::track_lost_content(repair.clone()));
         env.spawn("watchdog", cluster::watchdog(cluster.clone(), objects.store.clone()));

@@ -36,6 +36,7 @@ impl<E: Env> Subsystems<E> {
                 gc_metrics: GcMetrics::default(),
                 scan_metrics: ScanMetrics::default(),
                 bugs: *bugs,
+                recovery: Arc::default(),
                 full: Arc::default(),
             },
             cluster: ClusterContext { env: env.clone(), meta: meta.clone(), peers: peers.clone() },

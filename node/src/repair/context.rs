@@ -8,7 +8,7 @@ use protocol::fault_injection::Bugs;
 use protocol::repair::Foreground;
 use protocol::{Instant, PeerId};
 
-use super::{GcMetrics, ScanMetrics};
+use super::{GcMetrics, RecoveryGate, ScanMetrics};
 use crate::cluster::ClusterContext;
 use crate::env::Env;
 use crate::meta::Meta;
@@ -34,6 +34,7 @@ pub(crate) struct RepairContext<E: Env> {
     pub(crate) gc_metrics: GcMetrics,
     pub(crate) scan_metrics: ScanMetrics,
     pub(crate) bugs: Bugs,
+    pub(crate) recovery: Arc<RecoveryGate>,
     /// Peers that reported a full disk, and when each report expires.
     pub(crate) full: Arc<Mutex<BTreeMap<PeerId, Instant>>>,
 }

@@ -4,7 +4,7 @@ use protocol::api::{FsckPage, FsckProblem, FsckState};
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::query::{self, ContentCursor, ContentName, NamedContent};
 use protocol::metadata::{BucketName, Source};
-use protocol::{Cid, Fault, Kind};
+use protocol::{Fault, Kind};
 
 use super::survey::{DagFindings, Survey};
 use crate::env::Env;
@@ -33,14 +33,14 @@ pub(crate) async fn fsck<E: Env>(
             return Ok(Err(Fault::new(Kind::NotFound, format!("bucket {name} does not exist"))));
         }
         let limits = (limit.min(LIST_ROWS_MAX), PAGE_BYTES_MAX);
-        let page = query::contents(state, bucket.as_ref(), after.as_ref(), limits)?;
+        let mut page = query::contents(state, bucket.as_ref(), after.as_ref(), limits)?;
+        page.entries.retain(|entry| !entry.is_deleted);
+        let roots = page.entries.iter().map(|entry| query::roots_of(state, entry));
+        let roots = roots.collect::<Result<Vec<_>, _>>()?;
         let copies = query::topologies(state)?.first().map_or(1, |latest| latest.copies().get());
-        Ok(Ok((page, copies)))
+        Ok(Ok((page, roots, copies)))
     };
-    let (mut page, copies) = context.meta.read(Freshness::Latest, read).await??;
-    page.entries.retain(|entry| !entry.is_deleted);
-
-    let roots: Vec<Cid> = page.entries.iter().map(|entry| entry.root).collect();
+    let (page, roots, copies) = context.meta.read(Freshness::Latest, read).await??;
     let mut survey = Survey::new(context, &roots, copies);
     while !survey.step().await?.is_empty() {}
 

@@ -2,7 +2,7 @@
 //!
 //! Each peer checks the owners of its blocks against its local metadata. A dead owner never comes
 //! back to life (see `protocol::metadata`), so stale metadata is safe and no coordination is
-//! needed. A crash only repeats work. Age alone never frees a block.
+//! needed, except after a disaster recovery (see `recovered`). A crash only repeats work. Age alone never frees a block.
 //!
 //! An owner is checked when the metadata reports its death, when its session closes, and when it
 //! gains a reference, which may arrive after it died. A sweep checks all owners whenever such events
@@ -192,14 +192,19 @@ async fn collect<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Re
     Ok(())
 }
 
-/// Returns the owners that are dead according to the local metadata.
+/// Returns the owners that are dead according to the local metadata. After a recovery there are
+/// none until this peer has restored its references.
 pub(super) async fn dead_owners<E: Env>(
     context: &RepairContext<E>,
     owners: Vec<OwnerId>,
 ) -> Result<Vec<OwnerId>, Fault> {
     let collects_uploads = context.bugs.has(Bug::CollectUploads);
+    let is_restored = context.recovery.may_collect();
     let dead = context.meta.read(Freshness::Local, move |state| {
         let mut dead = Vec::new();
+        if !is_restored && query::recovery(state)?.is_some() {
+            return Ok(dead);
+        }
         for &owner in &owners {
             let is_dead = match query::upload_state(state, owner)? {
                 UploadState::Dead => true,

@@ -5,13 +5,15 @@
 //! other replica. An upload that was in progress may have lost references too and can commit later,
 //! so the walk that precedes the release starts only after those uploads have ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
 use protocol::api::FsckState;
+use protocol::fault_injection::Bug;
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::{Source, query};
+use protocol::repair::ContentRoots;
 use protocol::{Cid, Fault, Kind, OwnerId};
 use tracing::info;
 
@@ -19,7 +21,7 @@ use super::survey::Survey;
 use super::{Heal, RepairContext};
 use crate::env::Env;
 use crate::meta::Freshness;
-use crate::objects::loss::{LOST_ROOTS_MAX, record_live};
+use crate::objects::loss::{LOST_ROOTS_MAX, find_roots, record_live};
 
 /// Shortest interval between attempts.
 const RETRY_MIN: Duration = Duration::from_secs(1);
@@ -33,6 +35,15 @@ const RETRY_MAX: Duration = Duration::from_secs(600);
 
 /// Concurrent reference writes, which share syncs.
 const WRITES_MAX: usize = 64;
+
+/// Why blocks are kept although no known DAG contains them.
+pub(super) const LOST_NODE: &str = "an object has lost the node that lists its blocks; run \
+    `shoal fsck`, then upload the lost objects again or delete them";
+
+/// Returns the pause before another attempt, given how long the failed one walked.
+pub(super) fn retry_pause(cost: Duration) -> Duration {
+    (cost * PAUSE_FACTOR).clamp(RETRY_MIN, RETRY_MAX)
+}
 
 /// Runs until the placeholder is released. Returns at once if there is none. A restart begins again.
 pub(crate) async fn restore_references<E: Env>(context: RepairContext<E>, heal: Heal) {
@@ -50,7 +61,7 @@ pub(crate) async fn restore_references<E: Env>(context: RepairContext<E>, heal: 
         }
         // Time spent waiting for a leader is no reason to slow down.
         let cost = if last_session.is_some() { env.now().since(started) } else { Duration::ZERO };
-        env.sleep_until(env.now().after((cost * PAUSE_FACTOR).clamp(RETRY_MIN, RETRY_MAX))).await;
+        env.sleep_until(env.now().after(retry_pause(cost))).await;
     }
     // Restored references can be new to other replicas, or belong to surplus partitions.
     heal.call();
@@ -77,7 +88,9 @@ async fn attempt<E: Env>(
 
     let mut has_lost_node = false;
     if may_release || (may_walk && context.store.has_unknown_references()) {
-        has_lost_node = walk_uploads(context).await?;
+        let walk = reference_all(context).await?;
+        record_live(&context.objects, &walk.lost).await?;
+        has_lost_node = walk.has_lost_node;
         context.store.mark_references_restored();
     }
     if is_uploading {
@@ -87,10 +100,7 @@ async fn attempt<E: Env>(
         return wait("garbage collection is paused");
     }
     if has_lost_node {
-        return wait(
-            "an object has lost the node that lists its blocks; run `shoal fsck`, then upload the \
-             lost objects again or delete them",
-        );
+        return wait(LOST_NODE);
     }
     let (blocks, bytes) = context.store.release(OwnerId::REPAIR).await?;
     context.gc_metrics.collected_blocks.inc_by(blocks);
@@ -99,45 +109,104 @@ async fn attempt<E: Env>(
     Ok(())
 }
 
-/// References the local blocks of every committed upload. Returns whether an interior node is lost,
-/// so that the blocks below it are unknown.
+/// The result of [`reference_all`].
+pub(super) struct Walk {
+    /// Up to [`LOST_ROOTS_MAX`] roots, each with a block that no member has.
+    pub(super) lost: BTreeMap<Cid, Cid>,
+    /// Whether a pin or an object that is not deleted has lost an interior node, so that the
+    /// blocks below it are unknown.
+    pub(super) has_lost_node: bool,
+}
+
+/// References the local blocks of all committed content.
 ///
 /// # Errors
 /// [`Kind::Unavailable`] if an interior node may be on a member that did not respond.
-async fn walk_uploads<E: Env>(context: &RepairContext<E>) -> Result<bool, Fault> {
-    let (mut after, mut has_lost_node, mut lost) = (None, false, BTreeMap::new());
+pub(super) async fn reference_all<E: Env>(context: &RepairContext<E>) -> Result<Walk, Fault> {
+    let mut losses = Losses::default();
+    // `query::upload_roots` explains why the versions come first.
+    let mut cursor = None;
     loop {
-        let read = move |state: &dyn Source| query::committed_uploads(state, after, LIST_ROWS_MAX);
+        let read = move |state: &dyn Source| {
+            let page = query::contents(state, None, cursor.as_ref(), (LIST_ROWS_MAX, u64::MAX))?;
+            let mut assembled = Vec::new();
+            for entry in &page.entries {
+                let roots = query::roots_of(state, entry)?;
+                assembled.extend(roots.manifest.map(|_| (entry.upload, roots)));
+            }
+            Ok((assembled, page.next))
+        };
+        let (assembled, next) = context.meta.read(Freshness::Local, read).await?;
+        reference(context, assembled, &mut losses).await?;
+        let Some(next) = next else { break };
+        cursor = Some(next);
+    }
+    let mut after = None;
+    loop {
+        let read = move |state: &dyn Source| {
+            let uploads = query::committed_uploads(state, after, LIST_ROWS_MAX)?.into_iter();
+            let roots =
+                uploads.map(|(id, upload)| Ok((id, query::upload_roots(state, id, &upload)?)));
+            roots.collect::<Result<Vec<_>, _>>()
+        };
         let uploads = context.meta.read(Freshness::Local, read).await?;
         let Some((last, _)) = uploads.last() else { break };
         after = Some(*last);
-        let roots: Vec<Cid> = uploads.iter().map(|(_, upload)| upload.root).collect();
-        let mut survey = Survey::new(&context.objects, &roots, 1);
-        loop {
-            let mut owned: BTreeMap<OwnerId, Vec<Cid>> = BTreeMap::new();
-            for block in survey.step().await? {
-                owned.entry(uploads[block.dag].0).or_default().push(block.cid);
-            }
-            if owned.is_empty() {
-                break;
-            }
-            let write = |(owner, cids)| context.store.restore_references(cids, owner);
-            let writes: Vec<_> = owned.into_iter().map(write).collect();
-            let mut writes = stream::iter(writes).buffered(WRITES_MAX);
-            while writes.next().await.transpose()?.is_some() {}
+        reference(context, uploads, &mut losses).await?;
+    }
+    let incomplete = find_roots(&context.objects, &losses.incomplete, usize::MAX).await?;
+    let has_lost_node = losses.has_more || incomplete.values().any(|is_live| *is_live);
+    Ok(Walk { lost: losses.blocks, has_lost_node })
+}
+
+/// What a walk found missing, for at most [`LOST_ROOTS_MAX`] roots.
+#[derive(Default)]
+struct Losses {
+    /// One lost block for each root.
+    blocks: BTreeMap<Cid, Cid>,
+    /// The roots that have lost an interior node.
+    incomplete: BTreeSet<Cid>,
+    /// Whether there are more such roots.
+    has_more: bool,
+}
+
+async fn reference<E: Env>(
+    context: &RepairContext<E>,
+    contents: Vec<(OwnerId, ContentRoots)>,
+    losses: &mut Losses,
+) -> Result<(), Fault> {
+    let (owners, mut roots): (Vec<OwnerId>, Vec<ContentRoots>) = contents.into_iter().unzip();
+    if context.bugs.has(Bug::SkipManifest) {
+        roots.iter_mut().for_each(|roots| roots.manifest = None);
+    }
+    let mut survey = Survey::new(&context.objects, &roots, 1);
+    loop {
+        let mut owned: BTreeMap<OwnerId, Vec<Cid>> = BTreeMap::new();
+        for block in survey.step().await? {
+            owned.entry(owners[block.dag]).or_default().push(block.cid);
         }
-        for (root, findings) in roots.into_iter().zip(survey.findings) {
-            if findings.unread_node == Some(FsckState::Unavailable) {
+        if owned.is_empty() {
+            break;
+        }
+        let write = |(owner, cids)| context.store.restore_references(cids, owner);
+        let writes: Vec<_> = owned.into_iter().map(write).collect();
+        let mut writes = stream::iter(writes).buffered(WRITES_MAX);
+        while writes.next().await.transpose()?.is_some() {}
+    }
+    for (root, findings) in roots.iter().map(|roots| roots.root).zip(survey.findings) {
+        match findings.unread_node {
+            Some(FsckState::Unavailable) => {
                 let detail = format!(
                     "cannot list the blocks of {root}; start or remove the offline members"
                 );
                 return Err(Fault::new(Kind::Unavailable, detail));
             }
-            has_lost_node |= findings.unread_node.is_some();
-            let block = findings.lost_block.filter(|_| lost.len() < LOST_ROOTS_MAX);
-            lost.extend(block.map(|block| (root, block)));
+            Some(_) if losses.incomplete.len() >= LOST_ROOTS_MAX => losses.has_more = true,
+            Some(_) => _ = losses.incomplete.insert(root),
+            None => {}
         }
+        let block = findings.lost_block.filter(|_| losses.blocks.len() < LOST_ROOTS_MAX);
+        losses.blocks.extend(block.map(|block| (root, block)));
     }
-    record_live(&context.objects, &lost).await?;
-    Ok(has_lost_node)
+    Ok(())
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use futures::future::join_all;
 use protocol::api::FsckState;
-use protocol::repair::{DagBlock, DagWalk};
+use protocol::repair::{ContentRoots, DagBlock, DagWalk};
 use protocol::{Cid, Fault, Kind, PeerId};
 
 use crate::env::Env;
@@ -20,7 +20,7 @@ pub(super) struct DagFindings {
     pub(super) lost: u64,
     pub(super) unavailable: u64,
     pub(super) under_replicated: u64,
-    /// One of the lost blocks.
+    /// One of the lost blocks of the DAG. A lost part list leaves the content readable.
     pub(super) lost_block: Option<Cid>,
     /// The worst state of an interior node that could not be read, and so hides its descendants.
     pub(super) unread_node: Option<FsckState>,
@@ -37,10 +37,12 @@ impl DagFindings {
         counts.into_iter().find(|(_, count)| *count > 0).map(|(state, _)| state)
     }
 
-    fn note_missing(&mut self, block: DagBlock, is_lost: bool) {
+    fn note_missing(&mut self, roots: &ContentRoots, block: DagBlock, is_lost: bool) {
         let state = if is_lost {
             self.lost += 1;
-            self.lost_block = Some(block.cid);
+            if roots.manifest != Some(block.cid) {
+                self.lost_block = Some(block.cid);
+            }
             FsckState::Lost
         } else {
             self.unavailable += 1;
@@ -55,6 +57,7 @@ impl DagFindings {
 /// A survey in progress.
 pub(super) struct Survey<'a, E: Env> {
     context: &'a ObjectContext<E>,
+    roots: &'a [ContentRoots],
     walk: DagWalk,
     copies: usize,
     /// One entry per root.
@@ -65,9 +68,14 @@ pub(super) struct Survey<'a, E: Env> {
 
 impl<'a, E: Env> Survey<'a, E> {
     /// Prepares to survey DAGs whose blocks should have `copies` replicas.
-    pub(super) fn new(context: &'a ObjectContext<E>, roots: &[Cid], copies: usize) -> Self {
+    pub(super) fn new(
+        context: &'a ObjectContext<E>,
+        roots: &'a [ContentRoots],
+        copies: usize,
+    ) -> Self {
         let findings = vec![DagFindings::default(); roots.len()];
-        Self { context, walk: DagWalk::new(roots), copies, findings, unreachable: BTreeSet::new() }
+        let walk = DagWalk::of_contents(roots);
+        Self { context, roots, walk, copies, findings, unreachable: BTreeSet::new() }
     }
 
     /// Checks the next batch of blocks and returns it. An empty batch ends the survey.
@@ -85,7 +93,11 @@ impl<'a, E: Env> Survey<'a, E> {
         for (block, holders) in batch.iter().copied().zip(presence.holders) {
             let findings = &mut self.findings[block.dag];
             if holders.is_empty() {
-                findings.note_missing(block, presence.unreachable.is_empty());
+                findings.note_missing(
+                    &self.roots[block.dag],
+                    block,
+                    presence.unreachable.is_empty(),
+                );
                 continue;
             }
             findings.under_replicated += u64::from(holders.len() < self.copies);
@@ -105,7 +117,7 @@ impl<'a, E: Env> Survey<'a, E> {
             let presence = probe(self.context, &[node.cid]).await?;
             let is_lost =
                 presence.unreachable.is_empty() && presence.holders.iter().all(Vec::is_empty);
-            self.findings[node.dag].note_missing(node, is_lost);
+            self.findings[node.dag].note_missing(&self.roots[node.dag], node, is_lost);
             self.unreachable.extend(presence.unreachable);
         }
         Ok(batch)

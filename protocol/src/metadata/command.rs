@@ -10,6 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::access::AccessOp;
+use super::clock::StampedCommand;
 use super::control::ControlOp;
 use super::lease::LeaseId;
 use super::name::{
@@ -19,7 +20,7 @@ use super::request::RequestId;
 use super::s3::S3Op;
 use super::value::{Content, DueEntry, Member, Role};
 use crate::catalog::ClusterSeed;
-use crate::format::{FormatError, decode, encode};
+use crate::format::{FormatError, encode};
 use crate::limits::COMMAND_BYTES_MAX;
 use crate::topology::{Epoch, ReplicaCount, Topology, Zone};
 use crate::{Cid, ClusterId, OwnerId, WallTime};
@@ -74,12 +75,12 @@ impl Command {
         encode("a command", self, COMMAND_BYTES_MAX)
     }
 
-    /// Returns the command of its bytes.
+    /// Parses a command or a log entry, whose clock reading it drops.
     ///
     /// # Errors
     /// Any [`FormatError`]. One that is committed must stop the peer: others may have understood it.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        decode("a command", bytes, COMMAND_BYTES_MAX)
+        Ok(StampedCommand::decode(bytes)?.command)
     }
 }
 
@@ -289,7 +290,7 @@ pub enum Op {
         /// New type; the source's when absent.
         content_type: Option<ContentType>,
     },
-    /// Copies an object as it is to another name and deletes it under the first, in one step.
+    /// Renames an object atomically. From feature level 3 its older versions move with it.
     Move {
         /// The first name.
         from: ObjectName,

@@ -42,6 +42,8 @@ pub(super) mod table {
     pub(crate) const PUBLIC_ROOT: u8 = b'F';
     pub(crate) const PUBLIC_BUCKET: u8 = b'h';
     pub(crate) const BUCKET_SCAN: u8 = b'1';
+    pub(crate) const CLOCK: u8 = b'@';
+    pub(crate) const MANIFEST: u8 = b'#';
     pub(crate) const UPLOAD: u8 = b'p';
     pub(crate) const TOMB: u8 = b'z';
     pub(crate) const PIN: u8 = b'k';
@@ -204,6 +206,11 @@ pub(super) fn bucket_scan(bucket: &BucketName) -> Vec<u8> {
 
 pub(super) fn upload(upload: OwnerId) -> Vec<u8> {
     Key::of(table::UPLOAD).bytes(upload.as_bytes()).end()
+}
+
+/// The part list of an upload that a multipart upload produced.
+pub(super) fn manifest(upload: OwnerId) -> Vec<u8> {
+    Key::of(table::MANIFEST).bytes(upload.as_bytes()).end()
 }
 
 /// Dead uploads of a session that is still open.

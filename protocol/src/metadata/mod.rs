@@ -10,6 +10,7 @@
 mod access;
 mod apply;
 mod audit;
+mod clock;
 mod command;
 mod control;
 mod desired;
@@ -61,8 +62,9 @@ mod testing;
 mod voters_test;
 
 pub use access::{Access, AccessOp, Grant};
-pub use apply::{ApplyError, apply, check, may_write, recall};
+pub use apply::{ApplyError, apply, apply_stamped, check, may_write, recall};
 pub use audit::AuditEntry;
+pub use clock::{ClockReading, ClusterClock, StampedCommand};
 pub use command::{Actor, Change, Command, Match, NoTag, ObjectName, Op, Precondition, Tag};
 pub use control::{ControlOp, Recovery, recovery_index};
 pub use desired::desired_topology;

@@ -56,7 +56,7 @@ pub use rows::{Missing, RowComparison, RowStep, Side};
 pub use scrub::{Scrub, ScrubSettings, ScrubStatus};
 pub use status::{Meter, RepairStatus, ScrubProgress, status};
 pub use summary::{Bucket, Stamp, Summary};
-pub use walk::{DagBlock, DagWalk};
+pub use walk::{ContentRoots, DagBlock, DagWalk};
 
 #[cfg(test)]
 mod comparison_test;

@@ -19,6 +19,22 @@ const BATCH_NODES_MAX: usize = 16;
 /// one path only.
 const PENDING_MAX: usize = 1 << 16;
 
+/// The blocks from which all blocks of some stored content are reachable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ContentRoots {
+    /// The root of its DAG.
+    pub root: Cid,
+    /// The part list of a multipart object, which lies outside the DAG.
+    pub manifest: Option<Cid>,
+}
+
+impl ContentRoots {
+    pub(crate) const fn new(root: Cid, manifest: Option<Cid>) -> Self {
+        Self { root, manifest }
+    }
+}
+
 /// A block of one of the DAGs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DagBlock {
@@ -49,6 +65,15 @@ impl DagWalk {
     pub fn new(roots: &[Cid]) -> Self {
         let roots = roots.iter().enumerate().rev().map(|(dag, cid)| DagBlock { dag, cid: *cid });
         Self { pending: roots.collect(), seen_nodes: BTreeSet::new() }
+    }
+
+    /// Starts a walk over every block of these contents.
+    #[must_use]
+    pub fn of_contents(contents: &[ContentRoots]) -> Self {
+        let blocks = contents.iter().enumerate().rev().flat_map(|(dag, roots)| {
+            roots.manifest.into_iter().chain([roots.root]).map(move |cid| DagBlock { dag, cid })
+        });
+        Self { pending: blocks.collect(), seen_nodes: BTreeSet::new() }
     }
 
     /// Returns up to [`HAS_CIDS_MAX`] blocks, or none at the end of the walk.

@@ -1,9 +1,11 @@
 //! The S3 data model in the metadata state machine.
 
+mod clock;
 mod golden;
 mod lifecycle;
 mod lock;
 mod metadata;
+mod moves;
 mod multipart;
 pub(crate) mod store;
 mod versions;

@@ -91,11 +91,16 @@ impl Cluster {
         page.rows.iter().map(|(_, (version, _))| version.id()).collect()
     }
 
-    /// Advances the clock and purges everything that becomes due.
+    /// Advances both clocks and purges everything that becomes due.
     pub(crate) fn pass(&mut self, millis: u64) {
         self.now = self.now.after_millis(millis);
+        if let Some(reading) = &mut self.reading {
+            reading.millis += millis;
+            self.apply(Actor::System, Op::Purge { entries: Vec::new() }).unwrap();
+        }
+        let now = query::cluster_clock(&self.state).unwrap().map_or(self.now, |clock| clock.now);
         loop {
-            let entries = query::due(&self.state, self.now, 48).unwrap();
+            let entries = query::due(&self.state, now, 48).unwrap();
             if entries.is_empty() {
                 return;
             }

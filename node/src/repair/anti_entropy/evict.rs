@@ -17,7 +17,7 @@ use super::server::ResponseGate;
 use crate::env::Env;
 use crate::meta::Freshness;
 use crate::peers::View;
-use crate::repair::RepairContext;
+use crate::repair::{RepairContext, recovered};
 use crate::store::{Departed, Proviso};
 
 #[derive(Clone, Debug)]
@@ -96,7 +96,10 @@ impl<'a> SurplusPartitions<'a> {
         if evictable.is_empty() {
             return Ok(outcome);
         }
-        if context.env.now() < eviction.from || !self.is_committed(context).await? {
+        if context.env.now() < eviction.from
+            || !self.is_committed(context).await?
+            || !recovered::may_hand_over(context).await?
+        {
             return Ok(EvictionOutcome { is_open: true, ..outcome });
         }
         // A response that started under the old topology and finished after the eviction would

@@ -20,6 +20,7 @@ use tracing::warn;
 use crate::env::Env;
 use crate::objects::replica::unexpected_reply;
 use crate::repair::jobs::restore;
+use crate::repair::recovered;
 use crate::repair::{RepairContext, gc};
 
 /// Queued copy jobs: a quarter of the queue, leaving room for other work.
@@ -41,6 +42,9 @@ pub(super) async fn pass<E: Env>(
     if context.store.has_unknown_references() {
         let detail = "block references are still being restored after an index rebuild";
         return Err(Fault::new(Kind::Unavailable, detail));
+    }
+    if !recovered::may_hand_over(context).await? {
+        return Err(Fault::new(Kind::Unavailable, recovered::PENDING));
     }
     let mut drain = DrainPass {
         context,

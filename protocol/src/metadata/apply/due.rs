@@ -19,12 +19,17 @@ impl Step<'_> {
         Ok(self.get(&keys::due_at(due))?)
     }
 
+    /// Returns the end of a grace period that starts now.
+    pub(super) fn grace_end(&self) -> Result<WallTime, Stop> {
+        Ok(self.cluster_time().after_millis(self.settings()?.grace_ms))
+    }
+
     pub(super) fn add_due_after_grace(&mut self, due: Due) -> Result<(), Stop> {
-        let at = self.at.after_millis(self.settings()?.grace_ms);
+        let at = self.grace_end()?;
         self.add_due(due, at)
     }
 
-    /// Puts something on the list, or moves it there.
+    /// Schedules or reschedules an entry for a cluster time.
     pub(super) fn add_due(&mut self, due: Due, at: WallTime) -> Result<(), Stop> {
         self.remove_due(&due)?;
         self.set(keys::due_at(&due), &at)?;
@@ -51,7 +56,7 @@ impl Step<'_> {
         let (mut done, mut removed, mut more) = (0, 0, false);
         for DueEntry { at, due } in entries {
             // Whoever proposed it may have looked before something took the entry off the list.
-            if *at > self.at || self.due_at(due)? != Some(*at) {
+            if *at > self.cluster_time() || self.due_at(due)? != Some(*at) {
                 continue;
             }
             let budget = PURGE_STEP - removed;

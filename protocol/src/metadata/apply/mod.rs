@@ -8,6 +8,7 @@ mod access;
 mod audit;
 mod bucket;
 mod catalog;
+mod clock;
 mod cluster;
 mod control;
 mod due;
@@ -19,6 +20,7 @@ mod object;
 mod pin;
 mod public_bucket;
 mod quota;
+mod rename;
 mod s3;
 mod s3_key;
 mod step;
@@ -27,6 +29,7 @@ mod upload;
 mod write;
 
 use super::audit::is_audited;
+use super::clock::{ClockReading, StampedCommand};
 use super::command::{Command, Op, Precondition};
 use super::keys;
 use super::outcome::{Outcome, decode_answer, encode_answer};
@@ -85,10 +88,37 @@ pub fn apply<S: Source + ?Sized>(
     index: u64,
     command: &Command,
 ) -> Result<Result<Outcome, Refusal>, ApplyError> {
+    apply_at(draft, index, command, None)
+}
+
+/// Like [`apply`], but first advances cluster time by the entry's clock reading.
+///
+/// # Errors
+/// As [`apply`].
+pub fn apply_stamped<S: Source + ?Sized>(
+    draft: &mut Draft<'_, S>,
+    index: u64,
+    entry: &StampedCommand,
+) -> Result<Result<Outcome, Refusal>, ApplyError> {
+    apply_at(draft, index, &entry.command, entry.reading)
+}
+
+fn apply_at<S: Source + ?Sized>(
+    draft: &mut Draft<'_, S>,
+    index: u64,
+    command: &Command,
+    reading: Option<ClockReading>,
+) -> Result<Result<Outcome, Refusal>, ApplyError> {
     if let Some(answer) = recall(draft, command.request)? {
         return Ok(answer);
     }
-    let mut step = Step::new(draft, index, command.at);
+    let mut tick = Step::new(draft, index, command.at);
+    tick.advance_clock(reading, &command.op)?;
+    let (at, clock, parts) = (tick.at, tick.clock, tick.draft.into_parts());
+    draft.absorb(parts);
+
+    let mut step = Step::new(draft, index, at);
+    step.clock = clock;
     let answer = match step.run(command) {
         Ok(outcome) => {
             let parts = step.draft.into_parts();

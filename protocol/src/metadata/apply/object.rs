@@ -6,7 +6,7 @@ use super::step::{Step, Stop, invalid};
 use super::upload::Release;
 use crate::limits::MATCH_TAGS_MAX;
 use crate::metadata::access::Access;
-use crate::metadata::command::{Match, ObjectName, Op, Precondition, Tag};
+use crate::metadata::command::{Match, Op, Precondition, Tag};
 use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
 use crate::metadata::outcome::{Outcome, Written};
 use crate::metadata::refusal::Refusal;
@@ -23,7 +23,7 @@ pub(super) struct NewVersion {
 
 impl NewVersion {
     /// Returns what an older version was made of; none for a delete marker.
-    fn of(version: ObjectVersion) -> Option<Self> {
+    pub(super) fn of(version: ObjectVersion) -> Option<Self> {
         let ObjectVersion { content, tags, public, .. } = version;
         content.map(|content| Self { content, tags, public })
     }
@@ -147,28 +147,6 @@ impl Step<'_> {
         self.write(&record, &to.key, new, attributes)
     }
 
-    pub(super) fn move_object(
-        &mut self,
-        from: &ObjectName,
-        to: &ObjectName,
-        from_precondition: &Precondition,
-        to_precondition: &Precondition,
-    ) -> Result<Outcome, Stop> {
-        if from == to {
-            return Err(invalid("an object cannot be moved to its own name"));
-        }
-        let source = self.bucket_for(&from.bucket, Access::Write)?;
-        let current = self.existing_object(&from.bucket, &from.key)?;
-        let target = self.bucket_for(&to.bucket, Access::Write)?;
-        check(from_precondition, Some(&current))?;
-        check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
-        let attributes = self.inherited(&from.bucket, &from.key, &current)?;
-        let new = NewVersion::of(current).ok_or_else(|| no_object(&from.bucket, &from.key))?;
-        // First, so that a bucket with room for no more objects takes the same ones under other names.
-        self.mark_deleted(&source, &from.key)?;
-        self.write(&target, &to.key, new, attributes)
-    }
-
     pub(super) fn restore_object(
         &mut self,
         bucket: &BucketName,
@@ -188,7 +166,7 @@ impl Step<'_> {
     }
 
     /// Returns the attributes that a copy of `version` gets.
-    fn inherited(
+    pub(super) fn inherited(
         &self,
         bucket: &BucketName,
         key: &ObjectKey,
@@ -201,7 +179,7 @@ impl Step<'_> {
         let Op::SetObject { bucket, key, tags, content_type, public, precondition } = op else {
             return Err(invalid("not a change of an object"));
         };
-        let record = self.bucket_for(bucket, Access::Write)?;
+        let mut record = self.bucket_for(bucket, Access::Write)?;
         let current = self.existing_object(bucket, key)?;
         check(precondition, Some(&current))?;
         if *public == Some(false) && query::is_bucket_public(&self.draft, bucket)? {
@@ -217,6 +195,14 @@ impl Step<'_> {
         let version = self.version_of(&record, Some(new));
         let (version, replaced) = if self.says_as_much(&current, &version)? {
             (current, None)
+        } else if (&current.content, &current.tags) == (&version.content, &version.tags)
+            && self.is_immutable(bucket, key, current.version)?
+        {
+            // Access to a locked version can still be granted and revoked, but in place.
+            let changed = ObjectVersion { public: version.public, ..current.clone() };
+            self.set(keys::version(bucket, key, changed.version), &changed)?;
+            self.set_current(&mut record, key, Some(&current), Some(&changed))?;
+            (changed, None)
         } else {
             self.amend_version(bucket, key, &current, &version)?;
             (version, Some(current.version))
@@ -233,7 +219,11 @@ impl Step<'_> {
         Ok(is_same && (!before.public || self.draft_has(&keys::public(before.version))?))
     }
 
-    fn existing_object(&self, bucket: &BucketName, key: &ObjectKey) -> Result<ObjectVersion, Stop> {
+    pub(super) fn existing_object(
+        &self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+    ) -> Result<ObjectVersion, Stop> {
         Ok(self.current(bucket, key)?.ok_or_else(|| no_object(bucket, key))?)
     }
 
@@ -251,7 +241,7 @@ impl Step<'_> {
     }
 }
 
-fn no_object(bucket: &BucketName, key: &ObjectKey) -> Refusal {
+pub(super) fn no_object(bucket: &BucketName, key: &ObjectKey) -> Refusal {
     Refusal::NoObject { bucket: bucket.clone(), key: key.clone() }
 }
 

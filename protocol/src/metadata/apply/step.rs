@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use super::ApplyError;
 use crate::WallTime;
 use crate::metadata::access::Access;
+use crate::metadata::clock::ClusterClock;
 use crate::metadata::command::Actor;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
@@ -57,8 +58,10 @@ pub(super) struct Step<'a> {
     pub(super) draft: Draft<'a, dyn Source + 'a>,
     /// The position in the log.
     pub(super) index: u64,
-    /// When it was proposed.
+    /// The timestamp for what it writes. Deadlines use [`Self::cluster_time`] instead.
     pub(super) at: WallTime,
+    /// `None` until cluster time has started.
+    pub(super) clock: Option<ClusterClock>,
     pub(super) rights: Rights,
     pub(super) actor: Actor,
     /// `None` for a peer itself.
@@ -71,6 +74,7 @@ impl<'a> Step<'a> {
             draft: Draft::new(base),
             index,
             at,
+            clock: None,
             rights: Rights::System,
             actor: Actor::System,
             principal: None,

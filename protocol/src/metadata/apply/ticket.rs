@@ -38,7 +38,10 @@ impl Step<'_> {
         };
         self.set(keys::ticket(secret_hash), &ticket)?;
         self.set(keys::ticket_id(id), secret_hash)?;
-        self.add_due(Due::Ticket(*secret_hash), expires.after_millis(TICKET_MEMORY_MS))?;
+        self.add_due(
+            Due::Ticket(*secret_hash),
+            self.deadline(expires).after_millis(TICKET_MEMORY_MS),
+        )?;
         Ok(Outcome::Invited { id })
     }
 
@@ -60,7 +63,7 @@ impl Step<'_> {
         ticket.state = state;
         let hash = ticket.secret_hash;
         self.set(keys::ticket(&hash), &ticket)?;
-        self.add_due(Due::Ticket(hash), self.at.after_millis(TICKET_MEMORY_MS))
+        self.add_due(Due::Ticket(hash), self.cluster_time().after_millis(TICKET_MEMORY_MS))
     }
 
     pub(super) fn join(&mut self, hash: &[u8; 32], member: &Member) -> Result<Outcome, Stop> {

@@ -9,6 +9,7 @@ use crate::limits::MEMBER_SESSIONS_MAX;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
 use crate::metadata::lease::LeaseId;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::query;
@@ -22,7 +23,7 @@ use crate::{Cid, OwnerId};
 pub(super) enum Release {
     /// A grace period from now.
     AfterGrace,
-    /// Now: it had its grace.
+    /// Now, unless the grace period of another reference is still running.
     Now,
 }
 
@@ -58,12 +59,17 @@ impl Step<'_> {
     pub(super) fn drop_upload(&mut self, id: OwnerId, release: Release) -> Result<(), Stop> {
         let Some(mut upload) = self.get::<Upload>(&keys::upload(id))? else { return Ok(()) };
         upload.count = upload.count.saturating_sub(1);
-        if upload.count == 0 && release == Release::Now {
+        let due = Due::Upload(id);
+        // From level 3 every reference that goes starts a grace period, and the last to end decides.
+        let tracks_each = self.level()? >= FeatureLevel::DATA_SAFETY;
+        let pending = if tracks_each { self.due_at(&due)? } else { None };
+        if upload.count == 0 && release == Release::Now && pending.is_none() {
             return self.bury_upload(id);
         }
         self.set(keys::upload(id), &upload)?;
-        if upload.count == 0 {
-            self.add_due_after_grace(Due::Upload(id))?;
+        if release == Release::AfterGrace && (upload.count == 0 || tracks_each) {
+            let end = self.grace_end()?;
+            self.add_due(due, pending.map_or(end, |pending| pending.max(end)))?;
         }
         Ok(())
     }
@@ -71,6 +77,9 @@ impl Step<'_> {
     /// Forgets an upload that nothing refers to, and sees to it that nothing ever will.
     pub(super) fn bury_upload(&mut self, id: OwnerId) -> Result<(), Stop> {
         self.delete(keys::upload(id));
+        if self.draft_has(&keys::manifest(id))? {
+            self.delete(keys::manifest(id));
+        }
         self.end_lease(&LeaseId::Upload(id))?;
         if self.get::<Session>(&keys::session(session_of(id)))?.is_some() {
             self.mark(keys::tomb(id));
@@ -128,7 +137,7 @@ impl Step<'_> {
         }
         // From now on the session's being closed says what the marks say.
         if !table::rows(&self.draft, &keys::tombs_of(session).end(), None, 1)?.is_empty() {
-            self.add_due(Due::Session(session), self.at)?;
+            self.add_due(Due::Session(session), self.cluster_time())?;
         }
         self.effect(Effect::SessionClosed { session });
         Ok(())

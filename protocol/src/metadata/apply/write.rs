@@ -6,12 +6,13 @@
 use super::step::{Step, Stop};
 use super::upload::Release;
 use crate::limits::TRIM_VERSIONS_STEP;
+use crate::metadata::clock::VersionTimes;
 use crate::metadata::command::ObjectName;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::refusal::{Quota, Refusal};
-use crate::metadata::s3::Attributes;
+use crate::metadata::s3::{Attributes, S3Refusal};
 use crate::metadata::table;
 use crate::metadata::value::{Bucket, Due, ObjectVersion};
 
@@ -67,10 +68,14 @@ impl Step<'_> {
         current: &ObjectVersion,
         version: &ObjectVersion,
     ) -> Result<(), Stop> {
+        if self.is_immutable(bucket, key, current.version)? {
+            return Err(S3Refusal::Locked.into());
+        }
         let mut record = self.bucket(bucket)?;
         // Before the other lets go of the upload that both have.
         self.insert_version(&mut record, key, version)?;
         self.renumber_version(bucket, key, current, version)?;
+        self.inherit_times(bucket, key, current, version)?;
         self.drop_version(&mut record, key, current, Release::AfterGrace)?;
         self.set_current(&mut record, key, Some(current), Some(version))?;
         Ok(self.set_bucket_value(&record)?)
@@ -90,7 +95,7 @@ impl Step<'_> {
         let mut newest = self.newest(bucket, key, 1)?.pop();
         let is_empty = newest.is_none();
         if let Some(newest) = &newest {
-            self.clear_withdrawn_acl(bucket, key, newest.version)?;
+            self.clear_withdrawn_acl(bucket, key, newest)?;
         }
         // It may have been taken back from the public since it was current: to publish is a decision of its own.
         if let Some(newest) = newest.as_mut().filter(|newest| newest.public)
@@ -108,7 +113,7 @@ impl Step<'_> {
     }
 
     /// Adds a version to its table and the counts, and holds its upload.
-    fn insert_version(
+    pub(super) fn insert_version(
         &mut self,
         record: &mut Bucket,
         key: &ObjectKey,
@@ -133,6 +138,7 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         self.delete(keys::version(&record.name, key, version.version));
         self.take_attributes(&record.name, key, version.version)?;
+        self.set_times(&record.name, key, version.version, VersionTimes::default())?;
         record.versions = record.versions.saturating_sub(1);
         record.bytes = record.bytes.saturating_sub(version.size());
         if let Some(content) = &version.content {
@@ -141,7 +147,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn set_current(
+    pub(super) fn set_current(
         &mut self,
         record: &mut Bucket,
         key: &ObjectKey,

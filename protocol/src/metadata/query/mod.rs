@@ -5,6 +5,7 @@
 //! Never: changes anything; decides who may ask ([`super::Principal`] does).
 
 mod access;
+mod blocks;
 mod cluster;
 mod content;
 mod control;
@@ -21,7 +22,9 @@ use super::command::ObjectName;
 use super::value::ObjectVersion;
 use crate::limits::LIST_ROWS_MAX;
 
+pub use super::clock::cluster_clock;
 pub use access::{audit_log, grants_of, grants_on, token_expiry};
+pub use blocks::{roots_of, upload_roots};
 pub use cluster::{
     catalog, catalog_key, due, is_removed, member, member_of, members, settings, ticket, tickets,
     topologies, topology, totals,

@@ -8,6 +8,8 @@ use super::listing::key_in;
 use super::{DAY_MS, Expiry, Multipart, S3Op, keys, query};
 use crate::WallTime;
 use crate::limits::SCAN_ROWS;
+use crate::metadata::apply::ApplyError;
+use crate::metadata::clock::{ClusterClock, cluster_clock};
 use crate::metadata::command::ObjectName;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::source::{Source, SourceError};
@@ -97,13 +99,24 @@ fn has_passed(start: WallTime, days: u32, now: WallTime) -> bool {
     now.as_unix_millis() / DAY_MS >= start.as_unix_millis().div_ceil(DAY_MS) + u64::from(days)
 }
 
+/// Returns whether `days` have also elapsed in cluster time since the time that `start` looks up.
+/// A wall clock that jumped therefore expires nothing early.
+fn has_elapsed(
+    source: &dyn Source,
+    days: u32,
+    start: impl FnOnce(&ClusterClock) -> Result<WallTime, ApplyError>,
+) -> Result<bool, SourceError> {
+    let Some(clock) = cluster_clock(source)? else { return Ok(true) };
+    Ok(clock.now >= start(&clock)?.after_millis(u64::from(days) * DAY_MS))
+}
+
 /// What the scan knows about the newer versions of the key that it is at.
 #[derive(Clone, Debug)]
 struct History {
     key: ObjectKey,
     newest: u64,
-    /// When the next older version stopped being current.
-    replaced: WallTime,
+    /// The version that replaced the next older one.
+    successor: ObjectVersion,
     noncurrent: u32,
 }
 
@@ -161,7 +174,7 @@ impl LifecycleScan {
             let expiry = if self.phase == Phase::Versions {
                 self.judge_version(source, &rules, &name, &table::value(at, value)?, now)?
             } else {
-                judge_upload(&rules, &table::value(at, value)?, now)
+                judge_upload(source, &rules, &table::value(at, value)?, now)?
             };
             ops.extend(expiry.map(|expiry| S3Op::Expire { name, revision: self.revision, expiry }));
         }
@@ -183,27 +196,45 @@ impl LifecycleScan {
         now: WallTime,
     ) -> Result<Option<Expiry>, SourceError> {
         let ObjectName { bucket, key } = name;
-        let mut rules = rules.iter().filter(|rule| rule.filter.matches(key, version));
-        let (number, replaced) = (version.version, version.modified);
+        let rules = rules.iter().filter(|rule| rule.filter.matches(key, version));
+        let number = version.version;
         if let Some(history) = self.history.as_mut().filter(|history| history.key == *key) {
-            let is_expired = rules.any(|rule| {
-                rule.noncurrent_days.is_some_and(|days| has_passed(history.replaced, days, now))
-                    && history.noncurrent >= rule.noncurrent_kept.unwrap_or(0)
-            }) && !query::attributes(source, bucket, key, number)?
-                .is_locked(now, false);
-            history.replaced = replaced;
+            let successor = std::mem::replace(&mut history.successor, version.clone());
+            let days = rules
+                .filter(|rule| history.noncurrent >= rule.noncurrent_kept.unwrap_or(0))
+                .filter_map(|rule| rule.noncurrent_days)
+                .min();
             history.noncurrent += u32::from(!version.is_delete_marker());
+            let replaced = |clock: &ClusterClock| {
+                Ok(clock
+                    .written(source, name, &successor)?
+                    .max(clock.written(source, name, version)?))
+            };
+            let Some(days) = days else { return Ok(None) };
+            let is_expired = has_passed(successor.modified, days, now)
+                && has_elapsed(source, days, replaced)?
+                && !query::attributes(source, bucket, key, number)?.is_locked(now, false);
             return Ok(
                 is_expired.then_some(Expiry::Version { version: number, newest: history.newest })
             );
         }
-        self.history = Some(History { key: key.clone(), newest: number, replaced, noncurrent: 0 });
-        let mut is_expired = rules.any(|rule| match rule.expiration {
-            Some(Expiration::Days(days)) => has_passed(version.modified, days, now),
-            Some(Expiration::Date(date)) => now >= date,
-            Some(Expiration::DeleteMarker) => version.is_delete_marker(),
-            None => false,
-        });
+        let successor = version.clone();
+        self.history = Some(History { key: key.clone(), newest: number, successor, noncurrent: 0 });
+        let mut is_expired = false;
+        for expiration in rules.filter_map(|rule| rule.expiration) {
+            is_expired |= match expiration {
+                Expiration::Days(days) => {
+                    has_passed(version.modified, days, now)
+                        && has_elapsed(source, days, |clock| clock.written(source, name, version))?
+                }
+                Expiration::Date(date) if now >= date => match cluster_clock(source)? {
+                    Some(clock) => clock.has_reached(source, self.revision, date)?,
+                    None => true,
+                },
+                Expiration::Date(_) => false,
+                Expiration::DeleteMarker => version.is_delete_marker(),
+            };
+        }
         if is_expired && version.is_delete_marker() {
             let older = crate::metadata::query::versions(source, bucket, key, Some(number), 1)?;
             is_expired = older.is_empty();
@@ -212,10 +243,15 @@ impl LifecycleScan {
     }
 }
 
-fn judge_upload(rules: &[LifecycleRule], upload: &Multipart, now: WallTime) -> Option<Expiry> {
-    let is_expired = rules.iter().any(|rule| {
-        upload.key.as_str().starts_with(&rule.filter.prefix)
-            && rule.abort_days.is_some_and(|days| has_passed(upload.initiated, days, now))
-    });
-    is_expired.then_some(Expiry::Multipart(upload.id))
+fn judge_upload(
+    source: &dyn Source,
+    rules: &[LifecycleRule],
+    upload: &Multipart,
+    now: WallTime,
+) -> Result<Option<Expiry>, SourceError> {
+    let rules = rules.iter().filter(|rule| upload.key.as_str().starts_with(&rule.filter.prefix));
+    let Some(days) = rules.filter_map(|rule| rule.abort_days).min() else { return Ok(None) };
+    let is_expired = has_passed(upload.initiated, days, now)
+        && has_elapsed(source, days, |clock| clock.time_of(source, upload.id, upload.initiated))?;
+    Ok(is_expired.then_some(Expiry::Multipart(upload.id)))
 }

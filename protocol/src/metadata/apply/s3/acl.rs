@@ -5,6 +5,7 @@ use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::s3::keys::Section;
 use crate::metadata::s3::{keeps_acl, query};
+use crate::metadata::value::ObjectVersion;
 
 impl Step<'_> {
     /// Records that a native bucket becomes a versioned one.
@@ -21,12 +22,13 @@ impl Step<'_> {
         &mut self,
         bucket: &BucketName,
         key: &ObjectKey,
-        number: u64,
+        version: &ObjectVersion,
     ) -> Result<(), Stop> {
+        let number = version.version;
         let mut attributes = query::attributes(&self.draft, bucket, key, number)?;
         if attributes.public_read && self.is_withdrawn(bucket, key, number)? {
             attributes.public_read = false;
-            self.store_attributes(bucket, key, number, &attributes)?;
+            self.store_attributes(bucket, key, version, &attributes)?;
         }
         Ok(())
     }

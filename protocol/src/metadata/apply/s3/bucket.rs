@@ -63,6 +63,8 @@ impl Step<'_> {
                     return Err(invalid("each lifecycle rule needs a different ID"));
                 }
                 self.set_section(Section::Lifecycle, name, rules, rules.is_empty())?;
+                // Dates in the rules are converted to cluster time at this checkpoint.
+                self.write_checkpoint()?;
                 let revision = (name, self.index);
                 self.set_section(Section::LifecycleRevision, name, &revision, rules.is_empty())?;
             }

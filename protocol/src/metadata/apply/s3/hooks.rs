@@ -6,6 +6,7 @@ use crate::limits::S3_UPLOADS_MAX;
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::apply::upload::Release;
 use crate::metadata::command::ObjectName;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::s3::keys::{self, Section};
 use crate::metadata::s3::{Attributes, Multipart, S3Refusal, VersionId, Versioning, query};
@@ -28,7 +29,19 @@ impl Step<'_> {
         key: &ObjectKey,
         version: u64,
     ) -> Result<bool, Stop> {
-        Ok(query::attributes(&self.draft, bucket, key, version)?.is_locked(self.at, false))
+        let attributes = query::attributes(&self.draft, bucket, key, version)?;
+        Ok(attributes.legal_hold
+            || self.is_retained(bucket, key, version, attributes.retention, false)?)
+    }
+
+    /// Returns whether object lock also prevents changes to a version's tags, number and owner.
+    pub(in crate::metadata::apply) fn is_immutable(
+        &self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+        version: u64,
+    ) -> Result<bool, Stop> {
+        Ok(self.level()? >= FeatureLevel::DATA_SAFETY && self.is_locked(bucket, key, version)?)
     }
 
     /// Applies the bucket's mode and default retention to a version that was just inserted.
@@ -56,7 +69,10 @@ impl Step<'_> {
         if attributes == Attributes::default() {
             return Ok(());
         }
-        self.store_attributes(&record.name, key, version.version, &attributes)
+        if attributes.retention.is_some() {
+            self.start_retention(&record.name, key, version.version, attributes.retention, None)?;
+        }
+        self.store_attributes(&record.name, key, version, &attributes)
     }
 
     /// Moves the id and attributes of `old` to the version that takes its place.
@@ -76,7 +92,7 @@ impl Step<'_> {
             return Err(S3Refusal::Locked.into());
         }
         attributes.id.get_or_insert(VersionId(old.version));
-        self.store_attributes(bucket, key, new.version, &attributes)
+        self.store_attributes(bucket, key, new, &attributes)
     }
 
     /// Removes a version's side records and returns its attributes.
@@ -95,17 +111,22 @@ impl Step<'_> {
         Ok(Some(attributes))
     }
 
-    pub(super) fn store_attributes(
+    pub(in crate::metadata::apply) fn store_attributes(
         &mut self,
         bucket: &BucketName,
         key: &ObjectKey,
-        version: u64,
+        version: &ObjectVersion,
         attributes: &Attributes,
     ) -> Result<(), Stop> {
         if let Some(id) = attributes.id {
-            self.set(keys::alias(bucket, key, id), &version)?;
+            self.set(keys::alias(bucket, key, id), &version.version)?;
         }
-        Ok(self.set(keys::attributes(bucket, key, version), attributes)?)
+        if let Some((assembly, content)) = attributes.assembly.zip(version.content.as_ref())
+            && self.level()? >= FeatureLevel::DATA_SAFETY
+        {
+            self.set(crate::metadata::keys::manifest(content.upload), &assembly.manifest)?;
+        }
+        Ok(self.set(keys::attributes(bucket, key, version.version), attributes)?)
     }
 
     /// Aborts the multipart uploads of a bucket that is being removed, and drops its settings.

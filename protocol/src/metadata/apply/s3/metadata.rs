@@ -33,11 +33,11 @@ impl Step<'_> {
         if attributes.metadata == *metadata {
             return Ok(Outcome::Written(unchanged));
         }
-        if attributes.is_locked(self.at, false) {
+        if self.is_locked(bucket, key, current.version)? {
             return Err(S3Refusal::Locked.into());
         }
         attributes.metadata = metadata.clone();
-        self.store_attributes(bucket, key, current.version, &attributes)?;
+        self.store_attributes(bucket, key, &current, &attributes)?;
         let (version, modified) = (self.index, self.at);
         self.amend_version(
             bucket,

@@ -91,7 +91,7 @@ impl Step<'_> {
         pending.uploads = pending.uploads.saturating_sub(1);
         pending.bytes = pending.bytes.saturating_sub(upload.bytes);
         self.set_section(Section::Pending, &name.bucket, &pending, pending.uploads == 0)?;
-        self.add_due(Due::Multipart { name: name.clone(), id }, self.at)?;
+        self.add_due(Due::Multipart { name: name.clone(), id }, self.cluster_time())?;
         Ok(true)
     }
 
@@ -122,7 +122,7 @@ impl Step<'_> {
         self.set(keys::upload(name, upload.id), upload)?;
         self.set(Section::Pending.of(&name.bucket), &pending)?;
         let due = Due::Multipart { name: name.clone(), id: upload.id };
-        self.add_due(due, self.at.after_millis(S3_UPLOAD_IDLE_MS))
+        self.add_due(due, self.cluster_time().after_millis(S3_UPLOAD_IDLE_MS))
     }
 
     fn pending(&self, bucket: &BucketName) -> Result<Pending, Stop> {

@@ -106,7 +106,10 @@ impl Step<'_> {
         }
         if id.is_some() {
             let Some(found) = found else { return Ok(Outcome::Done) };
-            if found.attributes.is_locked(self.at, self.may_bypass(bucket, bypass)?) {
+            let (number, bypass) = (found.object.version, self.may_bypass(bucket, bypass)?);
+            if found.attributes.legal_hold
+                || self.is_retained(bucket, key, number, found.attributes.retention, bypass)?
+            {
                 return Err(S3Refusal::Locked.into());
             }
             self.remove_version(bucket, key, &found.object, Release::AfterGrace)?;
@@ -140,8 +143,15 @@ impl Step<'_> {
                 return Err(Refusal::NoObject { bucket: bucket.clone(), key: key.clone() }.into());
             }
         };
+        let number = found.object.version;
         let attributes = &mut found.attributes;
         match change {
+            VersionChange::Tags(tags) if self.is_immutable(bucket, key, number)? => {
+                if *tags != found.object.tags {
+                    return Err(S3Refusal::Locked.into());
+                }
+                return self.info(bucket, &found);
+            }
             VersionChange::Tags(_) => {}
             VersionChange::PublicRead(public_read) => {
                 if *public_read {
@@ -152,13 +162,16 @@ impl Step<'_> {
             VersionChange::Retention { retention, bypass } => {
                 self.need_object_lock(bucket)?;
                 self.check_retention(*retention)?;
-                if let Some(old) = attributes.retention
-                    && old.binds(self.at, self.may_bypass(bucket, *bypass)?)
+                let bypass = self.may_bypass(bucket, *bypass)?;
+                let binds = self.is_retained(bucket, key, number, attributes.retention, bypass)?;
+                let binding = attributes.retention.filter(|_| binds);
+                if let Some(old) = binding
                     && retention.is_none_or(|new| new.mode != old.mode || new.until < old.until)
                 {
                     return Err(S3Refusal::Locked.into());
                 }
                 attributes.retention = *retention;
+                self.start_retention(bucket, key, number, *retention, binding)?;
             }
             VersionChange::LegalHold(hold) => {
                 self.need_object_lock(bucket)?;
@@ -168,8 +181,7 @@ impl Step<'_> {
                 attributes.legal_hold = *hold;
             }
         }
-        let number = found.object.version;
-        self.store_attributes(bucket, key, number, &found.attributes)?;
+        self.store_attributes(bucket, key, &found.object, &found.attributes)?;
         if let VersionChange::Tags(tags) = change {
             let tagged = ObjectVersion { tags: tags.clone(), ..found.object.clone() };
             if self.current(bucket, key)?.is_some_and(|current| current.version == number) {

@@ -1,0 +1,134 @@
+//! Restores block references after a disaster recovery, before this peer frees anything.
+//!
+//! Recovered metadata can name an upload that the lost history had already released, while a later
+//! upload of the same bytes keeps its blocks. That later upload now counts as dead, and collecting
+//! it would destroy the object. Each peer therefore references all committed content again.
+//!
+//! The walk that counts starts after collection resumes, because until then repair still spreads
+//! blocks under the owners of the lost history. Its completion is recorded beside the Raft state,
+//! which every recovery and every rejoin discards.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::fault_injection::Bug;
+use protocol::metadata::{Source, query};
+use protocol::{Fault, Kind};
+use tracing::{info, warn};
+
+use super::references::{LOST_NODE, reference_all, retry_pause};
+use super::{Heal, RepairContext, gc};
+use crate::env::{Batch, Disk, DiskError, Durability, Env, Map};
+use crate::meta::Freshness;
+use crate::objects::loss::record_live;
+
+/// The key in [`Map::RaftState`] that is present once the references are restored.
+const RESTORED: &[u8] = b"references";
+
+/// Why a peer neither frees nor hands over its blocks.
+pub(super) const PENDING: &str = "block references are still being restored after a recovery; if \
+    this lasts, run `shoal fsck`, then upload the lost objects again or delete them";
+
+/// What this peer may do with its blocks in a cluster that has been through a recovery.
+#[derive(Debug, Default)]
+pub(crate) struct RecoveryGate {
+    /// One complete walk has run, so handing over a partition hands over the right references.
+    has_walked: AtomicBool,
+    /// A complete walk has run since collection resumed.
+    is_restored: AtomicBool,
+}
+
+impl RecoveryGate {
+    pub(super) fn may_collect(&self) -> bool {
+        self.is_restored.load(Ordering::Acquire)
+    }
+
+    fn open(&self) {
+        self.has_walked.store(true, Ordering::Release);
+        self.is_restored.store(true, Ordering::Release);
+    }
+}
+
+/// Returns whether this peer may delete replicas once other peers hold its references to them.
+pub(super) async fn may_hand_over<E: Env>(context: &RepairContext<E>) -> Result<bool, Fault> {
+    Ok(context.recovery.has_walked.load(Ordering::Acquire)
+        || context.meta.read(Freshness::Local, query::recovery).await?.is_none())
+}
+
+/// Runs until this peer may collect garbage.
+pub(crate) async fn restore_after_recovery<E: Env>(context: RepairContext<E>, heal: Heal) {
+    if context.bugs.has(Bug::SkipReferenceRestore) {
+        return context.recovery.open();
+    }
+    let (env, mut last_reason) = (&context.env, String::new());
+    loop {
+        let mut cost = Duration::ZERO;
+        match attempt(&context, &heal, &mut cost).await {
+            Ok(true) => return,
+            Ok(false) => {}
+            Err(fault) if fault.detail == last_reason => {}
+            Err(fault) => {
+                warn!(reason = %fault, "cannot free blocks yet after the recovery");
+                last_reason = fault.detail;
+            }
+        }
+        env.sleep_until(env.now().after(retry_pause(cost))).await;
+    }
+}
+
+/// Returns whether the task is done. Sets `cost` to the duration of a walk that was incomplete.
+async fn attempt<E: Env>(
+    context: &RepairContext<E>,
+    heal: &Heal,
+    cost: &mut Duration,
+) -> Result<bool, Fault> {
+    let (env, gate) = (&context.env, &context.recovery);
+    let read = |state: &dyn Source| {
+        Ok((query::settings(state)?.is_some(), query::recovery(state)?, query::gc_paused(state)?))
+    };
+    // A running peer never applies a recovery, so the first state that it has settles this.
+    let (has_state, recovery, is_paused) = context.meta.read(Freshness::Local, read).await?;
+    if !has_state || recovery.is_none() {
+        return Ok(has_state);
+    }
+    let key = Bytes::from_static(RESTORED);
+    if env.disk().get(Map::RaftState, key).await.map_err(failed)?.is_none() {
+        if is_paused && gate.has_walked.load(Ordering::Acquire) {
+            return Ok(false);
+        }
+        if !context.store.owners_after(None, 1).await?.is_empty() {
+            let started = env.now();
+            let walk = reference_all(context).await;
+            *cost = env.now().since(started);
+            let walk = walk?;
+            // While collection is paused, the missing blocks may be on peers that have yet to rejoin.
+            if !is_paused {
+                record_live(&context.objects, &walk.lost).await?;
+            }
+            match (walk.has_lost_node, is_paused) {
+                (true, true) => return Ok(false),
+                (true, false) => return Err(Fault::new(Kind::Unavailable, LOST_NODE)),
+                (false, _) => *cost = Duration::ZERO,
+            }
+            // Restored references can be new to other replicas.
+            heal.call();
+        }
+        gate.has_walked.store(true, Ordering::Release);
+        if is_paused {
+            return Ok(false);
+        }
+        let mut batch = Batch::default();
+        batch.put(Map::RaftState, RESTORED, Bytes::new());
+        env.disk().write(batch, Durability::Synced).await.map_err(failed)?;
+        info!("block references restored after the recovery");
+    }
+    gate.open();
+    // Collection ignored every dead owner until now.
+    gc::sweep(context).await?;
+    Ok(true)
+}
+
+fn failed(error: DiskError) -> Fault {
+    Fault::new(Kind::Internal, format!("cannot record the restored references: {error}"))
+}

@@ -1,0 +1,147 @@
+//! Moves an object to another name. From feature level 3 its older versions move with it.
+
+use super::object::{NewVersion, check, no_object};
+use super::step::{Step, Stop, invalid};
+use super::upload::Release;
+use crate::limits::MOVE_VERSIONS_MAX;
+use crate::metadata::access::Access;
+use crate::metadata::clock::VersionTimes;
+use crate::metadata::command::{ObjectName, Precondition};
+use crate::metadata::keys;
+use crate::metadata::level::FeatureLevel;
+use crate::metadata::outcome::Outcome;
+use crate::metadata::s3::{Attributes, Version, VersionId, Versioning, query};
+use crate::metadata::value::{Bucket, ObjectVersion};
+
+impl Step<'_> {
+    pub(super) fn move_object(
+        &mut self,
+        from: &ObjectName,
+        to: &ObjectName,
+        from_precondition: &Precondition,
+        to_precondition: &Precondition,
+    ) -> Result<Outcome, Stop> {
+        if from == to {
+            return Err(invalid("an object cannot be moved to its own name"));
+        }
+        let source = self.bucket_for(&from.bucket, Access::Write)?;
+        let current = self.existing_object(&from.bucket, &from.key)?;
+        let target = self.bucket_for(&to.bucket, Access::Write)?;
+        check(from_precondition, Some(&current))?;
+        check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
+        let attributes = self.inherited(&from.bucket, &from.key, &current)?;
+        let new = NewVersion::of(current).ok_or_else(|| no_object(&from.bucket, &from.key))?;
+        // The source goes first, so that a rename fits in a bucket that is at its quota.
+        match self.movable_history(from, &target)? {
+            Some(history) => {
+                let older = self.take_history(from, history)?;
+                self.merge_history(to, older)?;
+            }
+            None => _ = self.mark_deleted(&source, &from.key)?,
+        }
+        self.write(&target, &to.key, new, attributes)
+    }
+
+    /// Returns all versions of `from`, newest first, or `None` if they stay under the old name.
+    /// Refuses the move if they can neither move nor stay.
+    fn movable_history(
+        &self,
+        from: &ObjectName,
+        target: &Bucket,
+    ) -> Result<Option<Vec<ObjectVersion>>, Stop> {
+        if self.level()? < FeatureLevel::DATA_SAFETY {
+            return Ok(None);
+        }
+        let ObjectName { bucket, key } = from;
+        let history = self.newest(bucket, key, MOVE_VERSIONS_MAX + 1)?;
+        let contents = history.iter().filter(|version| !version.is_delete_marker()).count();
+        let kept = match query::config(&self.draft, &target.name)?.versioning {
+            Versioning::Unversioned => Some(1),
+            Versioning::Native | Versioning::Enabled | Versioning::Suspended => {
+                target.keep_versions.filter(|_| target.name != *bucket)
+            }
+        };
+        let obstacle = if history.len() > MOVE_VERSIONS_MAX {
+            Some(format!("it has more than {MOVE_VERSIONS_MAX} versions"))
+        } else {
+            kept.filter(|kept| contents > *kept as usize).map(|kept| {
+                format!("it has {contents} versions and bucket {} keeps {kept}", target.name)
+            })
+        };
+        let config = query::config(&self.draft, bucket)?;
+        if let Some(obstacle) = obstacle {
+            return match config.versioning {
+                Versioning::Enabled => Ok(None),
+                Versioning::Native | Versioning::Unversioned | Versioning::Suspended => {
+                    Err(invalid(format!(
+                        "cannot move {bucket}/{key} without losing versions: {obstacle}; to keep \
+                         only the current version, copy the object and then delete it"
+                    )))
+                }
+            };
+        }
+        for version in history.iter().filter(|_| config.object_lock) {
+            if self.is_locked(bucket, key, version.version)? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(history))
+    }
+
+    /// Removes every version of an object, and returns all but the current one.
+    fn take_history(
+        &mut self,
+        name: &ObjectName,
+        history: Vec<ObjectVersion>,
+    ) -> Result<Vec<(Version, VersionTimes)>, Stop> {
+        let ObjectName { bucket, key } = name;
+        let mut record = self.bucket(bucket)?;
+        self.set_current(&mut record, key, history.first(), None)?;
+        let mut taken = Vec::with_capacity(history.len());
+        for object in history {
+            let times = self.times(bucket, key, object.version)?;
+            let version = query::with_attributes(&self.draft, bucket, key, object)?;
+            self.drop_version(&mut record, key, &version.object, Release::AfterGrace)?;
+            taken.push((version, times));
+        }
+        self.set_bucket_value(&record)?;
+        Ok(taken.into_iter().skip(1).collect())
+    }
+
+    /// Adds versions to an object's history under their own numbers. They are private there.
+    fn merge_history(
+        &mut self,
+        name: &ObjectName,
+        versions: Vec<(Version, VersionTimes)>,
+    ) -> Result<(), Stop> {
+        let ObjectName { bucket, key } = name;
+        let mut record = self.bucket(bucket)?;
+        let keeps_markers =
+            query::config(&self.draft, bucket)?.versioning != Versioning::Unversioned;
+        // Interleaving two histories changes which version replaced which. Restarting the age of
+        // one of them keeps lifecycle rules from expiring a version of either early.
+        let restart = (!self.newest(bucket, key, 1)?.is_empty()).then(|| self.cluster_time());
+        for (Version { object, attributes }, times) in versions {
+            // Below level 3, a move gave one number to a version and to the marker that it left.
+            let marker: Option<ObjectVersion> =
+                self.get(&keys::version(bucket, key, object.version))?;
+            if object.is_delete_marker() && (marker.is_some() || !keeps_markers) {
+                continue;
+            }
+            if let Some(marker) = marker {
+                self.drop_version(&mut record, key, &marker, Release::AfterGrace)?;
+            }
+            let object = ObjectVersion { public: false, ..object };
+            self.insert_version(&mut record, key, &object)?;
+            // A write to the target may replace its null version, so a moved one gets a real id.
+            let id = attributes.id.filter(|id| *id != VersionId::NULL);
+            let attributes = Attributes { id, ..attributes.inherited() };
+            if attributes != Attributes::default() {
+                self.store_attributes(bucket, key, &object, &attributes)?;
+            }
+            let times = VersionTimes { written: restart.or(times.written), retained_until: None };
+            self.set_times(bucket, key, object.version, times)?;
+        }
+        Ok(self.set_bucket_value(&record)?)
+    }
+}

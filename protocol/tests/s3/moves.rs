@@ -1,0 +1,162 @@
+//! Moves and shared content at feature level 3.
+
+use protocol::metadata::s3::{Assembly, VersionChange, VersionId};
+use protocol::metadata::{ObjectName, Op, Precondition, Refusal, query};
+
+use super::store::{DAY_MS, change, delete};
+use crate::cluster::{Applied, Cluster, name, object, root};
+
+impl Cluster {
+    fn at_level_3(object_lock: bool) -> Self {
+        let mut cluster = Self::with_bucket(object_lock);
+        cluster.start_cluster_time();
+        cluster
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> Applied {
+        let (from_precondition, to_precondition) = Default::default();
+        let (from, to) = (object(from), object(to));
+        self.run("bob", Op::Move { from, to, from_precondition, to_precondition })
+    }
+
+    /// Returns the version numbers of an object, newest first.
+    fn numbers(&self, target: &str) -> Vec<u64> {
+        let ObjectName { bucket, key } = object(target);
+        let versions = query::versions(&self.state, &bucket, &key, None, 1000).unwrap();
+        versions.iter().map(|version| version.version).collect()
+    }
+
+    fn put_numbered(&mut self, target: &str) -> u64 {
+        self.put("bob", target).unwrap();
+        self.index
+    }
+
+    /// Returns a bucket's objects, versions and bytes.
+    fn counts(&self, bucket: &str) -> (u64, u64, u64) {
+        let bucket = query::bucket(&self.state, &name(bucket)).unwrap().unwrap();
+        (bucket.objects, bucket.versions, bucket.bytes)
+    }
+}
+
+#[test]
+fn a_rename_keeps_the_histories_of_both_names() {
+    let mut cluster = Cluster::at_level_3(false);
+    let uploads_and_numbers = ["docs/a", "docs/c", "docs/a", "docs/a"]
+        .map(|target| (cluster.upload(), cluster.put_numbered(target)));
+    let [first, other, second, _] = uploads_and_numbers.map(|(_, number)| number);
+    cluster.rename("docs/a", "docs/c").unwrap();
+    let expected = [cluster.index, second, other, first];
+    cluster.pass(DAY_MS);
+    assert_eq!(cluster.numbers("docs/c"), expected);
+    assert!(cluster.numbers("docs/a").is_empty());
+    assert_eq!(cluster.counts("docs"), (1, 4, 4));
+    assert!(uploads_and_numbers.iter().all(|(upload, _)| !cluster.is_freed(*upload)));
+}
+
+#[test]
+fn a_history_with_a_marker_from_an_earlier_level_moves_back_whole() {
+    let mut cluster = Cluster::with_bucket(false);
+    let first = cluster.put_numbered("docs/a");
+    cluster.rename("docs/a", "docs/c").unwrap();
+    let moved = cluster.index;
+    cluster.start_cluster_time();
+    cluster.put_numbered("docs/c");
+    cluster.rename("docs/c", "docs/a").unwrap();
+    let expected = [cluster.index, moved, first];
+    cluster.pass(DAY_MS);
+    assert_eq!(cluster.numbers("docs/a"), expected);
+    assert_eq!(cluster.counts("docs"), (1, 3, 3));
+}
+
+#[test]
+fn a_move_that_would_discard_versions_is_refused() {
+    let mut cluster = Cluster::at_level_3(false);
+    let numbers = [cluster.put_numbered("docs/a"), cluster.put_numbered("docs/a")];
+    cluster.put_numbered("few/other");
+    cluster.admin(Op::SetBucket {
+        name: name("few"),
+        owner: None,
+        keep_versions: Some(Some(1)),
+        quota_bytes: None,
+        quota_objects: None,
+    });
+    for target in ["box/a", "few/a"] {
+        let refusal = cluster.rename("docs/a", target).unwrap_err();
+        assert!(matches!(&refusal, Refusal::Invalid { detail } if detail.contains("keeps 1")));
+        assert_eq!(cluster.numbers("docs/a"), [numbers[1], numbers[0]]);
+    }
+}
+
+#[test]
+fn moved_versions_keep_their_ids_and_become_private() {
+    let mut cluster = Cluster::at_level_3(false);
+    cluster.write("a");
+    let null = VersionId(cluster.index);
+    cluster.set_versioning(true);
+    let public = cluster.write("a");
+    cluster.s3(change("a", public, VersionChange::PublicRead(true))).unwrap();
+    cluster.write("a");
+    cluster.set_versioning(false);
+    cluster.rename("box/a", "box/c").unwrap();
+    assert_eq!(cluster.ids("c"), [VersionId::NULL, public, null]);
+    let moved = cluster.find("c", Some(public)).unwrap().attributes;
+    assert!(!moved.public_read && moved.md5.is_some());
+    assert_eq!(cluster.ids("a"), []);
+}
+
+#[test]
+fn a_history_with_a_locked_version_stays_under_its_name() {
+    let mut cluster = Cluster::at_level_3(true);
+    let held = cluster.write("a");
+    cluster.s3(change("a", held, VersionChange::LegalHold(true))).unwrap();
+    let before = cluster.find("a", Some(held));
+    cluster.write("a");
+    cluster.rename("box/a", "box/c").unwrap();
+    cluster.pass(DAY_MS);
+    assert_eq!((cluster.ids("a").len(), cluster.ids("c").len()), (3, 1));
+    assert_eq!(cluster.find("a", Some(held)), before);
+}
+
+#[test]
+fn the_last_reference_to_go_sets_the_deadline() {
+    let mut cluster = Cluster::at_level_3(false);
+    let upload = cluster.upload();
+    cluster.put("bob", "docs/a").unwrap();
+    let copy = Op::Copy {
+        from: object("docs/a"),
+        version: None,
+        to: object("box/a"),
+        from_precondition: Precondition::default(),
+        to_precondition: Precondition::default(),
+        tags: None,
+        content_type: None,
+    };
+    cluster.run("bob", copy).unwrap();
+    let precondition = Precondition::default();
+    cluster.run("bob", Op::Delete { bucket: name("docs"), key: name("a"), precondition }).unwrap();
+    cluster.pass(800);
+    cluster.s3(delete("a", None, false)).unwrap();
+    cluster.pass(999);
+    assert!(cluster.numbers("docs/a").is_empty() && !cluster.is_freed(upload));
+    cluster.pass(1);
+    assert!(cluster.is_freed(upload));
+}
+
+#[test]
+fn the_part_list_is_a_root_of_its_version_and_of_its_upload() {
+    let mut cluster = Cluster::with_bucket(false);
+    let (mut put, manifest) = (cluster.new_put("a", 1), root("parts"));
+    put.object.attributes.assembly = Some(Assembly { upload_id: 1, parts: 2, manifest });
+    let id = put.upload;
+    cluster.submit(put).unwrap();
+    let entry = query::contents(&cluster.state, None, None, (1, 100)).unwrap().entries.remove(0);
+    assert_eq!(query::roots_of(&cluster.state, &entry).unwrap().manifest, Some(manifest));
+
+    cluster.start_cluster_time();
+    cluster.rename("box/a", "box/c").unwrap();
+    let upload = query::committed_upload(&cluster.state, id).unwrap().unwrap();
+    assert_eq!(query::upload_roots(&cluster.state, id, &upload).unwrap().manifest, Some(manifest));
+    cluster.s3(delete("c", None, false)).unwrap();
+    cluster.pass(DAY_MS);
+    assert!(!cluster.state.keys().any(|key| key[0] == b'#'));
+}
