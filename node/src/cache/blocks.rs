@@ -1,8 +1,7 @@
-//! The cache itself: blocks by name, bounded in bytes.
+//! [`BlockCache`], an in-memory cache of verified blocks that is bounded in bytes.
 //!
-//! Whoever was read often or lately stays; a block that comes once does not push out those that come again.
-//! Owns the blocks it keeps, and the order in which they go. Never: a thread or a task of its own; a clock that
-//! decides anything, so that equal calls in equal order keep the same blocks.
+//! It keeps frequently and recently read blocks, so a one-off read does not evict popular ones. It
+//! has no background task and no time-based policy, so the same calls always keep the same blocks.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, TryLockError};
@@ -15,33 +14,34 @@ use super::slot::Slot;
 use super::table::Table;
 use super::verified::VerifiedBlock;
 
-/// What a block takes beside its bytes, in bytes: its name, its places in the orders, and its share of the tables.
-/// Guess: what the types add up to, rounded up; measure with many empty blocks.
+/// Memory per entry besides its bytes: the CID, list nodes and a share of the hash table. It is
+/// estimated from the type sizes and rounded up. Caching many empty blocks would measure it.
 pub const ENTRY_OVERHEAD_BYTES: u32 = 512;
 
-/// Blocks shorter than this are copied before they are kept: they are a part of the memory in which they came, a
-/// frame's head of up to 64 KiB among it, which would stay with them and be counted nowhere.
+/// Smaller blocks are copied before they are cached. Otherwise they would keep their whole frame
+/// alive, including a head of up to 64 KiB that is not counted.
 const COPIED_BELOW_BYTES: usize = 64 << 10;
 
-/// Blocks kept in memory. Clones are handles to the same ones.
+/// A handle to the block cache. Clones share it.
 #[derive(Clone)]
 pub struct BlockCache {
-    /// `None`: nothing is kept.
+    /// `None` if the cache is disabled.
     kept: Option<Kept>,
     metrics: CacheMetrics,
 }
 
 #[derive(Clone)]
 struct Kept {
-    /// Another one takes its place now and then, with the same blocks.
+    /// Occasionally replaced by a resized table with the same blocks.
     table: Arc<RwLock<Table>>,
-    /// Held while a block goes in and others go out for it: so that no more than one is beyond the bound.
+    /// Held during an insert and its evictions, so that the cache exceeds its capacity by at most
+    /// one block.
     turn: Arc<Mutex<()>>,
 }
 
 impl Kept {
     fn table(&self) -> Table {
-        // A panic elsewhere leaves the table as it is.
+        // The table stays valid even if the lock is poisoned.
         self.table.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -53,8 +53,8 @@ impl fmt::Debug for BlockCache {
 }
 
 impl BlockCache {
-    /// Returns an empty cache that takes at most `capacity_bytes` of memory, and a block more for a moment. 0: one
-    /// that keeps nothing.
+    /// Returns an empty cache that uses at most `capacity_bytes`, plus one block during an insert.
+    /// Zero disables it.
     #[must_use]
     pub fn new(capacity_bytes: u64) -> Self {
         let metrics = CacheMetrics::default();
@@ -66,11 +66,11 @@ impl BlockCache {
         Self { kept, metrics }
     }
 
-    /// Returns a block's bytes if they are here. Notes that they were wanted, here or not: what is wanted often is
-    /// kept once it comes.
+    /// Returns a cached block. Hits and misses both count towards the block's frequency, which
+    /// decides its admission.
     #[must_use]
     pub fn get(&self, cid: &Cid) -> Option<Bytes> {
-        // One that goes at this moment is not there any more.
+        // A block that is being evicted counts as a miss.
         let found = self.kept.as_ref()?.table().blocks.get(cid).and_then(|slot| slot.bytes());
         if found.is_some() {
             self.metrics.hits.inc();
@@ -80,14 +80,16 @@ impl BlockCache {
         found
     }
 
-    /// Says whether a block is here. Notes nothing.
+    /// Returns whether a block is cached, without counting an access.
     #[must_use]
     pub fn contains(&self, cid: &Cid) -> bool {
         self.kept.as_ref().is_some_and(|kept| kept.table().blocks.contains_key(cid))
     }
 
-    /// Offers a block that was read. Whether it stays depends on how often it was wanted beside those that would
-    /// have to go, and one that comes at the same moment as another one may not. Cost: a copy of a small block; bookkeeping of the reads since.
+    /// Offers a block to the cache. It is admitted if it is read more often than the blocks it
+    /// would evict, and is skipped during a concurrent insert.
+    ///
+    /// Cost: a copy of a small block, and the bookkeeping for reads since the last call.
     pub fn put(&self, block: &VerifiedBlock) {
         let Some(kept) = &self.kept else { return };
         let bytes = match block.bytes() {
@@ -96,9 +98,9 @@ impl BlockCache {
         };
         let _turn = match kept.turn.try_lock() {
             Ok(turn) => turn,
-            // A panic elsewhere leaves nothing undone here.
+            // The lock protects no data, so poisoning can be ignored.
             Err(TryLockError::Poisoned(turn)) => turn.into_inner(),
-            // Another one goes in. It is not waited for: a large table that is made anew takes seconds.
+            // Do not wait for the other insert, because resizing a large table takes seconds.
             Err(TryLockError::WouldBlock) => return,
         };
         let mut table = kept.table();
@@ -113,7 +115,6 @@ impl BlockCache {
         self.metrics.held_bytes.set(held_bytes);
     }
 
-    /// Returns what the cache counts, to be registered.
     #[must_use]
     pub fn metrics(&self) -> &CacheMetrics {
         &self.metrics

@@ -1,4 +1,4 @@
-//! The cache as its readers see it: what stays, what goes, and that memory stays within its bound.
+//! Tests the block cache's admission, eviction and memory bound.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use protocol::{Cid, Codec, Prng};
 
 use super::{BlockCache, ENTRY_OVERHEAD_BYTES, VerifiedBlock};
 
-/// Memory that counts itself for as long as it is there.
+/// A buffer that counts its bytes until it is dropped.
 struct Counted {
     bytes: Vec<u8>,
     live_bytes: Arc<AtomicU64>,
@@ -37,7 +37,7 @@ fn verified(bytes: impl Into<Bytes>) -> VerifiedBlock {
     VerifiedBlock::check(Cid::of(Codec::Raw, &bytes), bytes).unwrap()
 }
 
-/// Returns the block of a number: 1,000 bytes, which take 1,024.
+/// Returns a block of 1,000 bytes, which occupies 1,024.
 fn block(number: u64) -> VerifiedBlock {
     let words = number.to_le_bytes();
     verified(words.repeat(125))
@@ -54,7 +54,7 @@ fn read(cache: &BlockCache, block: &VerifiedBlock) -> bool {
     found.is_some()
 }
 
-/// Reads the blocks of these numbers, and returns how many were found.
+/// Reads these blocks and returns the number of hits.
 fn read_all(cache: &BlockCache, numbers: Range<u64>) -> usize {
     numbers.filter(|number| read(cache, &block(*number))).count()
 }
@@ -98,7 +98,7 @@ fn a_block_larger_than_the_cache_is_not_kept() {
     assert_eq!(cache.metrics().held_bytes.get(), 0);
 }
 
-/// What may live beyond the bound, for each that offers blocks: the one on its way in.
+/// Allowed excess per inserting thread: the block being inserted.
 const BEYOND_MAX: u64 = 300_000;
 
 #[test]
@@ -111,7 +111,7 @@ fn memory_stays_within_the_bound_after_every_block() {
         let mut bytes = vec![0; usize::try_from(64_000 + 2_000 + prng.below(234_000)).unwrap()];
         bytes[..8].copy_from_slice(&number.to_le_bytes());
         let block = verified(counted(bytes, &live_bytes));
-        // Wanted before, by some: those are let in.
+        // Request some blocks first, so that they are admitted.
         for _ in 0..prng.below(4) {
             assert_eq!(cache.get(&block.cid()), None);
         }
@@ -166,15 +166,15 @@ fn a_small_block_does_not_keep_the_memory_it_came_in() {
 
 #[test]
 fn a_scan_leaves_what_is_wanted_again_and_again() {
-    // Given a cache for a hundred blocks that is in use, and twenty that are read over and over.
+    // A cache of 100 blocks, of which 20 are read repeatedly.
     let cache = BlockCache::new(100 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
     read_all(&cache, 3_000..3_100);
     for _ in 0..10 {
         read_all(&cache, 0..20);
     }
-    // When ten times as many as it holds are read once each.
+    // Scan ten times its capacity once.
     read_all(&cache, 1_000..2_000);
-    // Then the twenty are still there.
+    // The popular blocks survive.
     let left = read_all(&cache, 0..20);
     assert!(left >= 18, "{left} of 20 are left");
 }
@@ -217,8 +217,8 @@ fn what_fills_the_cache_and_comes_once_pushes_out_nothing_that_came_twice() {
 
 #[test]
 fn what_is_popular_stays_once_the_cache_is_full() {
-    // One in five is popular, four of five reads are for these, and there is room for just as many. Counts for a quarter of
-    // them, as moka has them by itself, find 140,525 of 200,000.
+    // A fifth of the blocks get four fifths of the reads, and just fit in the cache. With moka's
+    // default sketch size, only 140,525 of 200,000 reads hit.
     let blocks: Vec<VerifiedBlock> = (0..2_000).map(block).collect();
     let cache = BlockCache::new(400 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
     let (mut prng, mut found) = (Prng::new(1), 0);

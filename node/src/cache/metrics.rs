@@ -1,24 +1,24 @@
-//! What the cache counts.
+//! Prometheus metrics of the block cache.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-/// Counters and gauges of one cache. Clones count together.
+/// The metrics of one cache. Clones share the counters.
 #[derive(Clone, Debug, Default)]
 pub struct CacheMetrics {
-    /// Blocks that were looked for and there.
+    /// Lookups that found their block.
     pub hits: Counter,
-    /// Blocks that were looked for and not there.
+    /// Lookups that did not.
     pub misses: Counter,
-    /// Bytes held, what the cache needs for itself among them.
+    /// Memory in use, including the overhead per entry.
     pub held_bytes: Gauge,
-    /// Bytes that may be held.
+    /// The configured capacity.
     pub capacity_bytes: Gauge,
 }
 
 impl CacheMetrics {
-    /// Adds all of them to `registry`. Names of counters end in `_total` when they are told.
+    /// Adds the metrics to `registry`, which appends `_total` to counter names.
     pub fn register(&self, registry: &mut Registry) {
         let counters = [
             ("cache_hits", "Block reads served from the cache", &self.hits),

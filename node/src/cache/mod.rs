@@ -1,7 +1,8 @@
-//! Blocks that were read lately or often, in memory: read again without a holder or a disk.
+//! An in-memory cache of recently or frequently read blocks, which saves disk reads and peer
+//! requests.
 //!
-//! The one home of the package `moka`. Owns the blocks it keeps. Never: decides that content exists, which
-//! whoever looks here has to know otherwise; takes bytes that were not hashed.
+//! It accepts only verified blocks. A hit does not prove that content still exists, so callers must
+//! establish that separately. This is the only module that uses `moka`.
 
 mod blocks;
 #[cfg(test)]

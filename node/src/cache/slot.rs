@@ -1,7 +1,7 @@
-//! A block that is kept, until it goes.
+//! A cache entry whose bytes are freed as soon as it is evicted.
 //!
-//! Readers may hold on to the shell for a while, and so does the table, which frees what went some time later: so it is the shell that
-//! outlives the bytes.
+//! Readers and moka's deferred cleanup can hold an entry for a while after that. They then hold
+//! only the empty slot.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -18,7 +18,7 @@ fn allocated(length: usize) -> usize {
     length.next_multiple_of((length.next_power_of_two() / 8).clamp(16, PAGE_BYTES_MAX))
 }
 
-/// See the module.
+/// A block's bytes and its weight in the cache.
 #[derive(Debug)]
 pub(super) struct Slot {
     bytes: Mutex<Option<Bytes>>,
@@ -31,17 +31,17 @@ impl Slot {
         Self { weight: length.saturating_add(ENTRY_OVERHEAD_BYTES), bytes: Mutex::new(Some(bytes)) }
     }
 
-    /// Returns one without bytes that counts as so many.
+    /// Returns a slot with a weight but no bytes.
     pub(super) fn empty(weight: u32) -> Self {
         Self { weight, bytes: Mutex::new(None) }
     }
 
-    /// Returns what it counts for, in bytes.
+    /// Returns the memory charged to the cache, in bytes.
     pub(super) fn weight(&self) -> u32 {
         self.weight
     }
 
-    /// Returns the bytes, unless they are gone.
+    /// Returns the bytes, or `None` after eviction.
     pub(super) fn bytes(&self) -> Option<Bytes> {
         self.lock().clone()
     }
@@ -51,9 +51,8 @@ impl Slot {
         drop(self.lock().take());
     }
 
-    /// Held for a line only.
     fn lock(&self) -> MutexGuard<'_, Option<Bytes>> {
-        // A panic elsewhere leaves bytes as they are.
+        // The bytes stay valid even if the lock is poisoned.
         self.bytes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,9 +1,12 @@
-//! The table behind the cache: who stays by recency and by how often it was wanted, with counts for as many blocks as it holds.
+//! A moka cache whose TinyLFU frequency sketch is sized for the number of blocks that it holds.
 //!
-//! moka sizes the counts of a weighed cache once, when it is half full, for half as many entries: a quarter of what a full one needs, so
-//! that they age four times too soon. This table is made anew with the right number once it is full, and again when its blocks have become twice as
-//! many, or half as many, since others came. Never: drops a block for that.
-//! Source: Einziger, Friedman and Manes, "TinyLFU: a highly efficient cache admission policy", 2017 (counts for ten reads of each entry).
+//! moka sizes the sketch of a weighted cache once, when it is half full, for half of the entries at
+//! that time. That is a quarter of what a full cache needs, so frequencies age four times too fast.
+//! This table is rebuilt with the right size when it fills up, and again when its block count
+//! doubles or halves. A rebuild keeps every block.
+//!
+//! See Einziger, Friedman and Manes, "TinyLFU: a highly efficient cache admission policy", 2017,
+//! which samples ten reads per entry.
 
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -14,27 +17,26 @@ use protocol::{Cid, Codec};
 
 use super::slot::Slot;
 
-/// The same for everybody: names are hashes already, and whoever searched for names that fall together would
-/// slow down a cache.
+/// An unseeded hasher. CIDs are already hashes, and crafted collisions could only slow the cache
+/// down.
 type Hasher = BuildHasherDefault<DefaultHasher>;
 
-/// Reads that each block counts for in a new table: more than one that comes once, which would push it out.
+/// Reads credited to each block in a rebuilt table, so that a block read once cannot evict it.
 const READS_KEPT: usize = 2;
 
-/// Blocks whose reads are told at a time: fewer than moka has room for.
+/// Blocks credited between maintenance runs, few enough not to overflow moka's read buffer.
 const TOLD_MAX: usize = 64;
 
-/// Blocks by name, bounded in weight.
+/// Cached blocks by CID, bounded by total weight.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     pub(super) blocks: Cache<Cid, Arc<Slot>, Hasher>,
     capacity: u64,
-    /// For how many blocks there are counts; 0: as moka has it.
+    /// The number of blocks that the sketch is sized for, or 0 for moka's default.
     counted: u64,
 }
 
 impl Table {
-    /// Returns an empty one.
     pub(super) fn new(capacity: u64) -> Self {
         let blocks = Cache::builder()
             .max_capacity(capacity)
@@ -45,8 +47,9 @@ impl Table {
         Self { blocks, capacity, counted: 0 }
     }
 
-    /// Returns one with the same blocks and counts for as many as there are, if this one is full and has counts for a number that is
-    /// far from it. What was counted of each is forgotten, but for [`READS_KEPT`]. Cost: some microseconds a block, a few times in the life of a peer.
+    /// Returns a rebuilt table if this one is full and its sketch size is off by more than a factor
+    /// of two. Frequencies restart at [`READS_KEPT`]. It costs a few microseconds per block, and
+    /// happens a few times in a peer's lifetime.
     pub(super) fn fitted(&self) -> Option<Self> {
         let held = self.blocks.entry_count();
         let is_full = self.blocks.weighted_size() >= self.capacity / 8 * 7;
@@ -70,8 +73,9 @@ impl Table {
         Some(fitted)
     }
 
-    /// Makes the counts, of an empty table, large enough for so many blocks: they are made when the table is first half full, and sized by what is
-    /// in it then. So it is filled with so many for a moment, of which all but the last weigh nothing.
+    /// Sizes the sketch of an empty table for `blocks` entries. moka sizes it from the entry count
+    /// when the table first becomes half full, so this briefly fills the table with dummy entries.
+    /// Only the last ones have any weight.
     fn count_for(&mut self, blocks: u64) {
         let name = |number: u64| {
             let mut digest = [0; 32];

@@ -1,11 +1,11 @@
-//! A block together with the fact that its bytes hash to its name.
+//! A block whose bytes are known to match its CID.
 //!
-//! It is made by hashing the bytes, or from a block that the local store has verified.
+//! It is constructed by hashing the bytes, or from a block that the local store has verified.
 
 use bytes::Bytes;
 use protocol::Cid;
 
-/// A block whose bytes were hashed, and hash to its name.
+/// A block that has been verified against its CID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedBlock {
     cid: Cid,
@@ -13,7 +13,7 @@ pub struct VerifiedBlock {
 }
 
 impl VerifiedBlock {
-    /// Returns the block, or `None` when `bytes` are not those of this name. Cost: one SHA-256 over `bytes`.
+    /// Returns `None` if `bytes` do not match the CID. Cost: one SHA-256 of `bytes`.
     #[must_use]
     pub fn check(cid: Cid, bytes: Bytes) -> Option<Self> {
         cid.matches(&bytes).then_some(Self { cid, bytes })
@@ -24,19 +24,16 @@ impl VerifiedBlock {
         Self { cid, bytes }
     }
 
-    /// Returns the block's name.
     #[must_use]
     pub const fn cid(&self) -> Cid {
         self.cid
     }
 
-    /// Returns the block's bytes.
     #[must_use]
     pub const fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// Returns the block's bytes alone.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
         self.bytes

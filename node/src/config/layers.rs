@@ -32,7 +32,7 @@ pub enum Source {
     Flag,
 }
 
-/// Values as they were written, by key.
+/// Unparsed values, by key.
 pub type Layer = BTreeMap<String, (Value, Source)>;
 
 /// Returns the settings in a TOML file.

@@ -71,7 +71,7 @@ pub struct TlsFiles {
 pub struct Settings {
     /// `data-dir`
     pub data_dir: PathBuf,
-    /// `cluster`; `None`: made, or found in the data directory.
+    /// `cluster`; `None` generates a name, or keeps that of an existing cluster.
     pub cluster: Option<String>,
     /// `join`
     pub join: Option<Ticket>,
@@ -267,10 +267,11 @@ const GRACE: Duration = Duration::from_secs(3600);
 /// The default grace period, so that the blocks of the newest snapshot normally still exist.
 const SNAPSHOT_INTERVAL: Duration = GRACE;
 
-/// Less than this is no absence, since connections break and come back, and no time to read everything in.
+/// The minimum of `away` and `scrub-within`. Connections can drop for less than this, and no scrub
+/// finishes that fast.
 const SECONDS_MIN: Duration = Duration::from_secs(1);
 
-/// Reads bytes per second.
+/// Parses a rate in bytes per second.
 fn rate(value: &Value) -> Result<u64, String> {
     let size = value.as_str().and_then(|text| text.trim().strip_suffix("/s")).map(Value::from);
     match value::bytes(size.as_ref().unwrap_or(value))? {
@@ -293,7 +294,7 @@ fn seconds(value: &Value) -> Result<Duration, String> {
 }
 
 fn ticket(value: &Value) -> Result<Ticket, String> {
-    // Not repeated in the message: half a ticket is half a secret.
+    // The error must not quote the ticket, because even part of it is secret.
     Ticket::from_text(&value::text(value)?).map_err(|error| error.to_string())
 }
 

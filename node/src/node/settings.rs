@@ -1,6 +1,5 @@
-//! What makes one peer differ from another.
-//!
-//! Never: read from a file or a command line, which the configuration does.
+//! The settings and options that a [`Node`](super::Node) starts with. The daemon builds them from
+//! its configuration.
 
 use std::collections::BTreeSet;
 
@@ -20,37 +19,37 @@ use crate::peers::Placements;
 use crate::repair::{HealSettings, WorkSettings};
 use crate::store::StoreSettings;
 
-/// See the module.
+/// The settings of one peer.
 #[derive(Clone, Debug)]
 pub struct NodeSettings {
-    /// How it becomes a member, if it is none yet.
+    /// How the peer becomes a member, if it is not one yet.
     pub entry: Entry,
-    /// The peer's name for people.
+    /// A human-readable name.
     pub name: DisplayName,
-    /// Where it is.
+    /// The peer's failure domain.
     pub zone: Zone,
-    /// How it stores blocks, its capacity among that.
+    /// The block store's settings, including its capacity.
     pub store: StoreSettings,
-    /// Bytes of memory for blocks that were read; 0: none are kept.
+    /// The block cache's capacity. Zero disables it.
     pub cache_bytes: u64,
-    /// When it repairs.
+    /// When repair runs.
     pub heal: HealSettings,
-    /// How this peer works off queues.
+    /// The repair rate limit and work stealing.
     pub work: WorkSettings,
-    /// How fast it reads everything again.
+    /// The scrub rate.
     pub scrub: ScrubSettings,
-    /// What searches look into; without it this peer answers none.
+    /// The search index of local objects. `None` disables search.
     pub index: Option<Index>,
-    /// How this peer takes part among other clusters; without it, it does not.
+    /// `None` disables federation with other clusters.
     pub federation: Option<Federation>,
-    /// How copies of a long upload spread.
+    /// When replicas of a large upload are forwarded by other peers.
     pub spread: SpreadRule,
-    /// Placements computed before: empty, or shared with other peers of this process.
+    /// The placement cache, which peers in one process may share.
     pub placements: Placements,
-    /// Test-only defects.
+    /// Injected bugs, for tests.
     #[doc(hidden)]
     pub planted: Planted,
-    /// Test-only defects of agreement, and eyes on it.
+    /// Injected Raft bugs and an observer, for tests.
     #[doc(hidden)]
     pub meta: MetaProbe,
 }
@@ -80,36 +79,36 @@ impl Default for StartOptions {
     }
 }
 
-/// How a peer takes part among other clusters.
+/// The settings for exchanging catalogs with other clusters.
 #[derive(Clone, Debug)]
 pub struct Federation {
-    /// Where entries of their catalogs are kept.
+    /// The index of their catalog entries.
     pub index: Index,
-    /// What they may make this peer keep.
+    /// Limits on what is stored for them.
     pub quota: CatalogQuota,
 }
 
-/// What other clusters may make a peer keep, and which of them it wants nothing of.
+/// Limits on the storage that other clusters' catalogs may use, and which clusters to accept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogQuota {
-    /// Clusters.
+    /// Maximum number of clusters.
     pub clusters: usize,
-    /// Entries of one of them.
+    /// Maximum entries from one cluster.
     pub entries_of_one: u64,
-    /// Entries of all together.
+    /// Maximum entries in total.
     pub entries: u64,
-    /// Clusters that are kept alone; all when empty.
+    /// Accept only these clusters. An empty set accepts all.
     pub allowed: BTreeSet<ClusterId>,
-    /// Clusters that are not.
+    /// Never accept these clusters.
     pub blocked: BTreeSet<ClusterId>,
 }
 
-/// What tests may do to a peer's part in agreement.
+/// Test hooks for a peer's Raft node.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct MetaProbe {
-    /// Defects.
+    /// Injected bugs.
     pub planted: meta::Planted,
-    /// Eyes.
+    /// A callback for applied entries.
     pub observer: meta::Observer,
 }

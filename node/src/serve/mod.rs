@@ -1,6 +1,6 @@
-//! What other peers of the cluster may ask of this one: each request translated into a call of the store.
+//! Serves requests from other members by passing each to the store, repair, the job queue or Raft.
 //!
-//! Never: logic. A request that needs a decision is a machine's business.
+//! It contains no policy.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -17,7 +17,7 @@ use crate::rpc::Handler;
 use crate::store::{Store, StoreError};
 use crate::work::Work;
 
-/// Answers from this peer's store, its inventory, its queue and its part in agreement. Clones are handles to the same one.
+/// The RPC handler of this peer. Clones share its services.
 #[derive(Clone, Debug)]
 pub struct PeerHandler<E: Env> {
     env: E,
@@ -30,7 +30,6 @@ pub struct PeerHandler<E: Env> {
 }
 
 impl<E: Env> PeerHandler<E> {
-    /// Returns the handler over these services.
     #[must_use]
     pub fn new(
         env: E,
@@ -53,7 +52,8 @@ impl<E: Env> Handler for PeerHandler<E> {
         let store = &self.store;
         match request {
             Request::PutBlock { cid, owner, root, bytes } => {
-                // Checked before it is kept: later uploads of the same content rely on this copy.
+                // Verify before storing, because later uploads of the same content rely on this
+                // replica.
                 let checked = bytes.clone();
                 if !self.env.hash(bytes.len(), move || cid.matches(&checked)).await {
                     let limiter = self.limiter.lock();
