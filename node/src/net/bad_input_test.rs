@@ -22,12 +22,12 @@ use tokio::net::TcpStream;
 
 use super::identity::{generate, peer_from_libp2p};
 use super::sessions::{SessionEvent, Sessions};
-use super::test_peer::{Plan, TestPeer, bare_member, frame, session_event, soon};
+use super::test_peer::{PeerOptions, TestPeer, bare_member, frame, session_event, within_deadline};
 use crate::env::NetEvent;
 
 /// Checks that `victim` accepts a new member and receives its frames.
-async fn is_well(victim: &mut TestPeer) {
-    let mut honest = TestPeer::start(Plan::default()).await;
+async fn assert_serving(victim: &mut TestPeer) {
+    let mut honest = TestPeer::start(PeerOptions::default()).await;
     honest.meet(victim).await;
     honest.send(victim.id, Class::Control, frame("are you well?", 1000)).await;
     while victim.receive(Class::Control).await.from != honest.id {}
@@ -35,15 +35,15 @@ async fn is_well(victim: &mut TestPeer) {
 
 /// Returns the peer that will get bad input, and a well-behaved peer connected to it.
 async fn victim_and_bystander() -> (TestPeer, TestPeer) {
-    let mut victim = TestPeer::start(Plan::default()).await;
-    let mut bystander = TestPeer::start(Plan::default()).await;
+    let mut victim = TestPeer::start(PeerOptions::default()).await;
+    let mut bystander = TestPeer::start(PeerOptions::default()).await;
     bystander.meet(&mut victim).await;
     (victim, bystander)
 }
 
 /// Checks that `victim` serves a new peer and never disconnected the bystander.
-async fn only_attackers_suffered(victim: &mut TestPeer, bystander: &mut TestPeer) {
-    is_well(victim).await;
+async fn assert_others_unaffected(victim: &mut TestPeer, bystander: &mut TestPeer) {
+    assert_serving(victim).await;
     assert!(!victim.other_events().contains(&NetEvent::Disconnected(bystander.id)));
     assert!(!bystander.other_events().contains(&NetEvent::Disconnected(victim.id)));
     bystander.send(victim.id, Class::Bulk, frame("all this time", 1000)).await;
@@ -51,7 +51,7 @@ async fn only_attackers_suffered(victim: &mut TestPeer, bystander: &mut TestPeer
 }
 
 #[tokio::test]
-async fn garbage_on_a_socket_ends_that_socket() {
+async fn invalid_handshake_closes_only_its_socket() {
     let (mut victim, mut bystander) = victim_and_bystander().await;
     let parts: Vec<_> = victim.address.split('/').collect();
     let socket = format!("{}:{}", parts[2], parts[4]);
@@ -77,10 +77,11 @@ async fn garbage_on_a_socket_ends_that_socket() {
         let _was_taken = stream.write_all(handshake).await.is_ok();
         let _was_open = stream.shutdown().await.is_ok();
         let mut answer = Vec::new();
-        let _ended = soon("the end of the socket", stream.read_to_end(&mut answer)).await;
-        assert!(answer.len() < 10_000, "no stranger is told that much");
+        let _ended =
+            within_deadline("the end of the socket", stream.read_to_end(&mut answer)).await;
+        assert!(answer.len() < 10_000, "the response to a bad handshake is too large");
     }
-    only_attackers_suffered(&mut victim, &mut bystander).await;
+    assert_others_unaffected(&mut victim, &mut bystander).await;
     assert!(victim.net.metrics().handshake_failures() > 0);
 }
 
@@ -151,7 +152,7 @@ impl<C: Unpin> StreamMuxer for NoMuxer<C> {
 }
 
 #[tokio::test]
-async fn garbage_inside_the_encryption_ends_that_connection() {
+async fn invalid_yamux_frame_closes_only_its_connection() {
     let (mut victim, mut bystander) = victim_and_bystander().await;
     let frames: [&[u8]; 5] = [
         // A data frame of 4 GiB.
@@ -173,14 +174,15 @@ async fn garbage_inside_the_encryption_ends_that_connection() {
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         let address: Multiaddr = victim.address.parse().unwrap();
         let dial = transport.dial(address, options).unwrap();
-        let (_, NoMuxer(mut socket)) = soon("handshake", dial).await.unwrap();
+        let (_, NoMuxer(mut socket)) = within_deadline("handshake", dial).await.unwrap();
         let _was_taken = socket.write_all(bytes).await.is_ok();
         let _was_open = socket.close().await.is_ok();
         // The peer may send its own requests before it closes the connection.
         let mut answer = Vec::new();
-        let _ended = soon("the end of the connection", socket.read_to_end(&mut answer)).await;
+        let _ended =
+            within_deadline("the end of the connection", socket.read_to_end(&mut answer)).await;
     }
-    only_attackers_suffered(&mut victim, &mut bystander).await;
+    assert_others_unaffected(&mut victim, &mut bystander).await;
 }
 
 /// Returns the next stream of a class that a bare member opens.
@@ -204,7 +206,7 @@ async fn hostile_stream(victim: &mut TestPeer, class: Class) -> (Swarm<Sessions>
 }
 
 #[tokio::test]
-async fn malformed_frames_end_the_connection_of_their_sender_only() {
+async fn malformed_frame_disconnects_only_its_sender() {
     let (mut victim, mut bystander) = victim_and_bystander().await;
     let too_large = (FRAME_BODY_BYTES_MAX + 1).to_be_bytes();
     let headers: [[u8; 8]; 5] = [
@@ -227,17 +229,18 @@ async fn malformed_frames_end_the_connection_of_their_sender_only() {
                 {
                 }
             };
-            soon("the end of the connection", futures::future::join(attack, closed)).await;
+            within_deadline("the end of the connection", futures::future::join(attack, closed))
+                .await;
             sent += 1;
         }
     }
     assert_eq!(victim.net.metrics().malformed_frames(), sent);
-    only_attackers_suffered(&mut victim, &mut bystander).await;
+    assert_others_unaffected(&mut victim, &mut bystander).await;
 }
 
 #[tokio::test]
-async fn a_member_that_opens_streams_without_end_has_two_readers_per_class() {
-    let mut victim = TestPeer::start(Plan::default()).await;
+async fn readers_per_member_and_class_are_bounded() {
+    let mut victim = TestPeer::start(PeerOptions::default()).await;
     let (mut swarm, first) = hostile_stream(&mut victim, Class::Bulk).await;
     let mut streams = vec![first];
     let to = *swarm.connected_peers().next().unwrap();
@@ -252,7 +255,7 @@ async fn a_member_that_opens_streams_without_end_has_two_readers_per_class() {
     }
     // The peer stops reading the oldest streams, so writes to them fail.
     let mut oldest = streams.remove(0);
-    soon("the end of the oldest stream", async {
+    within_deadline("the end of the oldest stream", async {
         loop {
             let written = async {
                 oldest.write_all(&[0; 1000]).await?;
@@ -269,5 +272,5 @@ async fn a_member_that_opens_streams_without_end_has_two_readers_per_class() {
     assert!(swarm.is_connected(&to));
     assert_eq!(victim.net.metrics().malformed_frames(), 0);
     assert_eq!(victim.net.metrics().frames_received(Class::Bulk), 0);
-    is_well(&mut victim).await;
+    assert_serving(&mut victim).await;
 }

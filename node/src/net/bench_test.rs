@@ -2,8 +2,8 @@
 //!
 //! Run them with `cargo test --release --workspace -- --ignored --nocapture net::bench_test`.
 
-#![expect(clippy::disallowed_methods, reason = "a measurement takes the real clock")]
-#![expect(clippy::print_stdout, reason = "a measurement is read by a person")]
+#![expect(clippy::disallowed_methods, reason = "benchmarks use the real clock")]
+#![expect(clippy::print_stdout, reason = "benchmarks print their results")]
 
 use std::time::{Duration, Instant};
 
@@ -11,27 +11,27 @@ use protocol::wire::Class;
 use tokio::sync::mpsc;
 
 use super::RealNet;
-use super::test_peer::{Plan, QUIC, TestPeer, frame, soon};
+use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
 use super::test_proxy::Proxy;
-use super::transport::Stack;
+use super::transport::TransportOptions;
 use crate::env::{Inbound, Net};
 
 const FRAMES: usize = 2048;
 const BODY_BYTES: usize = 1 << 20;
 
 /// Returns this process's CPU time, with a resolution of 10 ms.
-fn processor_time() -> Duration {
+fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
     let fields: Vec<_> = stat.rsplit(')').next().unwrap().split_whitespace().collect();
     let ticks: u64 = fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap();
     Duration::from_millis(ticks * 10)
 }
 
-async fn measure(name: &str, plan: impl Fn() -> Plan) {
+async fn measure(name: &str, plan: impl Fn() -> PeerOptions) {
     let mut a = TestPeer::start(plan()).await;
     let mut b = TestPeer::start(plan()).await;
     a.meet(&mut b).await;
-    let (start, processor) = (Instant::now(), processor_time());
+    let (start, processor) = (Instant::now(), cpu_time());
     let body = frame("block", BODY_BYTES);
     let to = b.id;
     let sender = async {
@@ -44,9 +44,9 @@ async fn measure(name: &str, plan: impl Fn() -> Plan) {
             b.receive(Class::Bulk).await;
         }
     };
-    soon("the transfer", futures::future::join(sender, receiver)).await;
+    within_deadline("the transfer", futures::future::join(sender, receiver)).await;
     let gibibytes = (FRAMES * BODY_BYTES) as f64 / f64::from(1 << 30);
-    let (wall, processor) = (start.elapsed(), processor_time().saturating_sub(processor));
+    let (wall, processor) = (start.elapsed(), cpu_time().saturating_sub(processor));
     println!(
         "{name:32} {:6.0} MB/s {:6.2} processor seconds per GiB, both ends",
         (FRAMES * BODY_BYTES) as f64 / 1e6 / wall.as_secs_f64(),
@@ -55,19 +55,19 @@ async fn measure(name: &str, plan: impl Fn() -> Plan) {
 }
 
 #[test]
-#[ignore = "a measurement of some seconds"]
-fn what_a_byte_costs() {
+#[ignore = "benchmark; takes several seconds"]
+fn throughput_and_cpu_per_transport() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         for tls in [false, true] {
             for split_bytes in [16 << 10, 64 << 10, 256 << 10] {
-                let stack = Stack { tls, split_bytes };
-                let plan = || Plan { stack, ..Plan::default() };
+                let stack = TransportOptions { tls, split_bytes };
+                let plan = || PeerOptions { stack, ..PeerOptions::default() };
                 let name = if tls { "TLS, AES" } else { "Noise" };
                 measure(&format!("TCP, {name}, {} KiB", split_bytes >> 10), plan).await;
             }
         }
-        measure("QUIC", || Plan { listen: QUIC.to_owned(), ..Plan::default() }).await;
+        measure("QUIC", || PeerOptions { listen: QUIC.to_owned(), ..PeerOptions::default() }).await;
     });
 }
 
@@ -75,7 +75,12 @@ const ROUND_TRIPS: usize = 1000;
 
 /// Measures the round-trip time of small control frames. `floods` enables bulk traffic in each
 /// direction, and `link` limits the bandwidth in bytes per second.
-async fn urgent(name: &str, plan: impl Fn() -> Plan, floods: [bool; 2], link: Option<f64>) {
+async fn measure_control_latency(
+    name: &str,
+    plan: impl Fn() -> PeerOptions,
+    floods: [bool; 2],
+    link: Option<f64>,
+) {
     let mut a = TestPeer::start(plan()).await;
     let mut b = TestPeer::start(plan()).await;
     if let Some(bytes_per_second) = link {
@@ -84,7 +89,7 @@ async fn urgent(name: &str, plan: impl Fn() -> Plan, floods: [bool; 2], link: Op
     }
     a.meet(&mut b).await;
     let wanted = if plan().connections_max < 4 { 1 } else { 2 };
-    soon("the connections", async {
+    within_deadline("the connections", async {
         while [&a, &b].iter().any(|peer| peer.net.metrics().connections() != wanted) {
             tokio::task::yield_now().await;
         }
@@ -147,19 +152,25 @@ async fn urgent(name: &str, plan: impl Fn() -> Plan, floods: [bool; 2], link: Op
 }
 
 #[test]
-#[ignore = "a measurement of some seconds"]
-fn how_long_urgent_frames_take() {
+#[ignore = "benchmark; takes several seconds"]
+fn control_latency_under_bulk_load() {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         for link in [None, Some(10e6)] {
             let way = link.map_or("this machine".to_owned(), |rate| format!("{} MB/s", rate / 1e6));
             for floods in [[false, false], [true, false], [true, true]] {
                 // This limit leaves no room for a second connection.
-                let one = || Plan { connections_max: 3, ..Plan::default() };
+                let one = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
                 let blocks = floods.iter().filter(|flood| **flood).count();
                 let name = |count: &str| format!("{way}, {count}, blocks {blocks} ways");
-                urgent(&name("one connection"), one, floods, link).await;
-                urgent(&name("two connections"), Plan::default, floods, link).await;
+                measure_control_latency(&name("one connection"), one, floods, link).await;
+                measure_control_latency(
+                    &name("two connections"),
+                    PeerOptions::default,
+                    floods,
+                    link,
+                )
+                .await;
             }
         }
     });

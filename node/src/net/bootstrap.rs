@@ -72,7 +72,7 @@ impl Bootstrap {
 
     /// Records that a dial connected to `peer`.
     pub(super) fn reached(&mut self, dial: ConnectionId, peer: PeerId) {
-        if let Some(entry) = self.of(dial) {
+        if let Some(entry) = self.entry_of(dial) {
             entry.dial = None;
             entry.peer = Some(peer);
             entry.was_reached = true;
@@ -80,29 +80,29 @@ impl Bootstrap {
         }
     }
 
-    /// Records a failed dial. `answered` means that a different peer than expected responded.
-    pub(super) fn failed(&mut self, dial: ConnectionId, answered: bool) {
-        if let Some(entry) = self.of(dial) {
+    /// Records a failed dial. `wrong_peer` means that a different peer than expected responded.
+    pub(super) fn failed(&mut self, dial: ConnectionId, wrong_peer: bool) {
+        if let Some(entry) = self.entry_of(dial) {
             entry.dial = None;
-            if answered {
+            if wrong_peer {
                 entry.peer = None;
             }
         }
     }
 
     /// Forgets the address of a dial that reached this peer itself.
-    pub(super) fn is_own(&mut self, dial: ConnectionId) {
+    pub(super) fn forget_own(&mut self, dial: ConnectionId) {
         self.0.retain(|entry| entry.dial != Some(dial));
     }
 
-    fn of(&mut self, dial: ConnectionId) -> Option<&mut Entry> {
+    fn entry_of(&mut self, dial: ConnectionId) -> Option<&mut Entry> {
         self.0.iter_mut().find(|entry| entry.dial == Some(dial))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    #![expect(clippy::disallowed_methods, reason = "an instant cannot be made otherwise")]
+    #![expect(clippy::disallowed_methods, reason = "the tests need an arbitrary instant")]
     use super::{Bootstrap, RETRY_AFTER_MAX, RETRY_AFTER_MIN};
     use libp2p::PeerId;
     use std::time::Instant;
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_tried_at_growing_distances_until_it_is_reached() {
+    fn retries_with_backoff_until_reached() {
         let start = Instant::now();
         let mut bootstrap = one(start);
         let mut now = start;
@@ -121,7 +121,7 @@ mod tests {
             assert_eq!(dials.len(), 1);
             assert!(bootstrap.due(false, now + RETRY_AFTER_MAX).is_empty(), "one at a time");
             bootstrap.failed(dials[0].connection_id(), false);
-            assert!(bootstrap.due(false, now).is_empty(), "not at once");
+            assert!(bootstrap.due(false, now).is_empty(), "backs off after a failure");
             now += RETRY_AFTER_MAX;
         }
         let dials = bootstrap.due(false, now);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_lost_its_identity_is_dialled_under_any() {
+    fn accepts_any_peer_id_after_an_identity_change() {
         let start = Instant::now();
         let mut bootstrap = one(start);
         let first = bootstrap.due(true, start).remove(0);
@@ -140,16 +140,16 @@ mod tests {
         let again = bootstrap.due(true, start + RETRY_AFTER_MIN).remove(0);
         assert_eq!(again.get_peer_id(), Some(peer));
         bootstrap.failed(again.connection_id(), true);
-        let anybody = bootstrap.due(true, start + RETRY_AFTER_MAX).remove(0);
-        assert_eq!(anybody.get_peer_id(), None);
+        let any_peer = bootstrap.due(true, start + RETRY_AFTER_MAX).remove(0);
+        assert_eq!(any_peer.get_peer_id(), None);
     }
 
     #[test]
-    fn its_own_address_is_forgotten() {
+    fn forgets_its_own_address() {
         let start = Instant::now();
         let mut bootstrap = one(start);
         let dial = bootstrap.due(true, start).remove(0);
-        bootstrap.is_own(dial.connection_id());
+        bootstrap.forget_own(dial.connection_id());
         assert!(bootstrap.due(true, start + RETRY_AFTER_MAX).is_empty());
     }
 }

@@ -15,7 +15,7 @@ use protocol::limits::{ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX};
 const WAITING_MAX: usize = 256;
 
 /// Number of peers whose last dial time is remembered.
-const REMEMBERED_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("4096 is not zero");
+const RECENT_DIALS_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("4096 is not zero");
 
 /// Minimum interval between dials to one discovered peer, which may be unreachable or in another
 /// cluster.
@@ -23,14 +23,14 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// Discovered peers that are waiting to be dialled.
 #[derive(Debug)]
-pub(super) struct ToMeet {
+pub(super) struct DialQueue {
     waiting: VecDeque<PeerId>,
     tried: LruCache<PeerId, Instant>,
 }
 
-impl ToMeet {
+impl DialQueue {
     pub(super) fn new() -> Self {
-        Self { waiting: VecDeque::new(), tried: LruCache::new(REMEMBERED_MAX) }
+        Self { waiting: VecDeque::new(), tried: LruCache::new(RECENT_DIALS_MAX) }
     }
 
     /// Queues a peer, unless it is already queued, was dialled recently, or the queue is full.
@@ -54,17 +54,17 @@ impl ToMeet {
 
 /// Recently seen peers of other clusters, with one address each. Uses about 100 KiB.
 #[derive(Debug)]
-pub(super) struct Strangers(LruCache<PeerId, Multiaddr>);
+pub(super) struct OverlayPeers(LruCache<PeerId, Multiaddr>);
 
 /// Enough contacts to discover the rest of the overlay.
-const STRANGERS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
+const OVERLAY_PEERS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
 
-impl Strangers {
+impl OverlayPeers {
     pub(super) fn new() -> Self {
-        Self(LruCache::new(STRANGERS_MAX))
+        Self(LruCache::new(OVERLAY_PEERS_MAX))
     }
 
-    pub(super) fn met(&mut self, peer: PeerId, address: Multiaddr) {
+    pub(super) fn insert(&mut self, peer: PeerId, address: Multiaddr) {
         self.0.put(peer, address);
     }
 
@@ -193,8 +193,8 @@ pub(super) fn is_usable(address: &Multiaddr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![expect(clippy::disallowed_methods, reason = "an instant cannot be made otherwise")]
-    use super::{RETRY_AFTER, ToMeet, WAITING_MAX, peer_of, usable, without_peer};
+    #![expect(clippy::disallowed_methods, reason = "the tests need an arbitrary instant")]
+    use super::{DialQueue, RETRY_AFTER, WAITING_MAX, peer_of, usable, without_peer};
     use libp2p::{Multiaddr, PeerId};
     use std::time::Instant;
 
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_nobody_can_dial_are_left_out() {
+    fn drops_undiallable_addresses() {
         let kept = usable(addresses(&[
             "/ip4/10.0.0.1/udp/4101/quic-v1",
             "/ip4/0.0.0.0/tcp/4101",
@@ -219,13 +219,13 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_on_loopback_only_is_dialled_there() {
+    fn keeps_loopback_when_there_is_no_other_address() {
         let loopback = addresses(&["/ip4/127.0.0.1/tcp/4101"]);
         assert_eq!(usable(loopback.clone()), loopback);
     }
 
     #[test]
-    fn the_peer_at_the_end_of_an_address_is_told_from_it() {
+    fn splits_the_peer_id_from_an_address() {
         let peer = PeerId::random();
         let plain: Multiaddr = "/ip4/10.0.0.1/tcp/4101".parse().unwrap();
         let named = plain.clone().with_p2p(peer).unwrap();
@@ -234,18 +234,18 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_met_twice_in_a_short_while_and_the_queue_is_bounded() {
-        let (mut to_meet, start, peer) = (ToMeet::new(), Instant::now(), PeerId::random());
-        to_meet.add(peer, start);
-        to_meet.add(peer, start);
-        assert_eq!(to_meet.next(start), Some(peer));
-        to_meet.add(peer, start);
-        assert_eq!(to_meet.next(start), None);
-        to_meet.add(peer, start + RETRY_AFTER);
-        assert_eq!(to_meet.next(start + RETRY_AFTER), Some(peer));
+    fn dial_queue_is_bounded_and_skips_recent_peers() {
+        let (mut dial_queue, start, peer) = (DialQueue::new(), Instant::now(), PeerId::random());
+        dial_queue.add(peer, start);
+        dial_queue.add(peer, start);
+        assert_eq!(dial_queue.next(start), Some(peer));
+        dial_queue.add(peer, start);
+        assert_eq!(dial_queue.next(start), None);
+        dial_queue.add(peer, start + RETRY_AFTER);
+        assert_eq!(dial_queue.next(start + RETRY_AFTER), Some(peer));
         for _ in 0..WAITING_MAX + 10 {
-            to_meet.add(PeerId::random(), start);
+            dial_queue.add(PeerId::random(), start);
         }
-        assert_eq!(to_meet.waiting.len(), WAITING_MAX);
+        assert_eq!(dial_queue.waiting.len(), WAITING_MAX);
     }
 }

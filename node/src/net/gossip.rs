@@ -34,7 +34,7 @@ const FRAME_BYTES: usize = 1 << 10;
 
 /// Size limit of one gossipsub RPC, which may bundle several messages. The library closes a stream
 /// that exceeds it. This is its default.
-const ARRIVED_MAX: usize = 64 << 10;
+const RPC_BYTES_MAX: usize = 64 << 10;
 
 /// Messages awaiting validation, which takes about 60 µs each. Further messages are ignored.
 const WAITING_MAX: usize = 256;
@@ -43,17 +43,17 @@ const WAITING_MAX: usize = 256;
 const QUEUE_MAX: usize = 256;
 
 /// How long a message id is kept for deduplication. It exceeds any path's delay through the mesh.
-const REMEMBERED: Duration = Duration::from_secs(120);
+const DUPLICATE_CACHE_TIME: Duration = Duration::from_secs(120);
 
 /// Score penalty for invalid messages, multiplied by the square of their count.
-const BLAME: f64 = -10.0;
+const INVALID_MESSAGE_WEIGHT: f64 = -10.0;
 /// Time for the penalty of one invalid message to decay.
-const BLAME_TIME: Duration = Duration::from_secs(1800);
+const INVALID_MESSAGE_DECAY: Duration = Duration::from_secs(1800);
 /// How long a disconnected peer's score is kept, at about 400 bytes each. New identities are free,
 /// so keeping scores longer would only help an attacker exhaust memory.
-const BLAME_KEPT: Duration = Duration::from_secs(300);
+const SCORE_RETENTION: Duration = Duration::from_secs(300);
 /// Peers below this score are ignored. Seven invalid messages reach it.
-const UNHEARD: f64 = -400.0;
+const GRAYLIST_THRESHOLD: f64 = -400.0;
 
 pub(super) type Behaviour = gossipsub::Behaviour<IdentityTransform, OneTopic>;
 
@@ -108,7 +108,7 @@ pub struct GossipHabits {
 pub fn gossip_habits() -> Result<GossipHabits, StartError> {
     let config = config()?;
     let (params, thresholds) = scores(&IdentTopic::new(TOPIC));
-    let of_topic = params.topics.into_values().next().unwrap_or_default();
+    let topic_params = params.topics.into_values().next().unwrap_or_default();
     Ok(GossipHabits {
         mesh: config.mesh_n(),
         mesh_min: config.mesh_n_low(),
@@ -126,8 +126,8 @@ pub fn gossip_habits() -> Result<GossipHabits, StartError> {
         better_beats: config.opportunistic_graft_ticks(),
         better: config.opportunistic_graft_peers(),
         better_below: thresholds.opportunistic_graft_threshold,
-        first: of_topic.first_message_deliveries_weight,
-        first_decay: of_topic.first_message_deliveries_decay,
+        first: topic_params.first_message_deliveries_weight,
+        first_decay: topic_params.first_message_deliveries_decay,
     })
 }
 
@@ -144,13 +144,13 @@ fn config() -> Result<gossipsub::Config, StartError> {
         .message_id_fn(|message| {
             MessageId::from(Cid::of(Codec::Raw, &message.data).digest().to_vec())
         })
-        .max_transmit_size(ARRIVED_MAX)
+        .max_transmit_size(RPC_BYTES_MAX)
         .max_transmit_size_for_topic(
             CATALOG_HEAD_BYTES_MAX + FRAME_BYTES,
             IdentTopic::new(TOPIC).hash(),
         )
         .connection_handler_queue_len(QUEUE_MAX)
-        .duplicate_cache_time(REMEMBERED)
+        .duplicate_cache_time(DUPLICATE_CACHE_TIME)
         // Send `IHAVE` to only six peers. With the default, a quarter of all peers, it would cost a
         // well-connected peer more than the heads themselves.
         .gossip_factor(0.0)
@@ -184,7 +184,7 @@ pub(super) fn behaviour() -> Result<Behaviour, StartError> {
 /// Returns the scoring rules: a large penalty for invalid messages and a small reward for first
 /// deliveries.
 fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
-    let of_topic = TopicScoreParams {
+    let topic_params = TopicScoreParams {
         topic_weight: 1.0,
         time_in_mesh_weight: 0.0,
         first_message_deliveries_weight: 0.1,
@@ -193,23 +193,23 @@ fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
         // Heads are rare, so a quiet peer is not penalised.
         mesh_message_deliveries_weight: 0.0,
         mesh_failure_penalty_weight: 0.0,
-        invalid_message_deliveries_weight: BLAME,
-        invalid_message_deliveries_decay: gossipsub::score_parameter_decay(BLAME_TIME),
+        invalid_message_deliveries_weight: INVALID_MESSAGE_WEIGHT,
+        invalid_message_deliveries_decay: gossipsub::score_parameter_decay(INVALID_MESSAGE_DECAY),
         ..TopicScoreParams::default()
     };
     let params = PeerScoreParams {
-        topics: HashMap::from([(topic.hash(), of_topic)]),
+        topics: HashMap::from([(topic.hash(), topic_params)]),
         topic_score_cap: 10.0,
         // Peers in one office or on one machine share an IP address.
         ip_colocation_factor_weight: 0.0,
-        retain_score: BLAME_KEPT,
+        retain_score: SCORE_RETENTION,
         ..PeerScoreParams::default()
     };
     // Three invalid messages stop gossip with a peer, and seven graylist it.
     let thresholds = PeerScoreThresholds {
         gossip_threshold: -80.0,
         publish_threshold: -160.0,
-        graylist_threshold: UNHEARD,
+        graylist_threshold: GRAYLIST_THRESHOLD,
         accept_px_threshold: 100.0,
         opportunistic_graft_threshold: 1.0,
     };
@@ -217,12 +217,12 @@ fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
 }
 
 /// Passes received messages to the validating service and collects its verdicts.
-pub(super) struct Gossips {
+pub(super) struct GossipValidator {
     service: mpsc::Sender<Gossip>,
     waiting: FuturesUnordered<BoxFuture<'static, (PeerId, MessageId, MessageAcceptance)>>,
 }
 
-impl Gossips {
+impl GossipValidator {
     pub(super) fn new(service: mpsc::Sender<Gossip>) -> Self {
         Self { service, waiting: FuturesUnordered::new() }
     }
@@ -232,7 +232,7 @@ impl Gossips {
         let gossipsub::Event::Message { propagation_source, message_id, message } = event else {
             return;
         };
-        let (verdict, judged) = oneshot::channel();
+        let (verdict, validated) = oneshot::channel();
         let is_taken = self.waiting.len() < WAITING_MAX
             && peer_from_libp2p(&propagation_source).is_some_and(|from| {
                 let gossip = Gossip { from, bytes: Bytes::from(message.data), verdict };
@@ -243,7 +243,7 @@ impl Gossips {
             return;
         }
         self.waiting.push(Box::pin(async move {
-            let acceptance = match judged.await {
+            let acceptance = match validated.await {
                 Ok(Verdict::Pass) => MessageAcceptance::Accept,
                 Ok(Verdict::Blame) => MessageAcceptance::Reject,
                 Ok(Verdict::Keep) | Err(_) => MessageAcceptance::Ignore,
@@ -252,7 +252,7 @@ impl Gossips {
         }));
     }
 
-    pub(super) fn are_due(&self) -> bool {
+    pub(super) fn has_pending(&self) -> bool {
         !self.waiting.is_empty()
     }
 
@@ -271,14 +271,14 @@ pub(super) fn report(
 }
 
 /// Returns whether a peer's score is too low to accept its messages. Scores survive a reconnect.
-pub(super) fn is_unheard(behaviour: &Behaviour, peer: &PeerId) -> bool {
-    behaviour.peer_score(peer).is_some_and(|score| score < UNHEARD)
+pub(super) fn is_graylisted(behaviour: &Behaviour, peer: &PeerId) -> bool {
+    behaviour.peer_score(peer).is_some_and(|score| score < GRAYLIST_THRESHOLD)
 }
 
 /// Returns the connected peers that are graylisted.
-pub(super) fn unheard(behaviour: &Behaviour) -> Vec<PeerId> {
+pub(super) fn graylisted(behaviour: &Behaviour) -> Vec<PeerId> {
     let connected = behaviour.all_peers().map(|(peer, _)| *peer);
-    connected.filter(|peer| is_unheard(behaviour, peer)).collect()
+    connected.filter(|peer| is_graylisted(behaviour, peer)).collect()
 }
 
 pub(super) fn publish(behaviour: &mut Behaviour, bytes: &Bytes) {

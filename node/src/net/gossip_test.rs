@@ -1,29 +1,36 @@
 //! Tests gossip and overlay requests between clusters on loopback.
 //!
 //! To show that a message does not arrive, a test waits for a later message from another peer.
-#![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
+#![expect(clippy::disallowed_methods, reason = "driver tests spawn their own tasks")]
 
 use bytes::Bytes;
 use protocol::limits::{OVERLAY_ANSWER_BYTES_MAX, OVERLAY_QUESTION_BYTES_MAX};
 use tokio::sync::mpsc;
 
-use super::test_peer::{Plan, TestPeer, soon};
+use super::test_peer::{PeerOptions, TestPeer, within_deadline};
 use crate::env::{Gossip, GuestProtocol, Net, Verdict};
 
 /// Number of invalid messages that graylist a peer.
-const BLAMED: u32 = 7;
+const INVALID_TO_GRAYLIST: u32 = 7;
 
 /// Returns a host and two peers that bootstrap from it, each in a different cluster.
-async fn strangers() -> (TestPeer, TestPeer, TestPeer) {
-    let host = TestPeer::start(Plan { cluster: 1, ..Plan::default() }).await;
-    let guest =
-        |cluster| Plan { cluster, bootstrap: vec![host.named_address()], ..Plan::default() };
+async fn three_clusters() -> (TestPeer, TestPeer, TestPeer) {
+    let host = TestPeer::start(PeerOptions { cluster: 1, ..PeerOptions::default() }).await;
+    let guest = |cluster| PeerOptions {
+        cluster,
+        bootstrap: vec![host.named_address()],
+        ..PeerOptions::default()
+    };
     let (honest, hostile) = (TestPeer::start(guest(2)).await, TestPeer::start(guest(3)).await);
     (host, honest, hostile)
 }
 
 /// Publishes until a message arrives, and returns it. No event signals that the mesh has formed.
-async fn say(from: &TestPeer, what: &str, heard: &mut mpsc::Receiver<Gossip>) -> Gossip {
+async fn publish_until_received(
+    from: &TestPeer,
+    what: &str,
+    heard: &mut mpsc::Receiver<Gossip>,
+) -> Gossip {
     let saying = async {
         for number in 0.. {
             from.net.gossip(Bytes::from(format!("{what} {number}")));
@@ -32,19 +39,19 @@ async fn say(from: &TestPeer, what: &str, heard: &mut mpsc::Receiver<Gossip>) ->
                 return gossip;
             }
         }
-        unreachable!("numbers do not end")
+        unreachable!("the range is unbounded")
     };
-    soon("gossip", saying).await
+    within_deadline("gossip", saying).await
 }
 
 #[tokio::test]
-async fn what_is_judged_good_is_passed_on_and_whoever_lies_is_not_listened_to() {
-    let (host, honest, hostile) = strangers().await;
+async fn forwards_valid_messages_and_graylists_invalid_senders() {
+    let (host, honest, hostile) = three_clusters().await;
     let mut at_host = host.net.take_gossip().unwrap();
     let mut at_honest = honest.net.take_gossip().unwrap();
     assert!(host.net.take_gossip().is_none());
     // An accepted message is forwarded.
-    let gossip = say(&hostile, "true", &mut at_host).await;
+    let gossip = publish_until_received(&hostile, "true", &mut at_host).await;
     assert_eq!(gossip.from, hostile.id);
     let said = gossip.bytes.clone();
     gossip.verdict.send(Verdict::Pass).unwrap();
@@ -56,10 +63,10 @@ async fn what_is_judged_good_is_passed_on_and_whoever_lies_is_not_listened_to() 
             }
         }
     };
-    assert_eq!(soon("what was passed on", passed).await, host.id);
+    assert_eq!(within_deadline("the forwarded message", passed).await, host.id);
     // Rejected messages are not forwarded, and enough of them graylist the sender.
-    for _ in 0..BLAMED {
-        let gossip = say(&hostile, "lie", &mut at_host).await;
+    for _ in 0..INVALID_TO_GRAYLIST {
+        let gossip = publish_until_received(&hostile, "lie", &mut at_host).await;
         if gossip.from == hostile.id {
             gossip.verdict.send(Verdict::Blame).unwrap();
         }
@@ -68,11 +75,11 @@ async fn what_is_judged_good_is_passed_on_and_whoever_lies_is_not_listened_to() 
         hostile.net.gossip(Bytes::from(format!("another lie {number}")));
     }
     let gossip = loop {
-        let gossip = say(&honest, "honest", &mut at_host).await;
+        let gossip = publish_until_received(&honest, "honest", &mut at_host).await;
         if gossip.bytes.starts_with(b"honest") {
             break gossip;
         }
-        assert!(!gossip.bytes.starts_with(b"another"), "it is listened to still");
+        assert!(!gossip.bytes.starts_with(b"another"), "the sender was not graylisted");
     };
     assert_eq!(gossip.from, honest.id);
     // The host disconnects and forgets the sender, and refuses it when it reconnects.
@@ -81,10 +88,10 @@ async fn what_is_judged_good_is_passed_on_and_whoever_lies_is_not_listened_to() 
     };
     let hung_up = async {
         while knows(&hostile) {
-            drop(say(&honest, "go on", &mut at_host).await);
+            drop(publish_until_received(&honest, "go on", &mut at_host).await);
         }
     };
-    soon("its end", hung_up).await;
+    within_deadline("the disconnect", hung_up).await;
     assert!(knows(&honest), "{:?}", host.net.strangers());
     let mut questions = host.net.take_guests(GuestProtocol::Overlay).unwrap();
     tokio::spawn(async move {
@@ -95,21 +102,21 @@ async fn what_is_judged_good_is_passed_on_and_whoever_lies_is_not_listened_to() 
     let ask = async |peer: &TestPeer| {
         let (address, question) = (vec![host.named_address()], Bytes::from_static(b"1"));
         let asked = peer.net.ask_guest(GuestProtocol::Overlay, address, question);
-        soon("an answer or none", asked).await.is_ok()
+        within_deadline("an answer or none", asked).await.is_ok()
     };
     assert!(ask(&honest).await && !ask(&hostile).await);
     while let Ok(gossip) = at_honest.try_recv() {
         // The hostile peer may also be connected directly to the honest one.
         let is_lie = gossip.bytes.starts_with(b"lie");
-        assert!(!is_lie || gossip.from == hostile.id, "a lie was passed on");
+        assert!(!is_lie || gossip.from == hostile.id, "an invalid message was forwarded");
     }
 }
 
 #[tokio::test]
-async fn what_many_clusters_tell_at_once_is_all_heard() {
-    let (host, honest, _) = strangers().await;
+async fn delivers_a_burst_of_heads() {
+    let (host, honest, _) = three_clusters().await;
     let mut at_host = host.net.take_gossip().unwrap();
-    drop(say(&honest, "first", &mut at_host).await);
+    drop(publish_until_received(&honest, "first", &mut at_host).await);
     let heads: Vec<Bytes> = (100..200).map(|n| Bytes::from(format!("{n}").repeat(200))).collect();
     heads.iter().for_each(|head| honest.net.gossip(head.clone()));
     let mut missing: std::collections::BTreeSet<&Bytes> = heads.iter().collect();
@@ -120,12 +127,12 @@ async fn what_many_clusters_tell_at_once_is_all_heard() {
             gossip.verdict.send(Verdict::Keep).unwrap();
         }
     };
-    soon("all of them", all).await;
+    within_deadline("all of them", all).await;
 }
 
 #[tokio::test]
-async fn strangers_are_met_and_answered_within_bounds() {
-    let (host, honest, _) = strangers().await;
+async fn overlay_requests_respect_size_limits_and_record_peers() {
+    let (host, honest, _) = three_clusters().await;
     let mut questions = host.net.take_guests(GuestProtocol::Overlay).unwrap();
     assert!(host.net.take_guests(GuestProtocol::Overlay).is_none());
     tokio::spawn(async move {
@@ -143,14 +150,14 @@ async fn strangers_are_met_and_answered_within_bounds() {
             vec![host.named_address()],
             question.into(),
         );
-        soon("an answer", asked).await.ok().map(|(_, answer)| answer.len())
+        within_deadline("an answer", asked).await.ok().map(|(_, answer)| answer.len())
     };
     for length in [0, 1, OVERLAY_ANSWER_BYTES_MAX] {
         assert_eq!(ask(length, OVERLAY_QUESTION_BYTES_MAX).await, Some(length));
     }
     assert_eq!(ask(OVERLAY_ANSWER_BYTES_MAX + 1, 10).await, None);
     assert_eq!(ask(1, OVERLAY_QUESTION_BYTES_MAX + 1).await, None);
-    assert_eq!(ask(2, 10).await, Some(2), "it goes on");
+    assert_eq!(ask(2, 10).await, Some(2), "later requests still work");
     // Each peer now knows the other's address.
     assert!(honest.net.strangers().contains(&host.named_address()), "{:?}", honest.net.strangers());
     let met = host.net.strangers();

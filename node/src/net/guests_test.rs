@@ -1,5 +1,5 @@
 //! Tests the join protocol and its limits on loopback.
-#![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
+#![expect(clippy::disallowed_methods, reason = "driver tests spawn their own tasks")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,7 +9,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use protocol::limits::{GUEST_ANSWER_BYTES_MAX, GUEST_QUESTION_BYTES_MAX};
 use protocol::wire::Class;
 
-use super::test_peer::{Plan, QUIC, TCP, TestPeer, frame, soon};
+use super::test_peer::{PeerOptions, QUIC, TCP, TestPeer, frame, within_deadline};
 use crate::env::{GuestProtocol, Net, NetError};
 
 /// Responds to each request with as many bytes as its text specifies. Returns the request counter.
@@ -36,7 +36,7 @@ async fn ask(guest: &TestPeer, addresses: Vec<String>, question: &[u8]) -> Optio
         addresses.clone(),
         Bytes::copy_from_slice(question),
     );
-    match soon("an answer", asked).await {
+    match within_deadline("an answer", asked).await {
         Ok((_, answer)) => Some(answer),
         Err(error) => {
             assert_eq!(error, NetError::Unanswered { addresses: addresses.len() });
@@ -46,11 +46,15 @@ async fn ask(guest: &TestPeer, addresses: Vec<String>, question: &[u8]) -> Optio
 }
 
 #[tokio::test]
-async fn a_guest_is_answered_by_the_peer_that_the_address_names() {
+async fn request_reaches_the_peer_named_in_the_address() {
     for listen in [TCP, QUIC] {
-        let host = TestPeer::start(Plan { listen: listen.to_owned(), ..Plan::default() }).await;
-        let other = TestPeer::start(Plan { listen: listen.to_owned(), ..Plan::default() }).await;
-        let guest = TestPeer::start(Plan::default()).await;
+        let host =
+            TestPeer::start(PeerOptions { listen: listen.to_owned(), ..PeerOptions::default() })
+                .await;
+        let other =
+            TestPeer::start(PeerOptions { listen: listen.to_owned(), ..PeerOptions::default() })
+                .await;
+        let guest = TestPeer::start(PeerOptions::default()).await;
         serve(&host);
         let addresses = vec![
             "nonsense".to_owned(),
@@ -62,7 +66,7 @@ async fn a_guest_is_answered_by_the_peer_that_the_address_names() {
         ];
         let asked =
             guest.net.ask_guest(GuestProtocol::Join, addresses.clone(), Bytes::from_static(b"3"));
-        let answer = soon("an answer", asked).await;
+        let answer = within_deadline("an answer", asked).await;
         assert_eq!(answer, Ok((host.id, Bytes::from_static(&[5; 3]))));
         // The request did not make either peer a member.
         for class in Class::ALL {
@@ -76,9 +80,9 @@ async fn a_guest_is_answered_by_the_peer_that_the_address_names() {
 }
 
 #[tokio::test]
-async fn questions_and_answers_pass_up_to_their_bounds() {
-    let host = TestPeer::start(Plan::default()).await;
-    let guest = TestPeer::start(Plan::default()).await;
+async fn enforces_message_size_limits() {
+    let host = TestPeer::start(PeerOptions::default()).await;
+    let guest = TestPeer::start(PeerOptions::default()).await;
     let asked = serve(&host);
     let address = vec![host.named_address()];
     for length in [0, 1, GUEST_ANSWER_BYTES_MAX] {
@@ -96,9 +100,9 @@ async fn questions_and_answers_pass_up_to_their_bounds() {
 }
 
 #[tokio::test]
-async fn a_guest_that_never_ceases_to_ask_is_not_heard_and_others_are() {
-    let host = TestPeer::start(Plan::default()).await;
-    let hostile = TestPeer::start(Plan::default()).await;
+async fn flooding_guest_is_limited_without_affecting_others() {
+    let host = TestPeer::start(PeerOptions::default()).await;
+    let hostile = TestPeer::start(PeerOptions::default()).await;
     let asked = serve(&host);
     let mut attack: FuturesUnordered<_> = (0..1000)
         .map(|_| {
@@ -115,18 +119,18 @@ async fn a_guest_that_never_ceases_to_ask_is_not_heard_and_others_are() {
             answered += usize::from(answer.is_ok());
         }
     };
-    soon("the end of the attack", attack).await;
+    within_deadline("the end of the attack", attack).await;
     let taken = asked.load(Ordering::Relaxed);
-    assert!((1..100).contains(&taken), "{taken} questions were taken");
+    assert!((1..100).contains(&taken), "{taken} requests were admitted");
     assert!(answered <= taken);
-    let guest = TestPeer::start(Plan::default()).await;
+    let guest = TestPeer::start(PeerOptions::default()).await;
     assert_eq!(ask(&guest, vec![host.named_address()], b"2").await, Some(vec![5; 2].into()));
 }
 
 #[tokio::test]
-async fn where_nobody_takes_questions_they_are_refused() {
-    let host = TestPeer::start(Plan::default()).await;
+async fn requests_fail_without_a_service() {
+    let host = TestPeer::start(PeerOptions::default()).await;
     drop(host.net.take_guests(GuestProtocol::Join));
-    let guest = TestPeer::start(Plan::default()).await;
+    let guest = TestPeer::start(PeerOptions::default()).await;
     assert_eq!(ask(&guest, vec![host.named_address()], b"1").await, None);
 }

@@ -53,7 +53,7 @@ pub fn generate() -> SecretKey {
 #[must_use]
 pub fn peer_id_of(key: &SecretKey) -> PeerId {
     peer_from_libp2p(&key.keypair().public().to_peer_id())
-        .expect("the peer id of an Ed25519 key holds the key")
+        .expect("an Ed25519 peer id embeds its key")
 }
 
 /// Converts a libp2p peer id. Returns `None` if its key is not Ed25519.
@@ -72,7 +72,7 @@ mod tests {
     use super::{SecretKey, generate, peer_from_libp2p, peer_id_of, peer_to_libp2p};
 
     #[test]
-    fn an_identity_survives_being_stored() {
+    fn key_round_trips_through_bytes() {
         let key = generate();
         let stored = SecretKey::from_bytes(*key.as_bytes());
         assert_eq!(peer_id_of(&key), peer_id_of(&stored));
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_text_of_a_peer_is_the_one_that_libp2p_prints() {
+    fn peer_id_text_matches_libp2p() {
         let peer = peer_id_of(&SecretKey::from_bytes([7; 32]));
         let foreign = peer_to_libp2p(peer).unwrap();
         assert_eq!(foreign.to_string(), peer.to_string());

@@ -1,6 +1,6 @@
 //! Tests that only members get the cluster's protocols, and that sessions survive connection
 //! changes.
-#![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
+#![expect(clippy::disallowed_methods, reason = "driver tests spawn their own tasks")]
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
@@ -12,9 +12,9 @@ use libp2p::core::transport::{DialOpts, PortUse, Transport as _};
 use protocol::wire::{Class, protocol_name};
 
 use super::identity::{SecretKey, generate, peer_id_of};
-use super::test_peer::{Plan, TestPeer, cluster, frame, soon};
+use super::test_peer::{PeerOptions, TestPeer, cluster, frame, within_deadline};
 use super::test_proxy::Proxy;
-use super::transport::{self, Stack};
+use super::transport::{self, TransportOptions};
 use crate::env::{Net, NetError, NetEvent};
 
 /// Runs `work` while polling the connection.
@@ -32,7 +32,7 @@ async fn driven<T>(muxer: &mut StreamMuxerBox, work: impl Future<Output = T>) ->
 /// Proposes a protocol on a new stream, and returns whether the remote accepted it.
 async fn is_offered(muxer: &mut StreamMuxerBox, name: &str) -> bool {
     let mut stream: SubstreamBox =
-        soon("a stream", poll_fn(|cx| muxer.poll_outbound_unpin(cx))).await.unwrap();
+        within_deadline("a stream", poll_fn(|cx| muxer.poll_outbound_unpin(cx))).await.unwrap();
     let line = |text: &str| {
         let length = u8::try_from(text.len() + 1).unwrap();
         [&[length], text.as_bytes(), b"\n"].concat()
@@ -47,22 +47,22 @@ async fn is_offered(muxer: &mut StreamMuxerBox, name: &str) -> bool {
         stream.read_exact(&mut answer).await.unwrap();
         answer
     };
-    let answer = soon("an answer", driven(muxer, negotiation)).await;
+    let answer = within_deadline("an answer", driven(muxer, negotiation)).await;
     assert!(answer == refused || expected.starts_with(&answer), "{answer:?}");
     answer != refused
 }
 
 #[tokio::test]
-async fn a_client_that_is_no_member_gets_nothing_in_a_thousand_tries() {
-    let mut victim = TestPeer::start(Plan::default()).await;
-    let (stranger, member) = (generate(), generate());
+async fn non_member_is_never_offered_cluster_protocols() {
+    let mut victim = TestPeer::start(PeerOptions::default()).await;
+    let (non_member, member) = (generate(), generate());
     let connect = async |key: &SecretKey| {
-        let mut transport = transport::build(&key.keypair(), Stack::fastest()).unwrap();
+        let mut transport = transport::build(&key.keypair(), TransportOptions::fastest()).unwrap();
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         let dial = transport.dial(victim.address.parse().unwrap(), options).unwrap();
-        soon("a connection", dial).await.unwrap().1
+        within_deadline("a connection", dial).await.unwrap().1
     };
-    let mut connection = connect(&stranger).await;
+    let mut connection = connect(&non_member).await;
     // The public protocols are available.
     for name in ["/ipfs/id/1.0.0", "/shoal/kad/1.0.0", "/shoal/guest/1"] {
         assert!(is_offered(&mut connection, name).await, "{name}");
@@ -74,7 +74,7 @@ async fn a_client_that_is_no_member_gets_nothing_in_a_thousand_tries() {
     // Adding and removing a member changes its access, but not the non-member's.
     drop(connection);
     let name = protocol_name(cluster(1), Class::Control);
-    let mut connections = [connect(&stranger).await, connect(&member).await];
+    let mut connections = [connect(&non_member).await, connect(&member).await];
     for is_member in [true, false, true] {
         victim.admit(peer_id_of(&member), is_member);
         while is_offered(&mut connections[1], &name).await != is_member {}
@@ -83,9 +83,11 @@ async fn a_client_that_is_no_member_gets_nothing_in_a_thousand_tries() {
 }
 
 #[tokio::test]
-async fn a_member_that_is_removed_is_cut_off() {
-    let (mut a, mut b) =
-        (TestPeer::start(Plan::default()).await, TestPeer::start(Plan::default()).await);
+async fn removed_member_loses_its_session() {
+    let (mut a, mut b) = (
+        TestPeer::start(PeerOptions::default()).await,
+        TestPeer::start(PeerOptions::default()).await,
+    );
     a.meet(&mut b).await;
     // Send more than the receiver reads.
     let flood = {
@@ -101,11 +103,11 @@ async fn a_member_that_is_removed_is_cut_off() {
     b.receive(Class::Bulk).await;
     a.admit(b.id, false);
     a.expect(NetEvent::Disconnected(b.id)).await;
-    let ended = soon("the end of the flood", flood).await.unwrap();
+    let ended = within_deadline("the end of the flood", flood).await.unwrap();
     assert_eq!(ended, Err(NetError::Unreachable { peer: b.id }));
     // None of its frames arrive, and its sends start to fail.
     for class in Class::ALL {
-        soon("an error", async {
+        within_deadline("an error", async {
             while b.net.send(a.id, class, frame("let me in", 10)).await.is_ok() {
                 tokio::task::yield_now().await;
             }
@@ -125,10 +127,10 @@ async fn a_member_that_is_removed_is_cut_off() {
 #[tokio::test]
 async fn peers_that_are_connected_already_need_no_dial_when_they_become_members() {
     for a_is_first in [true, false] {
-        let mut a = TestPeer::start(Plan::default()).await;
+        let mut a = TestPeer::start(PeerOptions::default()).await;
         let bootstrap = vec![a.address.clone()];
-        let mut b = TestPeer::start(Plan { bootstrap, ..Plan::default() }).await;
-        soon("a connection", async {
+        let mut b = TestPeer::start(PeerOptions { bootstrap, ..PeerOptions::default() }).await;
+        within_deadline("a connection", async {
             while a.net.metrics().connections() == 0 || b.net.metrics().connections() == 0 {
                 tokio::task::yield_now().await;
             }
@@ -137,7 +139,9 @@ async fn peers_that_are_connected_already_need_no_dial_when_they_become_members(
         let (first, second) = if a_is_first { (&mut a, &mut b) } else { (&mut b, &mut a) };
         first.admit(second.id, true);
         // The other peer does not admit this one yet.
-        let sent = soon("send", first.net.send(second.id, Class::Control, frame("early", 0))).await;
+        let sent =
+            within_deadline("send", first.net.send(second.id, Class::Control, frame("early", 0)))
+                .await;
         assert_eq!(sent, Err(NetError::Unreachable { peer: second.id }));
         second.admit(first.id, true);
         first.expect(NetEvent::Connected(second.id)).await;
@@ -146,13 +150,15 @@ async fn peers_that_are_connected_already_need_no_dial_when_they_become_members(
 }
 
 #[tokio::test]
-async fn a_peer_in_no_cluster_has_nobody_to_talk_to() {
-    let (mut a, mut b) =
-        (TestPeer::start(Plan::default()).await, TestPeer::start(Plan::default()).await);
+async fn leaving_the_cluster_ends_all_sessions() {
+    let (mut a, mut b) = (
+        TestPeer::start(PeerOptions::default()).await,
+        TestPeer::start(PeerOptions::default()).await,
+    );
     a.meet(&mut b).await;
     a.net.set_membership(None);
     a.expect(NetEvent::Disconnected(b.id)).await;
-    let sent = soon("send", a.net.send(b.id, Class::Control, frame("hello", 0))).await;
+    let sent = within_deadline("send", a.net.send(b.id, Class::Control, frame("hello", 0))).await;
     assert_eq!(sent, Err(NetError::Unreachable { peer: b.id }));
 }
 
@@ -176,7 +182,7 @@ async fn frames_pass(a: &mut TestPeer, b: &mut TestPeer, mark: &str) {
 
 /// Waits until both peers have two connections.
 async fn both_have_two(a: &TestPeer, b: &TestPeer) {
-    soon("a second connection", async {
+    within_deadline("a second connection", async {
         while [a, b].iter().any(|peer| peer.net.metrics().connections() < 2) {
             tokio::task::yield_now().await;
         }
@@ -193,8 +199,8 @@ async fn the_session_survives_the_loss_of_either_connection() {
             keys.reverse();
         }
         let [mut a, mut b] = [
-            TestPeer::start(Plan { key: keys[0].clone(), ..Plan::default() }).await,
-            TestPeer::start(Plan { key: keys[1].clone(), ..Plan::default() }).await,
+            TestPeer::start(PeerOptions { key: keys[0].clone(), ..PeerOptions::default() }).await,
+            TestPeer::start(PeerOptions { key: keys[1].clone(), ..PeerOptions::default() }).await,
         ];
         let proxy = Proxy::to(&b, 1e9).await;
         a.admit(b.id, true);
@@ -218,7 +224,7 @@ async fn the_session_survives_the_loss_of_either_connection() {
             frames_pass(&mut a, &mut b, &format!("after cut {round}")).await;
             proxy.reaches(3 + round).await;
             both_have_two(&a, &b).await;
-            frames_pass(&mut a, &mut b, &format!("mended {round}")).await;
+            frames_pass(&mut a, &mut b, &format!("recovered {round}")).await;
         }
         for peer in [&mut a, &mut b] {
             let lost = |event: &NetEvent| matches!(event, NetEvent::Disconnected(_));
@@ -230,8 +236,10 @@ async fn the_session_survives_the_loss_of_either_connection() {
 #[tokio::test]
 async fn no_frame_is_lost_when_blocks_move_to_the_second_connection() {
     for _ in 0..5 {
-        let (mut a, mut b) =
-            (TestPeer::start(Plan::default()).await, TestPeer::start(Plan::default()).await);
+        let (mut a, mut b) = (
+            TestPeer::start(PeerOptions::default()).await,
+            TestPeer::start(PeerOptions::default()).await,
+        );
         a.meet(&mut b).await;
         // The second connection opens during the transfer.
         for class in [Class::Bulk, Class::Background] {
@@ -250,7 +258,8 @@ async fn no_frame_is_lost_when_blocks_move_to_the_second_connection() {
                 }
                 seen
             };
-            let ((), seen) = soon("all", futures::future::join(senders, receivers)).await;
+            let ((), seen) =
+                within_deadline("all", futures::future::join(senders, receivers)).await;
             assert_eq!(seen.map(|heads| heads.len()), [300, 300]);
         }
         both_have_two(&a, &b).await;
@@ -258,8 +267,8 @@ async fn no_frame_is_lost_when_blocks_move_to_the_second_connection() {
 }
 
 #[tokio::test]
-async fn where_connections_are_scarce_one_bears_everything() {
-    let plan = || Plan { connections_max: 3, ..Plan::default() };
+async fn one_connection_carries_all_classes_at_the_limit() {
+    let plan = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
     let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
     a.meet(&mut b).await;
     frames_pass(&mut a, &mut b, "one").await;

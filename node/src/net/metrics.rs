@@ -106,12 +106,12 @@ impl NetMetrics {
         (received.iter().sum(), sent.iter().sum())
     }
 
-    pub(super) fn sent(&self, class: Class) -> Tally {
-        tally(&self.frames_sent, &self.bytes_sent, class)
+    pub(super) fn sent(&self, class: Class) -> FrameCounters {
+        counters(&self.frames_sent, &self.bytes_sent, class)
     }
 
-    pub(super) fn received(&self, class: Class) -> Tally {
-        tally(&self.frames_received, &self.bytes_received, class)
+    pub(super) fn received(&self, class: Class) -> FrameCounters {
+        counters(&self.frames_received, &self.bytes_received, class)
     }
 
     pub(super) fn set_connections(&self, count: u32) {
@@ -145,24 +145,24 @@ impl NetMetrics {
 
 /// The frame and byte counters of one stream, cached to avoid a label lookup per frame.
 #[derive(Clone, Debug)]
-pub(super) struct Tally {
+pub(super) struct FrameCounters {
     frames: Counter,
     bytes: Counter,
 }
 
-impl Tally {
+impl FrameCounters {
     pub(super) fn count(&self, bytes: usize) {
         self.frames.inc();
         self.bytes.inc_by(bytes as u64);
     }
 }
 
-fn tally(
+fn counters(
     frames: &Family<ClassLabel, Counter>,
     bytes: &Family<ClassLabel, Counter>,
     class: Class,
-) -> Tally {
-    Tally {
+) -> FrameCounters {
+    FrameCounters {
         frames: frames.get_or_create_owned(&label(class)),
         bytes: bytes.get_or_create_owned(&label(class)),
     }

@@ -8,8 +8,8 @@
 //! Peers outside the cluster (*guests*) can only send rate-limited requests and take part in the
 //! overlay. Apart from discovery, the layers above decide which peers to contact.
 
+mod behaviour;
 mod bootstrap;
-mod composition;
 mod connection_limits;
 mod connections;
 mod discovery;
@@ -17,20 +17,20 @@ mod gossip;
 mod guests;
 pub mod identity;
 mod latest;
-mod lines;
-mod links;
 mod members;
 mod metrics;
 mod nat;
-mod provisions;
+mod outboxes;
+mod pending_connects;
+mod provider_queries;
+mod provider_store;
 mod real;
-mod records;
 mod sessions;
 mod settings;
+mod stream_tasks;
 mod streams;
 mod swarm;
 mod transport;
-mod wanted;
 
 #[cfg(test)]
 mod bad_input_test;
@@ -45,7 +45,7 @@ mod members_test;
 #[cfg(test)]
 mod nat_test;
 #[cfg(test)]
-mod provisions_test;
+mod provider_queries_test;
 #[cfg(test)]
 mod real_test;
 #[cfg(test)]

@@ -8,9 +8,9 @@ use libp2p::{Swarm, ping, relay};
 use protocol::wire::Class;
 
 use super::identity::{SecretKey, generate, peer_id_of};
-use super::test_peer::{Plan, QUIC, TestPeer, frame, soon};
+use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
 use super::test_proxy::Proxy;
-use super::transport::{self, Stack};
+use super::transport::{self, TransportOptions};
 use crate::env::{Net, NetEvent};
 
 #[derive(NetworkBehaviour)]
@@ -23,7 +23,7 @@ fn client(key: &SecretKey) -> Swarm<Client> {
     let key = key.keypair();
     let id = key.public().to_peer_id();
     let (circuits, relay) = relay::client::new(id);
-    let transport = transport::with_relay(&key, Stack::fastest(), circuits).unwrap();
+    let transport = transport::with_relay(&key, TransportOptions::fastest(), circuits).unwrap();
     let behaviour = Client { relay, ping: ping::Behaviour::default() };
     Swarm::new(transport, behaviour, id, libp2p::swarm::Config::with_tokio_executor())
 }
@@ -41,7 +41,7 @@ async fn is_reserved(client: &mut Swarm<Client>) -> bool {
             }
         }
     };
-    soon("a reservation result", outcome).await
+    within_deadline("a reservation result", outcome).await
 }
 
 /// Returns whether the client can connect to `address`, which ends in `peer`.
@@ -59,14 +59,14 @@ async fn connects(client: &mut Swarm<Client>, address: &str, peer: libp2p::PeerI
             }
         }
     };
-    soon("a dial result", outcome).await
+    within_deadline("a dial result", outcome).await
 }
 
 #[tokio::test]
 async fn a_member_relays_only_for_members() {
     let (target, source) = (generate(), generate());
     let members = BTreeSet::from([peer_id_of(&target), peer_id_of(&source)]);
-    let mut relay = TestPeer::start(Plan { members, ..Plan::default() }).await;
+    let mut relay = TestPeer::start(PeerOptions { members, ..PeerOptions::default() }).await;
     let circuit = format!("{}/p2p-circuit", relay.named_address());
 
     let mut outsider = client(&generate());
@@ -93,7 +93,7 @@ async fn a_member_relays_only_for_members() {
 
 #[tokio::test]
 async fn members_connect_despite_the_memory_and_connection_limits() {
-    let plan = || Plan { connections_max: 0, memory_bytes_max: 0, ..Plan::default() };
+    let plan = || PeerOptions { connections_max: 0, memory_bytes_max: 0, ..PeerOptions::default() };
     let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
     a.meet(&mut b).await;
     a.send(b.id, Class::Control, frame("hello", 0)).await;
@@ -105,10 +105,11 @@ async fn members_connect_despite_the_memory_and_connection_limits() {
 
 #[tokio::test]
 async fn an_address_that_leads_to_another_peer_does_not_hide_the_others() {
-    let other = TestPeer::start(Plan::default()).await;
+    let other = TestPeer::start(PeerOptions::default()).await;
     // QUIC is dialled later than TCP, so the wrong peer responds first.
-    let quic = Plan { listen: QUIC.to_owned(), ..Plan::default() };
-    let (mut a, mut b) = (TestPeer::start(Plan::default()).await, TestPeer::start(quic).await);
+    let quic = PeerOptions { listen: QUIC.to_owned(), ..PeerOptions::default() };
+    let (mut a, mut b) =
+        (TestPeer::start(PeerOptions::default()).await, TestPeer::start(quic).await);
     a.admit(b.id, true);
     b.admit(a.id, true);
     a.net.dial(b.id, vec![other.address.clone(), b.address.clone()]);
@@ -117,7 +118,7 @@ async fn an_address_that_leads_to_another_peer_does_not_hide_the_others() {
 
 #[tokio::test]
 async fn a_silent_connection_is_closed_and_redialled() {
-    let plan = || Plan { connections_max: 3, ..Plan::default() };
+    let plan = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
     let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
     let proxy = Proxy::to(&b, 1e9).await;
     a.admit(b.id, true);

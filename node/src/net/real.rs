@@ -2,7 +2,7 @@
 //!
 //! It owns the network's runtime, which shuts down when the last handle is dropped.
 
-#![expect(clippy::disallowed_methods, reason = "a driver waits by the real clock")]
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -19,16 +19,16 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::connections::Connections;
-use super::discovery::{Strangers, named_address};
+use super::discovery::{OverlayPeers, named_address};
 use super::identity::{peer_from_libp2p, peer_id_of};
 use super::latest::Latest;
-use super::links::{Links, PerClass};
 use super::members::MemberSet;
 use super::metrics::NetMetrics;
+use super::outboxes::{Outboxes, PerClass};
 use super::sessions::Admission;
 use super::settings::{NetOptions, NetSettings, StartError};
-use super::swarm::{Command, Parts, SwarmTask};
-use super::transport::Stack;
+use super::swarm::{Command, SwarmShared, SwarmTask};
+use super::transport::TransportOptions;
 use crate::env::{
     Gossip, GuestProtocol, GuestQuestion, Inbound, Membership, Net, NetError, NetEvent,
 };
@@ -38,7 +38,7 @@ use crate::env::{
 const THREADS: usize = 2;
 
 /// How long a send waits for a connection before it reports the peer as unreachable.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Capacity of the swarm task's command queue. Each send that needs a connection uses one slot.
 const COMMANDS_MAX: usize = 1024;
@@ -60,7 +60,7 @@ pub struct RealNet(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     local: PeerId,
-    links: Arc<Links>,
+    links: Arc<Outboxes>,
     connections: Connections,
     members: MemberSet,
     metrics: NetMetrics,
@@ -70,7 +70,7 @@ struct Inner {
     guests: Mutex<Option<mpsc::Receiver<GuestQuestion>>>,
     overlay: Mutex<Option<mpsc::Receiver<GuestQuestion>>>,
     gossip: Mutex<Option<mpsc::Receiver<Gossip>>>,
-    strangers: Arc<Mutex<Strangers>>,
+    strangers: Arc<Mutex<OverlayPeers>>,
     admission: Arc<Latest<Admission>>,
     stop: CancellationToken,
     _runtime: NetRuntime,
@@ -108,7 +108,7 @@ impl RealNet {
         settings: &NetSettings,
         options: &NetOptions,
     ) -> Result<Self, StartError> {
-        Self::start_with(settings, options, Stack::fastest())
+        Self::start_with(settings, options, TransportOptions::fastest())
     }
 
     /// Like [`Self::start_with_options`], with explicit transport parameters.
@@ -118,7 +118,7 @@ impl RealNet {
     pub(super) fn start_with(
         settings: &NetSettings,
         options: &NetOptions,
-        stack: Stack,
+        stack: TransportOptions,
     ) -> Result<Self, StartError> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(THREADS)
@@ -126,7 +126,7 @@ impl RealNet {
             .enable_all()
             .build()
             .map_err(|source| StartError::Setup { source: source.into() })?;
-        let links = Arc::new(Links::default());
+        let links = Arc::new(Outboxes::default());
         let metrics = NetMetrics::default();
         let stop = CancellationToken::new();
         let (commands, commands_out) = mpsc::channel(COMMANDS_MAX);
@@ -135,10 +135,10 @@ impl RealNet {
         let (guests_in, guests) = mpsc::channel(GUESTS_WAITING_MAX);
         let (overlay_in, overlay) = mpsc::channel(GUESTS_WAITING_MAX);
         let (gossip_in, gossip) = mpsc::channel(GOSSIP_WAITING_MAX);
-        let strangers = Arc::new(Mutex::new(Strangers::new()));
+        let strangers = Arc::new(Mutex::new(OverlayPeers::new()));
         let admission = Arc::new(Latest::default());
         let (connections, members) = (Connections::default(), MemberSet::default());
-        let parts = Parts {
+        let parts = SwarmShared {
             connections: connections.clone(),
             members: members.clone(),
             links: Arc::clone(&links),
@@ -209,11 +209,11 @@ impl RealNet {
                 Err(_) => Err(NetError::Stopped),
             }
         };
-        timeout(CONNECT_PATIENCE, asked).await.unwrap_or(Err(NetError::Unreachable { peer }))
+        timeout(CONNECT_TIMEOUT, asked).await.unwrap_or(Err(NetError::Unreachable { peer }))
     }
 
     /// Sends a guest request to one address. Returns `None` if there is no response.
-    async fn ask_at(
+    async fn request_at(
         &self,
         protocol: GuestProtocol,
         address: String,
@@ -221,7 +221,7 @@ impl RealNet {
     ) -> Result<Option<(PeerId, Bytes)>, NetError> {
         let (reply, answer) = oneshot::channel();
         let Some((peer, address)) = named_address(&address) else { return Ok(None) };
-        let command = Command::Ask { protocol, peer, address, question, reply };
+        let command = Command::GuestRequest { protocol, peer, address, question, reply };
         self.0.commands.send(command).await.map_err(|_| NetError::Stopped)?;
         let answer = answer.await.map_err(|_| NetError::Stopped)?;
         Ok(answer.and_then(|answer| Some((peer_from_libp2p(&peer)?, answer))))
@@ -280,7 +280,7 @@ impl Net for RealNet {
     ) -> Result<(PeerId, Bytes), NetError> {
         let tried = addresses.len();
         for address in addresses {
-            let asked = self.ask_at(protocol, address, question.clone());
+            let asked = self.request_at(protocol, address, question.clone());
             if let Some(answered) = timeout(GUEST_PATIENCE, asked).await.unwrap_or(Ok(None))? {
                 return Ok(answered);
             }
@@ -307,14 +307,14 @@ impl Net for RealNet {
     }
 
     async fn provide(&self, name: ProviderKey) -> bool {
-        let (done, is_told) = oneshot::channel();
+        let (done, is_announced) = oneshot::channel();
         let asked = self.0.commands.send(Command::Provide { name, done }).await;
-        asked.is_ok() && is_told.await.unwrap_or(false)
+        asked.is_ok() && is_announced.await.unwrap_or(false)
     }
 
     fn providers(&self, name: ProviderKey) -> mpsc::Receiver<String> {
         let (found, providers) = mpsc::channel(CONTENT_SOURCES_MAX);
-        if self.0.commands.try_send(Command::Seek { name, found }).is_err() {
+        if self.0.commands.try_send(Command::FindProviders { name, found }).is_err() {
             self.0.metrics.command_refused();
         }
         providers

@@ -6,8 +6,8 @@ use protocol::limits::{INBOX_FRAMES_MAX, OUTBOX_FRAMES_MAX};
 use protocol::wire::Class;
 
 use super::identity::{SecretKey, generate, peer_id_of};
-use super::test_peer::{Plan, QUIC, TestPeer, frame, soon};
-use super::transport::Stack;
+use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
+use super::transport::TransportOptions;
 use super::{NetSettings, RealNet, StartError};
 use crate::env::{Net, NetError, NetEvent};
 
@@ -16,7 +16,7 @@ fn free_port() -> u16 {
 }
 
 async fn two_peers_exchange_frames(listen: &str) {
-    let plan = || Plan { listen: listen.to_owned(), ..Plan::default() };
+    let plan = || PeerOptions { listen: listen.to_owned(), ..PeerOptions::default() };
     let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
     a.meet(&mut b).await;
     for class in Class::ALL {
@@ -45,8 +45,14 @@ async fn two_peers_exchange_frames_of_every_class_over_quic() {
 
 #[tokio::test]
 async fn a_peer_without_aes_and_one_with_it_agree_on_noise() {
-    let slow = || Plan { stack: Stack { tls: false, ..Stack::fastest() }, ..Plan::default() };
-    let fast = || Plan { stack: Stack { tls: true, ..Stack::fastest() }, ..Plan::default() };
+    let slow = || PeerOptions {
+        stack: TransportOptions { tls: false, ..TransportOptions::fastest() },
+        ..PeerOptions::default()
+    };
+    let fast = || PeerOptions {
+        stack: TransportOptions { tls: true, ..TransportOptions::fastest() },
+        ..PeerOptions::default()
+    };
     for (dialler, listener) in [(slow(), fast()), (fast(), slow())] {
         let (mut a, mut b) = (TestPeer::start(dialler).await, TestPeer::start(listener).await);
         a.meet(&mut b).await;
@@ -56,27 +62,29 @@ async fn a_peer_without_aes_and_one_with_it_agree_on_noise() {
 }
 
 #[tokio::test]
-async fn a_frame_to_a_peer_whose_address_is_known_connects_first() {
+async fn send_dials_a_known_address() {
     // The peer starts only after the first dial to its address has failed.
-    let mut a = TestPeer::start(Plan::default()).await;
+    let mut a = TestPeer::start(PeerOptions::default()).await;
     let (key, listen) = (generate(), format!("/ip4/127.0.0.1/tcp/{}", free_port()));
     a.admit(peer_id_of(&key), true);
     a.net.dial(peer_id_of(&key), vec![listen.clone()]);
     a.expect(NetEvent::Unreachable(peer_id_of(&key))).await;
     let members = BTreeSet::from([a.id]);
-    let mut b = TestPeer::start(Plan { key, listen, members, ..Plan::default() }).await;
+    let mut b =
+        TestPeer::start(PeerOptions { key, listen, members, ..PeerOptions::default() }).await;
     // Sending connects without an explicit dial.
     a.send(b.id, Class::Control, frame("hello", 0)).await;
     assert_eq!(b.receive(Class::Control).await.from, a.id);
 }
 
 #[tokio::test]
-async fn a_peer_is_met_at_the_address_that_another_one_tells_of() {
+async fn discovers_an_address_through_another_peer() {
     // `b` restarts at a new address and reconnects to `a`.
-    let mut a = TestPeer::start(Plan::default()).await;
+    let mut a = TestPeer::start(PeerOptions::default()).await;
     let (key, mut b) = (generate(), None);
     for n in 0..2 {
-        let mut restarted = TestPeer::start(Plan { key: key.clone(), ..Plan::default() }).await;
+        let mut restarted =
+            TestPeer::start(PeerOptions { key: key.clone(), ..PeerOptions::default() }).await;
         a.meet(&mut restarted).await;
         if n == 0 {
             restarted.net.stop().await;
@@ -86,7 +94,7 @@ async fn a_peer_is_met_at_the_address_that_another_one_tells_of() {
     }
     let mut b = b.unwrap();
     // `c` can learn that address only from `a`.
-    let mut c = TestPeer::start(Plan::default()).await;
+    let mut c = TestPeer::start(PeerOptions::default()).await;
     a.admit(c.id, true);
     b.admit(c.id, true);
     c.admit(a.id, true);
@@ -99,21 +107,21 @@ async fn a_peer_is_met_at_the_address_that_another_one_tells_of() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_told_while_another_one_is_tried_is_tried_too() {
+async fn retries_with_an_address_learned_during_a_dial() {
     // The first dial hangs at an address that never responds.
-    let mut a = TestPeer::start(Plan::default()).await;
-    let mut b = TestPeer::start(Plan::default()).await;
+    let mut a = TestPeer::start(PeerOptions::default()).await;
+    let mut b = TestPeer::start(PeerOptions::default()).await;
     a.admit(b.id, true);
     b.admit(a.id, true);
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     a.net.dial(b.id, vec![format!("/ip4/127.0.0.1/tcp/{}", silent.local_addr().unwrap().port())]);
-    let (dial, _) = soon("dial", silent.accept()).await.unwrap();
+    let (dial, _) = within_deadline("dial", silent.accept()).await.unwrap();
     // Supply the correct address. Commands run in order, so it has been recorded once the send
     // returns. Then make the first dial fail.
     a.net.dial(b.id, vec![b.address.clone()]);
-    let stranger = peer_id_of(&generate());
-    let sent = soon("send", a.net.send(stranger, Class::Control, frame("", 0))).await;
-    assert_eq!(sent, Err(NetError::Unreachable { peer: stranger }));
+    let non_member = peer_id_of(&generate());
+    let sent = within_deadline("send", a.net.send(non_member, Class::Control, frame("", 0))).await;
+    assert_eq!(sent, Err(NetError::Unreachable { peer: non_member }));
     drop((dial, silent));
     // The peer connects and is never reported as unreachable.
     a.expect(NetEvent::Connected(b.id)).await;
@@ -121,13 +129,14 @@ async fn an_address_that_is_told_while_another_one_is_tried_is_tried_too() {
 }
 
 #[tokio::test]
-async fn a_chain_of_peers_that_know_one_other_each_becomes_a_mesh() {
+async fn bootstrap_chain_becomes_a_full_mesh() {
     let keys: Vec<_> = (0..10).map(|_| generate()).collect();
     let members: BTreeSet<_> = keys.iter().map(peer_id_of).collect();
     let mut peers: Vec<TestPeer> = Vec::new();
     for key in keys {
         let bootstrap = peers.last().map(|last| last.address.clone()).into_iter().collect();
-        let plan = Plan { key, bootstrap, members: members.clone(), ..Plan::default() };
+        let plan =
+            PeerOptions { key, bootstrap, members: members.clone(), ..PeerOptions::default() };
         peers.push(TestPeer::start(plan).await);
     }
     let ids: Vec<_> = peers.iter().map(|peer| peer.id).collect();
@@ -148,10 +157,10 @@ async fn a_chain_of_peers_that_know_one_other_each_becomes_a_mesh() {
 }
 
 #[tokio::test]
-async fn a_slow_service_holds_back_its_class_and_no_other() {
+async fn backpressure_affects_only_its_class() {
     // Nothing reads `b`'s bulk inbox.
-    let mut a = TestPeer::start(Plan::default()).await;
-    let mut b = TestPeer::start(Plan::default()).await;
+    let mut a = TestPeer::start(PeerOptions::default()).await;
+    let mut b = TestPeer::start(PeerOptions::default()).await;
     a.meet(&mut b).await;
     // Send more than the outbox, the streams and the sockets can buffer.
     let sender = {
@@ -169,11 +178,11 @@ async fn a_slow_service_holds_back_its_class_and_no_other() {
         let received = b.net.metrics().frames_received(Class::Bulk);
         n += 1;
         tokio::select! {
-            () = &mut sender => panic!("400 MiB were taken by nobody"),
+            () = &mut sender => panic!("sent 400 MiB without backpressure"),
             () = a.send(b.id, Class::Control, frame(&format!("urgent {n}"), 10)) => {}
         }
         tokio::select! {
-            () = &mut sender => panic!("400 MiB were taken by nobody"),
+            () = &mut sender => panic!("sent 400 MiB without backpressure"),
             got = b.receive(Class::Control) => assert_eq!(got.frame.head, format!("urgent {n}")),
         }
         let is_held_back = b.waiting(Class::Bulk) == INBOX_FRAMES_MAX
@@ -188,21 +197,21 @@ async fn a_slow_service_holds_back_its_class_and_no_other() {
             assert_eq!(b.receive(Class::Bulk).await.frame.head, n.to_string());
         }
     };
-    soon("the rest", futures::future::join(sender, receiver)).await;
+    within_deadline("the rest", futures::future::join(sender, receiver)).await;
     assert!(a.net.metrics().frames_sent(Class::Bulk) >= (400 - OUTBOX_FRAMES_MAX) as u64);
 }
 
 #[tokio::test]
 async fn a_restarted_peer_is_found_at_its_new_address() {
-    let mut a = TestPeer::start(Plan::default()).await;
+    let mut a = TestPeer::start(PeerOptions::default()).await;
     let key = generate();
-    let mut b = TestPeer::start(Plan { key: key.clone(), ..Plan::default() }).await;
+    let mut b = TestPeer::start(PeerOptions { key: key.clone(), ..PeerOptions::default() }).await;
     a.meet(&mut b).await;
     b.net.stop().await;
     a.expect(NetEvent::Disconnected(b.id)).await;
     drop(b);
 
-    let mut b = TestPeer::start(Plan { key, ..Plan::default() }).await;
+    let mut b = TestPeer::start(PeerOptions { key, ..PeerOptions::default() }).await;
     a.meet(&mut b).await;
     a.send(b.id, Class::Control, frame("again", 0)).await;
     assert_eq!(b.receive(Class::Control).await.frame, frame("again", 0));
@@ -217,8 +226,8 @@ async fn frames_flow_after_both_dialled_at_once() {
 }
 
 async fn both_dial_at_once() {
-    let mut a = TestPeer::start(Plan::default()).await;
-    let mut b = TestPeer::start(Plan::default()).await;
+    let mut a = TestPeer::start(PeerOptions::default()).await;
+    let mut b = TestPeer::start(PeerOptions::default()).await;
     a.admit(b.id, true);
     b.admit(a.id, true);
     a.net.dial(b.id, vec![b.address.clone()]);
@@ -236,11 +245,11 @@ async fn both_dial_at_once() {
 
 #[tokio::test]
 async fn peers_of_different_clusters_exchange_nothing() {
-    let mut ours = TestPeer::start(Plan::default()).await;
-    let mut theirs = TestPeer::start(Plan {
+    let mut ours = TestPeer::start(PeerOptions::default()).await;
+    let mut theirs = TestPeer::start(PeerOptions {
         cluster: 2,
         bootstrap: vec![ours.address.clone()],
-        ..Plan::default()
+        ..PeerOptions::default()
     })
     .await;
     // Each lists the other as a member, but their cluster ids differ.
@@ -249,9 +258,11 @@ async fn peers_of_different_clusters_exchange_nothing() {
     ours.net.dial(theirs.id, vec![theirs.address.clone()]);
     ours.expect(NetEvent::Unreachable(theirs.id)).await;
     for class in Class::ALL {
-        let sent = soon("send", ours.net.send(theirs.id, class, frame("secret", 9))).await;
+        let sent =
+            within_deadline("send", ours.net.send(theirs.id, class, frame("secret", 9))).await;
         assert_eq!(sent, Err(NetError::Unreachable { peer: theirs.id }));
-        let sent = soon("send", theirs.net.send(ours.id, class, frame("secret", 9))).await;
+        let sent =
+            within_deadline("send", theirs.net.send(ours.id, class, frame("secret", 9))).await;
         assert_eq!(sent, Err(NetError::Unreachable { peer: ours.id }));
         assert_eq!((ours.waiting(class), theirs.waiting(class)), (0, 0));
     }
@@ -261,19 +272,20 @@ async fn peers_of_different_clusters_exchange_nothing() {
 }
 
 #[tokio::test]
-async fn a_peer_nobody_knows_and_oneself_are_unreachable() {
-    let mut a = TestPeer::start(Plan::default()).await;
+async fn unknown_and_local_peers_are_unreachable() {
+    let mut a = TestPeer::start(PeerOptions::default()).await;
     let nobody = peer_id_of(&SecretKey::from_bytes([9; 32]));
     a.admit(nobody, true);
     for peer in [nobody, a.id] {
-        let sent = soon("send", a.net.send(peer, Class::Control, frame("hello", 0))).await;
+        let sent =
+            within_deadline("send", a.net.send(peer, Class::Control, frame("hello", 0))).await;
         assert_eq!(sent, Err(NetError::Unreachable { peer }));
     }
     a.expect(NetEvent::Unreachable(nobody)).await;
     a.net.dial(nobody, vec!["/ip4/127.0.0.1/tcp/1".to_owned(), "no address".to_owned()]);
     a.expect(NetEvent::Unreachable(nobody)).await;
     a.net.stop().await;
-    let sent = soon("send", a.net.send(nobody, Class::Control, frame("hello", 0))).await;
+    let sent = within_deadline("send", a.net.send(nobody, Class::Control, frame("hello", 0))).await;
     assert_eq!(sent, Err(NetError::Stopped));
 }
 
@@ -295,8 +307,8 @@ async fn all_addresses_of_both_families_share_a_port() {
 }
 
 #[tokio::test]
-async fn an_address_in_use_and_a_text_that_is_none_are_start_errors() {
-    let a = TestPeer::start(Plan::default()).await;
+async fn invalid_or_unavailable_listen_address_fails_startup() {
+    let a = TestPeer::start(PeerOptions::default()).await;
     let settings = |listen: &str| NetSettings {
         key: generate(),
         listen: vec![listen.to_owned()],

@@ -15,7 +15,7 @@ use protocol::wire::{Frame, FrameError, FrameHeader};
 use tokio::sync::mpsc;
 use tracing::{debug, error};
 
-use super::metrics::Tally;
+use super::metrics::FrameCounters;
 use crate::env::Inbound;
 
 /// Bodies up to this size are coalesced, so that many small frames share one encrypted record.
@@ -40,7 +40,7 @@ pub(super) async fn read_frames(
     mut stream: impl AsyncRead + Unpin,
     from: PeerId,
     inbox: mpsc::Sender<Inbound>,
-    tally: Tally,
+    counters: FrameCounters,
 ) -> ReadEnd {
     loop {
         let frame = match read_frame(&mut stream).await {
@@ -48,7 +48,7 @@ pub(super) async fn read_frames(
             Ok(Err(malformed)) => return ReadEnd::Malformed(malformed),
             Err(_) => return ReadEnd::Closed,
         };
-        tally.count(frame.wire_bytes());
+        counters.count(frame.wire_bytes());
         if inbox.send(Inbound { from, frame }).await.is_err() {
             return ReadEnd::Closed;
         }
@@ -77,7 +77,7 @@ async fn read_frame(
 pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
     mut outbox: mpsc::Receiver<Frame>,
     mut streams: mpsc::Receiver<S>,
-    tally: Tally,
+    counters: FrameCounters,
     mut on_failure: impl AsyncFnMut(),
 ) {
     let (mut current, mut retiring) = (None, None);
@@ -94,7 +94,7 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
             frame = outbox.recv(), if current.is_some() => {
                 let (Some(frame), Some(stream)) = (frame, current.as_mut()) else { return };
                 gathered.clear();
-                if write_batch(stream, frame, &mut outbox, &mut gathered, &tally).await.is_err() {
+                if write_batch(stream, frame, &mut outbox, &mut gathered, &counters).await.is_err() {
                     // The batch may or may not have arrived. Senders retry.
                     current = None;
                     on_failure().await;
@@ -119,7 +119,7 @@ async fn write_batch(
     first: Frame,
     outbox: &mut mpsc::Receiver<Frame>,
     gathered: &mut Vec<u8>,
-    tally: &Tally,
+    counters: &FrameCounters,
 ) -> io::Result<()> {
     let mut next = Some(first);
     let mut left = BATCH_FRAMES_MAX;
@@ -134,7 +134,7 @@ async fn write_batch(
                 continue;
             }
         }
-        tally.count(frame.wire_bytes());
+        counters.count(frame.wire_bytes());
         gathered.extend_from_slice(&frame.head);
         write_body(stream, &frame.body, gathered).await?;
     }
@@ -194,8 +194,10 @@ mod tests {
         }
         drop(frames_in);
         streams_in.try_send(&mut bytes).unwrap();
-        let tally = NetMetrics::default().sent(Class::Bulk);
-        block_on(write_frames(outbox, streams, tally, async || panic!("a vector takes all")));
+        let counters = NetMetrics::default().sent(Class::Bulk);
+        block_on(write_frames(outbox, streams, counters, async || {
+            panic!("writing to a Vec cannot fail")
+        }));
         drop(streams_in);
         bytes
     }
@@ -204,8 +206,8 @@ mod tests {
     fn read(bytes: &[u8]) -> (Vec<Frame>, ReadEnd) {
         let (inbox, mut frames) = mpsc::channel(1000);
         let from = PeerId::from_public_key([1; 32]);
-        let tally = NetMetrics::default().received(Class::Bulk);
-        let end = block_on(read_frames(Cursor::new(bytes), from, inbox, tally));
+        let counters = NetMetrics::default().received(Class::Bulk);
+        let end = block_on(read_frames(Cursor::new(bytes), from, inbox, counters));
         (std::iter::from_fn(|| frames.try_recv().ok()).map(|i| i.frame).collect(), end)
     }
 
@@ -260,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_stream_is_used_although_frames_never_cease() {
+    fn busy_writer_switches_to_a_newer_stream() {
         let used = Arc::new(Mutex::new(String::new()));
         let (frames, outbox) = mpsc::channel(OUTBOX_FRAMES_MAX);
         let (streams_in, streams) = mpsc::channel(2);
@@ -271,8 +273,9 @@ mod tests {
         };
         let newer = (Box::new(stream('b', None)), streams_in.clone());
         streams_in.try_send(stream('a', Some(newer))).unwrap_or_else(|_| panic!("there is room"));
-        let tally = NetMetrics::default().sent(Class::Bulk);
-        let written = write_frames(outbox, streams, tally, async || panic!("streams do not fail"));
+        let counters = NetMetrics::default().sent(Class::Bulk);
+        let written =
+            write_frames(outbox, streams, counters, async || panic!("streams do not fail"));
         assert!(written.now_or_never().is_none(), "it waits for frames");
         let used = used.lock().unwrap();
         let on_first = used.find('b').expect("the newer stream was used");
@@ -281,13 +284,13 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_too_large_is_left_out_and_the_next_one_goes() {
+    fn skips_an_oversized_frame() {
         let frames = [frame(70_000, 0), frame(3, 3)];
         assert_eq!(read(&written(&frames)).0, frames[1..]);
     }
 
     #[test]
-    fn a_foreign_header_ends_the_stream_after_the_frames_before_it() {
+    fn invalid_header_ends_the_stream_after_earlier_frames() {
         let mut bytes = written(&[frame(1, 1)]);
         bytes.extend_from_slice(b"GET / HTTP/1.1");
         let (frames, end) = read(&bytes);
@@ -296,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_cut_short_is_no_frame() {
+    fn rejects_a_truncated_frame() {
         let bytes = written(&[frame(10, 100)]);
         for length in 0..bytes.len() {
             let cut = bytes.get(..length).unwrap();

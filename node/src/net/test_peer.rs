@@ -1,6 +1,6 @@
 //! A test fixture that runs a `RealNet` on loopback and holds its inboxes and events.
 
-#![expect(clippy::disallowed_methods, reason = "tests of a driver wait by the real clock")]
+#![expect(clippy::disallowed_methods, reason = "driver tests use the real clock")]
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,9 +15,9 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::identity::{SecretKey, generate};
-use super::links::PerClass;
+use super::outboxes::PerClass;
 use super::sessions::{Admission, SessionEvent, Sessions};
-use super::transport::{self, Stack};
+use super::transport::{self, TransportOptions};
 use super::{NetOptions, NetSettings, RealNet};
 use crate::env::{Inbound, Membership, Net, NetEvent};
 
@@ -28,7 +28,7 @@ pub(super) const TCP: &str = "/ip4/127.0.0.1/tcp/0";
 pub(super) const QUIC: &str = "/ip4/127.0.0.1/udp/0/quic-v1";
 
 /// Awaits `wanted`, and panics if it exceeds the deadline.
-pub(super) async fn soon<T>(what: &str, wanted: impl Future<Output = T>) -> T {
+pub(super) async fn within_deadline<T>(what: &str, wanted: impl Future<Output = T>) -> T {
     timeout(DEADLINE, wanted).await.unwrap_or_else(|_| panic!("{what}: took too long"))
 }
 
@@ -40,19 +40,19 @@ pub(super) fn frame(head: &str, body_bytes: usize) -> Frame {
     Frame { head: Bytes::copy_from_slice(head.as_bytes()), body: Bytes::from(vec![7; body_bytes]) }
 }
 
-pub(super) struct Plan {
+pub(super) struct PeerOptions {
     pub(super) key: SecretKey,
     pub(super) cluster: u8,
     /// The initial members.
     pub(super) members: BTreeSet<PeerId>,
     pub(super) listen: String,
     pub(super) bootstrap: Vec<String>,
-    pub(super) stack: Stack,
+    pub(super) stack: TransportOptions,
     pub(super) connections_max: u32,
     pub(super) memory_bytes_max: usize,
 }
 
-impl Default for Plan {
+impl Default for PeerOptions {
     fn default() -> Self {
         Self {
             key: generate(),
@@ -60,7 +60,7 @@ impl Default for Plan {
             members: BTreeSet::new(),
             listen: TCP.to_owned(),
             bootstrap: Vec::new(),
-            stack: Stack::fastest(),
+            stack: TransportOptions::fastest(),
             connections_max: 100,
             memory_bytes_max: usize::MAX,
         }
@@ -81,7 +81,7 @@ pub(super) struct TestPeer {
 }
 
 impl TestPeer {
-    pub(super) async fn start(plan: Plan) -> Self {
+    pub(super) async fn start(plan: PeerOptions) -> Self {
         let settings = NetSettings {
             key: plan.key,
             listen: vec![plan.listen],
@@ -121,7 +121,8 @@ impl TestPeer {
             return self.seen.remove(at);
         }
         loop {
-            let event = soon("event", self.events.recv()).await.expect("the network runs");
+            let event =
+                within_deadline("event", self.events.recv()).await.expect("the network runs");
             if is_wanted(&event) {
                 return event;
             }
@@ -142,7 +143,9 @@ impl TestPeer {
     }
 
     pub(super) async fn receive(&mut self, class: Class) -> Inbound {
-        soon("frame", self.inboxes.get_mut(class).recv()).await.expect("the network runs")
+        within_deadline("frame", self.inboxes.get_mut(class).recv())
+            .await
+            .expect("the network runs")
     }
 
     /// Takes the inbox of a class, so that it can be read concurrently with the others.
@@ -156,7 +159,7 @@ impl TestPeer {
     }
 
     pub(super) async fn send(&self, to: PeerId, class: Class, frame: Frame) {
-        soon("send", self.net.send(to, class, frame)).await.unwrap();
+        within_deadline("send", self.net.send(to, class, frame)).await.unwrap();
     }
 
     /// Adds or removes a member.
@@ -194,7 +197,7 @@ pub(super) fn bare_member(other: PeerId) -> Swarm<Sessions> {
     let mut sessions = Sessions::new(key.public().to_peer_id(), 0);
     let membership = Membership { cluster: cluster(1), members: BTreeSet::from([other]) };
     assert!(sessions.admit(Admission::of(Some(membership))).is_empty());
-    let transport = transport::build(&key, Stack::fastest()).unwrap();
+    let transport = transport::build(&key, TransportOptions::fastest()).unwrap();
     Swarm::new(transport, sessions, key.public().to_peer_id(), config)
 }
 
@@ -207,5 +210,5 @@ pub(super) async fn session_event(swarm: &mut Swarm<Sessions>) -> SessionEvent {
             }
         }
     };
-    soon("event of a session", event).await
+    within_deadline("event of a session", event).await
 }

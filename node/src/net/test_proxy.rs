@@ -1,6 +1,6 @@
 //! A TCP proxy for tests that can throttle, freeze and cut connections.
 
-#![expect(clippy::disallowed_methods, reason = "tests of a driver run tasks of their own")]
+#![expect(clippy::disallowed_methods, reason = "driver tests spawn their own tasks")]
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -11,7 +11,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 
-use super::test_peer::{TestPeer, soon};
+use super::test_peer::{TestPeer, within_deadline};
 
 /// Bytes forwarded at a time.
 const PIECE_BYTES: usize = 4 << 10;
@@ -66,7 +66,7 @@ impl Proxy {
 
     /// Waits until `count` connections have been opened.
     pub(super) async fn reaches(&self, count: usize) {
-        soon("another connection", async {
+        within_deadline("another connection", async {
             while self.connections.lock().unwrap().len() < count {
                 tokio::task::yield_now().await;
             }

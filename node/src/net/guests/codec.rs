@@ -3,7 +3,7 @@
 //! A buffer is allocated only after its length passes the limit, and a long request also needs a
 //! permit. Response writes time out, so a guest that stops reading cannot hold resources.
 
-#![expect(clippy::disallowed_methods, reason = "a driver waits by the real clock")]
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::io;
 use std::sync::Arc;
@@ -20,16 +20,16 @@ use super::Limits;
 
 /// A request. A long inbound one holds a read permit.
 #[derive(Debug)]
-pub(in crate::net) struct Question {
+pub(in crate::net) struct Request {
     pub(super) bytes: Bytes,
-    pub(super) place: Option<OwnedSemaphorePermit>,
+    pub(super) permit: Option<OwnedSemaphorePermit>,
 }
 
 /// A response. An outbound one holds its permit until it has been written.
 #[derive(Debug)]
-pub(in crate::net) struct Answer {
+pub(in crate::net) struct Response {
     pub(super) bytes: Bytes,
-    pub(super) place: Option<OwnedSemaphorePermit>,
+    pub(super) permit: Option<OwnedSemaphorePermit>,
     /// Counts against the guest's concurrent requests for as long as the permit is held.
     pub(super) open: Arc<()>,
 }
@@ -39,72 +39,77 @@ pub(in crate::net) struct Answer {
 const SHORT_BYTES: usize = 1 << 10;
 
 /// Timeout for writing one chunk of a response. A stalled reader holds a permit that others need.
-const PART_WITHIN: Duration = Duration::from_secs(4);
-const PART_BYTES: usize = 64 << 10;
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(4);
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Clones share the read permits.
 #[derive(Clone, Debug)]
 pub(in crate::net) struct GuestCodec {
-    reading: Arc<Semaphore>,
-    question_bytes_max: usize,
-    answer_bytes_max: usize,
+    read_permits: Arc<Semaphore>,
+    request_bytes_max: usize,
+    response_bytes_max: usize,
 }
 
 impl GuestCodec {
     pub(super) fn new(limits: &Limits) -> Self {
-        let Limits { question_bytes_max, answer_bytes_max, reading, .. } = *limits;
-        Self { reading: Arc::new(Semaphore::new(reading)), question_bytes_max, answer_bytes_max }
+        let Limits { request_bytes_max, response_bytes_max, read_permits, .. } = *limits;
+        Self {
+            read_permits: Arc::new(Semaphore::new(read_permits)),
+            request_bytes_max,
+            response_bytes_max,
+        }
     }
 }
 
 impl Codec for GuestCodec {
     type Protocol = StreamProtocol;
-    type Request = Question;
-    type Response = Answer;
+    type Request = Request;
+    type Response = Response;
 
-    async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Question>
+    async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Request>
     where
         T: AsyncRead + Unpin + Send,
     {
         // Read the length before taking a permit, or idle streams could hold all of them.
-        let length = read_length(io, self.question_bytes_max).await?;
-        let place = || Arc::clone(&self.reading).try_acquire_owned().map_err(io::Error::other);
-        let place = if length > SHORT_BYTES { Some(place()?) } else { None };
-        Ok(Question { bytes: read_all(io, length).await?, place })
+        let length = read_length(io, self.request_bytes_max).await?;
+        let permit =
+            || Arc::clone(&self.read_permits).try_acquire_owned().map_err(io::Error::other);
+        let permit = if length > SHORT_BYTES { Some(permit()?) } else { None };
+        Ok(Request { bytes: read_all(io, length).await?, permit })
     }
 
-    async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Answer>
+    async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Response>
     where
         T: AsyncRead + Unpin + Send,
     {
-        let length = read_length(io, self.answer_bytes_max).await?;
-        Ok(Answer { bytes: read_all(io, length).await?, place: None, open: Arc::default() })
+        let length = read_length(io, self.response_bytes_max).await?;
+        Ok(Response { bytes: read_all(io, length).await?, permit: None, open: Arc::default() })
     }
 
     async fn write_request<T>(
         &mut self,
         _: &StreamProtocol,
         io: &mut T,
-        question: Question,
+        request: Request,
     ) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        write(io, &question.bytes).await
+        write(io, &request.bytes).await
     }
 
     async fn write_response<T>(
         &mut self,
         _: &StreamProtocol,
         io: &mut T,
-        answer: Answer,
+        response: Response,
     ) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let Answer { bytes, place, open } = answer;
-        let written = write_soon(io, &bytes).await;
-        drop((place, open));
+        let Response { bytes, permit, open } = response;
+        let written = write_with_timeout(io, &bytes).await;
+        drop((permit, open));
         written
     }
 }
@@ -128,12 +133,12 @@ async fn read_all(io: &mut (impl AsyncRead + Unpin), length: usize) -> io::Resul
 }
 
 /// Like [`write`], but fails if the remote stops reading.
-async fn write_soon(io: &mut (impl AsyncWrite + Unpin), bytes: &Bytes) -> io::Result<()> {
+async fn write_with_timeout(io: &mut (impl AsyncWrite + Unpin), bytes: &Bytes) -> io::Result<()> {
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes();
-    for part in [&length[..]].into_iter().chain(bytes.chunks(PART_BYTES)) {
-        timeout(PART_WITHIN, io.write_all(part)).await??;
+    for part in [&length[..]].into_iter().chain(bytes.chunks(CHUNK_BYTES)) {
+        timeout(CHUNK_TIMEOUT, io.write_all(part)).await??;
     }
-    timeout(PART_WITHIN, io.flush()).await?
+    timeout(CHUNK_TIMEOUT, io.flush()).await?
 }
 
 async fn write(io: &mut (impl AsyncWrite + Unpin), bytes: &Bytes) -> io::Result<()> {
@@ -153,7 +158,7 @@ mod tests {
     use protocol::limits::{GUEST_ANSWER_BYTES_MAX, GUEST_QUESTION_BYTES_MAX};
 
     use super::super::Limits;
-    use super::{Answer, GuestCodec, Question, SHORT_BYTES};
+    use super::{GuestCodec, Request, Response, SHORT_BYTES};
     use crate::env::GuestProtocol;
 
     fn block_on<T>(future: impl Future<Output = T>) -> T {
@@ -169,33 +174,33 @@ mod tests {
         Limits::of(GuestProtocol::Join, 0)
     }
 
-    fn ask(codec: &mut GuestCodec, bytes: &[u8]) -> std::io::Result<Question> {
+    fn read_request(codec: &mut GuestCodec, bytes: &[u8]) -> std::io::Result<Request> {
         block_on(codec.read_request(&limits().name, &mut Cursor::new(bytes)))
     }
 
     /// Returns an encoded request of `length` bytes.
     fn written(length: usize) -> Vec<u8> {
         let mut codec = codec();
-        let question = Question { bytes: Bytes::from(vec![7; length]), place: None };
+        let request = Request { bytes: Bytes::from(vec![7; length]), permit: None };
         let mut io = Cursor::new(Vec::new());
-        block_on(codec.write_request(&limits().name, &mut io, question)).unwrap();
+        block_on(codec.write_request(&limits().name, &mut io, request)).unwrap();
         io.into_inner()
     }
 
     #[test]
-    fn questions_and_answers_pass_up_to_their_bound() {
+    fn enforces_message_size_limits() {
         let mut codec = codec();
         for length in [0, 1, GUEST_QUESTION_BYTES_MAX] {
-            assert_eq!(ask(&mut codec, &written(length)).unwrap().bytes, vec![7; length]);
+            assert_eq!(read_request(&mut codec, &written(length)).unwrap().bytes, vec![7; length]);
         }
-        assert!(ask(&mut codec, &written(GUEST_QUESTION_BYTES_MAX + 1)).is_err());
+        assert!(read_request(&mut codec, &written(GUEST_QUESTION_BYTES_MAX + 1)).is_err());
         for (length, passes) in
             [(GUEST_ANSWER_BYTES_MAX, true), (GUEST_ANSWER_BYTES_MAX + 1, false)]
         {
             let bytes = Bytes::from(vec![8; length]);
-            let answer = Answer { bytes, place: None, open: Arc::default() };
+            let response = Response { bytes, permit: None, open: Arc::default() };
             let mut io = Cursor::new(Vec::new());
-            block_on(codec.write_response(&limits().name, &mut io, answer)).unwrap();
+            block_on(codec.write_response(&limits().name, &mut io, response)).unwrap();
             io.set_position(0);
             let read = block_on(codec.read_response(&limits().name, &mut io));
             assert_eq!(read.is_ok(), passes);
@@ -203,27 +208,31 @@ mod tests {
     }
 
     #[test]
-    fn a_question_cut_short_is_none_and_gives_its_place_back() {
+    fn truncated_request_fails_and_releases_its_permit() {
         let (mut codec, whole) = (codec(), written(SHORT_BYTES + 1));
-        for _ in 0..limits().reading {
+        for _ in 0..limits().read_permits {
             for length in [0, 3, 4, 5, SHORT_BYTES + 4] {
-                assert!(ask(&mut codec, &whole[..length]).is_err());
+                assert!(read_request(&mut codec, &whole[..length]).is_err());
             }
-            assert!(ask(&mut codec, &[0xFF; 9]).is_err());
+            assert!(read_request(&mut codec, &[0xFF; 9]).is_err());
         }
-        assert!(ask(&mut codec, &whole).is_ok());
+        assert!(read_request(&mut codec, &whole).is_ok());
     }
 
     #[test]
-    fn no_more_than_the_bound_is_read_at_a_time_and_one_that_was_taken_makes_room() {
+    fn long_requests_need_a_read_permit() {
         let (mut codec, whole) = (codec(), written(SHORT_BYTES + 1));
-        let mut held: Vec<_> =
-            (0..limits().reading).map(|_| ask(&mut codec.clone(), &whole).unwrap()).collect();
+        let mut held: Vec<_> = (0..limits().read_permits)
+            .map(|_| read_request(&mut codec.clone(), &whole).unwrap())
+            .collect();
         let mut io = Cursor::new(whole.as_slice());
         assert!(block_on(codec.read_request(&limits().name, &mut io)).is_err());
-        assert_eq!(io.position(), 4, "it was read");
-        assert!(ask(&mut codec, &written(SHORT_BYTES)).is_ok(), "a short one needs no place");
+        assert_eq!(io.position(), 4, "only the length is read");
+        assert!(
+            read_request(&mut codec, &written(SHORT_BYTES)).is_ok(),
+            "a short request needs no permit"
+        );
         drop(held.pop());
-        assert!(ask(&mut codec, &whole).is_ok());
+        assert!(read_request(&mut codec, &whole).is_ok());
     }
 }

@@ -6,27 +6,27 @@
 //! exceeds a limit has its stream closed without a response. This module neither parses payloads
 //! nor checks membership.
 
-mod answers;
-mod asks;
+mod client;
 mod codec;
-mod gate;
 mod limits;
+mod rate_limiter;
+mod server;
 
 use libp2p::request_response::{Behaviour, Config, Event, ProtocolSupport};
 use protocol::limits::GUEST_PATIENCE;
 
-pub(super) use answers::{Answers, send};
-pub(super) use asks::{Asks, Reply};
-use codec::{Answer, GuestCodec, Question};
-use gate::Gate;
+pub(super) use client::{GuestClient, Reply};
+use codec::{GuestCodec, Request, Response};
 pub(super) use limits::Limits;
+use rate_limiter::RateLimiter;
+pub(super) use server::{GuestServer, send};
 
-pub(super) type Guests = Behaviour<GuestCodec>;
+pub(super) type GuestBehaviour = Behaviour<GuestCodec>;
 
-pub(super) type GuestEvent = Event<Question, Answer>;
+pub(super) type GuestEvent = Event<Request, Response>;
 
 /// Returns the libp2p behaviour of one guest protocol.
-pub(super) fn guests(limits: &Limits) -> Guests {
+pub(super) fn guests(limits: &Limits) -> GuestBehaviour {
     let config = Config::default()
         .with_request_timeout(GUEST_PATIENCE)
         .with_max_concurrent_streams(limits.streams_per_connection);

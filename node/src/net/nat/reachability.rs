@@ -176,7 +176,7 @@ impl Reachability {
 
 #[cfg(test)]
 mod tests {
-    #![expect(clippy::disallowed_methods, reason = "an instant cannot be made otherwise")]
+    #![expect(clippy::disallowed_methods, reason = "the tests need an arbitrary instant")]
     use std::time::Instant;
 
     use libp2p::core::transport::ListenerId;

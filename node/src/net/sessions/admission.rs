@@ -61,14 +61,14 @@ mod tests {
     use crate::net::identity::{generate, peer_id_of};
 
     #[test]
-    fn members_are_admitted_and_nobody_else_is() {
-        let (member, stranger) = (generate(), generate());
+    fn admits_only_members() {
+        let (member, non_member) = (generate(), generate());
         let id = |key: &crate::net::identity::SecretKey| key.keypair().public().to_peer_id();
         let cluster = ClusterId::from_bytes([1; 16]);
         let members = BTreeSet::from([peer_id_of(&member)]);
         let listed = Admission::of(Some(Membership { cluster, members }));
         assert!(listed.admits(&id(&member)));
-        assert!(!listed.admits(&id(&stranger)));
+        assert!(!listed.admits(&id(&non_member)));
         // A random id has no Ed25519 key, so it cannot be a member.
         assert!(!listed.admits(&PeerId::random()));
         for nobody in [Admission::default(), Admission::of(None)] {

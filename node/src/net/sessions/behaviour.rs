@@ -1,9 +1,9 @@
 //! The libp2p behaviour that tracks each peer's session, connections and last known addresses.
 //!
-//! The address book holds at most [`BOOK_PEERS_MAX`] peers, and `ConnectionLimits` bounds the
+//! The address book holds at most [`ADDRESS_BOOK_PEERS_MAX`] peers, and `ConnectionLimits` bounds the
 //! connections.
 
-#![expect(clippy::disallowed_methods, reason = "a driver takes the real clock")]
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroUsize;
@@ -23,13 +23,13 @@ use protocol::limits::{CLUSTER_PEERS_MAX, PEER_ADDRESSES_MAX};
 use protocol::wire::Class;
 
 use super::admission::Admission;
-use super::handler::{HandlerEvent, Order, SessionHandler};
-use super::remote::{Link, Opened, Opens, Remote};
+use super::handler::{HandlerCommand, HandlerEvent, SessionHandler};
+use super::remote::{Connection, Opened, PeerSession, StreamsToOpen};
 use crate::net::discovery::without_peer;
 use crate::net::identity::peer_from_libp2p;
 
 /// Capacity of the address book: enough for the largest cluster.
-const BOOK_PEERS_MAX: NonZeroUsize =
+const ADDRESS_BOOK_PEERS_MAX: NonZeroUsize =
     NonZeroUsize::new(CLUSTER_PEERS_MAX).expect("a cluster has peers");
 
 /// An event for the swarm task.
@@ -59,22 +59,22 @@ pub(in crate::net) struct Sessions {
     admission: Admission,
     /// No second connections are dialled once members have this many in total. The rest are
     /// reserved for peers that have none.
-    spare_from: usize,
-    peers: BTreeMap<PeerId, Remote>,
-    book: LruCache<PeerId, Vec<Multiaddr>>,
-    outputs: VecDeque<ToSwarm<SessionEvent, Order>>,
+    second_connection_limit: usize,
+    peers: BTreeMap<PeerId, PeerSession>,
+    address_book: LruCache<PeerId, Vec<Multiaddr>>,
+    outputs: VecDeque<ToSwarm<SessionEvent, HandlerCommand>>,
     waker: Option<Waker>,
 }
 
 impl Sessions {
     /// No peer is admitted until [`Self::admit`] is called.
-    pub(in crate::net) fn new(local: PeerId, spare_from: usize) -> Self {
+    pub(in crate::net) fn new(local: PeerId, second_connection_limit: usize) -> Self {
         Self {
             local,
             admission: Admission::default(),
-            spare_from,
+            second_connection_limit,
             peers: BTreeMap::new(),
-            book: LruCache::new(BOOK_PEERS_MAX),
+            address_book: LruCache::new(ADDRESS_BOOK_PEERS_MAX),
             outputs: VecDeque::new(),
             waker: None,
         }
@@ -86,23 +86,23 @@ impl Sessions {
         peer: PeerId,
         mut addresses: Vec<Multiaddr>,
     ) -> bool {
-        let known = self.book.get(&peer).map_or(&[][..], Vec::as_slice);
-        let is_news = addresses.iter().any(|address| !known.contains(address));
+        let known = self.address_book.get(&peer).map_or(&[][..], Vec::as_slice);
+        let has_new_address = addresses.iter().any(|address| !known.contains(address));
         let older: Vec<_> = known.iter().filter(|a| !addresses.contains(a)).cloned().collect();
         addresses.extend(older);
         addresses.truncate(PEER_ADDRESSES_MAX);
-        self.book.put(peer, addresses);
-        is_news
+        self.address_book.put(peer, addresses);
+        has_new_address
     }
 
     /// Returns the known addresses of a peer.
     pub(in crate::net) fn addresses(&self, peer: &PeerId) -> Vec<Multiaddr> {
-        self.book.peek(peer).cloned().unwrap_or_default()
+        self.address_book.peek(peer).cloned().unwrap_or_default()
     }
 
     /// Forgets an address of a peer unless it is the only one. Returns whether it did.
     pub(in crate::net) fn forget_address(&mut self, peer: &PeerId, address: &Multiaddr) -> bool {
-        let Some(known) = self.book.peek_mut(peer) else { return false };
+        let Some(known) = self.address_book.peek_mut(peer) else { return false };
         let can_forget = known.len() > 1 && known.contains(address);
         if can_forget {
             known.retain(|other| other != address);
@@ -128,7 +128,7 @@ impl Sessions {
             remote.end();
             let links: Vec<ConnectionId> = remote.links().iter().map(|link| link.id).collect();
             for link in links {
-                self.order(peer, link, Order::Offer(protocols.clone()));
+                self.order(peer, link, HandlerCommand::Offer(protocols.clone()));
             }
             if was_admitted {
                 cut_off.push(peer);
@@ -139,7 +139,7 @@ impl Sessions {
                 let connection = CloseConnection::All;
                 self.push(ToSwarm::CloseConnection { peer_id: peer, connection });
             } else if is_admitted {
-                self.change(peer, Remote::begin);
+                self.change(peer, PeerSession::begin);
             }
         }
         cut_off
@@ -152,21 +152,21 @@ impl Sessions {
     /// Retries the session with a connected peer that refused it earlier.
     pub(in crate::net) fn begin(&mut self, peer: PeerId) {
         if self.admits(&peer) {
-            self.change(peer, Remote::begin);
+            self.change(peer, PeerSession::begin);
         }
     }
 
     /// Opens a replacement for a failed outbound stream.
     pub(in crate::net) fn reopen(&mut self, peer: PeerId, class: Class) {
-        let bearer = self.peers.get(&peer).and_then(|remote| remote.bearer(class));
-        if let Some(bearer) = bearer {
-            self.order(peer, bearer, Order::Open(class));
+        let connection_for = self.peers.get(&peer).and_then(|remote| remote.connection_for(class));
+        if let Some(connection_for) = connection_for {
+            self.order(peer, connection_for, HandlerCommand::Open(class));
         }
     }
 
     /// Dials second connections that are due. Cost: O(connected peers).
     pub(in crate::net) fn dial_due(&mut self, now: Instant) {
-        let due = self.peers.iter().filter(|(_, remote)| remote.second(now).is_some());
+        let due = self.peers.iter().filter(|(_, remote)| remote.second_dial_address(now).is_some());
         let due: Vec<PeerId> = due.map(|(peer, _)| *peer).collect();
         for peer in due {
             self.dial_second(peer, now);
@@ -177,15 +177,15 @@ impl Sessions {
         let members = self.peers.values().filter(|remote| remote.is_open());
         let connections: usize = members.map(|remote| remote.links().len()).sum();
         let Some(remote) = self.peers.get_mut(&peer) else { return };
-        if connections >= self.spare_from {
+        if connections >= self.second_connection_limit {
             return;
         }
-        let Some(address) = remote.second(now) else { return };
+        let Some(address) = remote.second_dial_address(now) else { return };
         let opts = DialOpts::peer_id(peer)
             .condition(PeerCondition::Always)
             .addresses(vec![without_peer(address.clone())])
             .build();
-        remote.dials(opts.connection_id());
+        remote.record_dial(opts.connection_id());
         self.push(ToSwarm::Dial { opts });
     }
 
@@ -193,7 +193,7 @@ impl Sessions {
     fn change<T>(
         &mut self,
         peer: PeerId,
-        change: impl FnOnce(&mut Remote, &mut Opens) -> T,
+        change: impl FnOnce(&mut PeerSession, &mut StreamsToOpen) -> T,
     ) -> Option<T> {
         let mut opens = Vec::new();
         let remote = self.peers.get_mut(&peer)?;
@@ -202,7 +202,7 @@ impl Sessions {
             self.push(ToSwarm::GenerateEvent(SessionEvent::Interrupted { peer, class }));
         }
         for (connection, class) in opens {
-            self.order(peer, connection, Order::Open(class));
+            self.order(peer, connection, HandlerCommand::Open(class));
         }
         Some(result)
     }
@@ -213,10 +213,10 @@ impl Sessions {
             ConnectedPoint::Listener { .. } => None,
         };
         let chooses = self.local < peer;
-        self.peers.entry(peer).or_insert_with(|| Remote::new(chooses, now));
+        self.peers.entry(peer).or_insert_with(|| PeerSession::new(chooses, now));
         let is_admitted = self.admits(&peer);
         self.change(peer, |remote, opens| {
-            remote.add(Link { id, dialled, since: now }, opens);
+            remote.add(Connection { id, dialled, since: now }, opens);
             if is_admitted {
                 remote.begin(opens);
             }
@@ -248,7 +248,7 @@ impl Sessions {
     fn opened(&mut self, peer: PeerId, id: ConnectionId, class: Class, stream: Stream) {
         // A stale stream closes as it is dropped.
         let opened = self.change(peer, |remote, opens| remote.opened(id, class, opens));
-        if matches!(opened, Some(Opened::First | Opened::Serves)) {
+        if matches!(opened, Some(Opened::First | Opened::Current)) {
             self.push(ToSwarm::GenerateEvent(SessionEvent::Opened { peer, class, stream }));
         }
         if opened == Some(Opened::First) {
@@ -264,12 +264,12 @@ impl Sessions {
         }
     }
 
-    fn order(&mut self, peer_id: PeerId, connection: ConnectionId, event: Order) {
+    fn order(&mut self, peer_id: PeerId, connection: ConnectionId, event: HandlerCommand) {
         let handler = NotifyHandler::One(connection);
         self.push(ToSwarm::NotifyHandler { peer_id, handler, event });
     }
 
-    fn push(&mut self, output: ToSwarm<SessionEvent, Order>) {
+    fn push(&mut self, output: ToSwarm<SessionEvent, HandlerCommand>) {
         self.outputs.push_back(output);
         if let Some(waker) = self.waker.take() {
             waker.wake();
@@ -316,7 +316,7 @@ impl NetworkBehaviour for Sessions {
         _: &[Multiaddr],
         _: Endpoint,
     ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
-        Ok(peer.and_then(|peer| self.book.get(&peer).cloned()).unwrap_or_default())
+        Ok(peer.and_then(|peer| self.address_book.get(&peer).cloned()).unwrap_or_default())
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
@@ -355,7 +355,7 @@ impl NetworkBehaviour for Sessions {
         }
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<SessionEvent, Order>> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<SessionEvent, HandlerCommand>> {
         if let Some(output) = self.outputs.pop_front() {
             return Poll::Ready(output);
         }

@@ -21,7 +21,7 @@ use super::offer::{Offer, Protocols};
 
 /// A command from the behaviour.
 #[derive(Clone, Debug)]
-pub(in crate::net) enum Order {
+pub(in crate::net) enum HandlerCommand {
     /// Sets the protocols to offer, if any.
     Offer(Option<Protocols>),
     /// Opens a stream of this class.
@@ -55,7 +55,7 @@ impl SessionHandler {
 }
 
 impl ConnectionHandler for SessionHandler {
-    type FromBehaviour = Order;
+    type FromBehaviour = HandlerCommand;
     type ToBehaviour = HandlerEvent;
     type InboundProtocol = Offer;
     type OutboundProtocol = Offer;
@@ -83,15 +83,15 @@ impl ConnectionHandler for SessionHandler {
         Poll::Pending
     }
 
-    fn on_behaviour_event(&mut self, order: Order) {
+    fn on_behaviour_event(&mut self, order: HandlerCommand) {
         match order {
-            Order::Offer(protocols) => {
+            HandlerCommand::Offer(protocols) => {
                 self.protocols = protocols;
                 self.to_open.clear();
             }
             // Coalesce duplicate requests.
-            Order::Open(class) if self.to_open.contains(&class) => {}
-            Order::Open(class) => self.to_open.push_back(class),
+            HandlerCommand::Open(class) if self.to_open.contains(&class) => {}
+            HandlerCommand::Open(class) => self.to_open.push_back(class),
         }
     }
 

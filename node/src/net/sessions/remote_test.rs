@@ -1,5 +1,5 @@
 //! Tests connection assignment with two sides that see the same events in different orders.
-#![expect(clippy::disallowed_methods, reason = "an instant cannot be made otherwise")]
+#![expect(clippy::disallowed_methods, reason = "the tests need an arbitrary instant")]
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -9,21 +9,22 @@ use protocol::Prng;
 use protocol::wire::Class;
 
 use super::{
-    Link, Opened, Opens, RETURNED_AFTER, Remote, SECOND_PAUSE_MAX, SECOND_PAUSE_MIN, STABLE_AFTER,
+    Connection, Opened, PeerSession, REDIAL_BACKOFF_MAX, REDIAL_BACKOFF_MIN, RESTART_GAP,
+    STABLE_AFTER, StreamsToOpen,
 };
 
 fn id(number: usize) -> ConnectionId {
     ConnectionId::new_unchecked(number)
 }
 
-fn link(number: usize, is_dialled: bool, since: Instant) -> Link {
+fn link(number: usize, is_dialled: bool, since: Instant) -> Connection {
     let address = "/ip4/10.0.0.1/tcp/4101".parse().unwrap();
-    Link { id: id(number), dialled: is_dialled.then_some(address), since }
+    Connection { id: id(number), dialled: is_dialled.then_some(address), since }
 }
 
 /// Both sides of a session, and the streams in flight between them.
 struct Pair {
-    sides: [Remote; 2],
+    sides: [PeerSession; 2],
     /// Indexed by the opening side. Streams arrive in order only within one connection.
     opening: [VecDeque<(ConnectionId, Class)>; 2],
     alive: Vec<usize>,
@@ -36,7 +37,7 @@ impl Pair {
     fn new(seed: u64) -> Self {
         let now = Instant::now();
         Self {
-            sides: [Remote::new(true, now), Remote::new(false, now)],
+            sides: [PeerSession::new(true, now), PeerSession::new(false, now)],
             opening: [VecDeque::new(), VecDeque::new()],
             alive: Vec::new(),
             now,
@@ -45,7 +46,7 @@ impl Pair {
         }
     }
 
-    fn step(&mut self, side: usize, change: impl FnOnce(&mut Remote, &mut Opens)) {
+    fn step(&mut self, side: usize, change: impl FnOnce(&mut PeerSession, &mut StreamsToOpen)) {
         let mut opens = Vec::new();
         change(&mut self.sides[side], &mut opens);
         self.opening[side].extend(opens);
@@ -93,61 +94,61 @@ impl Pair {
                 remote.opened(connection, class, opens);
             });
         }
-        panic!("the sides never come to rest");
+        panic!("the sides did not converge");
     }
 
-    fn bearers(&self, side: usize) -> [Option<ConnectionId>; 3] {
-        Class::ALL.map(|class| self.sides[side].bearer(class))
+    fn assignments(&self, side: usize) -> [Option<ConnectionId>; 3] {
+        Class::ALL.map(|class| self.sides[side].connection_for(class))
     }
 
-    fn is_well(&self) {
+    fn assert_healthy(&self) {
         for side in 0..2 {
-            let [control, bulk, background] = self.bearers(side);
+            let [control, bulk, background] = self.assignments(side);
             assert!(self.sides[side].is_open());
             assert!(control.is_some() && bulk.is_some());
             assert_eq!(bulk, background);
-            for bearer in [control, bulk] {
-                assert!(self.alive.iter().any(|number| Some(id(*number)) == bearer));
+            for connection_for in [control, bulk] {
+                assert!(self.alive.iter().any(|number| Some(id(*number)) == connection_for));
             }
-            assert_eq!(control == bulk, self.alive.len() == 1, "{:?}", self.bearers(side));
+            assert_eq!(control == bulk, self.alive.len() == 1, "{:?}", self.assignments(side));
         }
     }
 }
 
 #[test]
-fn a_peer_that_was_killed_and_came_back_is_spoken_to_over_its_new_connections() {
+fn restarted_peer_uses_its_new_connections() {
     for seed in 0..400 {
-        for returned in 0..2 {
+        for restarted in 0..2 {
             // One side of a settled pair is killed without the other noticing.
             let mut pair = Pair::new(seed);
             pair.connect(1 + usize::try_from(seed % 2).unwrap());
             pair.settle();
             pair.now += Duration::from_secs(1 + seed % 5);
             let left = std::mem::take(&mut pair.alive);
-            pair.sides[returned] = Remote::new(returned == 0, pair.now);
+            pair.sides[restarted] = PeerSession::new(restarted == 0, pair.now);
             // After the restart, all classes use the new connections.
             pair.connect(1 + usize::try_from(seed / 2 % 2).unwrap());
             pair.settle();
-            pair.is_well();
+            pair.assert_healthy();
             // They still do once the old connections time out.
             for number in left {
                 let now = pair.now;
-                pair.step(1 - returned, |remote, opens| remote.remove(id(number), now, opens));
+                pair.step(1 - restarted, |remote, opens| remote.remove(id(number), now, opens));
             }
             pair.settle();
-            pair.is_well();
+            pair.assert_healthy();
         }
     }
 }
 
 #[test]
-fn urgent_frames_have_a_connection_of_their_own_whatever_breaks() {
+fn control_keeps_its_own_connection_through_failures() {
     for seed in 0..2000 {
         let mut pair = Pair::new(seed);
         pair.connect(1 + usize::try_from(seed % 2).unwrap());
         for _ in 0..20 {
             pair.settle();
-            pair.is_well();
+            pair.assert_healthy();
             let alive = pair.alive.len();
             if alive < 3 && (alive == 1 || pair.prng.chance(1, 2)) {
                 pair.connect(1);
@@ -170,13 +171,13 @@ fn both_sides_use_the_same_connections_after_two_dials_at_once() {
         let mut pair = Pair::new(seed);
         pair.connect(2);
         pair.settle();
-        assert_eq!(pair.bearers(0), pair.bearers(1), "seed {seed}");
+        assert_eq!(pair.assignments(0), pair.assignments(1), "seed {seed}");
     }
 }
 
 #[test]
-fn a_session_refused_is_begun_again_when_the_other_side_opens_one() {
-    let (mut remote, mut opens) = (Remote::new(true, Instant::now()), Vec::new());
+fn refused_session_restarts_on_an_inbound_stream() {
+    let (mut remote, mut opens) = (PeerSession::new(true, Instant::now()), Vec::new());
     remote.add(link(0, true, Instant::now()), &mut opens);
     remote.begin(&mut opens);
     assert_eq!(opens, [(id(0), Class::Control)]);
@@ -190,8 +191,8 @@ fn a_session_refused_is_begun_again_when_the_other_side_opens_one() {
 }
 
 #[test]
-fn a_stream_that_opens_after_the_end_of_its_session_serves_nobody() {
-    let (mut remote, mut opens) = (Remote::new(true, Instant::now()), Vec::new());
+fn stream_opened_after_the_session_ends_is_stale() {
+    let (mut remote, mut opens) = (PeerSession::new(true, Instant::now()), Vec::new());
     remote.add(link(0, true, Instant::now()), &mut opens);
     remote.begin(&mut opens);
     remote.end();
@@ -201,56 +202,59 @@ fn a_stream_that_opens_after_the_end_of_its_session_serves_nobody() {
 }
 
 #[test]
-fn the_side_that_dialled_dials_a_second_connection_at_growing_distances() {
+fn dialler_retries_the_second_connection_with_backoff() {
     let start = Instant::now();
     let mut opens = Vec::new();
     for (is_dialled, chooses) in [(false, true), (true, true), (true, false)] {
-        let mut remote = Remote::new(chooses, start);
+        let mut remote = PeerSession::new(chooses, start);
         remote.add(link(0, is_dialled, start), &mut opens);
         remote.begin(&mut opens);
-        assert!(remote.second(start).is_none(), "before the first one serves");
+        assert!(remote.second_dial_address(start).is_none(), "the session is not open yet");
         remote.opened(id(0), Class::Control, &mut opens);
-        assert_eq!(remote.second(start).is_some(), is_dialled);
+        assert_eq!(remote.second_dial_address(start).is_some(), is_dialled);
         if !is_dialled {
             continue;
         }
-        let (mut now, mut pauses) = (start, Vec::new());
+        let (mut now, mut backoffs) = (start, Vec::new());
         for dial in 10..20 {
-            assert!(remote.second(now).is_some());
-            remote.dials(id(dial));
-            assert!(remote.second(now + SECOND_PAUSE_MAX).is_none(), "one at a time");
+            assert!(remote.second_dial_address(now).is_some());
+            remote.record_dial(id(dial));
+            assert!(
+                remote.second_dial_address(now + REDIAL_BACKOFF_MAX).is_none(),
+                "one at a time"
+            );
             remote.failed(id(dial), now);
-            let mut pause = Duration::ZERO;
-            while remote.second(now + pause).is_none() {
-                pause += SECOND_PAUSE_MIN;
+            let mut backoff = Duration::ZERO;
+            while remote.second_dial_address(now + backoff).is_none() {
+                backoff += REDIAL_BACKOFF_MIN;
             }
-            pauses.push(pause);
-            now += pause;
+            backoffs.push(backoff);
+            now += backoff;
         }
-        assert!(pauses.is_sorted());
-        assert_eq!((pauses[0], pauses[9]), (SECOND_PAUSE_MIN, SECOND_PAUSE_MAX));
+        assert!(backoffs.is_sorted());
+        assert_eq!((backoffs[0], backoffs[9]), (REDIAL_BACKOFF_MIN, REDIAL_BACKOFF_MAX));
         // A long-lived connection resets the backoff.
-        remote.dials(id(20));
+        remote.record_dial(id(20));
         remote.add(link(20, true, now), &mut opens);
-        assert!(remote.second(now + SECOND_PAUSE_MAX).is_none(), "there are two");
+        assert!(remote.second_dial_address(now + REDIAL_BACKOFF_MAX).is_none(), "there are two");
         now += STABLE_AFTER;
         remote.remove(id(20), now, &mut opens);
-        assert!(remote.second(now + SECOND_PAUSE_MIN).is_some());
+        assert!(remote.second_dial_address(now + REDIAL_BACKOFF_MIN).is_some());
     }
 }
 
 #[test]
-fn what_a_lost_connection_bore_is_interrupted_and_nothing_else() {
+fn lost_connection_interrupts_only_its_classes() {
     let now = Instant::now();
     let mut opens = Vec::new();
-    let mut remote = Remote::new(true, now);
+    let mut remote = PeerSession::new(true, now);
     for number in 0..3 {
         remote.add(link(number, true, now), &mut opens);
     }
     remote.begin(&mut opens);
     remote.opened(id(0), Class::Control, &mut opens);
     assert_eq!(
-        (remote.bearer(Class::Control), remote.bearer(Class::Bulk)),
+        (remote.connection_for(Class::Control), remote.connection_for(Class::Bulk)),
         (Some(id(0)), Some(id(1)))
     );
     remote.remove(id(2), now, &mut opens);
@@ -258,15 +262,15 @@ fn what_a_lost_connection_bore_is_interrupted_and_nothing_else() {
     remote.remove(id(1), now, &mut opens);
     assert_eq!(remote.take_interrupted(), [Class::Bulk, Class::Background].into());
     // The peer restarts and opens a stream on a much newer connection.
-    let later = now + 2 * RETURNED_AFTER;
+    let later = now + 2 * RESTART_GAP;
     remote.add(link(3, false, later), &mut opens);
     remote.accepted(id(3), Class::Control, &mut opens);
     assert_eq!(remote.take_interrupted(), Class::ALL.into());
 }
 
 /// Returns a following side with connections 1 and 2, and control traffic on 1.
-fn following(now: Instant, opens: &mut Opens) -> Remote {
-    let mut remote = Remote::new(false, now);
+fn following(now: Instant, opens: &mut StreamsToOpen) -> PeerSession {
+    let mut remote = PeerSession::new(false, now);
     for number in [1, 2] {
         remote.add(link(number, false, now), opens);
     }
@@ -276,26 +280,29 @@ fn following(now: Instant, opens: &mut Opens) -> Remote {
 }
 
 #[test]
-fn what_is_bulky_is_interrupted_also_where_the_other_side_moved_it_first() {
+fn bulk_is_interrupted_even_if_the_remote_moved_it_first() {
     let (now, mut opens) = (Instant::now(), Vec::new());
     let mut remote = following(now, &mut opens);
-    assert_eq!(remote.bearer(Class::Bulk), Some(id(2)));
+    assert_eq!(remote.connection_for(Class::Bulk), Some(id(2)));
     // The remote restarts and opens a new connection.
-    remote.add(link(3, false, now + RETURNED_AFTER), &mut opens);
+    remote.add(link(3, false, now + RESTART_GAP), &mut opens);
     remote.accepted(id(3), Class::Background, &mut opens);
-    assert_eq!((remote.bearer(Class::Bulk), remote.take_interrupted()), (Some(id(3)), [].into()));
+    assert_eq!(
+        (remote.connection_for(Class::Bulk), remote.take_interrupted()),
+        (Some(id(3)), [].into())
+    );
     remote.remove(id(2), now, &mut opens);
     assert_eq!(remote.take_interrupted(), [Class::Bulk, Class::Background].into());
 }
 
 #[test]
-fn what_was_urgent_is_interrupted_also_where_the_other_side_moved_it_first() {
+fn control_is_interrupted_even_if_the_remote_moved_it_first() {
     let (now, mut opens) = (Instant::now(), Vec::new());
     let mut remote = following(now, &mut opens);
     // The remote sees the first connection close and moves to the second.
     remote.accepted(id(2), Class::Control, &mut opens);
-    assert_eq!(remote.bearer(Class::Control), Some(id(2)));
-    let _bulky = remote.take_interrupted();
+    assert_eq!(remote.connection_for(Class::Control), Some(id(2)));
+    let _bulk = remote.take_interrupted();
     remote.remove(id(1), now, &mut opens);
     assert!(remote.take_interrupted().contains(&Class::Control));
 }

@@ -12,7 +12,7 @@ use tracing::{debug, info, warn};
 
 use super::SwarmTask;
 use crate::env::{GuestProtocol, NetEvent};
-use crate::net::composition::{CompositionEvent, KAD_PROTOCOL};
+use crate::net::behaviour::{KAD_PROTOCOL, ShoalBehaviourEvent};
 use crate::net::discovery::{is_relayed, usable, usable_for_member, without_peer};
 use crate::net::gossip;
 use crate::net::guests::GuestEvent;
@@ -20,15 +20,15 @@ use crate::net::identity::peer_from_libp2p;
 use crate::net::sessions::SessionEvent;
 
 impl SwarmTask {
-    pub(super) fn on_swarm(&mut self, event: SwarmEvent<CompositionEvent>) {
+    pub(super) fn on_swarm(&mut self, event: SwarmEvent<ShoalBehaviourEvent>) {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour(event),
             SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
                 self.parts.connections.insert(connection_id, peer_id, endpoint, Instant::now());
                 self.bootstrap.reached(connection_id, peer_id);
                 self.count_connections();
-                if gossip::is_unheard(&self.swarm.behaviour().gossip, &peer_id) {
-                    self.hang_up(peer_id);
+                if gossip::is_graylisted(&self.swarm.behaviour().gossip, &peer_id) {
+                    self.disconnect_graylisted(peer_id);
                 }
             }
             SwarmEvent::ConnectionClosed {
@@ -42,8 +42,8 @@ impl SwarmTask {
                 let was_dead = self.dead.remove(&connection_id);
                 if num_established == 0 {
                     self.relay_peers.remove(&peer_id);
-                    self.lines.end_readers(peer_id);
-                    self.give_up(peer_id);
+                    self.stream_tasks.end_readers(peer_id);
+                    self.report_unreachable(peer_id);
                     if was_dead && self.parts.members.contains(&peer_id) {
                         self.dial(peer_id, false);
                     }
@@ -93,7 +93,7 @@ impl SwarmTask {
 
     /// Disconnects a graylisted peer, because even reading its messages has a cost. Members stay
     /// connected.
-    pub(super) fn hang_up(&mut self, peer: PeerId) {
+    pub(super) fn disconnect_graylisted(&mut self, peer: PeerId) {
         let behaviour = self.swarm.behaviour_mut();
         if behaviour.sessions.admits(&peer) {
             return;
@@ -109,7 +109,7 @@ impl SwarmTask {
     fn on_dial_error(&mut self, dial: ConnectionId, peer: Option<PeerId>, error: &DialError) {
         debug!(?peer, err = %error, "dial failed");
         if matches!(error, DialError::LocalPeerId { .. }) {
-            self.bootstrap.is_own(dial);
+            self.bootstrap.forget_own(dial);
         } else {
             self.bootstrap.failed(dial, matches!(error, DialError::WrongPeerId { .. }));
         }
@@ -122,16 +122,16 @@ impl SwarmTask {
             // The peer may have connected to us meanwhile.
             Some(peer) if self.swarm.is_connected(&peer) => {}
             // New addresses arrived during the dial, for example because the peer restarted.
-            Some(peer) if self.wanted.take_news(&peer) => self.dial(peer, false),
-            Some(peer) => self.give_up(peer),
+            Some(peer) if self.pending_connects.take_new_address(&peer) => self.dial(peer, false),
+            Some(peer) => self.report_unreachable(peer),
             None => self.parts.metrics.dial_failed(),
         }
     }
 
-    fn on_behaviour(&mut self, event: CompositionEvent) {
+    fn on_behaviour(&mut self, event: ShoalBehaviourEvent) {
         match event {
-            CompositionEvent::Sessions(event) => self.on_session(event),
-            CompositionEvent::Identify(identify::Event::Received {
+            ShoalBehaviourEvent::Sessions(event) => self.on_session(event),
+            ShoalBehaviourEvent::Identify(identify::Event::Received {
                 connection_id,
                 peer_id,
                 info,
@@ -139,38 +139,38 @@ impl SwarmTask {
                 self.observe(connection_id, peer_id, &info);
                 self.on_identified(peer_id, info);
             }
-            CompositionEvent::Kad(
+            ShoalBehaviourEvent::Kad(
                 kad::Event::RoutingUpdated { peer, .. }
                 | kad::Event::RoutablePeer { peer, .. }
                 | kad::Event::PendingRoutablePeer { peer, .. },
             ) => {
                 if !self.swarm.is_connected(&peer) {
-                    self.to_meet.add(peer, Instant::now());
+                    self.dial_queue.add(peer, Instant::now());
                 }
             }
-            CompositionEvent::Mdns(mdns::Event::Discovered(found)) => {
+            ShoalBehaviourEvent::Mdns(mdns::Event::Discovered(found)) => {
                 for (peer, address) in found {
                     let addresses = usable([address]);
                     self.swarm.behaviour_mut().sessions.add_addresses(peer, addresses);
-                    self.to_meet.add(peer, Instant::now());
+                    self.dial_queue.add(peer, Instant::now());
                 }
             }
-            CompositionEvent::Ping(event) => self.on_ping(event),
-            CompositionEvent::RelayServer(event) => self.on_relay_server(&event),
-            CompositionEvent::RelayClient(event) => self.on_relay_client(&event),
-            CompositionEvent::Autonat(event) => debug!(?event, "AutoNAT event"),
-            CompositionEvent::Dcutr(event) => debug!(?event, "hole punching finished"),
-            CompositionEvent::Guests(event) => self.on_guest(GuestProtocol::Join, event),
-            CompositionEvent::Overlay(event) => self.on_guest(GuestProtocol::Overlay, event),
-            CompositionEvent::Gossip(event) => {
-                self.gossips.on_event(&mut self.swarm.behaviour_mut().gossip, event);
+            ShoalBehaviourEvent::Ping(event) => self.on_ping(event),
+            ShoalBehaviourEvent::RelayServer(event) => self.on_relay_server(&event),
+            ShoalBehaviourEvent::RelayClient(event) => self.on_relay_client(&event),
+            ShoalBehaviourEvent::Autonat(event) => debug!(?event, "AutoNAT event"),
+            ShoalBehaviourEvent::Dcutr(event) => debug!(?event, "hole punching finished"),
+            ShoalBehaviourEvent::Guests(event) => self.on_guest(GuestProtocol::Join, event),
+            ShoalBehaviourEvent::Overlay(event) => self.on_guest(GuestProtocol::Overlay, event),
+            ShoalBehaviourEvent::Gossip(event) => {
+                self.gossip_validator.on_event(&mut self.swarm.behaviour_mut().gossip, event);
             }
-            CompositionEvent::Limits(never) => match never {},
-            CompositionEvent::Kad(event) => {
+            ShoalBehaviourEvent::Limits(never) => match never {},
+            ShoalBehaviourEvent::Kad(event) => {
                 let own = *self.swarm.local_peer_id();
-                self.provisions.on_event(&mut self.swarm.behaviour_mut().kad, own, event);
+                self.provider_queries.on_event(&mut self.swarm.behaviour_mut().kad, own, event);
             }
-            CompositionEvent::Identify(_) | CompositionEvent::Mdns(_) => {}
+            ShoalBehaviourEvent::Identify(_) | ShoalBehaviourEvent::Mdns(_) => {}
         }
     }
 
@@ -222,7 +222,7 @@ impl SwarmTask {
         // The table stays consistent even if the lock is poisoned.
         let mut strangers = self.parts.strangers.lock().unwrap_or_else(PoisonError::into_inner);
         match addresses.first() {
-            Some(address) if !is_member => strangers.met(peer, address.clone()),
+            Some(address) if !is_member => strangers.insert(peer, address.clone()),
             Some(_) | None => strangers.forget(&peer),
         }
         drop(strangers);
@@ -235,19 +235,19 @@ impl SwarmTask {
 
     fn on_guest(&mut self, protocol: GuestProtocol, event: GuestEvent) {
         use request_response::{Event, Message};
-        let (questions, guests) = self.questions(protocol);
+        let (endpoint, guests) = self.endpoint(protocol);
         match event {
             Event::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
-                if !questions.answers.take(peer, request, channel) {
+                if !endpoint.server.take(peer, request, channel) {
                     self.parts.metrics.guest_refused();
                 }
             }
             Event::Message { message: Message::Response { request_id, response }, .. } => {
-                questions.asks.answered(guests, request_id, response);
+                endpoint.client.on_response(guests, request_id, response);
             }
             Event::OutboundFailure { peer, request_id, error, .. } => {
                 debug!(%peer, err = %error, "outbound request failed");
-                questions.asks.failed(guests, request_id);
+                endpoint.client.on_failure(guests, request_id);
             }
             Event::InboundFailure { peer, error, .. } => {
                 debug!(%peer, err = %error, "cannot respond to a non-member peer");
@@ -261,18 +261,18 @@ impl SwarmTask {
         let is_admitted = |peer: &PeerId| self.swarm.behaviour().sessions.admits(peer);
         match event {
             SessionEvent::Opened { peer, class, stream } if is_admitted(&peer) => {
-                let is_new = !self.lines.serve(&peer);
-                self.lines.write(peer, class, stream);
+                let is_new = !self.stream_tasks.has_session(&peer);
+                self.stream_tasks.write(peer, class, stream);
                 if is_new {
-                    self.wanted.settle(&peer, true);
+                    self.pending_connects.settle(&peer, true);
                     self.emit(peer, NetEvent::Connected);
                 }
             }
             SessionEvent::Accepted { peer, class, stream } if is_admitted(&peer) => {
-                self.lines.read(peer, class, stream);
+                self.stream_tasks.read(peer, class, stream);
             }
             SessionEvent::Opened { .. } | SessionEvent::Accepted { .. } => {}
-            SessionEvent::Refused { peer } => self.give_up(peer),
+            SessionEvent::Refused { peer } => self.report_unreachable(peer),
             SessionEvent::Interrupted { peer, class } => {
                 self.emit(peer, |peer| NetEvent::Interrupted { peer, class });
             }

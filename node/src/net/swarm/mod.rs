@@ -2,7 +2,7 @@
 //!
 //! Its loop never waits for a single peer, stream or service. Separate tasks read and write frames.
 
-#![expect(clippy::disallowed_methods, reason = "a driver takes the real clock")]
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 mod events;
 mod traversal;
@@ -21,24 +21,24 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+use super::behaviour::ShoalBehaviour;
 use super::bootstrap::Bootstrap;
-use super::composition::Composition;
 use super::connections::Connections;
-use super::discovery::{Strangers, ToMeet, is_loopback, is_relayed, usable_for_member};
-use super::gossip::{self, Gossips};
-use super::guests::{self, Answers, Asks, Guests, Limits, Reply};
+use super::discovery::{DialQueue, OverlayPeers, is_loopback, is_relayed, usable_for_member};
+use super::gossip::{self, GossipValidator};
+use super::guests::{self, GuestBehaviour, GuestClient, GuestServer, Limits, Reply};
 use super::identity::{peer_from_libp2p, peer_to_libp2p};
 use super::latest::Latest;
-use super::lines::{Lines, Note};
-use super::links::{Links, PerClass};
 use super::members::MemberSet;
 use super::metrics::NetMetrics;
 use super::nat::{Observation, Reachability};
-use super::provisions::Provisions;
+use super::outboxes::{Outboxes, PerClass};
+use super::pending_connects::{PendingConnects, answer};
+use super::provider_queries::ProviderQueries;
 use super::sessions::Admission;
 use super::settings::{NetOptions, NetSettings, StartError};
-use super::transport::{self, Stack};
-use super::wanted::{Wanted, answer};
+use super::stream_tasks::{StreamFailure, StreamTasks};
+use super::transport::{self, TransportOptions};
 use crate::env::{Gossip, GuestProtocol, GuestQuestion, Inbound, NetEvent};
 use crate::log_limiter::LogLimiter;
 
@@ -46,7 +46,7 @@ use crate::log_limiter::LogLimiter;
 const BACKLOG_MAX: usize = 1024;
 
 /// Discovered peers are dialled only while fewer than this many dials are pending.
-const MEETINGS_MAX: u32 = 8;
+const DISCOVERY_DIALS_MAX: u32 = 8;
 
 /// Closes connections that have no session or request streams. Most of these are to non-members.
 const IDLE_MAX: Duration = Duration::from_secs(300);
@@ -62,18 +62,24 @@ pub(super) enum Command {
     /// Records addresses of a peer and connects to it.
     Dial { peer: protocol::PeerId, addresses: Vec<String> },
     /// Sends a guest request, dialling `address` unless the peer is connected.
-    Ask { protocol: GuestProtocol, peer: PeerId, address: Multiaddr, question: Bytes, reply: Reply },
+    GuestRequest {
+        protocol: GuestProtocol,
+        peer: PeerId,
+        address: Multiaddr,
+        question: Bytes,
+        reply: Reply,
+    },
     /// Publishes a gossip message.
     Gossip { bytes: Bytes },
     /// Announces this peer as a provider of `name`.
     Provide { name: ProviderKey, done: oneshot::Sender<bool> },
     /// Looks up the providers of `name`.
-    Seek { name: ProviderKey, found: mpsc::Sender<String> },
+    FindProviders { name: ProviderKey, found: mpsc::Sender<String> },
 }
 
 /// The state and channels that the task shares with `RealNet`.
-pub(super) struct Parts {
-    pub(super) links: Arc<Links>,
+pub(super) struct SwarmShared {
+    pub(super) links: Arc<Outboxes>,
     pub(super) connections: Connections,
     pub(super) members: MemberSet,
     pub(super) metrics: NetMetrics,
@@ -83,16 +89,16 @@ pub(super) struct Parts {
     pub(super) guests: mpsc::Sender<GuestQuestion>,
     pub(super) overlay: mpsc::Sender<GuestQuestion>,
     pub(super) gossip: mpsc::Sender<Gossip>,
-    pub(super) strangers: Arc<Mutex<Strangers>>,
+    pub(super) strangers: Arc<Mutex<OverlayPeers>>,
     pub(super) admission: Arc<Latest<Admission>>,
     pub(super) stop: CancellationToken,
 }
 
 pub(super) struct SwarmTask {
-    parts: Parts,
-    swarm: Swarm<Composition>,
+    parts: SwarmShared,
+    swarm: Swarm<ShoalBehaviour>,
     bootstrap: Bootstrap,
-    to_meet: ToMeet,
+    dial_queue: DialQueue,
     limiter: LogLimiter,
     started: Instant,
     reachability: Reachability,
@@ -106,25 +112,25 @@ pub(super) struct SwarmTask {
     /// Connections that are closing because a ping failed.
     dead: BTreeSet<ConnectionId>,
     backlog: VecDeque<NetEvent>,
-    wanted: Wanted,
-    lines: Lines,
-    notes: mpsc::Receiver<Note>,
-    guests: Questions,
-    overlay: Questions,
-    gossips: Gossips,
-    provisions: Provisions,
+    pending_connects: PendingConnects,
+    stream_tasks: StreamTasks,
+    failures: mpsc::Receiver<StreamFailure>,
+    guests: GuestEndpoint,
+    overlay: GuestEndpoint,
+    gossip_validator: GossipValidator,
+    provider_queries: ProviderQueries,
 }
 
 /// The server and client sides of one guest protocol.
-struct Questions {
-    answers: Answers,
-    asks: Asks,
+struct GuestEndpoint {
+    server: GuestServer,
+    client: GuestClient,
 }
 
-impl Questions {
+impl GuestEndpoint {
     fn new(limits: Limits, service: mpsc::Sender<GuestQuestion>) -> Self {
-        let asks = Asks::new(&limits);
-        Self { answers: Answers::new(limits, service), asks }
+        let client = GuestClient::new(&limits);
+        Self { server: GuestServer::new(limits, service), client }
     }
 }
 
@@ -136,8 +142,8 @@ impl SwarmTask {
     pub(super) fn new(
         settings: &NetSettings,
         options: &NetOptions,
-        stack: Stack,
-        parts: Parts,
+        stack: TransportOptions,
+        parts: SwarmShared,
     ) -> Result<Self, StartError> {
         let key = settings.key.keypair();
         let listen = parse(&settings.listen)?;
@@ -146,7 +152,8 @@ impl SwarmTask {
         let announced = parse(&options.announce)?;
         let (circuits, relay_client) = relay::client::new(key.public().to_peer_id());
         let transport = transport::with_relay(&key, stack, circuits)?;
-        let behaviour = Composition::new(settings, &key, with_mdns, &parts.members, relay_client)?;
+        let behaviour =
+            ShoalBehaviour::new(settings, &key, with_mdns, &parts.members, relay_client)?;
         let config =
             libp2p::swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_MAX);
         let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), config);
@@ -171,17 +178,20 @@ impl SwarmTask {
                 .listen_on(address)
                 .map_err(|source| StartError::Listen { address: text, source: source.into() })?;
         }
-        let (lines, notes) =
-            Lines::new(Arc::clone(&parts.links), parts.metrics.clone(), parts.inboxes.clone());
+        let (stream_tasks, failures) = StreamTasks::new(
+            Arc::clone(&parts.links),
+            parts.metrics.clone(),
+            parts.inboxes.clone(),
+        );
         let limits = |protocol| Limits::of(protocol, settings.guest_rate);
-        let guests = Questions::new(limits(GuestProtocol::Join), parts.guests.clone());
-        let overlay = Questions::new(limits(GuestProtocol::Overlay), parts.overlay.clone());
-        let gossips = Gossips::new(parts.gossip.clone());
+        let guests = GuestEndpoint::new(limits(GuestProtocol::Join), parts.guests.clone());
+        let overlay = GuestEndpoint::new(limits(GuestProtocol::Overlay), parts.overlay.clone());
+        let gossip_validator = GossipValidator::new(parts.gossip.clone());
         let mut task = Self {
             parts,
             swarm,
             bootstrap: Bootstrap::new(bootstrap, Instant::now()),
-            to_meet: ToMeet::new(),
+            dial_queue: DialQueue::new(),
             limiter: LogLimiter::new(),
             started: Instant::now(),
             reachability: Reachability::new(announced.clone()),
@@ -192,13 +202,13 @@ impl SwarmTask {
             next_direct_dial: Instant::now(),
             dead: BTreeSet::new(),
             backlog: VecDeque::new(),
-            wanted: Wanted::new(),
-            lines,
-            notes,
+            pending_connects: PendingConnects::new(),
+            stream_tasks,
+            failures,
             guests,
             overlay,
-            gossips,
-            provisions: Provisions::default(),
+            gossip_validator,
+            provider_queries: ProviderQueries::default(),
         };
         for address in &announced {
             task.test_announced(address);
@@ -224,7 +234,7 @@ impl SwarmTask {
                 biased;
                 () = self.parts.stop.cancelled() => break,
                 admission = admission.take() => self.admit(admission),
-                Some(note) = self.notes.recv() => self.on_note(note),
+                Some(failure) = self.failures.recv() => self.on_stream_failure(failure),
                 permit = events.reserve(), if !self.backlog.is_empty() => match permit {
                     Ok(permit) => {
                         if let Some(event) = self.backlog.pop_front() {
@@ -235,15 +245,15 @@ impl SwarmTask {
                     Err(_) => self.backlog.clear(),
                 },
                 _ = tick.tick() => self.on_tick(),
-                answered = self.guests.answers.next(), if self.guests.answers.are_due() => {
+                answered = self.guests.server.next(), if self.guests.server.has_pending() => {
                     guests::send(&mut self.swarm.behaviour_mut().guests, answered);
                 }
-                answered = self.overlay.answers.next(), if self.overlay.answers.are_due() => {
+                answered = self.overlay.server.next(), if self.overlay.server.has_pending() => {
                     guests::send(&mut self.swarm.behaviour_mut().overlay, answered);
                 }
-                judged = self.gossips.next(), if self.gossips.are_due() => {
-                    if let Some(judged) = judged {
-                        gossip::report(&mut self.swarm.behaviour_mut().gossip, judged);
+                verdict = self.gossip_validator.next(), if self.gossip_validator.has_pending() => {
+                    if let Some(verdict) = verdict {
+                        gossip::report(&mut self.swarm.behaviour_mut().gossip, verdict);
                     }
                 }
                 command = self.parts.commands.recv(), if has_room => match command {
@@ -258,19 +268,19 @@ impl SwarmTask {
 
     fn on_tick(&mut self) {
         let now = Instant::now();
-        for dial in self.bootstrap.due(self.lines.are_none(), now) {
+        for dial in self.bootstrap.due(self.stream_tasks.is_empty(), now) {
             let connection = dial.connection_id();
             if let Err(err) = self.swarm.dial(dial) {
                 debug!(%err, "cannot dial bootstrap address");
                 self.bootstrap.failed(connection, false);
             }
         }
-        self.provisions.tidy(&mut self.swarm.behaviour_mut().kad);
+        self.provider_queries.cancel_abandoned(&mut self.swarm.behaviour_mut().kad);
         self.swarm.behaviour_mut().sessions.dial_due(now);
-        self.meet(now);
+        self.dial_discovered(now);
         self.traverse(now);
-        for liar in gossip::unheard(&self.swarm.behaviour().gossip) {
-            self.hang_up(liar);
+        for peer in gossip::graylisted(&self.swarm.behaviour().gossip) {
+            self.disconnect_graylisted(peer);
         }
     }
 
@@ -283,17 +293,18 @@ impl SwarmTask {
                 // Reservations and circuits end only with their connection.
                 let _was_connected = self.swarm.disconnect_peer_id(peer);
             }
-            self.lines.end_readers(peer);
+            self.stream_tasks.end_readers(peer);
             self.end_session(peer);
-            self.give_up(peer);
+            self.report_unreachable(peer);
         }
     }
 
     /// Dials discovered peers.
-    fn meet(&mut self, now: Instant) {
-        while self.swarm.network_info().connection_counters().num_pending_outgoing() < MEETINGS_MAX
+    fn dial_discovered(&mut self, now: Instant) {
+        while self.swarm.network_info().connection_counters().num_pending_outgoing()
+            < DISCOVERY_DIALS_MAX
         {
-            let Some(peer) = self.to_meet.next(now) else { return };
+            let Some(peer) = self.dial_queue.next(now) else { return };
             if !self.swarm.is_connected(&peer)
                 && let Err(err) = self.swarm.dial(peer)
             {
@@ -305,7 +316,7 @@ impl SwarmTask {
     fn on_command(&mut self, command: Command) {
         match command {
             Command::Connect { peer, done } => match peer_to_libp2p(peer) {
-                Some(id) => self.want(id, Some(done), false),
+                Some(id) => self.connect(id, Some(done), false),
                 None => answer(done, false),
             },
             Command::Dial { peer, addresses } => {
@@ -314,31 +325,36 @@ impl SwarmTask {
                 let addresses = usable_for_member(
                     addresses.iter().filter_map(|text| text.parse().ok()).collect(),
                 );
-                let is_news = !addresses.is_empty()
+                let has_new_address = !addresses.is_empty()
                     && self.swarm.behaviour_mut().sessions.add_addresses(id, addresses);
-                self.want(id, None, is_news);
+                self.connect(id, None, has_new_address);
             }
-            Command::Ask { protocol, peer, address, question, reply } => {
-                let (questions, guests) = self.questions(protocol);
-                questions.asks.ask(guests, peer, address, question, reply);
+            Command::GuestRequest { protocol, peer, address, question, reply } => {
+                let (endpoint, guests) = self.endpoint(protocol);
+                endpoint.client.request(guests, peer, address, question, reply);
             }
             Command::Gossip { bytes } => {
                 gossip::publish(&mut self.swarm.behaviour_mut().gossip, &bytes);
             }
             Command::Provide { name, done } => {
-                self.provisions.tell(&mut self.swarm.behaviour_mut().kad, name, done);
+                self.provider_queries.announce(&mut self.swarm.behaviour_mut().kad, name, done);
             }
-            Command::Seek { name, found } => {
-                self.provisions.seek(&mut self.swarm.behaviour_mut().kad, name, found);
+            Command::FindProviders { name, found } => {
+                self.provider_queries.find(&mut self.swarm.behaviour_mut().kad, name, found);
             }
         }
     }
 
-    /// Connects to a peer if necessary and sends the result to `waiter`. `is_news` means that a new
+    /// Connects to a peer if necessary and sends the result to `waiter`. `has_new_address` means that a new
     /// address was just recorded for it.
-    fn want(&mut self, peer: PeerId, waiter: Option<oneshot::Sender<bool>>, is_news: bool) {
+    fn connect(
+        &mut self,
+        peer: PeerId,
+        waiter: Option<oneshot::Sender<bool>>,
+        has_new_address: bool,
+    ) {
         let is_own = peer == *self.swarm.local_peer_id();
-        if is_own || self.lines.serve(&peer) {
+        if is_own || self.stream_tasks.has_session(&peer) {
             waiter.into_iter().for_each(|waiter| answer(waiter, !is_own));
             return;
         }
@@ -347,19 +363,19 @@ impl SwarmTask {
             self.emit(peer, NetEvent::Unreachable);
             return;
         }
-        if !self.wanted.add(peer, waiter) {
+        if !self.pending_connects.add(peer, waiter) {
             self.emit(peer, NetEvent::Unreachable);
             return;
         }
         // The peer may have admitted this one since it last refused.
         self.swarm.behaviour_mut().sessions.begin(peer);
-        self.dial(peer, is_news);
+        self.dial(peer, has_new_address);
     }
 
-    fn dial(&mut self, peer: PeerId, is_news: bool) {
+    fn dial(&mut self, peer: PeerId, has_new_address: bool) {
         // A new relay address must not wait for a dial to private addresses to time out.
-        let is_urgent =
-            is_news && self.swarm.behaviour().sessions.addresses(&peer).iter().any(is_relayed);
+        let is_urgent = has_new_address
+            && self.swarm.behaviour().sessions.addresses(&peer).iter().any(is_relayed);
         let condition = if is_urgent {
             PeerCondition::Disconnected
         } else {
@@ -369,20 +385,20 @@ impl SwarmTask {
             Ok(()) => {}
             // The peer is already connected or being dialled. An event will report the outcome.
             Err(DialError::DialPeerConditionFalse(_)) => {
-                if is_news {
-                    self.wanted.note_news(&peer);
+                if has_new_address {
+                    self.pending_connects.note_new_address(&peer);
                 }
             }
             Err(err) => {
                 debug!(%peer, %err, "cannot dial peer");
-                self.give_up(peer);
+                self.report_unreachable(peer);
             }
         }
     }
 
     /// Reports a peer as unreachable, if a connection to it was requested.
-    fn give_up(&mut self, peer: PeerId) {
-        if self.wanted.settle(&peer, false) {
+    fn report_unreachable(&mut self, peer: PeerId) {
+        if self.pending_connects.settle(&peer, false) {
             self.parts.metrics.dial_failed();
             self.emit(peer, NetEvent::Unreachable);
         }
@@ -394,12 +410,12 @@ impl SwarmTask {
         protocol::Instant::from_nanos(nanos)
     }
 
-    fn on_note(&mut self, note: Note) {
-        match note {
-            Note::WriteFailed { peer, class } => {
+    fn on_stream_failure(&mut self, failure: StreamFailure) {
+        match failure {
+            StreamFailure::WriteFailed { peer, class } => {
                 self.swarm.behaviour_mut().sessions.reopen(peer, class);
             }
-            Note::Malformed { peer, class, err } => {
+            StreamFailure::Malformed { peer, class, err } => {
                 self.parts.metrics.malformed_frame();
                 if let Some(name) = peer_from_libp2p(&peer)
                     && self.limiter.may_log(name, self.now())
@@ -412,7 +428,7 @@ impl SwarmTask {
         }
     }
 
-    fn questions(&mut self, protocol: GuestProtocol) -> (&mut Questions, &mut Guests) {
+    fn endpoint(&mut self, protocol: GuestProtocol) -> (&mut GuestEndpoint, &mut GuestBehaviour) {
         let behaviour = self.swarm.behaviour_mut();
         match protocol {
             GuestProtocol::Join => (&mut self.guests, &mut behaviour.guests),
@@ -422,8 +438,8 @@ impl SwarmTask {
 
     /// Stops a peer's writers and reports it as disconnected, if it had a session.
     fn end_session(&mut self, peer: PeerId) {
-        if self.lines.serve(&peer) {
-            self.lines.end_writers(peer);
+        if self.stream_tasks.has_session(&peer) {
+            self.stream_tasks.end_writers(peer);
             self.emit(peer, NetEvent::Disconnected);
         }
     }

@@ -74,8 +74,9 @@ impl SwarmTask {
 
     pub(super) fn traverse(&mut self, now: Instant) {
         self.update_autonat();
-        let lines = &self.lines;
-        if let Some((relay, address)) = self.reachability.next_relay(now, |peer| lines.serve(peer))
+        let stream_tasks = &self.stream_tasks;
+        if let Some((relay, address)) =
+            self.reachability.next_relay(now, |peer| stream_tasks.has_session(peer))
         {
             match self.swarm.listen_on(address.clone()) {
                 Ok(listener) => self.reachability.requested(relay, listener, address),
@@ -95,7 +96,8 @@ impl SwarmTask {
 
     /// Keeps AutoNAT's servers current, and discards its result if this peer's address has changed.
     fn update_autonat(&mut self) {
-        let helpers = self.reachability.helpers().filter(|seen| self.lines.serve(&seen.member));
+        let helpers =
+            self.reachability.helpers().filter(|seen| self.stream_tasks.has_session(&seen.member));
         let (servers, observed): (BTreeSet<PeerId>, BTreeSet<IpAddr>) =
             helpers.map(|seen| (seen.member, seen.observed)).unzip();
         let autonat = &mut self.swarm.behaviour_mut().autonat.inner;

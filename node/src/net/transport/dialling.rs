@@ -3,7 +3,7 @@
 //! libp2p dials all of a peer's addresses and keeps the first connection, so the delays determine
 //! which transport wins.
 
-#![expect(clippy::disallowed_methods, reason = "a driver waits by the real clock")]
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -16,16 +16,16 @@ use libp2p::core::transport::{
 };
 use tokio::time::Instant;
 
-pub(super) struct Dialling<T> {
+pub(super) struct DialPolicy<T> {
     pub(super) inner: T,
     pub(super) delay: Duration,
     /// If a dial fails sooner than this, it is retried once when this time has passed.
-    pub(super) again_after: Option<Duration>,
+    pub(super) retry_after: Option<Duration>,
     /// With `Reuse`, a caller can still ask for a new port. AutoNAT does, to avoid open NAT mappings.
     pub(super) port: PortUse,
 }
 
-impl<T> Transport for Dialling<T>
+impl<T> Transport for DialPolicy<T>
 where
     T: Transport + Unpin,
     T::Dial: Send + 'static,
@@ -57,7 +57,7 @@ where
         let port_use = if self.port == PortUse::New { PortUse::New } else { options.port_use };
         let options = DialOpts { port_use, ..options };
         let dial = self.inner.dial(address.clone(), options)?;
-        let Some(again_after) = self.again_after else {
+        let Some(retry_after) = self.retry_after else {
             if self.delay.is_zero() {
                 return Ok(Either::Left(dial));
             }
@@ -74,11 +74,11 @@ where
         let twice = async move {
             {
                 let outcome = dial.await;
-                if outcome.is_ok() || begun.elapsed() >= again_after {
+                if outcome.is_ok() || begun.elapsed() >= retry_after {
                     return outcome;
                 }
             }
-            tokio::time::sleep_until(begun + again_after).await;
+            tokio::time::sleep_until(begun + retry_after).await;
             second.await
         };
         Ok(Either::Right(twice.boxed()))
@@ -106,7 +106,7 @@ mod tests {
         DialOpts, ListenerId, PortUse, Transport, TransportError, TransportEvent,
     };
 
-    use super::Dialling;
+    use super::DialPolicy;
 
     /// Simulates a starting peer, which refuses the first `refuses` connections.
     struct Starting {
@@ -152,11 +152,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_refuses_at_once_is_dialled_again_once() {
+    async fn retries_a_refused_dial_once() {
         for (refuses, expected) in [(0, Some(1)), (1, Some(2)), (2, None)] {
             let inner = Starting { refuses, dialled: 0 };
-            let (delay, again_after) = (Duration::ZERO, Some(Duration::from_millis(200)));
-            let mut dialling = Dialling { inner, delay, again_after, port: PortUse::New };
+            let (delay, retry_after) = (Duration::ZERO, Some(Duration::from_millis(200)));
+            let mut dialling = DialPolicy { inner, delay, retry_after, port: PortUse::New };
             let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
             let dial = dialling.dial(Multiaddr::empty(), options).unwrap();
             assert_eq!(dial.await.ok(), expected);

@@ -15,18 +15,18 @@ const HELD_BYTES_MAX: usize = 64;
 
 /// A socket that buffers tiny writes until the next write or flush.
 #[derive(Debug)]
-pub(super) struct Gather<C> {
+pub(super) struct CoalescedWrites<C> {
     socket: C,
     held: Vec<u8>,
 }
 
-impl<C> Gather<C> {
+impl<C> CoalescedWrites<C> {
     pub(super) fn new(socket: C) -> Self {
         Self { socket, held: Vec::with_capacity(HELD_BYTES_MAX) }
     }
 }
 
-impl<C: AsyncWrite + Unpin> Gather<C> {
+impl<C: AsyncWrite + Unpin> CoalescedWrites<C> {
     /// Writes the whole buffer.
     fn poll_held(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.held.is_empty() {
@@ -40,7 +40,7 @@ impl<C: AsyncWrite + Unpin> Gather<C> {
     }
 }
 
-impl<C: AsyncWrite + Unpin> AsyncWrite for Gather<C> {
+impl<C: AsyncWrite + Unpin> AsyncWrite for CoalescedWrites<C> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -75,7 +75,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Gather<C> {
     }
 }
 
-impl<C: AsyncRead + Unpin> AsyncRead for Gather<C> {
+impl<C: AsyncRead + Unpin> AsyncRead for CoalescedWrites<C> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -95,7 +95,7 @@ mod tests {
     use futures::{AsyncWrite, AsyncWriteExt};
     use proptest::prelude::*;
 
-    use super::{Gather, HELD_BYTES_MAX};
+    use super::{CoalescedWrites, HELD_BYTES_MAX};
 
     /// A mock socket that accepts up to `limit` bytes per call and counts the calls.
     struct Socket {
@@ -142,8 +142,8 @@ mod tests {
     }
 
     #[test]
-    fn a_header_and_its_body_go_down_as_one() {
-        let mut gather = Gather::new(socket(usize::MAX, true));
+    fn header_and_body_share_one_write() {
+        let mut gather = CoalescedWrites::new(socket(usize::MAX, true));
         block_on(async {
             gather.write_all(&[1; 12]).await.unwrap();
             assert_eq!(gather.socket.calls, 0);
@@ -154,12 +154,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bytes_arrive_in_order_whatever_the_socket_takes(
+        fn partial_writes_preserve_order(
             writes in prop::collection::vec(0..3 * HELD_BYTES_MAX, 0..20),
             limit in 1..200_usize,
             is_vectored in any::<bool>(),
         ) {
-            let mut gather = Gather::new(socket(limit, is_vectored));
+            let mut gather = CoalescedWrites::new(socket(limit, is_vectored));
             let mut expected = Vec::new();
             block_on(async {
                 for (number, length) in (0..).zip(&writes) {

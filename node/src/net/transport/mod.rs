@@ -14,4 +14,4 @@ mod tls;
 
 #[cfg(test)]
 pub(super) use stack::build;
-pub(super) use stack::{Stack, check_is_free, is_absent_ipv6, with_relay};
+pub(super) use stack::{TransportOptions, check_is_free, is_absent_ipv6, with_relay};

@@ -15,7 +15,7 @@ use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
 use yamux::{Config, Connection, ConnectionError, Mode, Stream};
 
-use super::gather::Gather;
+use super::gather::CoalescedWrites;
 
 /// Streams of one connection: three classes in each direction, and the small protocols, of which Kademlia
 /// opens up to 32 in each direction. Opening one more ends the connection.
@@ -31,9 +31,9 @@ const WINDOW_BYTES_MAX: usize = STREAMS_MAX * yamux::DEFAULT_CREDIT as usize + W
 
 /// The upgrade that runs Yamux on an encrypted socket.
 #[derive(Clone, Debug)]
-pub(super) struct Muxing(Config);
+pub(super) struct YamuxUpgrade(Config);
 
-impl Muxing {
+impl YamuxUpgrade {
     /// Writes are split into frames of at most `split_bytes`.
     pub(super) fn new(split_bytes: usize) -> Self {
         let mut config = Config::default();
@@ -45,7 +45,7 @@ impl Muxing {
     }
 }
 
-impl UpgradeInfo for Muxing {
+impl UpgradeInfo for YamuxUpgrade {
     type Info = &'static str;
     type InfoIter = std::iter::Once<&'static str>;
 
@@ -54,30 +54,30 @@ impl UpgradeInfo for Muxing {
     }
 }
 
-impl<C: AsyncRead + AsyncWrite + Unpin> InboundConnectionUpgrade<C> for Muxing {
+impl<C: AsyncRead + AsyncWrite + Unpin> InboundConnectionUpgrade<C> for YamuxUpgrade {
     type Output = Muxer<C>;
     type Error = Infallible;
     type Future = Ready<Result<Muxer<C>, Infallible>>;
 
     fn upgrade_inbound(self, socket: C, _: &'static str) -> Self::Future {
-        ready(Ok(Muxer::new(Connection::new(Gather::new(socket), self.0, Mode::Server))))
+        ready(Ok(Muxer::new(Connection::new(CoalescedWrites::new(socket), self.0, Mode::Server))))
     }
 }
 
-impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Muxing {
+impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for YamuxUpgrade {
     type Output = Muxer<C>;
     type Error = Infallible;
     type Future = Ready<Result<Muxer<C>, Infallible>>;
 
     fn upgrade_outbound(self, socket: C, _: &'static str) -> Self::Future {
-        ready(Ok(Muxer::new(Connection::new(Gather::new(socket), self.0, Mode::Client))))
+        ready(Ok(Muxer::new(Connection::new(CoalescedWrites::new(socket), self.0, Mode::Client))))
     }
 }
 
 /// One connection's streams.
 #[derive(Debug)]
 pub(super) struct Muxer<C> {
-    connection: Connection<Gather<C>>,
+    connection: Connection<CoalescedWrites<C>>,
     /// Inbound streams that arrived during `poll`. Yamux counts them as open, so there are at most
     /// [`STREAMS_MAX`].
     accepted: VecDeque<Stream>,
@@ -85,7 +85,7 @@ pub(super) struct Muxer<C> {
 }
 
 impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
-    fn new(connection: Connection<Gather<C>>) -> Self {
+    fn new(connection: Connection<CoalescedWrites<C>>) -> Self {
         Self { connection, accepted: VecDeque::new(), acceptor: None }
     }
 

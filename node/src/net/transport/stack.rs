@@ -13,15 +13,15 @@ use libp2p::{Multiaddr, PeerId, dns, noise, quic, relay, tcp};
 use socket2::SockRef;
 use tracing::{debug, warn};
 
-use super::dialling::Dialling;
-use super::muxer::Muxing;
+use super::dialling::DialPolicy;
+use super::muxer::YamuxUpgrade;
 use super::read_ahead::ReadAhead;
 use super::security::{Security, processor_has_aes};
 use super::tls::Tls;
 use crate::net::settings::StartError;
 
 /// Timeout for setting up encryption and multiplexing, inbound or outbound.
-const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Delay before dialling over QUIC, which uses 50% more CPU per byte than TCP. It covers three
 /// round trips of 80 ms, so TCP wins wherever it works.
@@ -32,18 +32,18 @@ const DIRECT_HEAD_START: Duration = Duration::from_millis(500);
 
 /// When to retry a refused TCP dial. This is just before the QUIC dial, in case the peer has
 /// started in the meantime.
-const TCP_AGAIN_AFTER: Duration = Duration::from_millis(200);
+const TCP_RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// QUIC handshake timeout: enough for a round trip around the world, but shorter than the first
 /// retransmission. A starting peer would respond to that retransmission before TCP is retried. It
 /// would then stay on QUIC, which costs more CPU and takes seconds to detect a killed process. If a
 /// packet is lost, the next dial recovers.
-const QUIC_PATIENCE: Duration = Duration::from_millis(900);
+const QUIC_HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// Idle timeout of a QUIC connection. It is the only way to detect a killed process, so pending
 /// requests to one wait this long.
-const QUIC_SILENCE_MAX_MS: u32 = 4_000;
-/// Keeps a healthy connection from reaching [`QUIC_SILENCE_MAX_MS`].
+const QUIC_IDLE_TIMEOUT_MS: u32 = 4_000;
+/// Keeps a healthy connection from reaching [`QUIC_IDLE_TIMEOUT_MS`].
 const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(1);
 
 /// The receive window of a QUIC stream. The two streams that carry blocks must leave room in the
@@ -52,14 +52,14 @@ const QUIC_STREAM_WINDOW_BYTES: u32 = 4 << 20;
 
 /// Transport parameters that tests and benchmarks vary.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::net) struct Stack {
+pub(in crate::net) struct TransportOptions {
     /// Whether to offer TLS before Noise.
     pub(in crate::net) tls: bool,
     /// Largest Yamux frame payload, in bytes.
     pub(in crate::net) split_bytes: usize,
 }
 
-impl Stack {
+impl TransportOptions {
     /// Returns the fastest parameters for this CPU.
     pub(in crate::net) fn fastest() -> Self {
         Self { tls: processor_has_aes(), split_bytes: SPLIT_BYTES }
@@ -79,13 +79,13 @@ const YAMUX_HEADER_BYTES: usize = 12;
 /// [`StartError::Setup`]
 pub(in crate::net) fn build(
     key: &Keypair,
-    stack: Stack,
+    stack: TransportOptions,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
-    match dns::tokio::Transport::system(by_number(key, stack)?) {
-        Ok(by_name) => Ok(by_name.boxed()),
+    match dns::tokio::Transport::system(without_dns(key, stack)?) {
+        Ok(with_dns) => Ok(with_dns.boxed()),
         Err(err) => {
             warn!(%err, "DNS is unavailable; host names in peer addresses will not resolve");
-            Ok(by_number(key, stack)?)
+            Ok(without_dns(key, stack)?)
         }
     }
 }
@@ -96,7 +96,7 @@ pub(in crate::net) fn build(
 /// [`StartError::Setup`]
 pub(in crate::net) fn with_relay(
     key: &Keypair,
-    stack: Stack,
+    stack: TransportOptions,
     circuits: relay::client::Transport,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
     let noise = noise::Config::new(key).map_err(setup)?;
@@ -105,14 +105,14 @@ pub(in crate::net) fn with_relay(
         .map(|circuit, _| ReadAhead::new(circuit))
         .upgrade(Version::V1Lazy)
         .authenticate(Security::new(tls, noise))
-        .multiplex(Muxing::new(stack.split_bytes))
-        .timeout(HANDSHAKE_PATIENCE)
+        .multiplex(YamuxUpgrade::new(stack.split_bytes))
+        .timeout(HANDSHAKE_TIMEOUT)
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
         .boxed();
-    let relayed = Dialling {
+    let relayed = DialPolicy {
         inner: relayed,
         delay: DIRECT_HEAD_START,
-        again_after: None,
+        retry_after: None,
         port: PortUse::New,
     };
     // The relay comes first, because the DNS transport accepts every address.
@@ -121,31 +121,34 @@ pub(in crate::net) fn with_relay(
 }
 
 /// Returns the TCP and QUIC transport without DNS resolution.
-fn by_number(key: &Keypair, stack: Stack) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
+fn without_dns(
+    key: &Keypair,
+    stack: TransportOptions,
+) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
     let noise = noise::Config::new(key).map_err(setup)?;
     let tls = stack.tls.then(|| Tls::new(key)).transpose().map_err(setup)?;
     let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
         .map(|stream, _| with_linear_retransmission(stream))
         .upgrade(Version::V1Lazy)
         .authenticate(Security::new(tls, noise))
-        .multiplex(Muxing::new(stack.split_bytes))
-        .timeout(HANDSHAKE_PATIENCE)
+        .multiplex(YamuxUpgrade::new(stack.split_bytes))
+        .timeout(HANDSHAKE_TIMEOUT)
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
     let mut quic = quic::Config::new(key);
-    quic.handshake_timeout = QUIC_PATIENCE;
-    quic.max_idle_timeout = QUIC_SILENCE_MAX_MS;
+    quic.handshake_timeout = QUIC_HANDSHAKE_TIMEOUT;
+    quic.max_idle_timeout = QUIC_IDLE_TIMEOUT_MS;
     quic.keep_alive_interval = QUIC_KEEP_ALIVE;
     quic.max_stream_data = QUIC_STREAM_WINDOW_BYTES;
     let quic = quic::tokio::Transport::new(quic)
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
     let either =
-        Dialling { inner: quic, delay: TCP_HEAD_START, again_after: None, port: PortUse::Reuse }
+        DialPolicy { inner: quic, delay: TCP_HEAD_START, retry_after: None, port: PortUse::Reuse }
             // Dial from a new port. Simultaneous dials between listening ports would merge into one
             // connection with two clients.
-            .or_transport(Dialling {
+            .or_transport(DialPolicy {
                 inner: tcp,
                 delay: Duration::ZERO,
-                again_after: Some(TCP_AGAIN_AFTER),
+                retry_after: Some(TCP_RETRY_AFTER),
                 port: PortUse::New,
             })
             .map(|output, _| output.into_inner());
@@ -200,16 +203,16 @@ mod tests {
     use libp2p::core::Endpoint;
     use libp2p::core::transport::{DialOpts, PortUse, Transport as _};
 
-    use super::{Stack, build};
+    use super::{TransportOptions, build};
     use crate::net::identity::generate;
 
     #[tokio::test]
-    async fn who_is_not_there_is_not_asked_over_quic_until_it_is() {
+    async fn quic_dial_times_out_before_retransmitting() {
         let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         silent.set_nonblocking(true).unwrap();
         let port = silent.local_addr().unwrap().port();
         let address: Multiaddr = format!("/ip4/127.0.0.1/udp/{port}/quic-v1").parse().unwrap();
-        let mut transport = build(&generate().keypair(), Stack::fastest()).unwrap();
+        let mut transport = build(&generate().keypair(), TransportOptions::fastest()).unwrap();
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         assert!(transport.dial(address, options).unwrap().await.is_err());
         // A busy machine may send the handshake twice, with up to two packets each time.

@@ -90,7 +90,7 @@ impl Tls {
             Arc::new(SingleCertAndKey::from(CertifiedKey::new(vec![certificate], secret)));
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&TLS13])?
-            .with_client_cert_verifier(Arc::new(BoundToPeer))
+            .with_client_cert_verifier(Arc::new(PeerCertVerifier))
             .with_cert_resolver(Arc::clone(&resolver) as _);
         server.alpn_protocols = vec![ALPN.to_vec()];
         // Connections between peers are long-lived, so resumption tickets are not needed.
@@ -98,7 +98,7 @@ impl Tls {
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(BoundToPeer))
+            .with_custom_certificate_verifier(Arc::new(PeerCertVerifier))
             .with_client_cert_resolver(resolver);
         client.alpn_protocols = vec![ALPN.to_vec()];
         // Peers are identified by key, not by host name.
@@ -159,9 +159,9 @@ fn peer_of(certificates: Option<&[CertificateDer<'_>]>) -> io::Result<PeerId> {
 /// Accepts any valid self-signed certificate that is bound to a peer's key. After the handshake,
 /// libp2p compares that peer with the expected one.
 #[derive(Debug)]
-struct BoundToPeer;
+struct PeerCertVerifier;
 
-impl BoundToPeer {
+impl PeerCertVerifier {
     fn verify(
         certificate: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
@@ -205,7 +205,7 @@ macro_rules! signatures {
     };
 }
 
-impl ServerCertVerifier for BoundToPeer {
+impl ServerCertVerifier for PeerCertVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -221,7 +221,7 @@ impl ServerCertVerifier for BoundToPeer {
     signatures!();
 }
 
-impl ClientCertVerifier for BoundToPeer {
+impl ClientCertVerifier for PeerCertVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -251,7 +251,7 @@ mod tests {
     const NAME: &str = "/tls/1.0.0";
 
     #[tokio::test]
-    async fn both_roles_agree_with_those_of_libp2p_and_learn_the_peer() {
+    async fn interoperates_with_libp2p_as_client_and_server() {
         let (ours, theirs) = (generate().keypair(), generate().keypair());
         for we_dial in [true, false] {
             let tls = Tls::new(&ours).unwrap();

@@ -14,17 +14,17 @@ const PEERS_MAX: usize = 4096;
 const WAITERS_MAX: usize = 1024;
 
 #[derive(Debug)]
-pub(super) struct Wanted(BTreeMap<PeerId, Entry>);
+pub(super) struct PendingConnects(BTreeMap<PeerId, Entry>);
 
 #[derive(Debug, Default)]
 struct Entry {
     /// Empty after `Net::dial`, whose callers watch events instead.
     waiters: Vec<oneshot::Sender<bool>>,
     /// Whether a new address was recorded after the dial started.
-    has_news: bool,
+    has_new_address: bool,
 }
 
-impl Wanted {
+impl PendingConnects {
     pub(super) fn new() -> Self {
         Self(BTreeMap::new())
     }
@@ -49,15 +49,15 @@ impl Wanted {
     }
 
     /// Records that the current dial is missing one of the peer's addresses.
-    pub(super) fn note_news(&mut self, peer: &PeerId) {
+    pub(super) fn note_new_address(&mut self, peer: &PeerId) {
         if let Some(entry) = self.0.get_mut(peer) {
-            entry.has_news = true;
+            entry.has_new_address = true;
         }
     }
 
     /// Returns whether a failed dial should be retried with new addresses, and clears the flag.
-    pub(super) fn take_news(&mut self, peer: &PeerId) -> bool {
-        self.0.get_mut(peer).is_some_and(|entry| std::mem::take(&mut entry.has_news))
+    pub(super) fn take_new_address(&mut self, peer: &PeerId) -> bool {
+        self.0.get_mut(peer).is_some_and(|entry| std::mem::take(&mut entry.has_new_address))
     }
 
     /// Sends the result to all waiters. Returns whether an attempt was registered.
@@ -77,13 +77,13 @@ pub(super) fn answer(waiter: oneshot::Sender<bool>, is_connected: bool) {
 
 #[cfg(test)]
 mod tests {
-    use super::{PEERS_MAX, WAITERS_MAX, Wanted};
+    use super::{PEERS_MAX, PendingConnects, WAITERS_MAX};
     use libp2p::PeerId;
     use tokio::sync::oneshot;
 
     #[test]
-    fn everybody_who_waits_is_told_once() {
-        let (mut wanted, peer) = (Wanted::new(), PeerId::random());
+    fn notifies_each_waiter_once() {
+        let (mut wanted, peer) = (PendingConnects::new(), PeerId::random());
         let (a, mut at_a) = oneshot::channel();
         let (b, mut at_b) = oneshot::channel();
         assert!(wanted.add(peer, Some(a)) && wanted.add(peer, Some(b)));
@@ -93,8 +93,8 @@ mod tests {
     }
 
     #[test]
-    fn who_finds_no_room_is_told_at_once_and_who_left_makes_room() {
-        let (mut wanted, peer) = (Wanted::new(), PeerId::random());
+    fn rejects_waiters_at_the_limit_until_one_cancels() {
+        let (mut wanted, peer) = (PendingConnects::new(), PeerId::random());
         let mut patient: Vec<_> = (0..WAITERS_MAX)
             .map(|_| {
                 let (waiter, answer) = oneshot::channel();

@@ -4,7 +4,7 @@
 //! of new keys cannot evict them. Claims are not verified here; a client verifies the content when
 //! it fetches it.
 
-#![expect(clippy::disallowed_methods, reason = "a driver takes the real clock")]
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -19,57 +19,66 @@ use protocol::limits::{
 };
 
 /// Minimum interval between scans for expired records. A scan runs only when a record does not fit.
-const TIDY_EVERY: Duration = Duration::from_secs(60);
+const EXPIRY_SCAN_INTERVAL: Duration = Duration::from_secs(60);
 
-type Name = [u8; 32];
+type Key = [u8; 32];
 
-pub(super) struct Records {
+pub(super) struct ProviderStore {
     own: PeerId,
-    names: BTreeMap<Name, Vec<ProviderRecord>>,
+    by_key: BTreeMap<Key, Vec<ProviderRecord>>,
     /// Number of records per provider.
     peers: BTreeMap<PeerId, usize>,
     count: usize,
-    tidied: Option<Instant>,
+    last_expiry_scan: Option<Instant>,
 }
 
-impl Records {
+impl ProviderStore {
     pub(super) fn new(own: PeerId) -> Self {
-        Self { own, names: BTreeMap::new(), peers: BTreeMap::new(), count: 0, tidied: None }
+        Self {
+            own,
+            by_key: BTreeMap::new(),
+            peers: BTreeMap::new(),
+            count: 0,
+            last_expiry_scan: None,
+        }
     }
 
     /// Inserts or replaces a record. Fails if a limit is reached.
-    fn keep(&mut self, record: ProviderRecord, now: Instant) -> Result<()> {
-        let name = name_of(&record.key).ok_or(Error::ValueTooLarge)?;
-        if let Some(known) = self.names.get_mut(&name).and_then(|all| of(all, &record.provider)) {
+    fn insert(&mut self, record: ProviderRecord, now: Instant) -> Result<()> {
+        let name = parse_key(&record.key).ok_or(Error::ValueTooLarge)?;
+        if let Some(known) = self.by_key.get_mut(&name).and_then(|all| of(all, &record.provider)) {
             *known = record;
             return Ok(());
         }
         if !self.has_room(&name, &record.provider) {
-            self.tidy(now);
+            self.remove_expired(now);
             if !self.has_room(&name, &record.provider) {
                 return Err(Error::MaxProvidedKeys);
             }
         }
         *self.peers.entry(record.provider).or_default() += 1;
         self.count += 1;
-        self.names.entry(name).or_default().push(record);
+        self.by_key.entry(name).or_default().push(record);
         Ok(())
     }
 
-    fn has_room(&self, name: &Name, provider: &PeerId) -> bool {
+    fn has_room(&self, name: &Key, provider: &PeerId) -> bool {
         self.count < PROVIDER_RECORDS_MAX
             && self.peers.get(provider).is_none_or(|count| *count < PROVIDER_RECORDS_OF_PEER_MAX)
-            && self.names.get(name).is_none_or(|all| all.len() < PROVIDER_RECORDS_OF_NAME_MAX)
+            && self.by_key.get(name).is_none_or(|all| all.len() < PROVIDER_RECORDS_OF_NAME_MAX)
     }
 
-    /// Removes expired records, at most once per [`TIDY_EVERY`].
-    fn tidy(&mut self, now: Instant) {
-        if self.tidied.is_some_and(|at| now.saturating_duration_since(at) < TIDY_EVERY) {
+    /// Removes expired records, at most once per [`EXPIRY_SCAN_INTERVAL`].
+    fn remove_expired(&mut self, now: Instant) {
+        if self
+            .last_expiry_scan
+            .is_some_and(|at| now.saturating_duration_since(at) < EXPIRY_SCAN_INTERVAL)
+        {
             return;
         }
-        self.tidied = Some(now);
+        self.last_expiry_scan = Some(now);
         let (peers, count) = (&mut self.peers, &mut self.count);
-        self.names.retain(|_, all| {
+        self.by_key.retain(|_, all| {
             all.retain(|record| {
                 let stays = !record.is_expired(now);
                 if !stays {
@@ -82,7 +91,7 @@ impl Records {
     }
 }
 
-fn name_of(key: &RecordKey) -> Option<Name> {
+fn parse_key(key: &RecordKey) -> Option<Key> {
     key.as_ref().try_into().ok()
 }
 
@@ -100,7 +109,7 @@ fn forget(peers: &mut BTreeMap<PeerId, usize>, count: &mut usize, peer: &PeerId)
     }
 }
 
-impl RecordStore for Records {
+impl RecordStore for ProviderStore {
     type RecordsIter<'a> = Empty<Cow<'a, Record>>;
     type ProvidedIter<'a> = Empty<Cow<'a, ProviderRecord>>;
 
@@ -122,13 +131,13 @@ impl RecordStore for Records {
         let now = Instant::now();
         record.expires = record.expires.or_else(|| now.checked_add(PROVIDER_KEPT));
         let is_own = record.provider == self.own;
-        let kept = self.keep(record, now);
+        let kept = self.insert(record, now);
         // This peer's own announcement must go out even if the local store is full.
         if is_own { Ok(()) } else { kept }
     }
 
     fn providers(&self, key: &RecordKey) -> Vec<ProviderRecord> {
-        name_of(key).and_then(|name| self.names.get(&name)).cloned().unwrap_or_default()
+        parse_key(key).and_then(|name| self.by_key.get(&name)).cloned().unwrap_or_default()
     }
 
     fn provided(&self) -> Self::ProvidedIter<'_> {
@@ -137,12 +146,12 @@ impl RecordStore for Records {
     }
 
     fn remove_provider(&mut self, key: &RecordKey, peer: &PeerId) {
-        let Some(name) = name_of(key) else { return };
-        let Some(all) = self.names.get_mut(&name) else { return };
+        let Some(name) = parse_key(key) else { return };
+        let Some(all) = self.by_key.get_mut(&name) else { return };
         if let Some(at) = all.iter().position(|record| record.provider == *peer) {
             all.remove(at);
             if all.is_empty() {
-                self.names.remove(&name);
+                self.by_key.remove(&name);
             }
             forget(&mut self.peers, &mut self.count, peer);
         }
@@ -161,7 +170,7 @@ mod tests {
         PROVIDER_RECORDS_OF_PEER_MAX,
     };
 
-    use super::{Records, TIDY_EVERY};
+    use super::{EXPIRY_SCAN_INTERVAL, ProviderStore};
 
     fn key(number: usize) -> RecordKey {
         let mut name = [0; 32];
@@ -174,9 +183,9 @@ mod tests {
     }
 
     #[test]
-    fn nobody_takes_all_the_room_and_what_is_there_stays_until_it_ends() {
+    fn limits_records_and_keeps_them_until_they_expire() {
         let (own, greedy) = (PeerId::random(), PeerId::random());
-        let mut records = Records::new(own);
+        let mut records = ProviderStore::new(own);
         let taken = (0..PROVIDER_RECORDS_MAX)
             .filter(|number| records.add_provider(record(*number, greedy)).is_ok());
         assert_eq!(taken.count(), PROVIDER_RECORDS_OF_PEER_MAX);
@@ -190,20 +199,21 @@ mod tests {
         }
         let late = PeerId::random();
         assert!(records.add_provider(record(0, late)).is_err());
-        assert!(records.add_provider(record(0, greedy)).is_ok(), "said again");
-        assert!(records.add_provider(record(number + 1, own)).is_ok(), "its own, if not kept");
+        assert!(records.add_provider(record(0, greedy)).is_ok(), "a renewal needs no room");
+        assert!(records.add_provider(record(number + 1, own)).is_ok(), "own records never fail");
         assert_eq!(records.providers(&key(0)).len(), 1);
         // Every record has expired by then, except the one that is renewed.
-        let end = Instant::now() + PROVIDER_KEPT + TIDY_EVERY;
-        let again = ProviderRecord { expires: Some(end + TIDY_EVERY), ..record(0, greedy) };
-        records.keep(again, end).unwrap();
-        records.keep(record(0, late), end).unwrap();
-        assert_eq!((records.count, records.names.len(), records.peers.len()), (2, 1, 2));
+        let end = Instant::now() + PROVIDER_KEPT + EXPIRY_SCAN_INTERVAL;
+        let again =
+            ProviderRecord { expires: Some(end + EXPIRY_SCAN_INTERVAL), ..record(0, greedy) };
+        records.insert(again, end).unwrap();
+        records.insert(record(0, late), end).unwrap();
+        assert_eq!((records.count, records.by_key.len(), records.peers.len()), (2, 1, 2));
     }
 
     #[test]
-    fn a_name_has_so_many_peers_and_only_names_of_this_length_are_kept() {
-        let mut records = Records::new(PeerId::random());
+    fn limits_providers_per_key_and_rejects_other_key_lengths() {
+        let mut records = ProviderStore::new(PeerId::random());
         let peers: Vec<PeerId> =
             (0..=PROVIDER_RECORDS_OF_NAME_MAX).map(|_| PeerId::random()).collect();
         let kept = peers.iter().filter(|peer| records.add_provider(record(1, **peer)).is_ok());
@@ -211,7 +221,7 @@ mod tests {
         let long = ProviderRecord::new(vec![1; 33], peers[0], Vec::new());
         assert!(records.add_provider(long).is_err());
         peers.iter().for_each(|peer| records.remove_provider(&key(1), peer));
-        assert_eq!((records.count, records.names.len(), records.peers.len()), (0, 0, 0));
+        assert_eq!((records.count, records.by_key.len(), records.peers.len()), (0, 0, 0));
         records.add_provider(record(1, peers[0])).unwrap();
         let expires = records.providers(&key(1))[0].expires.unwrap();
         assert!(expires > Instant::now() + PROVIDER_KEPT - Duration::from_secs(60));

@@ -10,10 +10,10 @@ use protocol::limits::PROVIDER_KEPT;
 
 use super::connection_limits::ConnectionLimits;
 use super::gossip;
-use super::guests::{Guests, Limits, guests};
+use super::guests::{GuestBehaviour, Limits, guests};
 use super::members::MemberSet;
 use super::nat::{self, MembersOnly};
-use super::records::Records;
+use super::provider_store::ProviderStore;
 use super::sessions::Sessions;
 use super::settings::{NetSettings, StartError};
 use crate::env::GuestProtocol;
@@ -33,7 +33,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// with a quarter of the known peers offline, only 70 to 92% of queries finished within 10 s.
 /// Callers that cannot wait use the first results. It is shorter than [`REFRESH_PERIOD`], so
 /// refreshes do not overlap.
-const QUERY_PATIENCE: Duration = Duration::from_secs(50);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// Interval between Kademlia routing table refreshes. This is the library's default.
 const REFRESH_PERIOD: Duration = Duration::from_secs(300);
@@ -41,7 +41,7 @@ const REFRESH_PERIOD: Duration = Duration::from_secs(300);
 /// All protocols of a peer. `limits` comes first so that it rejects a connection before the other
 /// behaviours see it.
 #[derive(NetworkBehaviour)]
-pub(super) struct Composition {
+pub(super) struct ShoalBehaviour {
     pub(super) limits: ConnectionLimits,
     pub(super) sessions: Sessions,
     pub(super) relay_server: relay::Behaviour,
@@ -49,15 +49,15 @@ pub(super) struct Composition {
     pub(super) autonat: MembersOnly<autonat::Behaviour>,
     pub(super) dcutr: MembersOnly<dcutr::Behaviour>,
     pub(super) identify: identify::Behaviour,
-    pub(super) kad: kad::Behaviour<Records>,
+    pub(super) kad: kad::Behaviour<ProviderStore>,
     pub(super) ping: ping::Behaviour,
     pub(super) mdns: Toggle<mdns::tokio::Behaviour>,
-    pub(super) guests: Guests,
-    pub(super) overlay: Guests,
+    pub(super) guests: GuestBehaviour,
+    pub(super) overlay: GuestBehaviour,
     pub(super) gossip: gossip::Behaviour,
 }
 
-impl Composition {
+impl ShoalBehaviour {
     /// Must be called within a Tokio runtime.
     ///
     /// # Errors
@@ -104,10 +104,10 @@ impl Composition {
     }
 }
 
-fn kademlia(local: PeerId) -> kad::Behaviour<Records> {
+fn kademlia(local: PeerId) -> kad::Behaviour<ProviderStore> {
     let mut config = kad::Config::new(KAD_PROTOCOL);
     config
-        .set_query_timeout(QUERY_PATIENCE)
+        .set_query_timeout(QUERY_TIMEOUT)
         .set_periodic_bootstrap_interval(Some(REFRESH_PERIOD))
         // Inspect records before storing them: only provider records are kept, and their addresses
         // are filtered.
@@ -115,7 +115,7 @@ fn kademlia(local: PeerId) -> kad::Behaviour<Records> {
         .set_provider_record_ttl(Some(PROVIDER_KEPT))
         // The federation subsystem decides when to republish.
         .set_provider_publication_interval(None);
-    let mut kad = kad::Behaviour::with_config(local, Records::new(local), config);
+    let mut kad = kad::Behaviour::with_config(local, ProviderStore::new(local), config);
     // In automatic mode, a peer serves no queries until it has a confirmed external address.
     kad.set_mode(Some(kad::Mode::Server));
     kad

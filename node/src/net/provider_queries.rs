@@ -16,50 +16,50 @@ use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
 use super::discovery::usable;
-use super::records::Records;
+use super::provider_store::ProviderStore;
 
-type Kademlia = kad::Behaviour<Records>;
+type Kademlia = kad::Behaviour<ProviderStore>;
 
 /// The running provider queries and their callers.
 #[derive(Debug, Default)]
-pub(super) struct Provisions {
-    told: Vec<(QueryId, oneshot::Sender<bool>)>,
-    sought: Vec<(QueryId, mpsc::Sender<String>)>,
+pub(super) struct ProviderQueries {
+    announcements: Vec<(QueryId, oneshot::Sender<bool>)>,
+    lookups: Vec<(QueryId, mpsc::Sender<String>)>,
 }
 
-impl Provisions {
+impl ProviderQueries {
     /// Announces this peer as a provider of `name`. `done` receives whether that succeeded.
-    pub(super) fn tell(
+    pub(super) fn announce(
         &mut self,
         kad: &mut Kademlia,
         name: ProviderKey,
         done: oneshot::Sender<bool>,
     ) {
         // Otherwise `done` is dropped, which the caller treats as failure.
-        if self.told.len() < PROVIDING_MAX
+        if self.announcements.len() < PROVIDING_MAX
             && let Ok(query) = kad.start_providing(RecordKey::new(&name.0))
         {
-            self.told.push((query, done));
+            self.announcements.push((query, done));
         }
     }
 
     /// Starts a lookup that sends the addresses of providers to `found`.
-    pub(super) fn seek(
+    pub(super) fn find(
         &mut self,
         kad: &mut Kademlia,
         name: ProviderKey,
         found: mpsc::Sender<String>,
     ) {
-        self.tidy(kad);
-        if self.sought.len() < PROVIDER_SEARCHES_MAX {
+        self.cancel_abandoned(kad);
+        if self.lookups.len() < PROVIDER_SEARCHES_MAX {
             let query = kad.get_providers(RecordKey::new(&name.0));
-            self.sought.push((query, found));
+            self.lookups.push((query, found));
         }
     }
 
     /// Cancels lookups whose callers have gone.
-    pub(super) fn tidy(&mut self, kad: &mut Kademlia) {
-        self.sought.retain(|(query, found)| {
+    pub(super) fn cancel_abandoned(&mut self, kad: &mut Kademlia) {
+        self.lookups.retain(|(query, found)| {
             if found.is_closed()
                 && let Some(mut query) = kad.query_mut(query)
             {
@@ -84,7 +84,7 @@ impl Provisions {
         let kad::Event::OutboundQueryProgressed { id, result, step, .. } = event else { return };
         if let QueryResult::GetProviders(Ok(GetProvidersOk::FoundProviders { providers, .. })) =
             &result
-            && let Some((_, found)) = self.sought.iter().find(|(query, _)| *query == id)
+            && let Some((_, found)) = self.lookups.iter().find(|(query, _)| *query == id)
         {
             for peer in providers.iter().filter(|peer| **peer != own).collect::<BTreeSet<_>>() {
                 let address = addresses_of(kad, *peer).into_iter().next();
@@ -94,9 +94,9 @@ impl Provisions {
             }
         }
         if step.last {
-            self.sought.retain(|(query, _)| *query != id);
-            if let Some(at) = self.told.iter().position(|(query, _)| *query == id) {
-                let (_, done) = self.told.swap_remove(at);
+            self.lookups.retain(|(query, _)| *query != id);
+            if let Some(at) = self.announcements.iter().position(|(query, _)| *query == id) {
+                let (_, done) = self.announcements.swap_remove(at);
                 // The caller may have stopped waiting.
                 let _has_gone =
                     done.send(matches!(result, QueryResult::StartProviding(Ok(_)))).is_err();
@@ -110,6 +110,6 @@ fn addresses_of(kad: &mut Kademlia, peer: PeerId) -> Vec<Multiaddr> {
     // The library exposes these addresses only through its dial hook, which ignores every argument
     // but the peer.
     let dial = ConnectionId::new_unchecked(0);
-    let told = kad.handle_pending_outbound_connection(dial, Some(peer), &[], Endpoint::Dialer);
-    usable(told.unwrap_or_default())
+    let addresses = kad.handle_pending_outbound_connection(dial, Some(peer), &[], Endpoint::Dialer);
+    usable(addresses.unwrap_or_default())
 }

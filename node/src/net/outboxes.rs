@@ -55,9 +55,9 @@ impl<A, B> PerClass<(A, B)> {
 
 /// The outboxes of all connected members.
 #[derive(Debug, Default)]
-pub(super) struct Links(RwLock<BTreeMap<PeerId, PerClass<mpsc::Sender<Frame>>>>);
+pub(super) struct Outboxes(RwLock<BTreeMap<PeerId, PerClass<mpsc::Sender<Frame>>>>);
 
-impl Links {
+impl Outboxes {
     /// Returns `None` if the peer has no session.
     pub(super) fn outbox(&self, peer: PeerId, class: Class) -> Option<mpsc::Sender<Frame>> {
         let links = self.0.read().unwrap_or_else(PoisonError::into_inner);

@@ -1,7 +1,7 @@
 //! The server side of a guest protocol: admits requests, passes them to the service and collects
 //! its responses without blocking the swarm task.
 
-#![expect(clippy::disallowed_methods, reason = "a driver waits by the real clock")]
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,40 +17,40 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, error};
 
-use super::limits::WAIT_MAX;
-use super::{Answer, Gate, Guests, Limits, Question};
+use super::limits::THROTTLE_DELAY_MAX;
+use super::{GuestBehaviour, Limits, RateLimiter, Request, Response};
 use crate::env::GuestQuestion;
 use crate::net::identity::peer_from_libp2p;
 
 /// A response and its channel, or `None` if the request was dropped.
-type Answered = Option<(ResponseChannel<Answer>, Answer)>;
+type Completed = Option<(ResponseChannel<Response>, Response)>;
 
 /// The result of a request, with the peer that sent it.
-type Waiting = (PeerId, Answered);
+type Waiting = (PeerId, Completed);
 
 /// Requests awaiting a response, across all guests. They hold at most 16 MiB.
 const WAITING_MAX: usize = 256;
 
 /// The inbound requests of one guest protocol.
-pub(in crate::net) struct Answers {
-    gate: Gate,
-    answer_bytes_max: usize,
-    open_of_one: usize,
-    places: Arc<Semaphore>,
+pub(in crate::net) struct GuestServer {
+    rate_limiter: RateLimiter,
+    response_bytes_max: usize,
+    inbound_per_peer: usize,
+    response_permits: Arc<Semaphore>,
     /// A reference count per guest. Each request holds a clone until its response is written.
     open: BTreeMap<PeerId, Arc<()>>,
     service: mpsc::Sender<GuestQuestion>,
     waiting: FuturesUnordered<BoxFuture<'static, Waiting>>,
 }
 
-impl Answers {
+impl GuestServer {
     pub(in crate::net) fn new(limits: Limits, service: mpsc::Sender<GuestQuestion>) -> Self {
-        let Limits { answer_bytes_max, open_of_one, places, .. } = limits;
+        let Limits { response_bytes_max, inbound_per_peer, response_permits, .. } = limits;
         Self {
-            gate: Gate::new(limits, Instant::now()),
-            answer_bytes_max,
-            open_of_one,
-            places: Arc::new(Semaphore::new(places)),
+            rate_limiter: RateLimiter::new(limits, Instant::now()),
+            response_bytes_max,
+            inbound_per_peer,
+            response_permits: Arc::new(Semaphore::new(response_permits)),
             open: BTreeMap::new(),
             service,
             waiting: FuturesUnordered::new(),
@@ -61,8 +61,8 @@ impl Answers {
     pub(in crate::net) fn take(
         &mut self,
         from: PeerId,
-        question: Question,
-        channel: ResponseChannel<Answer>,
+        question: Request,
+        channel: ResponseChannel<Response>,
     ) -> bool {
         let Some(name) = peer_from_libp2p(&from) else { return false };
         if self.open.len() >= WAITING_MAX {
@@ -70,51 +70,55 @@ impl Answers {
         }
         let open = Arc::clone(self.open.entry(from).or_default());
         // The count includes the map's reference and the one just cloned.
-        if Arc::strong_count(&open) >= self.open_of_one + 2 || self.waiting.len() >= WAITING_MAX {
+        if Arc::strong_count(&open) >= self.inbound_per_peer + 2
+            || self.waiting.len() >= WAITING_MAX
+        {
             return false;
         }
-        let Some(wait) = self.gate.admits(from, Instant::now()) else { return false };
+        let Some(wait) = self.rate_limiter.admits(from, Instant::now()) else { return false };
         // The request has been read, so release its read permit.
-        let Question { bytes: question, place } = question;
-        drop(place);
-        let (service, places) = (self.service.clone(), Arc::clone(&self.places));
+        let Request { bytes: question, permit } = question;
+        drop(permit);
+        let (service, response_permits) =
+            (self.service.clone(), Arc::clone(&self.response_permits));
         let answer = async move {
             if !wait.is_zero() {
                 sleep(wait).await;
             }
             // Slow readers hold their permits, so bound the wait for one.
-            let place = timeout(WAIT_MAX, places.acquire_owned()).await.ok()?.ok()?;
+            let permit =
+                timeout(THROTTLE_DELAY_MAX, response_permits.acquire_owned()).await.ok()?.ok()?;
             let (answer, answered) = oneshot::channel();
             service.try_send(GuestQuestion { from: name, question, answer }).ok()?;
             let bytes = timeout(GUEST_PATIENCE, answered).await.ok()?.ok()?;
-            Some((channel, Answer { bytes, place: Some(place), open }))
+            Some((channel, Response { bytes, permit: Some(permit), open }))
         };
         self.waiting.push(Box::pin(async move { (from, answer.await) }));
         true
     }
 
-    pub(in crate::net) fn are_due(&self) -> bool {
+    pub(in crate::net) fn has_pending(&self) -> bool {
         !self.waiting.is_empty()
     }
 
     /// Waits for the next request to finish. Cancel-safe.
-    pub(in crate::net) async fn next(&mut self) -> Answered {
+    pub(in crate::net) async fn next(&mut self) -> Completed {
         let (from, answered) = self.waiting.next().await?;
         let (channel, answer) = answered?;
-        if answer.bytes.len() > self.answer_bytes_max {
+        if answer.bytes.len() > self.response_bytes_max {
             error!(
                 bytes = answer.bytes.len(),
                 "response to a non-member peer is too large to send"
             );
             return None;
         }
-        self.gate.charge(from, answer.bytes.len(), Instant::now());
+        self.rate_limiter.charge(from, answer.bytes.len(), Instant::now());
         Some((channel, answer))
     }
 }
 
 /// Sends the response, if the request produced one.
-pub(in crate::net) fn send(guests: &mut Guests, answered: Answered) {
+pub(in crate::net) fn send(guests: &mut GuestBehaviour, answered: Completed) {
     let Some((channel, answer)) = answered else { return };
     if guests.send_response(channel, answer).is_err() {
         debug!("non-member peer disconnected before the response was sent");

@@ -16,13 +16,13 @@ use tokio::task::AbortHandle;
 use tracing::debug;
 
 use super::identity::peer_from_libp2p;
-use super::links::{Links, PerClass};
 use super::metrics::NetMetrics;
+use super::outboxes::{Outboxes, PerClass};
 use super::streams::{ReadEnd, read_frames, write_frames};
 use crate::env::Inbound;
 
 /// Capacity of the report channel. A task blocks while it is full.
-const NOTES_MAX: usize = 64;
+const FAILURES_MAX: usize = 64;
 
 /// Streams queued for a writer: the one it should use next, and a newer one.
 const STREAMS_WAITING_MAX: usize = 2;
@@ -32,7 +32,7 @@ const READERS_MAX: usize = 8;
 
 /// A failure that a reader or writer reports to the swarm task.
 #[derive(Debug)]
-pub(super) enum Note {
+pub(super) enum StreamFailure {
     /// A write failed, and the writer needs a new stream.
     WriteFailed { peer: PeerId, class: Class },
     /// The peer sent an invalid frame header.
@@ -41,11 +41,11 @@ pub(super) enum Note {
 
 /// The reader and writer tasks of all connected members.
 #[derive(Debug)]
-pub(super) struct Lines {
-    links: Arc<Links>,
+pub(super) struct StreamTasks {
+    links: Arc<Outboxes>,
     metrics: NetMetrics,
     inboxes: PerClass<mpsc::Sender<Inbound>>,
-    notes: mpsc::Sender<Note>,
+    failures: mpsc::Sender<StreamFailure>,
     writers: BTreeMap<PeerId, PerClass<Writer>>,
     readers: BTreeMap<PeerId, PerClass<Readers>>,
 }
@@ -89,31 +89,31 @@ impl Drop for Readers {
     }
 }
 
-impl Lines {
+impl StreamTasks {
     /// Also returns the channel on which the tasks report failures.
     pub(super) fn new(
-        links: Arc<Links>,
+        links: Arc<Outboxes>,
         metrics: NetMetrics,
         inboxes: PerClass<mpsc::Sender<Inbound>>,
-    ) -> (Self, mpsc::Receiver<Note>) {
-        let (notes, notes_out) = mpsc::channel(NOTES_MAX);
+    ) -> (Self, mpsc::Receiver<StreamFailure>) {
+        let (failures, failures_out) = mpsc::channel(FAILURES_MAX);
         let (writers, readers) = (BTreeMap::new(), BTreeMap::new());
-        (Self { links, metrics, inboxes, notes, writers, readers }, notes_out)
+        (Self { links, metrics, inboxes, failures, writers, readers }, failures_out)
     }
 
     /// Returns whether frames can be sent to a peer.
-    pub(super) fn serve(&self, peer: &PeerId) -> bool {
+    pub(super) fn has_session(&self, peer: &PeerId) -> bool {
         self.writers.contains_key(peer)
     }
 
     /// Returns whether no member has a session.
-    pub(super) fn are_none(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.writers.is_empty()
     }
 
     /// Switches the writer of `peer` and `class` to `stream`.
     pub(super) fn write(&mut self, peer: PeerId, class: Class, stream: Stream) {
-        if !self.serve(&peer) {
+        if !self.has_session(&peer) {
             self.start_writers(peer);
         }
         if let Some(writers) = self.writers.get(&peer)
@@ -129,12 +129,13 @@ impl Lines {
     pub(super) fn read(&mut self, peer: PeerId, class: Class, stream: Stream) {
         let Some(name) = peer_from_libp2p(&peer) else { return };
         let inbox = self.inboxes.get(class).clone();
-        let tally = self.metrics.received(class);
-        let notes = self.notes.clone();
+        let counters = self.metrics.received(class);
+        let failures = self.failures.clone();
         let task = tokio::spawn(async move {
-            if let ReadEnd::Malformed(err) = read_frames(stream, name, inbox, tally).await {
+            if let ReadEnd::Malformed(err) = read_frames(stream, name, inbox, counters).await {
                 // The send fails only during shutdown.
-                let _has_stopped = notes.send(Note::Malformed { peer, class, err }).await.is_err();
+                let _has_stopped =
+                    failures.send(StreamFailure::Malformed { peer, class, err }).await.is_err();
             }
         });
         let readers =
@@ -161,11 +162,12 @@ impl Lines {
         let (outboxes, frames) = PerClass::from_fn(|_| mpsc::channel(OUTBOX_FRAMES_MAX)).unzip();
         let writers = frames.map(|class, frames| {
             let (streams, streams_out) = mpsc::channel(STREAMS_WAITING_MAX);
-            let notes = self.notes.clone();
-            let tally = self.metrics.sent(class);
-            let task = tokio::spawn(write_frames(frames, streams_out, tally, async move || {
+            let failures = self.failures.clone();
+            let counters = self.metrics.sent(class);
+            let task = tokio::spawn(write_frames(frames, streams_out, counters, async move || {
                 // The send fails only during shutdown.
-                let _has_stopped = notes.send(Note::WriteFailed { peer, class }).await.is_err();
+                let _has_stopped =
+                    failures.send(StreamFailure::WriteFailed { peer, class }).await.is_err();
             }));
             Writer { streams, task: task.abort_handle() }
         });
