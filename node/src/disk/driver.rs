@@ -18,9 +18,9 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::file::{RealFile, space_at};
 use super::index::{self, Index};
-use super::lane::{Health, Lane};
 use super::metrics::IndexMemory;
 use super::options::{DiskOptions, Resources};
+use super::thread_pool::{Health, ThreadPool};
 use super::view::RealView;
 use super::writer::{self, Queued, Write, Writer};
 use crate::env::{Batch, Disk, DiskError, Durability, Home, Map, MapReader, Space};
@@ -28,7 +28,7 @@ use crate::env::{Batch, Disk, DiskError, Durability, Home, Map, MapReader, Space
 /// A peer's two databases and its segment files. Clones share the same disk.
 #[derive(Clone)]
 pub struct RealDisk {
-    opened: Opened,
+    opened: DiskThreads,
 }
 
 impl std::fmt::Debug for RealDisk {
@@ -39,13 +39,13 @@ impl std::fmt::Debug for RealDisk {
 
 /// A shared handle to the threads of an open disk.
 #[derive(Clone)]
-pub(super) struct Opened {
+pub(super) struct DiskThreads {
     inner: Arc<Inner>,
 }
 
-impl std::fmt::Debug for Opened {
+impl std::fmt::Debug for DiskThreads {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Opened").field("dir", &self.inner.files_dir).finish_non_exhaustive()
+        f.debug_struct("DiskThreads").field("dir", &self.inner.files_dir).finish_non_exhaustive()
     }
 }
 
@@ -57,11 +57,11 @@ pub(super) struct Inner {
     /// A lower bound on the block index WAL records lost to corruption at startup.
     cut_records: Counter,
     /// `None` once closed.
-    lanes: RwLock<Option<Lanes>>,
+    running: RwLock<Option<Running>>,
 }
 
 /// The resources that closing the disk releases. The threads exit once their senders are dropped.
-struct Lanes {
+struct Running {
     senders: Senders,
     /// The block cache that both databases share.
     cache: Cache,
@@ -72,7 +72,7 @@ struct Lanes {
 struct Senders {
     blocks: Database,
     metadata: Database,
-    changes: Lane,
+    changes: ThreadPool,
     views: Arc<Semaphore>,
 }
 
@@ -83,7 +83,7 @@ struct Database {
     dir: PathBuf,
     writes: mpsc::Sender<Write>,
     queued: Queued,
-    reads: Lane,
+    reads: ThreadPool,
 }
 
 impl Senders {
@@ -109,7 +109,7 @@ impl Database {
             Home::Blocks => ("disk-read", "disk-index", DISK_READ_THREADS),
             Home::Metadata => ("meta-read", "meta-index", DISK_METADATA_READ_THREADS),
         };
-        let reads = Lane::start(reader, readers, threads)?;
+        let reads = ThreadPool::start(reader, readers, threads)?;
         let (writes, queue) = mpsc::channel(DISK_LANE_CALLS_MAX);
         let shared = Arc::new(Writer {
             home,
@@ -124,7 +124,7 @@ impl Database {
             let shared = Arc::clone(&shared);
             let name = format!("{writer}-{number}");
             let thread = thread::Builder::new().name(name).spawn(move || shared.run());
-            threads.push(thread.map_err(|error| health.of_write("start a thread", &error))?);
+            threads.push(thread.map_err(|error| health.write_error("start a thread", &error))?);
         }
         Ok(Self { index, dir, writes, queued: Queued::default(), reads })
     }
@@ -159,9 +159,9 @@ impl RealDisk {
         let metadata_dir = dir.join("metadata");
         // Existing directories are synced too: a killed process may have left unsynced entries.
         for dir in [index_dir.as_path(), &metadata_dir, &files_dir, dir] {
-            fs::create_dir_all(dir)
-                .and_then(|()| File::open(dir)?.sync_all())
-                .map_err(|error| health.of_write(&format!("create {}", dir.display()), &error))?;
+            fs::create_dir_all(dir).and_then(|()| File::open(dir)?.sync_all()).map_err(
+                |error| health.write_error(&format!("create {}", dir.display()), &error),
+            )?;
         }
         let resources = Resources::new(options);
         let metadata = Index::open(Home::Metadata, &metadata_dir, &resources, health.clone())?;
@@ -170,14 +170,14 @@ impl RealDisk {
         let blocks = Database::start(Home::Blocks, blocks, index_dir, &health, &mut threads)?;
         let metadata =
             Database::start(Home::Metadata, metadata, metadata_dir, &health, &mut threads)?;
-        let changes = Lane::start("disk-write", 1, &mut threads)?;
+        let changes = ThreadPool::start("disk-write", 1, &mut threads)?;
         let views = Arc::new(Semaphore::new(DISK_VIEWS_MAX));
         let cut_records = Counter::default();
         cut_records.inc_by(blocks.index.cut_records());
         let senders = Senders { blocks, metadata, changes, views };
-        let lanes = RwLock::new(Some(Lanes { senders, cache: resources.cache, threads }));
-        let inner = Inner { files_dir, separate_data_dir, health, cut_records, lanes };
-        Ok(Self { opened: Opened { inner: Arc::new(inner) } })
+        let running = RwLock::new(Some(Running { senders, cache: resources.cache, threads }));
+        let inner = Inner { files_dir, separate_data_dir, health, cut_records, running };
+        Ok(Self { opened: DiskThreads { inner: Arc::new(inner) } })
     }
 
     /// Adds the disk's metrics to `registry`.
@@ -197,10 +197,10 @@ impl RealDisk {
     /// Finishes the queued calls and closes the databases. Later calls fail with
     /// [`DiskError::Closed`].
     pub async fn close(&self) {
-        let Some(lanes) = self.opened.inner.take_lanes() else { return };
+        let Some(running) = self.opened.inner.take_running() else { return };
         let (reply, closed) = oneshot::channel();
         let close = move || {
-            lanes.close();
+            running.close();
             // The caller may have been cancelled.
             reply.send(()).ok();
         };
@@ -211,15 +211,15 @@ impl RealDisk {
     }
 }
 
-impl Opened {
+impl DiskThreads {
     /// Runs a call on the thread that writes files.
-    pub(super) async fn change<T: Send + 'static>(
+    pub(super) async fn write_files<T: Send + 'static>(
         &self,
         call: impl FnOnce(&Health) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let health = self.inner.health.clone();
-        let lane = self.senders()?.changes;
-        lane.run(move || health.check().and_then(|()| call(&health))).await
+        let pool = self.senders()?.changes;
+        pool.run(move || health.check().and_then(|()| call(&health))).await
     }
 
     /// Runs a call that reads files on a reader thread.
@@ -228,12 +228,12 @@ impl Opened {
         call: impl FnOnce(&Health) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let health = self.inner.health.clone();
-        let lane = self.senders()?.blocks.reads;
-        lane.run(move || health.check().and_then(|()| call(&health))).await
+        let pool = self.senders()?.blocks.reads;
+        pool.run(move || health.check().and_then(|()| call(&health))).await
     }
 
     /// Runs a call on a reader thread of one database.
-    async fn look<T: Send + 'static>(
+    async fn with_index<T: Send + 'static>(
         &self,
         home: Home,
         call: impl FnOnce(&Index) -> Result<T, DiskError> + Send + 'static,
@@ -250,34 +250,34 @@ impl Opened {
 
     fn senders(&self) -> Result<Senders, DiskError> {
         self.inner.health.check()?;
-        let lanes = self.inner.lanes.read().unwrap_or_else(PoisonError::into_inner);
-        lanes.as_ref().map(|lanes| lanes.senders.clone()).ok_or(DiskError::Closed)
+        let running = self.inner.running.read().unwrap_or_else(PoisonError::into_inner);
+        running.as_ref().map(|running| running.senders.clone()).ok_or(DiskError::Closed)
     }
 }
 
 impl Inner {
     /// Returns the bytes used by the write buffers and by the block cache, or `None` once closed.
     pub(super) fn index_memory(&self) -> Option<(u64, u64)> {
-        let lanes = self.lanes.read().unwrap_or_else(PoisonError::into_inner);
-        let Lanes { senders: Senders { blocks, metadata, .. }, cache, .. } = lanes.as_ref()?;
+        let running = self.running.read().unwrap_or_else(PoisonError::into_inner);
+        let Running { senders: Senders { blocks, metadata, .. }, cache, .. } = running.as_ref()?;
         index::memory(&[&blocks.index, &metadata.index], cache)
     }
 
-    fn take_lanes(&self) -> Option<Lanes> {
-        self.lanes.write().unwrap_or_else(PoisonError::into_inner).take()
+    fn take_running(&self) -> Option<Running> {
+        self.running.write().unwrap_or_else(PoisonError::into_inner).take()
     }
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
         // A thread that still has a database open when the process exits would abort it.
-        if let Some(lanes) = self.take_lanes() {
-            lanes.close();
+        if let Some(running) = self.take_running() {
+            running.close();
         }
     }
 }
 
-impl Lanes {
+impl Running {
     /// Waits for the threads to finish their queued calls, then closes the databases.
     fn close(self) {
         let Senders { blocks, metadata, changes, views } = self.senders;
@@ -291,7 +291,7 @@ impl Lanes {
             }
         }
         for index in indexes {
-            index.wind_down();
+            index.stop_background_work();
         }
     }
 }
@@ -304,14 +304,14 @@ impl Disk for RealDisk {
         if let Some(mut values) = self.opened.cached(map, std::slice::from_ref(&key))? {
             return Ok(values.pop().flatten());
         }
-        self.opened.look(map.home(), move |index| index.get(map, &key)).await
+        self.opened.with_index(map.home(), move |index| index.get(map, &key)).await
     }
 
     async fn get_many(&self, map: Map, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, DiskError> {
         if let Some(values) = self.opened.cached(map, &keys)? {
             return Ok(values);
         }
-        self.opened.look(map.home(), move |index| index.get_many(map, &keys)).await
+        self.opened.with_index(map.home(), move |index| index.get_many(map, &keys)).await
     }
 
     async fn scan(
@@ -322,21 +322,21 @@ impl Disk for RealDisk {
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         let scan = move |index: &Index| index.scan(map, &from, until.as_deref(), limit);
-        self.opened.look(map.home(), scan).await
+        self.opened.with_index(map.home(), scan).await
     }
 
     async fn query<T: Send + 'static>(
         &self,
         home: Home,
-        question: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
+        query: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let Database { index, reads, .. } = self.opened.senders()?.database(home);
         // Most queries hit memory, where reading is faster than waking a thread.
-        if let Some(answer) = index.glance(&question) {
-            return answer;
+        if let Some(result) = index.try_in_memory(&query) {
+            return result;
         }
         let health = self.opened.inner.health.clone();
-        reads.run(move || health.check().and_then(|()| question(&index.freeze()))).await
+        reads.run(move || health.check().and_then(|()| query(&index.freeze()))).await
     }
 
     async fn transact<T: Send + 'static>(
@@ -365,15 +365,15 @@ impl Disk for RealDisk {
 
     async fn freeze(&self, home: Home) -> Result<RealView, DiskError> {
         let senders = self.opened.senders()?;
-        let place = Arc::clone(&senders.views).acquire_owned().await;
-        let place = place.map_err(|_| DiskError::Closed)?;
-        RealView::open(senders.database(home).index, place).await
+        let permit = Arc::clone(&senders.views).acquire_owned().await;
+        let permit = permit.map_err(|_| DiskError::Closed)?;
+        RealView::open(senders.database(home).index, permit).await
     }
 
     async fn write(&self, batch: Batch, durability: Durability) -> Result<(), DiskError> {
         let (reply, written) = oneshot::channel();
         let Database { writes, queued, .. } = self.opened.senders()?.database(batch.home()?);
-        let sent = writes.send(Write { batch, durability, reply, place: queued.enter() }).await;
+        let sent = writes.send(Write { batch, durability, reply, queued: queued.enter() }).await;
         sent.map_err(|_| DiskError::Closed)?;
         written.await.map_err(|_| DiskError::Closed)?
     }
@@ -384,14 +384,15 @@ impl Disk for RealDisk {
         let open =
             move |health: &Health| open_file(health, &dir, name, create).inspect(skip_access_times);
         let file =
-            if create { self.opened.change(open).await } else { self.opened.read(open).await };
+            if create { self.opened.write_files(open).await } else { self.opened.read(open).await };
         Ok(RealFile::new(file?, self.opened.clone()))
     }
 
     async fn list(&self) -> Result<Vec<(String, u64)>, DiskError> {
         let dir = self.opened.inner.files_dir.clone();
-        let list =
-            move |health: &Health| list_files(&dir).map_err(|error| health.of_open(&dir, &error));
+        let list = move |health: &Health| {
+            list_files(&dir).map_err(|error| health.open_error(&dir, &error))
+        };
         self.opened.read(list).await
     }
 
@@ -404,14 +405,14 @@ impl Disk for RealDisk {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {
                     Err(DiskError::Missing { name })
                 }
-                Err(error) => Err(health.of_write(&format!("remove {name}"), &error)),
+                Err(error) => Err(health.write_error(&format!("remove {name}"), &error)),
             })
         };
-        self.opened.change(remove).await
+        self.opened.write_files(remove).await
     }
 
     async fn settle(&self, home: Home) -> Result<(), DiskError> {
-        self.opened.look(home, Index::settle).await
+        self.opened.with_index(home, Index::settle).await
     }
 
     async fn space(&self) -> Result<Space, DiskError> {
@@ -433,11 +434,11 @@ fn open_file(health: &Health, dir: &Path, name: String, create: bool) -> Result<
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Err(DiskError::Missing { name });
         }
-        Err(error) => return Err(health.of_open(&path, &error)),
+        Err(error) => return Err(health.open_error(&path, &error)),
     }
     change_directory(health, dir, || {
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
-        file.map_err(|error| health.of_open(&path, &error))
+        file.map_err(|error| health.open_error(&path, &error))
     })
 }
 
@@ -454,7 +455,7 @@ fn change_directory<T>(
     dir: &Path,
     change: impl FnOnce() -> Result<T, DiskError>,
 ) -> Result<T, DiskError> {
-    let directory = File::open(dir).map_err(|error| health.of_open(dir, &error))?;
+    let directory = File::open(dir).map_err(|error| health.open_error(dir, &error))?;
     let value = change()?;
     let synced = directory.sync_all();
     synced.map_err(|error| health.fail(format!("cannot sync {}: {error}", dir.display())))?;

@@ -11,8 +11,8 @@ use rustix::buffer::spare_capacity;
 use rustix::fs::Advice;
 
 use super::direct::{DirectFile, aligned_middle};
-use super::driver::Opened;
-use super::lane::Health;
+use super::driver::DiskThreads;
+use super::thread_pool::Health;
 use crate::env::{DiskError, DiskFile, Space};
 
 /// Most buffers that one vectored write accepts on Linux.
@@ -25,11 +25,11 @@ const RUN_BYTES: usize = 2 << 20;
 #[derive(Clone, Debug)]
 pub struct RealFile {
     file: Arc<File>,
-    opened: Opened,
+    opened: DiskThreads,
 }
 
 impl RealFile {
-    pub(super) fn new(file: File, opened: Opened) -> Self {
+    pub(super) fn new(file: File, opened: DiskThreads) -> Self {
         Self { file: Arc::new(file), opened }
     }
 }
@@ -38,9 +38,9 @@ impl DiskFile for RealFile {
     async fn write_at(&self, offset: u64, parts: Vec<Bytes>) -> Result<(), DiskError> {
         let file = Arc::clone(&self.file);
         self.opened
-            .change(move |health| {
+            .write_files(move |health| {
                 write_parts(&file, offset, &parts, DirectFile::reopen)
-                    .map_err(|e| health.of_write("write a segment file", &e))
+                    .map_err(|e| health.write_error("write a segment file", &e))
             })
             .await
     }
@@ -48,14 +48,15 @@ impl DiskFile for RealFile {
     async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
         let file = Arc::clone(&self.file);
         self.opened
-            .read(move |health| read_part(&file, offset, len).map_err(|e| of_read(health, &e)))
+            .read(move |health| read_part(&file, offset, len).map_err(|e| read_error(health, &e)))
             .await
     }
 
     async fn read_uncached_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
         let file = Arc::clone(&self.file);
         let read = move |health: &Health| {
-            read_uncached(&file, offset, len, DirectFile::reopen).map_err(|e| of_read(health, &e))
+            read_uncached(&file, offset, len, DirectFile::reopen)
+                .map_err(|e| read_error(health, &e))
         };
         self.opened.read(read).await
     }
@@ -65,7 +66,7 @@ impl DiskFile for RealFile {
         // Any sync failure is fatal, even on a full disk, because dirty pages may have been
         // dropped.
         self.opened
-            .change(move |health| {
+            .write_files(move |health| {
                 file.sync_data()
                     .map_err(|error| health.fail(format!("cannot sync a segment file: {error}")))
             })
@@ -76,7 +77,7 @@ impl DiskFile for RealFile {
         let file = Arc::clone(&self.file);
         self.opened
             .read(move |health| {
-                let metadata = file.metadata().map_err(|error| of_read(health, &error))?;
+                let metadata = file.metadata().map_err(|error| read_error(health, &error))?;
                 Ok(metadata.len())
             })
             .await
@@ -85,9 +86,9 @@ impl DiskFile for RealFile {
     async fn truncate(&self, len: u64) -> Result<(), DiskError> {
         let file = Arc::clone(&self.file);
         self.opened
-            .change(move |health| {
+            .write_files(move |health| {
                 file.set_len(len)
-                    .map_err(|error| health.of_write("truncate a segment file", &error))?;
+                    .map_err(|error| health.write_error("truncate a segment file", &error))?;
                 file.sync_all()
                     .map_err(|error| health.fail(format!("cannot sync a segment file: {error}")))
             })
@@ -98,7 +99,7 @@ impl DiskFile for RealFile {
 /// Returns the free and total space of the file system that holds `path`.
 pub(super) fn space_at(path: &Path, health: &Health) -> Result<Space, DiskError> {
     let device = rustix::fs::statvfs(path)
-        .map_err(|error| health.of_write("read the free space", &error.into()))?;
+        .map_err(|error| health.write_error("read the free space", &error.into()))?;
     Ok(Space {
         free_bytes: device.f_bavail.saturating_mul(device.f_frsize),
         total_bytes: device.f_blocks.saturating_mul(device.f_frsize),
@@ -107,7 +108,7 @@ pub(super) fn space_at(path: &Path, health: &Health) -> Result<Space, DiskError>
 
 /// Classifies a read error. A bad sector is corruption, because the rest of the disk stays
 /// readable.
-fn of_read(health: &Health, error: &io::Error) -> DiskError {
+fn read_error(health: &Health, error: &io::Error) -> DiskError {
     if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) {
         return DiskError::Corrupt { detail: error.to_string() };
     }
@@ -157,10 +158,10 @@ fn split(parts: &[Bytes], bytes: u64) -> (Vec<Bytes>, Vec<Bytes>) {
 fn write_buffered(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<()> {
     let (mut at, mut rest) = (offset, parts);
     while !rest.is_empty() {
-        let (run, others) = rest.split_at(run_of(rest));
+        let (run, others) = rest.split_at(parts_per_run(rest));
         let end = write_run(file, at, run)?;
         if !others.is_empty() {
-            begin_to_store(file, at, end - at);
+            start_writeback(file, at, end - at);
         }
         (at, rest) = (end, others);
     }
@@ -168,7 +169,7 @@ fn write_buffered(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<()> {
 }
 
 /// Returns how many parts to write before starting writeback.
-fn run_of(parts: &[Bytes]) -> usize {
+fn parts_per_run(parts: &[Bytes]) -> usize {
     let mut bytes = 0;
     let fits = parts.iter().take_while(|part| {
         let has_room = bytes < RUN_BYTES;
@@ -201,7 +202,7 @@ fn write_run(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<u64> {
 /// Starts writeback of a range while the next one is being copied, so that the group's sync waits
 /// only for the last range. Pages that are already clean leave the page cache, which they did not
 /// occupy before the write.
-fn begin_to_store(file: &File, offset: u64, bytes: u64) {
+fn start_writeback(file: &File, offset: u64, bytes: u64) {
     // This is only a hint, so a failure affects only speed.
     rustix::fs::fadvise(file, offset, NonZeroU64::new(bytes), Advice::DontNeed).ok();
 }

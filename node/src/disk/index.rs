@@ -12,21 +12,21 @@ use rocksdb::{
     ReadOptions, ReadTier, Snapshot, WriteBatch,
 };
 
-use super::lane::Health;
 use super::options::Resources;
 use super::rebuild;
 use super::recovery::{self, InvalidTail, OpenError, Recovered, TRUNCATED_MARKER};
 use super::sync_mark::SyncMark;
+use super::thread_pool::Health;
 use crate::env::{Batch, Change, DiskError, Home, Map, MapReader};
 
 /// A table of small blocks is compacted when half of this many consecutive entries are deletions.
 const DELETIONS_WINDOW: usize = 128;
 /// WAL size that triggers a flush of the oldest write buffers, which bounds replay after a restart.
-const LOG_BYTES_MAX: u64 = 128 << 20;
+const WAL_BYTES_MAX: u64 = 128 << 20;
 /// Size of one partition of a table's index or filter.
-const INDEX_PART_BYTES: usize = 4 << 10;
+const INDEX_PARTITION_BYTES: usize = 4 << 10;
 /// Rows that a query may read on its caller's thread, at a few microseconds each.
-const GLANCE_ROWS_MAX: usize = 64;
+const INLINE_ROWS_MAX: usize = 64;
 /// Table files that each database keeps open by default.
 pub const TABLE_FILES_MAX: usize = 256;
 
@@ -45,15 +45,15 @@ pub(super) struct Index {
 }
 
 /// A consistent snapshot of a database.
-pub(super) struct Frozen<'a> {
+pub(super) struct SnapshotReader<'a> {
     index: &'a Index,
     snapshot: Snapshot<'a>,
 }
 
 /// A snapshot reader that uses only the write buffers and the block cache. After a miss, its
 /// results must be discarded.
-struct Glance<'a> {
-    frozen: Frozen<'a>,
+struct CachedReader<'a> {
+    frozen: SnapshotReader<'a>,
     rows_left: Cell<usize>,
     has_missed: Cell<bool>,
 }
@@ -88,10 +88,10 @@ impl Index {
             }),
             Err(OpenError::RocksDb(error)) if is_full(&error) => Err(DiskError::Full),
             Err(OpenError::RocksDb(error)) => {
-                Err(health.fail(told(home, "cannot be opened", error)))
+                Err(health.fail(describe_error(home, "cannot be opened", error)))
             }
             Err(OpenError::Io(error)) => {
-                Err(health.of_write(&format!("recover the WAL in {}", dir.display()), &error))
+                Err(health.write_error(&format!("recover the WAL in {}", dir.display()), &error))
             }
             Err(OpenError::CorruptRaftLog(tail)) => Err(health.fail(corrupt_raft_log(&tail))),
         }
@@ -119,7 +119,7 @@ impl Index {
             Ok(()) => {
                 let reason = self
                     .corruption
-                    .get_or_init(|| told(self.home, "cannot be used", error.clone()));
+                    .get_or_init(|| describe_error(self.home, "cannot be used", error.clone()));
                 tracing::warn!(reason, "the block index needs a rebuild");
             }
             Err(err) => tracing::debug!(%err, "cannot mark the block index as corrupt"),
@@ -128,7 +128,7 @@ impl Index {
 
     pub(super) fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         let value = self.db.get_pinned_cf(self.family(map)?, key);
-        let value = value.map_err(|error| self.of_read(error))?;
+        let value = value.map_err(|error| self.read_error(error))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
@@ -138,11 +138,11 @@ impl Index {
         map: Map,
         keys: &[Bytes],
     ) -> Result<Option<Vec<Option<Bytes>>>, DiskError> {
-        if keys.len() > GLANCE_ROWS_MAX {
+        if keys.len() > INLINE_ROWS_MAX {
             return Ok(None);
         }
         let read = |reader: &dyn MapReader| keys.iter().map(|key| reader.get(map, key)).collect();
-        self.glance(read).transpose()
+        self.try_in_memory(read).transpose()
     }
 
     pub(super) fn get_many(
@@ -152,7 +152,7 @@ impl Index {
     ) -> Result<Vec<Option<Bytes>>, DiskError> {
         let values = self.db.batched_multi_get_cf(self.family(map)?, keys, false);
         let copied = values.into_iter().map(|value| {
-            let value = value.map_err(|error| self.of_read(error))?;
+            let value = value.map_err(|error| self.read_error(error))?;
             Ok(value.map(|value| Bytes::copy_from_slice(&value)))
         });
         copied.collect()
@@ -165,7 +165,7 @@ impl Index {
         until: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        let Some(mut options) = options_of_scan(from, until) else { return Ok(Vec::new()) };
+        let Some(mut options) = scan_options(from, until) else { return Ok(Vec::new()) };
         // Periodic scans of all references would evict frequently read rows.
         options.fill_cache(map != Map::References);
         let mode = IteratorMode::From(from, Direction::Forward);
@@ -174,23 +174,23 @@ impl Index {
     }
 
     /// Takes a snapshot. RocksDB retains overwritten values until it is dropped.
-    pub(super) fn freeze(&self) -> Frozen<'_> {
-        Frozen { index: self, snapshot: self.db.snapshot() }
+    pub(super) fn freeze(&self) -> SnapshotReader<'_> {
+        SnapshotReader { index: self, snapshot: self.db.snapshot() }
     }
 
     /// Runs a query on the caller's thread without reading any file. Returns `None` if it needs
-    /// uncached data or more than [`GLANCE_ROWS_MAX`] rows.
-    pub(super) fn glance<T>(
+    /// uncached data or more than [`INLINE_ROWS_MAX`] rows.
+    pub(super) fn try_in_memory<T>(
         &self,
-        question: impl Fn(&dyn MapReader) -> Result<T, DiskError>,
+        query: impl Fn(&dyn MapReader) -> Result<T, DiskError>,
     ) -> Option<Result<T, DiskError>> {
-        let glance = Glance {
+        let reader = CachedReader {
             frozen: self.freeze(),
-            rows_left: Cell::new(GLANCE_ROWS_MAX),
+            rows_left: Cell::new(INLINE_ROWS_MAX),
             has_missed: Cell::new(false),
         };
-        let answer = question(&glance);
-        (!glance.has_missed.get()).then_some(answer)
+        let result = query(&reader);
+        (!reader.has_missed.get()).then_some(result)
     }
 
     /// Copies at most `limit` entries, and stops once they total `bytes` or more.
@@ -203,7 +203,7 @@ impl Index {
         let mut copied = Vec::new();
         let mut size = 0;
         for entry in entries.take(limit) {
-            let (key, value) = entry.map_err(|error| self.of_read(error))?;
+            let (key, value) = entry.map_err(|error| self.read_error(error))?;
             size += key.len() + value.len();
             copied.push((Bytes::from(key), Bytes::from(value)));
             if size >= bytes {
@@ -228,7 +228,7 @@ impl Index {
                 }
             }
         }
-        self.db.write(group).map_err(|error| self.of_write("cannot be written", error))
+        self.db.write(group).map_err(|error| self.write_error("cannot be written", error))
     }
 
     /// Makes all earlier writes durable. Unlike a synced write, this does not block other writers.
@@ -239,7 +239,8 @@ impl Index {
         let synced = mark
             .advance(|| self.db.flush_wal(true))
             .inspect_err(|error| self.note_corruption(error));
-        synced.map_err(|error| self.health.fail(told(self.home, "cannot be synced", error)))
+        synced
+            .map_err(|error| self.health.fail(describe_error(self.home, "cannot be synced", error)))
     }
 
     /// Flushes the write buffers to tables, which frees their WAL. Tables that hold mostly
@@ -249,11 +250,11 @@ impl Index {
         let families = maps.map(|map| self.family(map)).collect::<Result<Vec<_>, _>>()?;
         let families: Vec<_> = families.iter().collect();
         let flushed = self.db.flush_cfs_opt(&families, &FlushOptions::default());
-        flushed.map_err(|error| self.of_write("cannot be flushed", error))
+        flushed.map_err(|error| self.write_error("cannot be flushed", error))
     }
 
     /// Stops background work. The database closes when it is dropped.
-    pub(super) fn wind_down(&self) {
+    pub(super) fn stop_background_work(&self) {
         self.db.cancel_all_background_work(true);
     }
 
@@ -264,30 +265,30 @@ impl Index {
     }
 
     /// Classifies a write error. A full disk is not fatal.
-    fn of_write(&self, what: &str, error: rocksdb::Error) -> DiskError {
+    fn write_error(&self, what: &str, error: rocksdb::Error) -> DiskError {
         self.note_corruption(&error);
         if is_full(&error) {
             DiskError::Full
         } else {
-            self.health.fail(told(self.home, what, error))
+            self.health.fail(describe_error(self.home, what, error))
         }
     }
 
     /// Classifies a read error. Corruption is not fatal, because other rows stay readable.
-    fn of_read(&self, error: rocksdb::Error) -> DiskError {
+    fn read_error(&self, error: rocksdb::Error) -> DiskError {
         if error.as_ref().contains("Too many open files") {
             return DiskError::Closed;
         }
         self.note_corruption(&error);
         let is_damaged = error.kind() == ErrorKind::Corruption
             || error.to_string().contains("Input/output error");
-        let detail = told(self.home, "cannot be read", error);
+        let detail = describe_error(self.home, "cannot be read", error);
         if is_damaged { DiskError::Corrupt { detail } } else { self.health.fail(detail) }
     }
 }
 
 /// Describes a database error, with the remedy if it is corruption.
-fn told(home: Home, what: &str, error: rocksdb::Error) -> String {
+fn describe_error(home: Home, what: &str, error: rocksdb::Error) -> String {
     let (folder, remedy) = match home {
         Home::Blocks => ("index", "the next start rebuilds it"),
         Home::Metadata => ("metadata", REPLACE_PEER),
@@ -309,7 +310,7 @@ fn corrupt_raft_log(InvalidTail { path, offset, later, .. }: &InvalidTail) -> St
     )
 }
 
-impl Frozen<'_> {
+impl SnapshotReader<'_> {
     /// Returns at most `limit` entries with `from <= key < until`, and stops once they total
     /// `bytes` or more.
     pub(super) fn page(
@@ -320,17 +321,17 @@ impl Frozen<'_> {
         limit: usize,
         bytes: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        let Some(options) = options_of_scan(from, until) else { return Ok(Vec::new()) };
+        let Some(options) = scan_options(from, until) else { return Ok(Vec::new()) };
         let mode = IteratorMode::From(from, Direction::Forward);
         let entries = self.snapshot.iterator_cf_opt(self.index.family(map)?, options, mode);
         self.index.copy(entries, limit, bytes)
     }
 }
 
-impl MapReader for Frozen<'_> {
+impl MapReader for SnapshotReader<'_> {
     fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         let value = self.snapshot.get_pinned_cf(self.index.family(map)?, key);
-        let value = value.map_err(|error| self.index.of_read(error))?;
+        let value = value.map_err(|error| self.index.read_error(error))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
@@ -345,7 +346,7 @@ impl MapReader for Frozen<'_> {
     }
 }
 
-impl Glance<'_> {
+impl CachedReader<'_> {
     /// Charges `rows` to the row budget. Exceeding it counts as a miss.
     fn take(&self, rows: usize) -> Result<(), DiskError> {
         match self.rows_left.get().checked_sub(rows) {
@@ -363,23 +364,23 @@ impl Glance<'_> {
     }
 
     /// Classifies a read error. `Incomplete` means that the data is not cached.
-    fn of_read(&self, error: rocksdb::Error) -> DiskError {
+    fn read_error(&self, error: rocksdb::Error) -> DiskError {
         if error.kind() == ErrorKind::Incomplete {
             self.miss()
         } else {
-            self.frozen.index.of_read(error)
+            self.frozen.index.read_error(error)
         }
     }
 }
 
-impl MapReader for Glance<'_> {
+impl MapReader for CachedReader<'_> {
     fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         self.take(1)?;
-        let Frozen { index, snapshot } = &self.frozen;
+        let SnapshotReader { index, snapshot } = &self.frozen;
         let mut options = ReadOptions::default();
         options.set_read_tier(ReadTier::BlockCache);
         let value = snapshot.get_pinned_cf_opt(index.family(map)?, key, options);
-        let value = value.map_err(|error| self.of_read(error))?;
+        let value = value.map_err(|error| self.read_error(error))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
@@ -392,13 +393,13 @@ impl MapReader for Glance<'_> {
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         // Charge the whole limit, so that long scans go to a reader thread.
         self.take(limit)?;
-        let Frozen { index, snapshot } = &self.frozen;
-        let Some(mut options) = options_of_scan(from, until) else { return Ok(Vec::new()) };
+        let SnapshotReader { index, snapshot } = &self.frozen;
+        let Some(mut options) = scan_options(from, until) else { return Ok(Vec::new()) };
         options.set_read_tier(ReadTier::BlockCache);
         let mode = IteratorMode::From(from, Direction::Forward);
         let entries = snapshot.iterator_cf_opt(index.family(map)?, options, mode).take(limit);
         let copied = entries.map(|entry| {
-            let (key, value) = entry.map_err(|error| self.of_read(error))?;
+            let (key, value) = entry.map_err(|error| self.read_error(error))?;
             Ok((Bytes::from(key), Bytes::from(value)))
         });
         copied.collect()
@@ -406,7 +407,7 @@ impl MapReader for Glance<'_> {
 }
 
 /// Returns the options of a scan, or `None` if its range is empty.
-fn options_of_scan(from: &[u8], until: Option<&[u8]>) -> Option<ReadOptions> {
+fn scan_options(from: &[u8], until: Option<&[u8]>) -> Option<ReadOptions> {
     let mut options = ReadOptions::default();
     if let Some(until) = until {
         if until <= from {
@@ -434,7 +435,7 @@ pub(super) fn index_options(home: Home, resources: &Resources) -> Options {
     // remaining WAL is short.
     options.set_atomic_flush(true);
     options.set_db_write_buffer_size(resources.write_buffer_bytes(home));
-    options.set_max_total_wal_size(LOG_BYTES_MAX);
+    options.set_max_total_wal_size(WAL_BYTES_MAX);
     options.set_max_open_files(i32::try_from(table_files).unwrap_or(i32::MAX));
     if table_files < TABLE_FILES_MAX {
         // Each shard rounds its share up, so the default of 64 shards would exceed a small limit.
@@ -459,7 +460,7 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     // million keys, every lookup read, verified and decompressed hundreds of KiB.
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
-    table.set_metadata_block_size(INDEX_PART_BYTES);
+    table.set_metadata_block_size(INDEX_PARTITION_BYTES);
     table.set_pin_top_level_index_and_filter(true);
     table.set_format_version(5);
     // The store checksums small blocks itself. If a compaction found a flipped bit first, RocksDB

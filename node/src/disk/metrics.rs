@@ -28,8 +28,8 @@ impl Collector for IndexMemory {
             ("disk_cache_bytes", "Memory used by the RocksDB block cache", cache),
         ] {
             let gauge = ConstGauge::new(i64::try_from(bytes).unwrap_or(i64::MAX));
-            let told = encoder.encode_descriptor(name, help, None, gauge.metric_type())?;
-            gauge.encode(told)?;
+            let metric = encoder.encode_descriptor(name, help, None, gauge.metric_type())?;
+            gauge.encode(metric)?;
         }
         Ok(())
     }
@@ -44,7 +44,7 @@ mod tests {
     use crate::env::{Batch, Disk as _, Durability, Map};
 
     #[tokio::test]
-    async fn what_is_written_counts_as_memory_until_the_disk_is_closed() {
+    async fn reports_write_buffer_memory_until_closed() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::open(dir.path()).unwrap();
         let mut registry = Registry::default();

@@ -12,13 +12,13 @@ mod file;
 #[cfg(test)]
 mod file_test;
 mod index;
-mod lane;
 mod metrics;
 mod options;
 mod rebuild;
 mod recovery;
 mod salvage;
 mod sync_mark;
+mod thread_pool;
 mod view;
 mod writer;
 

@@ -59,13 +59,13 @@ impl Case {
         disk.close().await;
     }
 
-    /// Applies `harm` to the WAL that holds value `number`, and passes it the value's offset.
-    fn harm(&self, number: u8, harm: impl FnOnce(&mut Vec<u8>, usize)) {
+    /// Applies `damage` to the WAL that holds value `number`, and passes it the value's offset.
+    fn damage(&self, number: u8, damage: impl FnOnce(&mut Vec<u8>, usize)) {
         let part = [number; 1_000];
         for path in logs(&self.dir.path().join(self.folder)) {
             let mut log = fs::read(&path).unwrap();
             if let Some(at) = log.windows(part.len()).position(|bytes| bytes == part) {
-                harm(&mut log, at);
+                damage(&mut log, at);
                 fs::write(&path, log).unwrap();
                 return;
             }
@@ -75,7 +75,7 @@ impl Case {
 
     /// Zeroes one sector inside a value.
     fn zero_sector(&self, number: u8) {
-        self.harm(number, |log, at| log[at.next_multiple_of(512)..][..512].fill(0));
+        self.damage(number, |log, at| log[at.next_multiple_of(512)..][..512].fill(0));
     }
 
     fn database(&self) -> PathBuf {
@@ -104,11 +104,11 @@ impl Case {
     }
 
     fn flip(&self, number: u8) {
-        self.harm(number, |log, at| log[at] ^= 1);
+        self.damage(number, |log, at| log[at] ^= 1);
     }
 
     /// Reopens the disk, and returns the surviving values and the reported number of lost records.
-    async fn found(&self) -> (Vec<u8>, u64) {
+    async fn reopen(&self) -> (Vec<u8>, u64) {
         let disk = self.open().unwrap();
         let entries = disk.scan(self.map, Bytes::new(), None, 100).await.unwrap();
         let is_whole = |(key, value): &(Bytes, Bytes)| **value == [key[0]; VALUE_BYTES];
@@ -129,40 +129,40 @@ fn logs(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test]
-async fn the_torn_end_of_a_log_is_cut_off_and_nothing_else() {
+async fn drops_only_the_torn_tail() {
     for case in [Case::blocks(), Case::metadata()] {
         case.write(0..5, 0..5).await;
-        case.harm(4, |log, at| log.truncate(at + VALUE_BYTES / 4));
-        assert_eq!(case.found().await, (vec![0, 1, 2, 3], 0));
+        case.damage(4, |log, at| log.truncate(at + VALUE_BYTES / 4));
+        assert_eq!(case.reopen().await, (vec![0, 1, 2, 3], 0));
         case.write(5..7, 5..7).await;
-        assert_eq!(case.found().await, (vec![0, 1, 2, 3, 5, 6], 0));
+        assert_eq!(case.reopen().await, (vec![0, 1, 2, 3, 5, 6], 0));
     }
 }
 
 #[tokio::test]
-async fn damage_in_the_log_of_the_blocks_is_counted_and_the_peer_goes_on() {
+async fn corrupt_block_wal_is_truncated_and_counted() {
     let case = Case::blocks();
     case.write(1..9, 1..9).await;
     case.flip(4);
-    let (found, cut) = case.found().await;
+    let (found, cut) = case.reopen().await;
     assert_eq!(found, [1, 2, 3]);
     assert!(cut >= 5, "{cut}");
     // The loss is reported only once, and later writes survive.
     case.write(20..22, 20..22).await;
-    assert_eq!(case.found().await, (vec![1, 2, 3, 20, 21], 0));
+    assert_eq!(case.reopen().await, (vec![1, 2, 3, 20, 21], 0));
 }
 
 #[tokio::test]
-async fn damage_in_every_record_of_the_log_of_the_blocks_is_counted_too() {
+async fn fully_corrupt_block_wal_is_counted() {
     let case = Case::blocks();
     case.write(1..9, 1..9).await;
     (1..9).for_each(|number| case.flip(number));
-    let (found, cut) = case.found().await;
+    let (found, cut) = case.reopen().await;
     assert!(found.is_empty() && cut > 0, "{found:?} {cut}");
 }
 
 #[tokio::test]
-async fn a_peer_does_not_go_on_without_what_it_agreed_to() {
+async fn corrupt_raft_wal_prevents_startup() {
     // This includes the last record, because it was synced and other peers rely on it.
     for damaged in [1, 4, 8] {
         let case = Case::metadata();
@@ -171,23 +171,23 @@ async fn a_peer_does_not_go_on_without_what_it_agreed_to() {
         let error = case.open().unwrap_err().to_string();
         assert!(error.contains("--rejoin TICKET"), "{error}");
         // The failed start changed nothing, so restoring the bit recovers every value.
-        case.harm(damaged, |log, at| log[at - 1] ^= 1);
-        assert_eq!(case.found().await.0, [1, 2, 3, 4, 5, 6, 7, 8]);
+        case.damage(damaged, |log, at| log[at - 1] ^= 1);
+        assert_eq!(case.reopen().await.0, [1, 2, 3, 4, 5, 6, 7, 8]);
     }
 }
 
 #[tokio::test]
-async fn a_peer_that_is_alone_goes_on_when_it_is_told_to() {
+async fn suggested_truncation_allows_startup() {
     let case = Case::metadata();
     case.write(1..9, 1..9).await;
     case.flip(4);
     let error = case.open().unwrap_err().to_string();
-    let command = error.split_once("truncate -s ").expect("it says how").1;
+    let command = error.split_once("truncate -s ").expect("the error suggests a command").1;
     let mut words = command.split(' ');
     let length = words.next().unwrap().parse().unwrap();
     let log = fs::OpenOptions::new().write(true).open(words.next().unwrap()).unwrap();
     log.set_len(length).unwrap();
-    assert_eq!(case.found().await.0, [1, 2, 3]);
+    assert_eq!(case.reopen().await.0, [1, 2, 3]);
 }
 
 #[tokio::test]
@@ -196,7 +196,7 @@ async fn a_gap_in_the_unsynced_tail_is_a_normal_power_cut() {
         for case in [Case::blocks(), Case::metadata()] {
             case.write(1..40, synced.clone()).await;
             case.zero_sector(4);
-            assert_eq!(case.found().await, (vec![1, 2, 3], 0));
+            assert_eq!(case.reopen().await, (vec![1, 2, 3], 0));
         }
     }
 }
@@ -207,15 +207,15 @@ async fn no_record_after_a_gap_is_replayed() {
     case.write(1..40, 1..4).await;
     let mark = sync_mark::SyncMark::read(&case.database()).unwrap().unwrap();
     let synced = usize::try_from(mark.length).unwrap();
-    case.harm(4, |log, _| log[synced..synced.next_multiple_of(4096)].fill(0));
-    assert_eq!(case.found().await, (vec![1, 2, 3], 0));
+    case.damage(4, |log, _| log[synced..synced.next_multiple_of(4096)].fill(0));
+    assert_eq!(case.reopen().await, (vec![1, 2, 3], 0));
 }
 
 #[tokio::test]
 async fn zeros_in_raft_records_that_may_have_been_synced_are_refused() {
     let corruptions: [fn(&Case); 3] = [
         |case| case.zero_sector(4),
-        |case| case.harm(4, |log, at| log[at..].fill(0)),
+        |case| case.damage(4, |log, at| log[at..].fill(0)),
         |case| {
             case.zero_sector(6);
             fs::remove_file(case.database().join(sync_mark::FILE)).unwrap();
@@ -250,7 +250,7 @@ async fn a_corrupt_wal_that_the_manifest_tracks_can_be_truncated() {
     let remedy = &error[error.find("truncate -s").unwrap()..];
     assert!(std::process::Command::new("sh").args(["-c", remedy]).status().unwrap().success());
     for case in [blocks, metadata] {
-        assert_eq!(case.found().await.0, [1, 2, 3]);
+        assert_eq!(case.reopen().await.0, [1, 2, 3]);
         assert!(!case.database().join(super::TRUNCATED_MARKER).exists());
     }
 }
@@ -259,9 +259,9 @@ async fn a_corrupt_wal_that_the_manifest_tracks_can_be_truncated() {
 async fn unsynced_records_replayed_after_a_kill_no_longer_depend_on_the_wal() {
     for case in [Case::blocks(), Case::metadata()] {
         case.write(1..4, 0..0).await;
-        assert_eq!(case.found().await.0, [1, 2, 3]);
+        assert_eq!(case.reopen().await.0, [1, 2, 3]);
         // No WAL was ever synced, so a power cut may empty all of them.
         logs(&case.database()).iter().for_each(|log| fs::write(log, []).unwrap());
-        assert_eq!(case.found().await.0, [1, 2, 3]);
+        assert_eq!(case.reopen().await.0, [1, 2, 3]);
     }
 }

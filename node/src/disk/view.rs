@@ -14,10 +14,10 @@ use super::index::Index;
 use crate::env::{DiskError, DiskView, Map};
 
 /// Scans queued for one snapshot. A caller that pages through it sends one at a time.
-const QUESTIONS_MAX: usize = 4;
+const REQUESTS_MAX: usize = 4;
 
 /// A request for one page of entries.
-struct Question {
+struct ScanRequest {
     map: Map,
     from: Bytes,
     until: Option<Bytes>,
@@ -29,33 +29,33 @@ struct Question {
 /// A handle to a database snapshot. Clones share the snapshot.
 #[derive(Clone, Debug)]
 pub struct RealView {
-    questions: mpsc::Sender<Question>,
+    requests: mpsc::Sender<ScanRequest>,
 }
 
 impl RealView {
-    /// Takes a snapshot, which holds `place` until the last handle is dropped.
+    /// Takes a snapshot, which holds `permit` until the last handle is dropped.
     pub(super) async fn open(
         index: Arc<Index>,
-        place: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
     ) -> Result<Self, DiskError> {
-        let (questions, mut queue) = mpsc::channel::<Question>(QUESTIONS_MAX);
+        let (requests, mut queue) = mpsc::channel::<ScanRequest>(REQUESTS_MAX);
         let (ready, frozen) = oneshot::channel();
-        let answer = move || {
+        let serve = move || {
             let view = index.freeze();
             // Replies may fail because the caller was cancelled.
             ready.send(()).ok();
-            while let Some(question) = queue.blocking_recv() {
-                let Question { map, from, until, limit, bytes, reply } = question;
+            while let Some(request) = queue.blocking_recv() {
+                let ScanRequest { map, from, until, limit, bytes, reply } = request;
                 reply.send(view.page(map, &from, until.as_deref(), limit, bytes)).ok();
             }
             drop(view);
             drop(index);
-            drop(place);
+            drop(permit);
         };
-        let thread = thread::Builder::new().name("disk-view".into()).spawn(answer);
+        let thread = thread::Builder::new().name("disk-view".into()).spawn(serve);
         thread.map_err(|error| DiskError::Failed { detail: format!("thread: {error}") })?;
         frozen.await.map_err(|_| DiskError::Closed)?;
-        Ok(Self { questions })
+        Ok(Self { requests })
     }
 }
 
@@ -69,8 +69,8 @@ impl DiskView for RealView {
         bytes: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         let (reply, page) = oneshot::channel();
-        let question = Question { map, from, until, limit, bytes, reply };
-        self.questions.send(question).await.map_err(|_| DiskError::Closed)?;
+        let request = ScanRequest { map, from, until, limit, bytes, reply };
+        self.requests.send(request).await.map_err(|_| DiskError::Closed)?;
         page.await.map_err(|_| DiskError::Closed)?
     }
 }

@@ -15,18 +15,18 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::file::space_at;
 use super::index::Index;
-use super::lane::Health;
+use super::thread_pool::Health;
 use crate::env::{Batch, Change, DiskError, Durability, Home, Space};
 
 /// Batches up to this size may use half of the reserve, because freeing space needs them.
-const LIGHT_BYTES_MAX: usize = 64 << 10;
+const SMALL_BATCH_BYTES_MAX: usize = 64 << 10;
 
 /// A queued batch.
 pub(super) struct Write {
     pub(super) batch: Batch,
     pub(super) durability: Durability,
     pub(super) reply: oneshot::Sender<Result<(), DiskError>>,
-    pub(super) place: Place,
+    pub(super) queued: QueuedGuard,
 }
 
 /// The number of batches that are queued or being written. Clones share the count.
@@ -34,13 +34,13 @@ pub(super) struct Write {
 pub(super) struct Queued(Arc<AtomicUsize>);
 
 /// Counts one batch in [`Queued`] until it is dropped.
-pub(super) struct Place(Queued);
+pub(super) struct QueuedGuard(Queued);
 
 impl Queued {
     /// Call this before queueing a batch, so that the count is never zero while one is queued.
-    pub(super) fn enter(&self) -> Place {
+    pub(super) fn enter(&self) -> QueuedGuard {
         self.0.fetch_add(1, Ordering::SeqCst);
-        Place(self.clone())
+        QueuedGuard(self.clone())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -48,7 +48,7 @@ impl Queued {
     }
 }
 
-impl Drop for Place {
+impl Drop for QueuedGuard {
     fn drop(&mut self) {
         self.0.0.fetch_sub(1, Ordering::SeqCst);
     }
@@ -103,19 +103,19 @@ impl Writer {
             }
             Err(_) => (group, Vec::new()),
         };
-        answer(refused, &Err(DiskError::Full), &self.health);
+        reply_to_all(refused, &Err(DiskError::Full), &self.health);
         if accepted.is_empty() {
             return accepted;
         }
         let batches = accepted.iter().map(|write| &write.batch);
         let written = self.health.check().and_then(|()| self.index.write(batches));
         if written.is_err() {
-            answer(accepted, &written, &self.health);
+            reply_to_all(accepted, &written, &self.health);
             return Vec::new();
         }
         let is_synced = |write: &Write| write.durability == Durability::Synced;
         let (synced, buffered): (Vec<_>, Vec<_>) = accepted.into_iter().partition(is_synced);
-        answer(buffered, &written, &self.health);
+        reply_to_all(buffered, &written, &self.health);
         synced
     }
 
@@ -124,20 +124,20 @@ impl Writer {
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         // If the other thread's sync failed, a successful one here would prove nothing.
         let synced = self.health.check().and_then(|()| self.index.sync());
-        answer(written, &synced, &self.health);
+        reply_to_all(written, &synced, &self.health);
     }
 }
 
 /// Sends `outcome` to the caller of each batch.
-fn answer(writes: Vec<Write>, outcome: &Result<(), DiskError>, health: &Health) {
-    for Write { reply, place, .. } in writes {
+fn reply_to_all(writes: Vec<Write>, outcome: &Result<(), DiskError>, health: &Health) {
+    for Write { reply, queued, .. } in writes {
         let result = match outcome {
             Ok(()) => Ok(()),
             Err(DiskError::Full) => Err(DiskError::Full),
             Err(error) => Err(health.fail(error.to_string())),
         };
         // Decrement the count first, so that the caller never sees its own batch as queued.
-        drop(place);
+        drop(queued);
         // The caller may have been cancelled.
         reply.send(result).ok();
     }
@@ -159,10 +159,10 @@ pub(super) fn write_now(
 
 fn has_room_for(batch: &Batch, home: Home, space: Space) -> bool {
     let reserve = reserve_bytes(space.total_bytes);
-    let is_light = put_bytes(batch) <= LIGHT_BYTES_MAX;
+    let is_small = put_bytes(batch) <= SMALL_BATCH_BYTES_MAX;
     space.free_bytes
         >= match home {
-            Home::Blocks if !is_light => reserve,
+            Home::Blocks if !is_small => reserve,
             Home::Blocks => reserve / 2,
             // Metadata is refused last, because deleting anything needs Raft.
             Home::Metadata => reserve / 4,

@@ -34,7 +34,7 @@ impl Health {
     }
 
     /// Classifies a write error. A full disk or an exceeded quota is not fatal.
-    pub(super) fn of_write(&self, what: &str, error: &io::Error) -> DiskError {
+    pub(super) fn write_error(&self, what: &str, error: &io::Error) -> DiskError {
         if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
             DiskError::Full
         } else {
@@ -44,11 +44,11 @@ impl Health {
 
     /// Returns the error of opening a file. A shortage of descriptors or memory changed nothing on
     /// disk, so the call can be retried.
-    pub(super) fn of_open(&self, path: &Path, error: &io::Error) -> DiskError {
+    pub(super) fn open_error(&self, path: &Path, error: &io::Error) -> DiskError {
         if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM)) {
             DiskError::Closed
         } else {
-            self.of_write(&format!("open {}", path.display()), error)
+            self.write_error(&format!("open {}", path.display()), error)
         }
     }
 }
@@ -56,11 +56,11 @@ impl Health {
 /// A thread pool with a bounded queue. When the last clone is dropped, the threads drain the queue
 /// and exit.
 #[derive(Clone, Debug)]
-pub(super) struct Lane {
+pub(super) struct ThreadPool {
     calls: async_channel::Sender<Call>,
 }
 
-impl Lane {
+impl ThreadPool {
     pub(super) fn start(
         name: &str,
         count: usize,
