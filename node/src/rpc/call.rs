@@ -32,9 +32,9 @@ type Key = (PeerId, Class, u64);
 
 /// Raft has its own credit pool, so that other requests cannot starve it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Purse {
-    Agreement,
-    Others,
+enum CreditPool {
+    Raft,
+    General,
 }
 
 /// The RPC client. Clones share the table of pending requests.
@@ -50,7 +50,7 @@ struct Shared {
     // Locked only briefly. Bounded by the credit of each peer and class.
     pending: Mutex<BTreeMap<Key, oneshot::Sender<Result<Reply, Fault>>>>,
     // One entry per peer, class and pool, so it is bounded by the size of the cluster.
-    credits: Mutex<BTreeMap<(PeerId, Class, Purse), Arc<Semaphore>>>,
+    credits: Mutex<BTreeMap<(PeerId, Class, CreditPool), Arc<Semaphore>>>,
     timeouts: Mutex<TimeoutPreset>,
     /// When each peer last responded in each class. Bounded by the size of the cluster.
     responded: Mutex<BTreeMap<(PeerId, Class), Instant>>,
@@ -88,10 +88,10 @@ impl Shared {
         Arc::clone(windows.entry((peer, class)).or_default())
     }
 
-    fn credit(&self, peer: PeerId, class: Class, purse: Purse) -> Arc<Semaphore> {
+    fn credit(&self, peer: PeerId, class: Class, pool: CreditPool) -> Arc<Semaphore> {
         let mut credits = self.credits.lock().unwrap_or_else(PoisonError::into_inner);
         let full = || Arc::new(Semaphore::new(CREDIT_BYTES as usize));
-        Arc::clone(credits.entry((peer, class, purse)).or_insert_with(full))
+        Arc::clone(credits.entry((peer, class, pool)).or_insert_with(full))
     }
 }
 
@@ -120,7 +120,7 @@ impl<E: Env> Rpc<E> {
 
     /// Sends a request and waits for its response.
     ///
-    /// `patience` is the timeout on a LAN, and is scaled by [`Self::timeouts`]. It includes the
+    /// `timeout` is the timeout on a LAN, and is scaled by [`Self::timeouts`]. It includes the
     /// wait for credit. Cancel-safe: a cancelled call returns its credit, and a late response is
     /// ignored.
     ///
@@ -131,9 +131,9 @@ impl<E: Env> Rpc<E> {
         to: PeerId,
         class: Class,
         request: Request,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Reply, Fault> {
-        self.call_with(to, class, request, patience, false).await
+        self.call_with(to, class, request, timeout, false).await
     }
 
     /// Like [`Self::call`]. On a slow link, an urgent request overtakes the block transfers that have
@@ -143,20 +143,20 @@ impl<E: Env> Rpc<E> {
         to: PeerId,
         class: Class,
         request: Request,
-        patience: Duration,
+        timeout: Duration,
         is_urgent: bool,
     ) -> Result<Reply, Fault> {
         let preset = self.timeouts();
-        let patience = preset.scale(patience);
+        let timeout = preset.scale(timeout);
         if preset == TimeoutPreset::Wan && class != Class::Control {
-            return Box::pin(self.call_while_progressing(to, class, request, patience, is_urgent))
+            return Box::pin(self.call_while_progressing(to, class, request, timeout, is_urgent))
                 .await;
         }
-        let deadline = self.env.now().after(patience);
+        let deadline = self.env.now().after(timeout);
         tokio::select! {
             biased; // a response beats a deadline that has just passed
-            outcome = self.call_without_deadline(to, class, request, patience) => outcome,
-            () = self.env.sleep_until(deadline) => Err(self.timed_out(to, patience)),
+            outcome = self.call_without_deadline(to, class, request, timeout) => outcome,
+            () = self.env.sleep_until(deadline) => Err(self.timed_out(to, timeout)),
         }
     }
 
@@ -236,10 +236,10 @@ impl<E: Env> Rpc<E> {
         to: PeerId,
         class: Class,
         request: Request,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Reply, Fault> {
-        let purse = match &request {
-            Request::Meta { .. } => Purse::Agreement,
+        let pool = match &request {
+            Request::Meta { .. } => CreditPool::Raft,
             Request::PutBlock { .. }
             | Request::Claim { .. }
             | Request::GetBlock { .. }
@@ -250,9 +250,9 @@ impl<E: Env> Rpc<E> {
             | Request::Owners { .. }
             | Request::Inventory { .. }
             | Request::Referenced { .. }
-            | Request::RepairStatus => Purse::Others,
+            | Request::RepairStatus => CreditPool::General,
         };
-        let credit = self.shared.credit(to, class, purse);
+        let credit = self.shared.credit(to, class, pool);
         let stopped = |_| Fault::new(Kind::Unavailable, "this peer is shutting down");
         let _permit = credit.acquire_many(cost_bytes(&request)).await.map_err(stopped)?;
 
@@ -261,7 +261,7 @@ impl<E: Env> Rpc<E> {
         self.shared.pending().insert(key, reply_to);
         let _pending = Pending { shared: &self.shared, key };
 
-        let message = Message::Request { id: key.2, patience, request };
+        let message = Message::Request { id: key.2, patience: timeout, request };
         let frame = message.encode().map_err(|error| {
             Fault::new(Kind::Internal, format!("cannot encode a request: {error}"))
         })?;
@@ -280,7 +280,7 @@ impl<E: Env> Rpc<E> {
     }
 
     /// Delivers a response to its caller, if that is still waiting.
-    pub(super) fn answered(
+    pub(super) fn on_response(
         &self,
         from: PeerId,
         class: Class,

@@ -56,7 +56,7 @@ impl Slots {
 }
 
 /// A request's per-peer permit, and its global permit if the class has a global limit.
-type Places = (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>);
+type Permits = (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>);
 
 /// Admission control for one traffic class.
 struct Admission {
@@ -69,7 +69,7 @@ struct Admission {
 
 /// The admission decision for a request.
 enum Admitted {
-    Serve(Places),
+    Serve(Permits),
     /// Respond with this error.
     Refuse(Fault, OwnedSemaphorePermit),
     /// Send no response.
@@ -88,7 +88,7 @@ impl Admission {
             Err(_) => "too many concurrent requests from one peer",
             Ok(own) => match self.all.as_ref().map(|all| Arc::clone(all).try_acquire_owned()) {
                 None => return Admitted::Serve((own, None)),
-                Some(Ok(place)) => return Admitted::Serve((own, Some(place))),
+                Some(Ok(permit)) => return Admitted::Serve((own, Some(permit))),
                 Some(Err(_)) => "the peer has too many concurrent requests",
             },
         };
@@ -123,39 +123,39 @@ pub async fn dispatch<E: Env>(
     let refuse = |to, id, fault, slot: OwnedSemaphorePermit| {
         let sender = env.clone();
         env.spawn("rpc.refuse", async move {
-            answer(&sender, to, class, id, Err(fault)).await;
+            respond(&sender, to, class, id, Err(fault)).await;
             drop(slot);
         });
     };
     while let Some(Inbound { from, frame }) = inbox.recv().await {
         match Message::decode(&frame) {
-            Ok(Message::Reply { id, outcome }) => rpc.answered(from, class, id, outcome),
+            Ok(Message::Reply { id, outcome }) => rpc.on_response(from, class, id, outcome),
             Ok(Message::Work { body }) => handler.work(from, body),
             // Gossip is periodic, so a dropped message is harmless.
             Ok(Message::Notice(notice)) => drop(notices.try_send((from, notice))),
             Ok(Message::Request { id, patience, request }) => {
                 let metrics = rpc.metrics();
                 match admission.admit(from) {
-                    Admitted::Serve(places) => {
+                    Admitted::Serve(permits) => {
                         metrics.requests_served.inc();
                         let (env, handler) = (env.clone(), handler.clone());
-                        let served = served_of(rpc.metrics(), class, &request);
+                        let served = foreground_counters(rpc.metrics(), class, &request);
                         env.clone().spawn("rpc.serve", async move {
-                            let begun = env.now();
+                            let started = env.now();
                             let outcome = handler.handle(from, request).await;
-                            let took = env.now().since(begun);
+                            let took = env.now().since(started);
                             if let Some(served) = served {
                                 served.note(took);
                             }
                             // After the caller's timeout, this response would only delay others.
                             let left = patience.saturating_sub(took);
-                            env.within(left, answer(&env, from, class, id, outcome)).await;
-                            drop(places);
+                            env.within(left, respond(&env, from, class, id, outcome)).await;
+                            drop(permits);
                         });
                     }
-                    Admitted::Refuse(fault, place) => {
+                    Admitted::Refuse(fault, permit) => {
                         metrics.requests_refused.inc();
-                        refuse(from, id, fault, place);
+                        refuse(from, id, fault, permit);
                     }
                     Admitted::Drop => {
                         metrics.requests_dropped.inc();
@@ -178,7 +178,7 @@ pub async fn dispatch<E: Env>(
 }
 
 /// Returns the latency counters for a request that a client is waiting for.
-fn served_of(metrics: &RpcMetrics, class: Class, request: &Request) -> Option<Served> {
+fn foreground_counters(metrics: &RpcMetrics, class: Class, request: &Request) -> Option<Served> {
     if class != Class::Bulk {
         return None;
     }
@@ -188,7 +188,13 @@ fn served_of(metrics: &RpcMetrics, class: Class, request: &Request) -> Option<Se
     matches!(request, Request::PutBlock { .. }).then(|| metrics.writes_served.clone())
 }
 
-async fn answer<E: Env>(env: &E, to: PeerId, class: Class, id: u64, outcome: Result<Reply, Fault>) {
+async fn respond<E: Env>(
+    env: &E,
+    to: PeerId,
+    class: Class,
+    id: u64,
+    outcome: Result<Reply, Fault>,
+) {
     let message = Message::Reply { id, outcome };
     match message.encode() {
         Ok(frame) => {
@@ -213,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_beyond_what_a_peer_may_have_or_all_together_are_refused_and_then_dropped() {
+    fn excess_requests_are_refused_then_dropped() {
         for class in Class::ALL {
             let mut admission = Admission::new(class);
             let (mut served, mut refused) = (Vec::new(), Vec::new());
@@ -221,10 +227,10 @@ mod tests {
             for number in 0..peers {
                 for request in 0..2 * REQUESTS_IN_FLIGHT_MAX {
                     match admission.admit(peer(number)) {
-                        Admitted::Serve(places) => served.push(places),
-                        Admitted::Refuse(fault, place) => {
+                        Admitted::Serve(permits) => served.push(permits),
+                        Admitted::Refuse(fault, permit) => {
                             assert!(fault.retry_after.is_some(), "{fault:?}");
-                            refused.push(place);
+                            refused.push(permit);
                         }
                         Admitted::Drop => assert!(request >= REFUSALS_IN_FLIGHT_MAX),
                     }
