@@ -11,7 +11,7 @@ use protocol::topology::Topology;
 
 /// Default capacity: the current placement, the earlier ones that reads consult, and two spare.
 /// Each takes about 400 KiB.
-const KEPT: usize = EARLIER_MAX + 3;
+const DEFAULT_CAPACITY: usize = EARLIER_MAX + 3;
 
 /// Number of earlier topologies that reads consult.
 pub(super) const EARLIER_MAX: usize = 8;
@@ -19,22 +19,22 @@ pub(super) const EARLIER_MAX: usize = 8;
 /// A bounded placement cache. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Placements {
-    kept: usize,
+    capacity: usize,
     // Most recently used first. The lock is not held while a placement is computed.
     latest: Arc<Mutex<VecDeque<Arc<Placement>>>>,
 }
 
 impl Default for Placements {
     fn default() -> Self {
-        Self::keeping(KEPT)
+        Self::keeping(DEFAULT_CAPACITY)
     }
 }
 
 impl Placements {
-    /// Returns an empty cache that holds `kept` placements.
+    /// Returns an empty cache that holds `capacity` placements.
     #[must_use]
-    pub fn keeping(kept: usize) -> Self {
-        Self { kept, latest: Arc::default() }
+    pub fn keeping(capacity: usize) -> Self {
+        Self { capacity, latest: Arc::default() }
     }
 
     /// Returns the placement of a topology. A cache miss costs one [`Placement::new`].
@@ -46,7 +46,7 @@ impl Placements {
         let placement = Arc::new(Placement::new(topology));
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         latest.push_front(Arc::clone(&placement));
-        latest.truncate(self.kept);
+        latest.truncate(self.capacity);
         placement
     }
 
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topology_that_comes_back_is_not_placed_again_unless_it_was_long_ago() {
+    fn caches_the_most_recently_used_placements() {
         let placements = Placements::keeping(2);
         let first = placements.of(&topology(1));
         assert_eq!(first.topology(), &topology(1));

@@ -150,12 +150,12 @@ impl<E: Env> Task<E> {
         let before: BTreeSet<PeerId> = self.membership.peers().map(|info| info.id).collect();
         self.step(Input::Members { members }).await;
         self.disconnected.retain(|peer| self.membership.get(*peer).is_some());
-        self.forget(before);
-        self.place().await;
+        self.delete_removed(before);
+        self.update_placement().await;
     }
 
     /// Recomputes the placements and publishes a new view.
-    async fn place(&mut self) {
+    async fn update_placement(&mut self) {
         let view = view(
             &self.env,
             &self.membership,
@@ -199,12 +199,12 @@ impl<E: Env> Task<E> {
             }
         }
         if topology_changed {
-            self.place().await;
+            self.update_placement().await;
         } else if !changed.is_empty() {
             self.refresh();
         }
         if !changed.is_empty() {
-            self.remember(&changed);
+            self.save_peers(&changed);
         }
     }
 
@@ -248,7 +248,7 @@ impl<E: Env> Task<E> {
     }
 
     /// Saves these peers, so that a restart finds them without a bootstrap peer.
-    fn remember(&self, changed: &[PeerId]) {
+    fn save_peers(&self, changed: &[PeerId]) {
         let own = self.env.net().local_peer();
         let mut batch = Batch::default();
         for info in changed
@@ -267,7 +267,7 @@ impl<E: Env> Task<E> {
     }
 
     /// Deletes the saved entries of peers in `before` that are no longer in the table.
-    fn forget(&self, before: BTreeSet<PeerId>) {
+    fn delete_removed(&self, before: BTreeSet<PeerId>) {
         let mut batch = Batch::default();
         for peer in before.into_iter().filter(|peer| self.membership.get(*peer).is_none()) {
             batch.delete(Map::Peers, key(peer));

@@ -73,8 +73,8 @@ impl View {
     pub fn candidates(&self, cid: &Cid) -> Vec<Candidate> {
         let draining = self.peers.values().filter(|info| info.draining).count();
         let ranked = self.placement.ranked(Partition::of(cid), CANDIDATES_MAX + draining);
-        let takes = |peer: &PeerId| self.peers.get(peer).is_none_or(|info| !info.draining);
-        let ranked = ranked.into_iter().filter(takes).take(CANDIDATES_MAX);
+        let accepts_writes = |peer: &PeerId| self.peers.get(peer).is_none_or(|info| !info.draining);
+        let ranked = ranked.into_iter().filter(accepts_writes).take(CANDIDATES_MAX);
         ranked.map(|peer| self.candidate(peer, true)).collect()
     }
 
@@ -92,10 +92,10 @@ impl View {
         let now = set(&self.placement);
         let before = self.earlier.iter().flat_map(set);
         let rest = self.placement.ranked(partition, CANDIDATES_MAX);
-        let is_emptied =
+        let is_draining =
             |info: &&PeerInfo| info.draining || (info.capacity_bytes == 0 && info.used_bytes > 0);
-        let emptied = self.peers.values().filter(is_emptied).map(|info| info.id);
-        let rest = rest.into_iter().chain(emptied.filter(|peer| self.is_there(*peer)));
+        let draining = self.peers.values().filter(is_draining).map(|info| info.id);
+        let rest = rest.into_iter().chain(draining.filter(|peer| self.is_there(*peer)));
         let mut ranked = vec![self.own];
         for peer in now.iter().copied().chain(before).chain(rest) {
             if ranked.len() > CANDIDATES_MAX {
@@ -120,10 +120,10 @@ impl View {
     /// likely to hold a replica that has not moved yet. Cost: O(peers · log peers).
     #[must_use]
     pub fn besides(&self, asked: &[PeerId]) -> Vec<Candidate> {
-        let is_left = |info: &&PeerInfo| !asked.contains(&info.id) && self.is_there(info.id);
-        let mut left: Vec<&PeerInfo> = self.peers.values().filter(is_left).collect();
-        left.sort_by_key(|info| Reverse(info.used_bytes));
-        left.into_iter().map(|info| self.candidate(info.id, false)).collect()
+        let is_remaining = |info: &&PeerInfo| !asked.contains(&info.id) && self.is_there(info.id);
+        let mut remaining: Vec<&PeerInfo> = self.peers.values().filter(is_remaining).collect();
+        remaining.sort_by_key(|info| Reverse(info.used_bytes));
+        remaining.into_iter().map(|info| self.candidate(info.id, false)).collect()
     }
 
     /// Returns a peer's liveness. A disconnected peer is suspect at once, because the failure

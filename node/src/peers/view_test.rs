@@ -50,7 +50,7 @@ fn cids() -> impl Iterator<Item = Cid> {
 }
 
 #[test]
-fn reads_ask_the_replica_sets_of_now_and_then_those_of_before() {
+fn reads_try_current_then_earlier_replica_sets() {
     let before = [placement(1..=12), placement(1..=10)];
     let view = view(before.to_vec());
     let mut differ = 0;
@@ -80,7 +80,7 @@ fn reads_ask_the_replica_sets_of_now_and_then_those_of_before() {
 }
 
 #[test]
-fn writes_go_to_nobody_who_is_being_emptied_and_not_by_the_topologies_of_before() {
+fn writes_skip_draining_peers_and_earlier_topologies() {
     let view = view(vec![placement(1..=10)]);
     for cid in cids() {
         let peers: Vec<PeerId> = view.candidates(&cid).iter().map(|c| c.peer).collect();
@@ -100,7 +100,7 @@ fn writes_go_to_nobody_who_is_being_emptied_and_not_by_the_topologies_of_before(
 }
 
 #[test]
-fn who_was_removed_is_not_asked() {
+fn reads_skip_removed_peers() {
     let mut view = view(vec![placement(1..=30)]);
     view.peers.remove(&id(3));
     for cid in cids() {
@@ -111,7 +111,7 @@ fn who_was_removed_is_not_asked() {
 }
 
 #[test]
-fn who_is_being_emptied_is_asked_for_what_it_holds_in_the_place_of_others() {
+fn reads_try_draining_peers_last() {
     let peers: BTreeMap<_, _> = (1..=5).map(|n| (id(n), info(n, n == 5))).collect();
     let view = View::new(id(1), placement(1..=4), Vec::new(), peers, BTreeSet::new());
     for cid in cids() {
@@ -120,14 +120,14 @@ fn who_is_being_emptied_is_asked_for_what_it_holds_in_the_place_of_others() {
 }
 
 #[test]
-fn copies_are_counted_where_they_belong_and_can_be_had() {
+fn counts_only_online_assigned_replicas() {
     let peers: BTreeMap<_, _> = (1..=9).map(|n| (id(n), info(n, false))).collect();
     let view = View::new(id(1), placement(1..=3), vec![placement(1..=9)], peers, [id(2)].into());
     assert!(cids().all(|cid| view.other_copies(&cid) == 1));
 }
 
 #[test]
-fn who_leaves_as_well_is_not_relied_on() {
+fn other_draining_peers_do_not_count_as_holders() {
     for leaves in [false, true] {
         let peers = (1..=3).map(|n| (id(n), info(n, n == 1 || leaves))).collect();
         let view = View::new(id(1), placement(1..=3), Vec::new(), peers, [id(3)].into());
