@@ -30,13 +30,13 @@ pub(super) enum Command {
     /// A peer went offline or restarted.
     Gone(PeerId),
     /// Retries or discards a dead letter, which is a job that failed permanently.
-    Letter { number: u64, wish: LetterWish, reply: oneshot::Sender<Result<(), Fault>> },
+    DeadLetter { number: u64, action: LetterWish, reply: oneshot::Sender<Result<(), Fault>> },
     /// Start small copy jobs in batches from now on.
     EnableBatches,
     /// Change the number of background slots.
     BackgroundSlots(usize),
     /// Requests a summary of the queue and its dead letters.
-    Look(oneshot::Sender<(Summary, Vec<DeadLetter>)>),
+    Inspect(oneshot::Sender<(Summary, Vec<DeadLetter>)>),
 }
 
 /// What to do with a dead letter, which is a job that failed permanently.
@@ -75,13 +75,13 @@ pub(crate) struct Inbox {
 }
 
 /// A job that a caller is waiting for. Dropping this early cancels the job.
-struct Awaited<'a> {
+struct CancelOnDrop<'a> {
     work: &'a Work,
     job: Option<JobId>,
     end: oneshot::Receiver<Result<(), String>>,
 }
 
-impl Drop for Awaited<'_> {
+impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(job) = self.job {
             // Closing the channel tells the task which waiter has left.
@@ -111,9 +111,9 @@ impl Work {
     pub async fn do_now(&self, spec: JobSpec) -> Result<(), Fault> {
         let (accepted, job) = oneshot::channel();
         let (ended, end) = oneshot::channel();
-        self.tell(Command::Enqueue { spec, accepted, ended }).await?;
+        self.send_command(Command::Enqueue { spec, accepted, ended }).await?;
         let job = job.await.map_err(|_| stopping())??;
-        let mut awaited = Awaited { work: self, job: Some(job), end };
+        let mut awaited = CancelOnDrop { work: self, job: Some(job), end };
         let ended = (&mut awaited.end).await.map_err(|_| stopping())?;
         awaited.job = None;
         ended.map_err(|reason| {
@@ -130,7 +130,7 @@ impl Work {
     /// [`Kind::Busy`] if the queue is full, or [`Kind::Unavailable`] during shutdown.
     pub async fn put(&self, spec: JobSpec) -> Result<(), Fault> {
         let ((accepted, job), (ended, _)) = (oneshot::channel(), oneshot::channel());
-        self.tell(Command::Enqueue { spec, accepted, ended }).await?;
+        self.send_command(Command::Enqueue { spec, accepted, ended }).await?;
         job.await.map_err(|_| stopping())?.map(drop)
     }
 
@@ -151,17 +151,17 @@ impl Work {
 
     /// Sets the other online members, from which jobs may be stolen.
     pub(crate) async fn set_peers(&self, peers: Vec<PeerId>) {
-        self.tell(Command::Peers(peers)).await.ok();
+        self.send_command(Command::Peers(peers)).await.ok();
     }
 
     /// Reports that a peer went offline or restarted, which ends its leases.
     pub(crate) async fn gone(&self, peer: PeerId) {
-        self.tell(Command::Gone(peer)).await.ok();
+        self.send_command(Command::Gone(peer)).await.ok();
     }
 
     /// Lets the queue start small copy jobs in batches.
     pub(crate) async fn enable_batches(&self) {
-        self.tell(Command::EnableBatches).await.ok();
+        self.send_command(Command::EnableBatches).await.ok();
     }
 
     /// Changes the number of background slots. Returns false if the queue is too busy to be told.
@@ -171,7 +171,7 @@ impl Work {
 
     /// Reports the outcome of a job that ran on this peer.
     pub(crate) async fn finished(&self, lease: LeaseName, outcome: Outcome) {
-        self.tell(Command::Finished(lease, outcome)).await.ok();
+        self.send_command(Command::Finished(lease, outcome)).await.ok();
     }
 
     /// Returns a summary of the queue, and the jobs that failed permanently. Cost: O(jobs).
@@ -180,7 +180,7 @@ impl Work {
     /// [`Kind::Unavailable`] during shutdown.
     pub async fn look(&self) -> Result<(Summary, Vec<DeadLetter>), Fault> {
         let (reply, seen) = oneshot::channel();
-        self.tell(Command::Look(reply)).await?;
+        self.send_command(Command::Inspect(reply)).await?;
         seen.await.map_err(|_| stopping())
     }
 
@@ -189,9 +189,9 @@ impl Work {
     /// # Errors
     /// [`Kind::NotFound`] if this peer has no such failed job, or [`Kind::Unavailable`] during
     /// shutdown.
-    pub async fn settle_letter(&self, number: u64, wish: LetterWish) -> Result<(), Fault> {
+    pub async fn settle_letter(&self, number: u64, action: LetterWish) -> Result<(), Fault> {
         let (reply, answer) = oneshot::channel();
-        self.tell(Command::Letter { number, wish, reply }).await?;
+        self.send_command(Command::DeadLetter { number, action, reply }).await?;
         answer.await.map_err(|_| stopping())?
     }
 
@@ -200,7 +200,7 @@ impl Work {
         &self.metrics
     }
 
-    async fn tell(&self, command: Command) -> Result<(), Fault> {
+    async fn send_command(&self, command: Command) -> Result<(), Fault> {
         self.commands.send(command).await.map_err(|_| stopping())
     }
 }

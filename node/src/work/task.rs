@@ -20,7 +20,7 @@ use super::rows;
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Net};
 
 /// Most commands in one batch.
-const COMMANDS_TOGETHER: usize = 256;
+const COMMAND_BATCH_MAX: usize = 256;
 /// Sends in flight. More are dropped: the network is then stalled, and the protocol tolerates loss.
 const SENDS_MAX: usize = 256;
 
@@ -30,20 +30,20 @@ pub(crate) type Suiting = Arc<dyn Fn(PeerId, &JobSpec) -> Suits + Send + Sync>;
 /// The channels on which a submitter learns that its job was accepted, and how it ended.
 type Waiting = (oneshot::Sender<Result<JobId, Fault>>, Ended);
 
-struct Shell<E: Env> {
+struct QueueTask<E: Env> {
     env: E,
     inbox: Inbox,
     queue: Queue,
     suiting: Suiting,
     /// Submissions that await acceptance, by tag.
-    asked: BTreeMap<u64, Waiting>,
+    submissions: BTreeMap<u64, Waiting>,
     /// The waiters of each job. Callers limit how many wait for one job.
     awaited: BTreeMap<JobId, Vec<Ended>>,
     /// Jobs that have started and are not yet with the executor, by slot.
     started: BTreeMap<Option<u64>, Vec<Task>>,
     tag: u64,
     /// A reservation of job numbers that a full disk rejected. It is retried with the next write.
-    numbers_owed: Option<Change>,
+    unsaved_reservation: Option<Change>,
     sends: Arc<Semaphore>,
 }
 
@@ -60,23 +60,23 @@ pub(crate) async fn run<E: Env>(
     let rows::Stored { rows, numbers } = rows::read(env.disk()).await?;
     let own = env.net().local_peer();
     let queue = Queue::new(own, policy, env.prng(), numbers, rows);
-    let shell = Shell {
+    let task = QueueTask {
         env,
         inbox,
         queue,
         suiting,
-        asked: BTreeMap::new(),
+        submissions: BTreeMap::new(),
         awaited: BTreeMap::new(),
         started: BTreeMap::new(),
         tag: 0,
-        numbers_owed: None,
+        unsaved_reservation: None,
         sends: Arc::new(Semaphore::new(SENDS_MAX)),
     };
-    shell.run().await;
+    task.run().await;
     Ok(())
 }
 
-impl<E: Env> Shell<E> {
+impl<E: Env> QueueTask<E> {
     async fn run(mut self) {
         loop {
             let deadline = self.queue.next_deadline();
@@ -88,7 +88,7 @@ impl<E: Env> Shell<E> {
                     self.perform(out).await
                 }
                 command = self.inbox.commands.recv() => match command {
-                    Some(command) => self.take_together(command).await,
+                    Some(command) => self.handle_batch(command).await,
                     None => return,
                 },
             };
@@ -101,10 +101,10 @@ impl<E: Env> Shell<E> {
     }
 
     /// Handles `first` and the commands queued behind it, and stores their changes together.
-    async fn take_together(&mut self, first: Command) -> Result<(), DiskError> {
+    async fn handle_batch(&mut self, first: Command) -> Result<(), DiskError> {
         let mut out = Vec::new();
-        self.take(first, &mut out);
-        for _ in 1..COMMANDS_TOGETHER {
+        self.on_command(first, &mut out);
+        for _ in 1..COMMAND_BATCH_MAX {
             let Ok(command) = self.inbox.commands.try_recv() else { break };
             // Waiters are registered when `Accepted` is performed. Do that before a cancel of the
             // same job, which would otherwise miss the new waiter and remove its job.
@@ -115,17 +115,17 @@ impl<E: Env> Shell<E> {
             if matches!(command, Command::Cancel(job) if is_accepted(job)) {
                 self.perform(std::mem::take(&mut out)).await?;
             }
-            self.take(command, &mut out);
+            self.on_command(command, &mut out);
         }
         self.perform(out).await
     }
 
-    fn take(&mut self, command: Command, out: &mut Vec<Output>) {
+    fn on_command(&mut self, command: Command, out: &mut Vec<Output>) {
         let input = match command {
             Command::Enqueue { spec, accepted, ended } => {
                 self.tag += 1;
                 let created = self.env.wall();
-                self.asked.insert(self.tag, (accepted, ended));
+                self.submissions.insert(self.tag, (accepted, ended));
                 Input::Enqueue { tag: self.tag, spec, created }
             }
             Command::Cancel(job) => {
@@ -157,7 +157,7 @@ impl<E: Env> Shell<E> {
                 self.queue.set_background_slots(slots);
                 Input::Tick
             }
-            Command::Letter { number, wish, reply } => {
+            Command::DeadLetter { number, action, reply } => {
                 let job = JobId { origin: self.env.net().local_peer(), number };
                 if !self.queue.is_dead_letter(job) {
                     let detail =
@@ -166,12 +166,12 @@ impl<E: Env> Shell<E> {
                     return;
                 }
                 reply.send(Ok(())).ok();
-                match wish {
+                match action {
                     LetterWish::Retry => Input::Revive { job },
                     LetterWish::Forget => Input::Cancel { job },
                 }
             }
-            Command::Look(reply) => {
+            Command::Inspect(reply) => {
                 let letters = self.queue.dead_letters().collect();
                 // The caller may have been cancelled.
                 reply.send((self.queue.summary(), letters)).ok();
@@ -201,13 +201,13 @@ impl<E: Env> Shell<E> {
         let mut more = Vec::new();
         let is_change = |output: &Output| matches!(output, Output::Store(_));
         let (changes, rest): (Vec<_>, Vec<_>) = out.into_iter().partition(is_change);
-        let owed = self.numbers_owed.take().into_iter();
+        let owed = self.unsaved_reservation.take().into_iter();
         let changes: Vec<Change> = owed.chain(changes.into_iter().filter_map(change_of)).collect();
         let is_stored = changes.is_empty() || self.store(&changes).await?;
         if !is_stored {
             // Job numbers must never be reused after a crash, so retry the reservation later.
             let is_numbers = |change: &&Change| matches!(change, Change::Numbers(_));
-            self.numbers_owed = changes.iter().rfind(is_numbers).cloned();
+            self.unsaved_reservation = changes.iter().rfind(is_numbers).cloned();
         }
         // Refuse new jobs that a full disk could not store, because a crash would lose them. Accept
         // those that would be rediscovered anyway, because this peer may be coordinating repair for
@@ -271,14 +271,14 @@ impl<E: Env> Shell<E> {
             Output::Store(_) => {}
             Output::Accepted { tag, job } => {
                 metrics.enqueued.inc();
-                let Some((accepted, ended)) = self.asked.remove(&tag) else { return };
+                let Some((accepted, ended)) = self.submissions.remove(&tag) else { return };
                 // If the submitter has gone, the job still runs, which is harmless.
                 if accepted.send(Ok(job)).is_ok() {
                     self.awaited.entry(job).or_default().push(ended);
                 }
             }
             Output::Refused { tag, fault } => {
-                if let Some((accepted, _)) = self.asked.remove(&tag) {
+                if let Some((accepted, _)) = self.submissions.remove(&tag) {
                     accepted.send(Err(fault)).ok();
                 }
             }
