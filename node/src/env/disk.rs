@@ -276,17 +276,17 @@ pub trait Disk: Clone + Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<Vec<(Bytes, Bytes)>, DiskError>> + Send;
 
-    /// Runs `question` on a snapshot that includes every completed write.
+    /// Runs `query` on a snapshot that includes every completed write.
     ///
     /// The closure may block on a reader thread. It may also run more than once: an implementation
     /// can try it on cached data first and discard the result.
     ///
     /// # Errors
-    /// [`DiskError`], including any that `question` returns.
+    /// [`DiskError`], including any that `query` returns.
     fn query<T: Send + 'static>(
         &self,
         home: Home,
-        question: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
+        query: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> impl Future<Output = Result<T, DiskError>> + Send;
 
     /// Runs `change` on a snapshot like [`Self::query`], then applies the batch that it returns as
@@ -391,7 +391,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
 }
 
 /// An open file. Clones share it.
-#[expect(clippy::len_without_is_empty, reason = "nobody asks a device whether a file is empty")]
+#[expect(clippy::len_without_is_empty, reason = "no caller needs `is_empty`")]
 pub trait DiskFile: Clone + Send + Sync + 'static {
     /// Writes `parts` contiguously at `offset`. They are not durable until [`DiskFile::sync`].
     ///

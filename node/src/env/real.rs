@@ -1,5 +1,5 @@
 //! The production [`Env`]: the operating system's clock and entropy, Tokio, libp2p and RocksDB.
-#![expect(clippy::disallowed_methods, reason = "this is where the real clock and tasks come in")]
+#![expect(clippy::disallowed_methods, reason = "this module provides the real clock and tasks")]
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -61,7 +61,7 @@ impl RealEnv {
 pub fn fill(mut bytes: &mut [u8]) {
     while !bytes.is_empty() {
         let got = rustix::rand::getrandom(&mut *bytes, rustix::rand::GetRandomFlags::empty())
-            .expect("the operating system gives entropy");
+            .expect("the operating system provides entropy");
         bytes = &mut bytes[got..];
     }
 }
