@@ -18,7 +18,7 @@ use super::words::{PARTS_TOKENIZER, WORDS_TOKENIZER, Words, has_compound};
 /// names.
 const SEPARATOR: char = '\0';
 /// The character after [`SEPARATOR`], used as an upper bound.
-const BEHIND: char = '\u{1}';
+const AFTER_SEPARATOR: char = '\u{1}';
 
 /// A document's unique key. Local objects sort by bucket and key. Catalog entries, which are in a
 /// separate index, sort by cluster and sequence number.
@@ -42,7 +42,7 @@ impl Id {
     /// Returns bounds that enclose the ids of all of a cluster's entries.
     #[must_use]
     pub fn range_of(cluster: ClusterId) -> (Self, Self) {
-        (Self(format!("{cluster}{SEPARATOR}")), Self(format!("{cluster}{BEHIND}")))
+        (Self(format!("{cluster}{SEPARATOR}")), Self(format!("{cluster}{AFTER_SEPARATOR}")))
     }
 
     /// Returns the sequence number and entry id of an id made by [`Self::listed`].
@@ -128,7 +128,7 @@ impl Document {
 
 /// The fields that queries match against.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Searched {
+pub(super) struct SearchFields {
     /// Words of bucket and key.
     pub(super) name: Field,
     /// Words of tags and content type.
@@ -148,17 +148,17 @@ pub(super) struct Searched {
 pub(super) struct Fields {
     pub(super) schema: Schema,
     pub(super) id: Field,
-    pub(super) all: Searched,
+    pub(super) all: SearchFields,
     /// A copy of the searchable fields for public local objects only, so that the timing of a
     /// non-member's search does not reveal words in private objects.
-    pub(super) published: Searched,
+    pub(super) published: SearchFields,
     pub(super) owner: Field,
     pub(super) cluster: Field,
     pub(super) cid: Field,
     pub(super) public: Field,
     pub(super) modified: Field,
     version: Field,
-    kept: Field,
+    stored: Field,
 }
 
 /// Name of the modification time field, which affects ranking.
@@ -178,7 +178,7 @@ fn add_text(doc: &mut TantivyDocument, (whole, parts): (Field, Field), text: &st
     }
 }
 
-impl Searched {
+impl SearchFields {
     fn add(&self, doc: &mut TantivyDocument, document: &Document) {
         let (names, words) = ((self.name, self.name_parts), (self.words, self.word_parts));
         // Separate values, so that no phrase spans the key and the bucket.
@@ -210,7 +210,7 @@ impl Fields {
         let parts = indexing.clone().set_tokenizer(PARTS_TOKENIZER).set_fieldnorms(false);
         let parts = TextOptions::default().set_indexing_options(parts);
         let text = TextOptions::default().set_indexing_options(indexing);
-        let mut searched = |of: &str| Searched {
+        let mut searched = |of: &str| SearchFields {
             name: schema.add_text_field(&format!("{of}name"), text.clone()),
             words: schema.add_text_field(&format!("{of}words"), text.clone()),
             name_parts: schema.add_text_field(&format!("{of}name_parts"), parts.clone()),
@@ -231,7 +231,7 @@ impl Fields {
             public: schema.add_bool_field("public", INDEXED),
             modified: schema.add_u64_field(MODIFIED, FAST),
             version: schema.add_u64_field(VERSION, FAST),
-            kept: schema.add_bytes_field("kept", STORED),
+            stored: schema.add_bytes_field("kept", STORED),
             schema: schema.build(),
         }
     }
@@ -252,14 +252,14 @@ impl Fields {
         doc.add_bool(self.public, document.public);
         doc.add_u64(self.modified, document.modified_ms);
         doc.add_u64(self.version, document.version);
-        let kept = serde_json::to_vec(document)
+        let json = serde_json::to_vec(document)
             .map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
-        doc.add_bytes(self.kept, &kept);
+        doc.add_bytes(self.stored, &json);
         Ok(doc)
     }
 
     /// Decodes the stored document.
-    pub(super) fn kept(doc: &TantivyDocument) -> Result<Document, Fault> {
+    pub(super) fn stored_document(doc: &TantivyDocument) -> Result<Document, Fault> {
         // The only stored field. Its number differs between layouts.
         let bytes = doc.field_values().find_map(|(_, value)| value.as_bytes());
         let corrupt = |why: String| {

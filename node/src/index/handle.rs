@@ -30,7 +30,7 @@ use crate::memory::MemoryBudget;
 /// Relative score boost of an object that was just written.
 const FRESH_BOOST: f64 = 0.25;
 /// Half-life of that boost: 30 days.
-const FRESH_HALF_MS: f64 = 30.0 * 24.0 * 3600.0 * 1000.0;
+const FRESH_HALF_LIFE_MS: f64 = 30.0 * 24.0 * 3600.0 * 1000.0;
 
 /// Entries fetched at a time when looking for the clusters that list a root.
 const LISTED_PAGE: usize = 64;
@@ -330,9 +330,9 @@ impl Index {
     /// # Errors
     /// [`Kind::Internal`] when it cannot be read.
     pub fn search(&self, query: &Query, page: Page, now: WallTime) -> Result<Found, Fault> {
-        let asked = query::of(query, &self.0.fields);
+        let compiled = query::of(query, &self.0.fields);
         let searcher = self.searcher();
-        self.search_in(&asked, &searcher, page, now.as_unix_millis())
+        self.search_in(&compiled, &searcher, page, now.as_unix_millis())
     }
 
     /// Searches other clusters' entries, restricted to `among` if it is given. Fuzzy and prefix
@@ -347,9 +347,9 @@ impl Index {
         page: Page,
         now: WallTime,
     ) -> Result<Found, Fault> {
-        let asked = query::of_others(query, among, &self.0.fields);
+        let compiled = query::of_others(query, among, &self.0.fields);
         let searcher = self.searcher();
-        self.search_in(&asked, &searcher, page, now.as_unix_millis())
+        self.search_in(&compiled, &searcher, page, now.as_unix_millis())
     }
 
     /// Runs [`Self::search`] on this index and [`Self::search_others`] on `others`. Both use the
@@ -364,11 +364,11 @@ impl Index {
         page: Page,
         now: WallTime,
     ) -> Result<[Found; 2], Fault> {
-        let all = Together([self.searcher(), others.searcher()]);
+        let all = CombinedStatistics([self.searcher(), others.searcher()]);
         let now = now.as_unix_millis();
         let ours = self.search_in(&query::of(query, &self.0.fields), &all, page, now);
-        let asked = query::of_others(query, among, &others.0.fields);
-        let theirs = others.search_in(&asked, &all, page, now);
+        let compiled = query::of_others(query, among, &others.0.fields);
+        let theirs = others.search_in(&compiled, &all, page, now);
         Ok([ours?, theirs?])
     }
 
@@ -384,10 +384,10 @@ impl Index {
     ) -> Result<Vec<Found>, Fault> {
         let now = now.as_unix_millis();
         let visible = query::within(query, buckets, &self.0.fields);
-        let mut found = vec![self.search_in(&visible, &AllAlike, page, now)?];
+        let mut found = vec![self.search_in(&visible, &UniformStatistics, page, now)?];
         if let Some((others, among)) = others {
-            let asked = query::of_others(query, among, &others.0.fields);
-            found.push(others.search_in(&asked, &AllAlike, page, now)?);
+            let compiled = query::of_others(query, among, &others.0.fields);
+            found.push(others.search_in(&compiled, &UniformStatistics, page, now)?);
         }
         Ok(found)
     }
@@ -399,8 +399,8 @@ impl Index {
     /// As [`Self::search`].
     pub fn search_public(&self, query: &Query, page: Page, now: WallTime) -> Result<Found, Fault> {
         let fields = &self.0.fields;
-        let asked = query::of_public(query, fields);
-        self.search_in(&asked, &AllAlike, page, now.as_unix_millis())
+        let compiled = query::of_public(query, fields);
+        self.search_in(&compiled, &UniformStatistics, page, now.as_unix_millis())
     }
 
     /// Searches `documents` without adding them to the index, and scores them as if they were in
@@ -418,9 +418,9 @@ impl Index {
         let beside = Self::in_memory()?;
         beside.change(documents.into_iter().map(Box::new).map(IndexChange::Put).collect())?;
         beside.commit(0)?;
-        let asked = query::of(query, &self.0.fields);
-        let all = Together([self.searcher(), beside.searcher()]);
-        beside.search_in(&asked, &all, page, now.as_unix_millis())
+        let compiled = query::of(query, &self.0.fields);
+        let all = CombinedStatistics([self.searcher(), beside.searcher()]);
+        beside.search_in(&compiled, &all, page, now.as_unix_millis())
     }
 
     /// Returns one entry from each cluster that lists `root`, stopping once at least `clusters` are
@@ -438,11 +438,11 @@ impl Index {
         let mut found = BTreeMap::new();
         let page = Page { after: 0, limit: LISTED_PAGE };
         loop {
-            let mut asked = vec![(Occur::Must, is(fields.cid, root.to_string()))];
+            let mut compiled = vec![(Occur::Must, is(fields.cid, root.to_string()))];
             let known = found.keys().map(|cluster: &ClusterId| cluster.to_string());
-            asked.extend(known.map(|cluster| (Occur::MustNot, is(fields.cluster, cluster))));
+            compiled.extend(known.map(|cluster| (Occur::MustNot, is(fields.cluster, cluster))));
             let searcher = self.searcher();
-            let others = self.search_in(&BooleanQuery::new(asked), &searcher, page, 0);
+            let others = self.search_in(&BooleanQuery::new(compiled), &searcher, page, 0);
             let others = others?.hits;
             let (is_last, before) = (others.len() < LISTED_PAGE, found.len());
             for document in others.into_iter().map(|hit| hit.document) {
@@ -458,7 +458,7 @@ impl Index {
 
     fn search_in(
         &self,
-        asked: &dyn TantivyQuery,
+        compiled: &dyn TantivyQuery,
         statistics: &dyn Bm25StatisticsProvider,
         page: Page,
         now_ms: u64,
@@ -476,12 +476,12 @@ impl Index {
         });
         self.checked(|| {
             let (best, total) = searcher
-                .search_with_statistics_provider(asked, &(ranked, Count), statistics)
+                .search_with_statistics_provider(compiled, &(ranked, Count), statistics)
                 .map_err(|error| failed(&error))?;
             let mut hits = Vec::with_capacity(best.len());
             for ((score, _), address) in best {
                 let stored = searcher.doc(address).map_err(|error| failed(&error))?;
-                hits.push(Hit { document: Fields::kept(&stored)?, score });
+                hits.push(Hit { document: Fields::stored_document(&stored)?, score });
             }
             Ok(Found { hits, total: total as u64 })
         })
@@ -489,9 +489,9 @@ impl Index {
 }
 
 /// Constant statistics, in which every term is equally rare and the average field length is fixed.
-struct AllAlike;
+struct UniformStatistics;
 
-impl Bm25StatisticsProvider for AllAlike {
+impl Bm25StatisticsProvider for UniformStatistics {
     fn total_num_tokens(&self, _: Field) -> tantivy::Result<u64> {
         Ok(8_000)
     }
@@ -506,15 +506,15 @@ impl Bm25StatisticsProvider for AllAlike {
 }
 
 /// The combined statistics of two indexes.
-struct Together([Searcher; 2]);
+struct CombinedStatistics([Searcher; 2]);
 
-impl Together {
+impl CombinedStatistics {
     fn sum(&self, count: impl Fn(&Searcher) -> tantivy::Result<u64>) -> tantivy::Result<u64> {
         self.0.iter().map(count).sum()
     }
 }
 
-impl Bm25StatisticsProvider for Together {
+impl Bm25StatisticsProvider for CombinedStatistics {
     fn total_num_tokens(&self, field: Field) -> tantivy::Result<u64> {
         self.sum(|searcher| searcher.total_num_tokens(field))
     }
@@ -528,10 +528,10 @@ impl Bm25StatisticsProvider for Together {
     }
 }
 
-/// Returns 1 at age zero, halving every [`FRESH_HALF_MS`].
+/// Returns 1 at age zero, halving every [`FRESH_HALF_LIFE_MS`].
 #[expect(clippy::cast_precision_loss, reason = "an age in milliseconds, for ranking")]
 fn freshness(age_ms: u64) -> f64 {
-    (-(age_ms as f64) / FRESH_HALF_MS).exp2()
+    (-(age_ms as f64) / FRESH_HALF_LIFE_MS).exp2()
 }
 
 pub(super) fn failed(error: &TantivyError) -> Fault {

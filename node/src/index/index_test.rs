@@ -37,17 +37,18 @@ pub(super) fn put(document: Document) -> IndexChange {
 }
 
 pub(super) fn index_of(documents: impl IntoIterator<Item = Document>) -> Index {
-    let index = Index::in_memory().expect("there is memory");
-    index.change(documents.into_iter().map(put).collect()).expect("they are taken");
-    index.commit(1).expect("they are committed");
+    let index = Index::in_memory().expect("index opens");
+    index.change(documents.into_iter().map(put).collect()).expect("change succeeds");
+    index.commit(1).expect("commit succeeds");
     index
 }
 
 /// Returns the keys that a query finds, best first.
 pub(super) fn keys(index: &Index, query: &str) -> Vec<String> {
-    let query = Query::parse(query).expect("it is a query");
+    let query = Query::parse(query).expect("valid query");
     let page = Page { after: 0, limit: 100 };
-    let found = index.search(&query, page, WallTime::from_unix_millis(NOW_MS)).expect("it reads");
+    let found =
+        index.search(&query, page, WallTime::from_unix_millis(NOW_MS)).expect("read succeeds");
     assert_eq!(found.total, found.hits.len() as u64);
     found.hits.into_iter().map(|hit| hit.document.key).collect()
 }
@@ -79,13 +80,13 @@ fn words_of_names_and_tags_are_found_in_any_case_and_without_accents() {
     ] {
         assert_eq!(keys(&index, query), [key], "{query}");
     }
-    assert_eq!(keys(&index, "oslo report"), Vec::<String>::new(), "all must be there");
+    assert_eq!(keys(&index, "oslo report"), Vec::<String>::new(), "every word must match");
     assert_eq!(keys(&index, "photos").len(), 4, "the bucket is part of the name");
     assert_eq!(keys(&index, "").len(), 4);
 }
 
 #[test]
-fn one_error_is_forgiven_in_a_word_and_two_in_a_long_one() {
+fn allows_one_typo_and_two_in_long_words() {
     let index = index_of([document("holiday oslo.jpg", &[]), document("international.txt", &[])]);
     for query in
         ["holyday", "hoilday", "holidays", "oslp", "international", "internatoinal", "intrnatinal"]
@@ -101,7 +102,7 @@ fn one_error_is_forgiven_in_a_word_and_two_in_a_long_one() {
 }
 
 #[test]
-fn prefixes_phrases_and_what_must_not_be_there() {
+fn matches_prefixes_phrases_and_exclusions() {
     let index = index_of([
         document("holiday oslo 2024.jpg", &[]),
         document("oslo holiday 2023.jpg", &[]),
@@ -119,15 +120,15 @@ fn prefixes_phrases_and_what_must_not_be_there() {
 }
 
 #[test]
-fn numbered_names_are_all_found_by_how_their_numbers_begin() {
+fn phrase_prefix_finds_all_numbered_names() {
     let count = 30_000;
     let numbered = (0..count).map(|number| document(&format!("img-{number:06}.jpg"), &[]));
     let others = (0..100).map(|number| document(&format!("0{number} img.jpg"), &[]));
     let index = index_of(numbered.chain(others));
     let page = Page { after: 0, limit: 1 };
     let total = |text: &str| {
-        let query = Query::parse(text).expect("it is a query");
-        index.search(&query, page, WallTime::from_unix_millis(NOW_MS)).expect("it reads").total
+        let query = Query::parse(text).expect("valid query");
+        index.search(&query, page, WallTime::from_unix_millis(NOW_MS)).expect("read succeeds").total
     };
     assert_eq!((total("img-0*"), total("img-00*"), total("img-00012*")), (count, 10_000, 10));
     // Each clause costs at most one pass over the names, so this finishes.
@@ -135,7 +136,7 @@ fn numbered_names_are_all_found_by_how_their_numbers_begin() {
 }
 
 #[test]
-fn properties_say_what_they_are_of() {
+fn filters_match_their_own_field() {
     let large =
         Document { size: 5_000_000, ..document("large", &[("place", "New York"), ("x", "")]) };
     let text = Document {
@@ -168,7 +169,7 @@ fn properties_say_what_they_are_of() {
 }
 
 #[test]
-fn the_best_comes_first() {
+fn ranks_by_field_age_and_exactness() {
     let aged = |key: &str, days: u64| Document {
         modified_ms: NOW_MS - days * DAY_MS,
         ..document(key, &[])
@@ -180,14 +181,14 @@ fn the_best_comes_first() {
 }
 
 #[test]
-fn pages_go_on_where_the_last_one_ended() {
+fn pages_cover_every_hit_once() {
     let index = index_of((0..25).map(|number| document(&format!("page {number:02}"), &[])));
-    let query = Query::parse("page").expect("it is a query");
+    let query = Query::parse("page").expect("valid query");
     let mut seen = Vec::new();
     for after in (0..30).step_by(10) {
         let page = Page { after, limit: 10 };
         let found =
-            index.search(&query, page, WallTime::from_unix_millis(NOW_MS)).expect("it reads");
+            index.search(&query, page, WallTime::from_unix_millis(NOW_MS)).expect("read succeeds");
         assert_eq!(found.total, 25);
         seen.extend(found.hits.into_iter().map(|hit| hit.document.key));
     }
@@ -196,36 +197,36 @@ fn pages_go_on_where_the_last_one_ended() {
 }
 
 #[test]
-fn a_change_replaces_what_was_and_is_found_from_the_commit_on() {
+fn changes_become_visible_at_commit() {
     let index = index_of([document("one", &[("a", "old")]), document("two", &[])]);
     let changes = vec![
         put(document("one", &[("a", "new")])),
         IndexChange::Remove(Id::of("photos", "two")),
         IndexChange::Remove(Id::of("photos", "never")),
     ];
-    index.change(changes).expect("they are taken");
+    index.change(changes).expect("change succeeds");
     assert_eq!(sorted(keys(&index, "")), ["one", "two"], "not committed yet");
-    index.commit(7).expect("it commits");
+    index.commit(7).expect("commit succeeds");
     assert_eq!(keys(&index, ""), ["one"]);
     assert_eq!((keys(&index, "new").len(), keys(&index, "old").len()), (1, 0));
-    assert_eq!((index.documents(), index.position().expect("it reads")), (1, 7));
+    assert_eq!((index.documents(), index.position().expect("read succeeds")), (1, 7));
 }
 
 #[test]
-fn ids_come_in_the_order_of_names_and_only_of_what_is_there() {
+fn ids_are_sorted_and_skip_deleted_documents() {
     let named =
         |bucket: &str, key: &str| Document { bucket: bucket.to_owned(), ..document(key, &[]) };
     let index = index_of([named("a-b", "x"), named("a", "y"), named("a", "z"), named("a", "gone")]);
-    index.change(vec![IndexChange::Remove(Id::of("a", "gone"))]).expect("it is taken");
-    index.change(vec![put(named("b", "late"))]).expect("it is taken");
-    index.commit(2).expect("it commits");
-    index.change(vec![put(Document { version: 9, ..named("a", "z") })]).expect("it is taken");
-    index.commit(3).expect("it commits");
+    index.change(vec![IndexChange::Remove(Id::of("a", "gone"))]).expect("change succeeds");
+    index.change(vec![put(named("b", "late"))]).expect("change succeeds");
+    index.commit(2).expect("commit succeeds");
+    index.change(vec![put(Document { version: 9, ..named("a", "z") })]).expect("change succeeds");
+    index.commit(3).expect("commit succeeds");
     let all = [("a", "y", 1), ("a", "z", 9), ("a-b", "x", 1), ("b", "late", 1)];
     let all = all.map(|(bucket, key, version)| (Id::of(bucket, key), version));
-    assert_eq!(index.ids(None, None, 10).expect("it reads"), all);
-    assert_eq!(index.ids(Some(&all[0].0), Some(&all[2].0), 10).expect("it reads"), all[1..=2]);
-    assert_eq!(index.ids(None, None, 2).expect("it reads"), all[..2]);
+    assert_eq!(index.ids(None, None, 10).expect("read succeeds"), all);
+    assert_eq!(index.ids(Some(&all[0].0), Some(&all[2].0), 10).expect("read succeeds"), all[1..=2]);
+    assert_eq!(index.ids(None, None, 2).expect("read succeeds"), all[..2]);
     assert_eq!(all[2].0.parts(), ("a-b", "x"));
 }
 
@@ -233,19 +234,19 @@ fn ids_come_in_the_order_of_names_and_only_of_what_is_there() {
 fn ids_report_which_documents_are_public() {
     let documents = [("d", true), ("b", false), ("c", true), ("a", false), ("e", false)];
     let index = index_of(documents.map(|(key, public)| Document { public, ..document(key, &[]) }));
-    let found = index.ids_with_visibility(None, None, 10).expect("it reads");
+    let found = index.ids_with_visibility(None, None, 10).expect("read succeeds");
     let public: Vec<bool> = found.into_iter().map(|(.., public)| public).collect();
     assert_eq!(public, [false, false, true, true, false]);
 }
 
 #[test]
-fn who_may_know_of_what_is_public_learns_nothing_of_the_rest() {
+fn public_search_reveals_nothing_about_private_objects() {
     let public = |key: &str| Document { public: true, ..document(key, &[]) };
     let search = |index: &Index, query: &str| -> Vec<(String, u64)> {
-        let query = Query::parse(query).expect("it is a query");
+        let query = Query::parse(query).expect("valid query");
         let page = Page { after: 0, limit: 10 };
         let now = WallTime::from_unix_millis(NOW_MS);
-        let found = index.search_public(&query, page, now).expect("it reads");
+        let found = index.search_public(&query, page, now).expect("read succeeds");
         let scored = |hit: super::Hit| (hit.document.key, hit.score.to_bits());
         found.hits.into_iter().map(scored).collect()
     };
@@ -260,65 +261,69 @@ fn who_may_know_of_what_is_public_learns_nothing_of_the_rest() {
 }
 
 #[test]
-fn what_others_say_that_fits_is_found_if_it_does_and_ranked_as_if_it_were_there() {
+fn remote_hits_are_checked_and_ranked_without_being_indexed() {
     let index = index_of([document("oslo 1", &[]), document("oslo 2", &[]), document("rare", &[])]);
-    let query = Query::parse("oslo").expect("it is a query");
+    let query = Query::parse("oslo").expect("valid query");
     let now = WallTime::from_unix_millis(NOW_MS);
-    let told = vec![document("harbour", &[]), document("oslo 3", &[]), document("oslp", &[])];
-    let found = index.search_beside(told, &query, now).expect("it reads");
+    let remote_hits =
+        vec![document("harbour", &[]), document("oslo 3", &[]), document("oslp", &[])];
+    let found = index.search_beside(remote_hits, &query, now).expect("read succeeds");
     let keys: Vec<&str> = found.hits.iter().map(|hit| &hit.document.key[..]).collect();
     assert_eq!((keys, found.total), (vec!["oslo 3", "oslp"], 2));
-    let there = index.search(&query, Page { after: 0, limit: 1 }, now).expect("it reads");
+    let there = index.search(&query, Page { after: 0, limit: 1 }, now).expect("read succeeds");
     assert!((found.hits[0].score / there.hits[0].score - 1.0).abs() < 0.5);
-    assert_eq!(index.documents(), 3, "nothing of it was kept");
+    assert_eq!(index.documents(), 3, "the remote hits are not indexed");
 }
 
 #[test]
-fn an_own_name_is_worth_as_much_as_those_that_others_have_many_of() {
+fn local_and_remote_scores_share_statistics() {
     let own = index_of([document("mine/invoice.txt", &[]), document("mine/letter.txt", &[])]);
     let theirs = |number: u32| {
         let key = if number < 40 { format!("invoice {number}.txt") } else { number.to_string() };
         Document { modified_ms: NOW_MS - DAY_MS, ..document(&key, &[]) }
     };
     let others = index_of((0..1_000).map(theirs));
-    let query = Query::parse("invoice").expect("it is a query");
+    let query = Query::parse("invoice").expect("valid query");
     let (page, now) = (Page { after: 0, limit: 5 }, WallTime::from_unix_millis(NOW_MS));
-    let found = own.search_both((&others, None), &query, page, now).expect("it reads");
+    let found = own.search_both((&others, None), &query, page, now).expect("read succeeds");
     let [own, others] = found.map(|found| (found.total, found.hits[0].score));
     assert_eq!((own.0, others.0), (1, 40));
     assert!(own.1 >= others.1, "{own:?}, {others:?}");
 }
 
 #[test]
-fn an_index_is_there_again_after_a_start_and_one_that_is_damaged_is_made_anew() {
-    let folder = tempfile::tempdir().expect("there is a disk");
+fn reopens_a_committed_index_and_resets_a_corrupt_one() {
+    let folder = tempfile::tempdir().expect("temporary directory");
     {
-        let index = Index::open(folder.path()).expect("it is made");
-        assert_eq!((index.position().expect("it reads"), index.documents()), (0, 0));
-        index.change(vec![put(document("kept", &[]))]).expect("it is taken");
-        index.commit(42).expect("it commits");
-        index.change(vec![put(document("lost", &[]))]).expect("it is taken");
+        let index = Index::open(folder.path()).expect("index opens");
+        assert_eq!((index.position().expect("read succeeds"), index.documents()), (0, 0));
+        index.change(vec![put(document("kept", &[]))]).expect("change succeeds");
+        index.commit(42).expect("commit succeeds");
+        index.change(vec![put(document("lost", &[]))]).expect("change succeeds");
         index.close();
     }
     {
-        let index = Index::open(folder.path()).expect("it is opened");
-        assert_eq!(index.position().expect("it reads"), 42);
+        let index = Index::open(folder.path()).expect("index opens");
+        assert_eq!(index.position().expect("read succeeds"), 42);
         assert_eq!(keys(&index, ""), ["kept"]);
     }
-    let layout = std::fs::read_dir(folder.path()).expect("it is there").next().expect("it is one");
-    let meta = layout.expect("it reads").path().join("meta.json");
-    std::fs::write(&meta, b"{").expect("it can be damaged");
-    let index = Index::open(folder.path()).expect("it is made anew");
-    assert_eq!((index.position().expect("it reads"), index.documents()), (0, 0));
+    let layout = std::fs::read_dir(folder.path())
+        .expect("readable directory")
+        .next()
+        .expect("one layout directory");
+    let meta = layout.expect("read succeeds").path().join("meta.json");
+    std::fs::write(&meta, b"{").expect("writable file");
+    let index = Index::open(folder.path()).expect("index opens");
+    assert_eq!((index.position().expect("read succeeds"), index.documents()), (0, 0));
 }
 
 #[test]
-fn an_entry_of_another_cluster_takes_a_bounded_part_of_the_disk() {
+fn remote_entry_size_is_bounded() {
     assert_entry_size(|_, letter| letter, 4 << 10);
 }
 
 #[test]
-fn an_entry_made_of_compound_words_takes_a_bounded_part_of_the_disk() {
+fn compound_word_entry_size_is_bounded() {
     assert_entry_size(
         |at, letter| if at % 3 == 0 { letter.to_ascii_uppercase() } else { letter },
         9 << 10,
@@ -337,8 +342,8 @@ fn assert_entry_size(recase: fn(usize, char) -> char, bytes_max: u64) {
         (0..bytes).map(letter).enumerate().map(|(at, letter)| recase(at, letter)).collect()
     };
     for (key_bytes, tags) in [(1_024, 16), (200, 16), (1, 16), (1, 2)] {
-        let folder = tempfile::tempdir().expect("there is room");
-        let index = Index::open(folder.path()).expect("it opens");
+        let folder = tempfile::tempdir().expect("temporary directory");
+        let index = Index::open(folder.path()).expect("index opens");
         for sequence in 0..ENTRIES {
             let name = |_| (text(500 / tags / 2), text(500 / tags / 2));
             let tags = (0..tags).map(name).collect();
@@ -356,9 +361,9 @@ fn assert_entry_size(recase: fn(usize, char) -> char, bytes_max: u64) {
             let (cluster, id) = (ClusterId::from_bytes([1; 16]), EntryId([7; 32]));
             let now = WallTime::from_unix_millis(NOW_MS);
             let document = Document::listed(cluster, id, entry.clipped(now));
-            index.change(vec![put(document)]).expect("it is taken");
+            index.change(vec![put(document)]).expect("change succeeds");
         }
-        index.commit(0).expect("it is written");
+        index.commit(0).expect("commit succeeds");
         index.close();
         let each = bytes_of(folder.path()) / ENTRIES;
         assert!(each <= bytes_max, "{each} bytes with {key_bytes} of the key and {tags} tags");
@@ -366,7 +371,8 @@ fn assert_entry_size(recase: fn(usize, char) -> char, bytes_max: u64) {
 }
 
 fn bytes_of(folder: &Path) -> u64 {
-    let entries = std::fs::read_dir(folder).expect("it is a folder").map(|entry| entry.unwrap());
+    let entries =
+        std::fs::read_dir(folder).expect("readable directory").map(|entry| entry.unwrap());
     let bytes = entries.map(|entry| match entry.metadata().unwrap() {
         about if about.is_dir() => bytes_of(&entry.path()),
         about => about.len(),
@@ -375,7 +381,7 @@ fn bytes_of(folder: &Path) -> u64 {
 }
 
 #[test]
-fn a_cluster_that_lists_content_often_hides_no_other_that_has_it() {
+fn cluster_with_many_entries_does_not_hide_others() {
     let root = Cid::of(Codec::Raw, b"content");
     let listed = |cluster: u8, entry: u8, of: Cid| Document {
         listed: Some((ClusterId::from_bytes([cluster; 16]), EntryId([entry; 32]))),
@@ -398,7 +404,7 @@ fn a_cluster_that_lists_content_often_hides_no_other_that_has_it() {
 }
 
 #[test]
-fn a_million_variants_of_a_word_make_no_search_of_other_clusters_slow() {
+fn limits_expansion_only_for_remote_entries() {
     // Each variant differs from the word in two letters.
     let word = "photographs";
     let letters = |at: usize| {
@@ -423,11 +429,11 @@ fn a_million_variants_of_a_word_make_no_search_of_other_clusters_slow() {
     let index = index_of(variants.iter().map(|word| document(word, &[])));
     let (page, now) = (Page { after: 0, limit: 1 }, WallTime::from_unix_millis(NOW_MS));
     for query in [word.to_owned(), "p*".to_owned()] {
-        let query = Query::parse(&query).expect("it is a query");
-        let own = index.search(&query, page, now).expect("it reads").total;
-        let others = index.search_others(None, &query, page, now).expect("it reads").total;
+        let query = Query::parse(&query).expect("valid query");
+        let own = index.search(&query, page, now).expect("read succeeds").total;
+        let others = index.search_others(None, &query, page, now).expect("read succeeds").total;
         // Some variants change the first letter, and so do not match the prefix.
-        assert!(own >= count * 3 / 4, "own names are all found: {own} of {count}");
+        assert!(own >= count * 3 / 4, "local names are all found: {own} of {count}");
         assert!((1..own * 9 / 10).contains(&others), "{others} of {own}");
     }
 }

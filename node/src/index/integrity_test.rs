@@ -156,12 +156,12 @@ fn the_previous_layout_is_upgraded_even_after_an_interrupted_attempt() {
     let previous = folder.path().join(PREVIOUS_LAYOUT.to_string());
     fs::create_dir(&previous).unwrap();
     let mut schema = Schema::builder();
-    let kept = schema.add_bytes_field("kept", STORED);
+    let field = schema.add_bytes_field("kept", STORED);
     let old = tantivy::Index::create_in_dir(&previous, schema.build()).unwrap();
     let mut writer = old.writer_with_num_threads(1, 15 << 20).unwrap();
     for number in 1..ENTRIES {
         let mut stored = TantivyDocument::new();
-        stored.add_bytes(kept, &serde_json::to_vec(&remote(number)).unwrap());
+        stored.add_bytes(field, &serde_json::to_vec(&remote(number)).unwrap());
         writer.add_document(stored).unwrap();
     }
     writer.commit().unwrap();

@@ -18,27 +18,27 @@ use super::words::Words;
 
 /// A pattern for one token.
 enum Pattern {
-    Exactly(String),
-    Begins(String),
-    Like(DfaWrapper),
+    Exact(String),
+    Prefix(String),
+    Fuzzy(DfaWrapper),
 }
 
 impl Pattern {
     /// Returns a pattern that matches `word` with up to `errors` typos.
-    fn like(word: &str, errors: u8) -> Self {
+    fn fuzzy(word: &str, errors: u8) -> Self {
         // The automaton ignores the field.
         let term = Term::from_field_text(Field::from_field_id(0), word);
         match FuzzyTermQuery::new(term, errors, true).automaton() {
-            Ok(automaton) => Self::Like(automaton),
-            Err(_) => Self::Exactly(word.to_owned()),
+            Ok(automaton) => Self::Fuzzy(automaton),
+            Err(_) => Self::Exact(word.to_owned()),
         }
     }
 
     fn fits(&self, word: &str) -> bool {
         match self {
-            Self::Exactly(wanted) => word == wanted,
-            Self::Begins(wanted) => word.starts_with(wanted.as_str()),
-            Self::Like(automaton) => {
+            Self::Exact(wanted) => word == wanted,
+            Self::Prefix(wanted) => word.starts_with(wanted.as_str()),
+            Self::Fuzzy(automaton) => {
                 let next = |state, byte: &u8| automaton.accept(&state, *byte);
                 automaton.is_match(&word.as_bytes().iter().fold(automaton.start(), next))
             }
@@ -47,7 +47,7 @@ impl Pattern {
 }
 
 /// The compiled patterns of one query.
-struct Marker<'a> {
+struct Highlighter<'a> {
     words: Words,
     /// One sequence of adjacent words per text clause.
     phrases: Vec<Vec<Pattern>>,
@@ -56,7 +56,7 @@ struct Marker<'a> {
     query: &'a Query,
 }
 
-impl<'a> Marker<'a> {
+impl<'a> Highlighter<'a> {
     fn of(query: &'a Query) -> Self {
         let mut words = Words::default();
         let phrases = patterns(query, |text| words.of(text), errors_forgiven);
@@ -85,7 +85,7 @@ impl<'a> Marker<'a> {
             return;
         }
         let mut found = Vec::new();
-        if self.names(part, tag, text) {
+        if self.matches_filter(part, tag, text) {
             found.push((0, text.len()));
         }
         let (words, parts) = (self.words.tokens(text), self.words.part_tokens(text));
@@ -97,7 +97,7 @@ impl<'a> Marker<'a> {
             }
         }
         let chars = |bytes: usize| text.get(..bytes).map_or(0, |before| before.chars().count());
-        let marked = together(found).into_iter().take(SEARCH_MARKS_MAX);
+        let marked = merge_ranges(found).into_iter().take(SEARCH_MARKS_MAX);
         marks.extend(marked.map(|(start, end)| Mark {
             part,
             tag: tag.cloned(),
@@ -107,7 +107,7 @@ impl<'a> Marker<'a> {
     }
 
     /// Returns whether a filter such as `bucket:` or `tag:` matches this whole text.
-    fn names(&self, part: Marked, tag: Option<&String>, text: &str) -> bool {
+    fn matches_filter(&self, part: Marked, tag: Option<&String>, text: &str) -> bool {
         let mut wanted = self.query.clauses.iter().filter(|clause| !clause.excludes);
         wanted.any(|Clause { wanted, .. }| match (part, wanted) {
             (Marked::Bucket, Wanted::Bucket(bucket)) => bucket == text,
@@ -128,8 +128,8 @@ pub fn marks<'a>(
     query: &Query,
     documents: impl IntoIterator<Item = &'a Document>,
 ) -> Vec<Vec<Mark>> {
-    let mut marker = Marker::of(query);
-    documents.into_iter().map(|document| marker.marks(document)).collect()
+    let mut highlighter = Highlighter::of(query);
+    documents.into_iter().map(|document| highlighter.marks(document)).collect()
 }
 
 /// Returns a sequence of patterns for each text clause that a hit must match.
@@ -146,13 +146,13 @@ fn patterns(
         let mut words = tokenize(text);
         let last = words.pop()?;
         let last = if matches!(wanted, Wanted::Prefix(_)) {
-            Pattern::Begins(last)
+            Pattern::Prefix(last)
         } else if matches!(wanted, Wanted::Word(_)) && words.is_empty() {
-            Pattern::like(&last, typos(&last))
+            Pattern::fuzzy(&last, typos(&last))
         } else {
-            Pattern::Exactly(last)
+            Pattern::Exact(last)
         };
-        Some(words.into_iter().map(Pattern::Exactly).chain([last]).collect())
+        Some(words.into_iter().map(Pattern::Exact).chain([last]).collect())
     });
     phrases.collect()
 }
@@ -172,7 +172,7 @@ fn span(phrase: &[Pattern], positions: &[&[Token]]) -> Option<(usize, usize)> {
 }
 
 /// Sorts the ranges, merges those that overlap and drops empty ones.
-fn together(mut ranges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
+fn merge_ranges(mut ranges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
     ranges.retain(|(start, end)| start < end);
     ranges.sort_unstable();
     let mut all: Vec<(usize, usize)> = Vec::new();
@@ -213,8 +213,8 @@ mod tests {
     /// Returns the highlighted texts.
     fn marked(key: &str, query: &str) -> Vec<(Marked, String)> {
         let document = document(key);
-        let query = Query::parse(query).expect("it is a query");
-        let all = marks(&query, [&document]).pop().expect("one for each");
+        let query = Query::parse(query).expect("valid query");
+        let all = marks(&query, [&document]).pop().expect("one result per document");
         let text = |Mark { part, tag, start, end }: Mark| {
             let text = match part {
                 Marked::Bucket => &document.bucket,
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_marked_is_what_was_found() {
+    fn highlights_the_matched_text() {
         let key = "2024/Høliday Øslo_final oslo.jpg";
         for (query, expected) in [
             ("oslo", vec![(Marked::Key, "Øslo"), (Marked::Key, "oslo")]),
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_of_one_word_many_times_is_marked_so_often_and_no_more() {
+    fn limits_and_merges_highlights() {
         assert_eq!(marked(&"a ".repeat(500), "a").len(), SEARCH_MARKS_MAX);
         // Overlapping matches merge into one highlight.
         assert_eq!(marked("a b a b a", "\"a b a\""), [(Marked::Key, "a b a b a".to_owned())]);

@@ -3,9 +3,9 @@
 //! A peer has one index of local objects and one of other clusters' catalogs. Both are derived
 //! data: they are verified and rebuilt automatically, and never delay an object write.
 
-mod alike;
 mod directory;
 mod document;
+mod fuzzy;
 mod handle;
 mod integrity;
 mod marks;

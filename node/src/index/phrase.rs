@@ -11,45 +11,49 @@ use tantivy::query::{
 use tantivy::schema::{Field, IndexRecordOption};
 use tantivy::{BitSet, DocId, DocSet, Score, SegmentReader, TERMINATED, TantivyError, Term};
 
-/// Matches `words` followed by a term that starts with `begins`.
+/// Matches `words` followed by a term that starts with `prefix`.
 #[derive(Clone, Debug)]
-pub(super) struct PhraseBegins {
+pub(super) struct PhrasePrefixQuery {
     pub(super) field: Field,
     /// The leading words, which must match exactly.
     pub(super) words: Vec<Term>,
     /// The prefix of the last word.
-    pub(super) begins: String,
+    pub(super) prefix: String,
     /// Limit on the terms that the prefix expands to. It is set for other clusters' untrusted
     /// names, and also enables the position limits.
-    pub(super) most: Option<u32>,
+    pub(super) expansions_max: Option<u32>,
 }
 
 /// Positions of a term examined in one untrusted name. Real names rarely repeat a word.
-const PLACES_OF_ONE_MAX: usize = 8;
+const POSITIONS_PER_DOC_MAX: usize = 8;
 
 /// Positions examined per segment: twice the maximum number of names. Each costs eight bytes and
 /// about 100 ns.
-const PLACES_MAX: usize = 4 << 20;
+const POSITIONS_MAX: usize = 4 << 20;
 
 /// The remaining budget of positions to examine.
-struct Looks {
-    of_one: usize,
+struct PositionBudget {
+    per_doc: usize,
     left: usize,
 }
 
 /// Packs a document and a position into one sortable key.
-fn place(doc: DocId, position: u32) -> u64 {
+fn position_key(doc: DocId, position: u32) -> u64 {
     u64::from(doc) << 32 | u64::from(position)
 }
 
-impl Looks {
+impl PositionBudget {
     /// Calls `found` with each position of a term, in order, until the budget runs out.
-    fn each_place(&mut self, mut postings: SegmentPostings, mut found: impl FnMut(DocId, u32)) {
+    fn for_each_position(
+        &mut self,
+        mut postings: SegmentPostings,
+        mut found: impl FnMut(DocId, u32),
+    ) {
         let mut positions = Vec::new();
         let mut doc = postings.doc();
         while doc != TERMINATED && self.left > 0 {
             postings.positions(&mut positions);
-            positions.truncate(self.of_one.min(self.left));
+            positions.truncate(self.per_doc.min(self.left));
             self.left -= positions.len();
             positions.iter().for_each(|position| found(doc, *position));
             doc = postings.advance();
@@ -57,17 +61,17 @@ impl Looks {
     }
 }
 
-impl PhraseBegins {
-    fn looks(&self) -> Looks {
-        match self.most {
-            Some(_) => Looks { of_one: PLACES_OF_ONE_MAX, left: PLACES_MAX },
-            None => Looks { of_one: usize::MAX, left: usize::MAX },
+impl PhrasePrefixQuery {
+    fn budget(&self) -> PositionBudget {
+        match self.expansions_max {
+            Some(_) => PositionBudget { per_doc: POSITIONS_PER_DOC_MAX, left: POSITIONS_MAX },
+            None => PositionBudget { per_doc: usize::MAX, left: usize::MAX },
         }
     }
 
     /// Returns the sorted positions that follow the leading words. Uses eight bytes per occurrence
     /// of the first word.
-    fn places(&self, reader: &SegmentReader) -> tantivy::Result<Vec<u64>> {
+    fn next_positions(&self, reader: &SegmentReader) -> tantivy::Result<Vec<u64>> {
         let index = reader.inverted_index(self.field)?;
         let mut behind: Option<Vec<u64>> = None;
         for word in &self.words {
@@ -76,8 +80,8 @@ impl PhraseBegins {
                 index.read_postings(word, IndexRecordOption::WithFreqsAndPositions)?
             {
                 // Each word gets its own budget, so that a very common one cannot starve the next.
-                self.looks().each_place(postings, |doc, position| {
-                    let at = place(doc, position);
+                self.budget().for_each_position(postings, |doc, position| {
+                    let at = position_key(doc, position);
                     if behind.as_ref().is_none_or(|behind| behind.binary_search(&at).is_ok()) {
                         next.push(at + 1);
                     }
@@ -89,28 +93,28 @@ impl PhraseBegins {
     }
 }
 
-impl Query for PhraseBegins {
+impl Query for PhrasePrefixQuery {
     fn weight(&self, _: EnableScoring<'_>) -> tantivy::Result<Box<dyn Weight>> {
         Ok(Box::new(self.clone()))
     }
 }
 
-impl Weight for PhraseBegins {
+impl Weight for PhrasePrefixQuery {
     fn scorer(&self, reader: &SegmentReader, boost: Score) -> tantivy::Result<Box<dyn Scorer>> {
-        let places = self.places(reader)?;
-        if places.is_empty() {
+        let next_positions = self.next_positions(reader)?;
+        if next_positions.is_empty() {
             return Ok(Box::new(EmptyScorer));
         }
         let index = reader.inverted_index(self.field)?;
         let mut found = BitSet::with_max_value(reader.max_doc());
-        let mut words = index.terms().range().ge(&self.begins).into_stream()?;
-        let (mut left, mut looks) = (self.most.unwrap_or(u32::MAX), self.looks());
-        while left > 0 && words.advance() && words.key().starts_with(self.begins.as_bytes()) {
+        let mut words = index.terms().range().ge(&self.prefix).into_stream()?;
+        let (mut left, mut budget) = (self.expansions_max.unwrap_or(u32::MAX), self.budget());
+        while left > 0 && words.advance() && words.key().starts_with(self.prefix.as_bytes()) {
             left -= 1;
             let option = IndexRecordOption::WithFreqsAndPositions;
             let postings = index.read_postings_from_terminfo(words.value(), option)?;
-            looks.each_place(postings, |doc, position| {
-                if places.binary_search(&place(doc, position)).is_ok() {
+            budget.for_each_position(postings, |doc, position| {
+                if next_positions.binary_search(&position_key(doc, position)).is_ok() {
                     found.insert(doc);
                 }
             });
@@ -132,10 +136,10 @@ mod tests {
     use tantivy::schema::{Schema, TEXT};
     use tantivy::{Index, TantivyDocument, Term};
 
-    use super::{PLACES_OF_ONE_MAX, PhraseBegins};
+    use super::{POSITIONS_PER_DOC_MAX, PhrasePrefixQuery};
 
     #[test]
-    fn a_word_that_a_stranger_wrote_again_and_again_is_looked_at_a_few_times() {
+    fn limits_positions_in_untrusted_names() {
         let mut schema = Schema::builder();
         let field = schema.add_text_field("name", TEXT);
         let index = Index::create_in_ram(schema.build());
@@ -145,12 +149,12 @@ mod tests {
         writer.add_document(document).unwrap();
         writer.commit().unwrap();
         let searcher = index.reader().unwrap().searcher();
-        let places = |most| {
+        let next_positions = |expansions_max| {
             let words = vec![Term::from_field_text(field, "img")];
-            let phrase = PhraseBegins { field, words, begins: "0".to_owned(), most };
+            let phrase = PhrasePrefixQuery { field, words, prefix: "0".to_owned(), expansions_max };
             assert_eq!(searcher.search(&phrase, &tantivy::collector::Count).unwrap(), 1);
-            phrase.places(searcher.segment_reader(0)).unwrap().len()
+            phrase.next_positions(searcher.segment_reader(0)).unwrap().len()
         };
-        assert_eq!((places(Some(10)), places(None)), (PLACES_OF_ONE_MAX, 100));
+        assert_eq!((next_positions(Some(10)), next_positions(None)), (POSITIONS_PER_DOC_MAX, 100));
     }
 }

@@ -18,56 +18,62 @@ use tantivy::query::{
 };
 use tantivy::schema::{Field, IndexRecordOption};
 
-use super::alike::Alike;
-use super::document::{Fields, Searched, tag_term};
-use super::phrase::PhraseBegins;
+use super::document::{Fields, SearchFields, tag_term};
+use super::fuzzy::BoundedFuzzyQuery;
+use super::phrase::PhrasePrefixQuery;
 use super::words::{Words, has_compound};
 
-pub(super) type Asked = Box<dyn TantivyQuery>;
+pub(super) type BoxedQuery = Box<dyn TantivyQuery>;
 
 /// Limit on the fuzzy or prefix matches of one word in other clusters' names, at about 200 ns each.
 /// It is an estimate, chosen to exceed what real catalogs need.
-const ALIKE_MAX: u32 = 50_000;
+const EXPANSIONS_MAX: u32 = 50_000;
 
 /// Returns a query that matches only public local objects.
-pub(super) fn of_public(query: &Query, fields: &Fields) -> Asked {
-    let asked = read(query, fields, &fields.published, None);
+pub(super) fn of_public(query: &Query, fields: &Fields) -> BoxedQuery {
+    let compiled = compile(query, fields, &fields.published, None);
     let term = TermQuery::new(Term::from_field_bool(fields.public, true), IndexRecordOption::Basic);
-    let is_public: Asked = Box::new(ConstScoreQuery::new(Box::new(term), 0.0));
-    Box::new(BooleanQuery::new(vec![(Occur::Must, asked), (Occur::Must, is_public)]))
+    let is_public: BoxedQuery = Box::new(ConstScoreQuery::new(Box::new(term), 0.0));
+    Box::new(BooleanQuery::new(vec![(Occur::Must, compiled), (Occur::Must, is_public)]))
 }
 
 /// Returns a query over all documents, without expansion limits.
-pub(super) fn of(query: &Query, fields: &Fields) -> Asked {
-    read(query, fields, &fields.all, None)
+pub(super) fn of(query: &Query, fields: &Fields) -> BoxedQuery {
+    compile(query, fields, &fields.all, None)
 }
 
 /// Returns a query that matches only objects in `buckets`.
-pub(super) fn within(query: &Query, buckets: &[BucketName], fields: &Fields) -> Asked {
+pub(super) fn within(query: &Query, buckets: &[BucketName], fields: &Fields) -> BoxedQuery {
     let terms = buckets.iter().map(|name| Term::from_field_text(fields.all.bucket, name.as_str()));
-    let visible: Asked = Box::new(ConstScoreQuery::new(Box::new(TermSetQuery::new(terms)), 0.0));
+    let visible: BoxedQuery =
+        Box::new(ConstScoreQuery::new(Box::new(TermSetQuery::new(terms)), 0.0));
     Box::new(BooleanQuery::new(vec![(Occur::Must, of(query, fields)), (Occur::Must, visible)]))
 }
 
 /// Returns a query for other clusters' entries, restricted to `among` if it is given.
-pub(super) fn of_others(query: &Query, among: Option<&[ClusterId]>, fields: &Fields) -> Asked {
-    let asked = read(query, fields, &fields.all, Some(ALIKE_MAX));
-    let Some(among) = among else { return asked };
+pub(super) fn of_others(query: &Query, among: Option<&[ClusterId]>, fields: &Fields) -> BoxedQuery {
+    let compiled = compile(query, fields, &fields.all, Some(EXPANSIONS_MAX));
+    let Some(among) = among else { return compiled };
     let of = among.iter().map(|cluster| exact(fields.cluster, &cluster.to_string()));
-    Box::new(BooleanQuery::new(vec![(Occur::Must, asked), (Occur::Must, any(of))]))
+    Box::new(BooleanQuery::new(vec![(Occur::Must, compiled), (Occur::Must, any(of))]))
 }
 
-fn read(query: &Query, fields: &Fields, searched: &Searched, most_alike: Option<u32>) -> Asked {
+fn compile(
+    query: &Query,
+    fields: &Fields,
+    searched: &SearchFields,
+    expansions_max: Option<u32>,
+) -> BoxedQuery {
     let (owner, words) = (fields.owner, Words::default());
-    let mut reader = Reader { owner, fields: searched, words, most_alike };
-    let mut clauses: Vec<(Occur, Asked)> = Vec::new();
+    let mut compiler = Compiler { owner, fields: searched, words, expansions_max };
+    let mut clauses: Vec<(Occur, BoxedQuery)> = Vec::new();
     for Clause { excludes, wanted } in &query.clauses {
         // The caller has already applied cluster filters.
         if matches!(wanted, Wanted::Cluster(_)) {
             continue;
         }
         let occur = if *excludes { Occur::MustNot } else { Occur::Must };
-        clauses.push((occur, reader.wanted(wanted, *excludes)));
+        clauses.push((occur, compiler.wanted(wanted, *excludes)));
     }
     // A query with only exclusions starts from all documents.
     if clauses.iter().all(|(occur, _)| *occur == Occur::MustNot) {
@@ -76,17 +82,17 @@ fn read(query: &Query, fields: &Fields, searched: &Searched, most_alike: Option<
     Box::new(BooleanQuery::new(clauses))
 }
 
-struct Reader<'a> {
+struct Compiler<'a> {
     owner: Field,
-    fields: &'a Searched,
+    fields: &'a SearchFields,
     words: Words,
     /// Limit on fuzzy and prefix expansion, if any.
-    most_alike: Option<u32>,
+    expansions_max: Option<u32>,
 }
 
-impl Reader<'_> {
+impl Compiler<'_> {
     /// Matches a clause against whole words and word parts. The better score counts.
-    fn wanted(&mut self, wanted: &Wanted, is_exact: bool) -> Asked {
+    fn wanted(&mut self, wanted: &Wanted, is_exact: bool) -> BoxedQuery {
         let whole = self.whole(wanted, is_exact);
         let (Wanted::Word(text) | Wanted::Phrase(text) | Wanted::Prefix(text)) = wanted else {
             return whole;
@@ -104,16 +110,21 @@ impl Reader<'_> {
         for (field, boost) in fields {
             let term = Term::from_field_text(field, last);
             if errors > 0 {
-                let alike = self.alike(field, FuzzyTermQuery::new(term.clone(), errors, true));
-                alternatives.push(Box::new(ConstScoreQuery::new(alike, PART_ALIKE_SCORE * boost)));
+                let fuzzy = self.fuzzy(field, FuzzyTermQuery::new(term.clone(), errors, true));
+                alternatives.push(Box::new(ConstScoreQuery::new(fuzzy, PART_ALIKE_SCORE * boost)));
             }
-            let query: Asked = match (matches!(wanted, Wanted::Prefix(_)), leading) {
+            let query: BoxedQuery = match (matches!(wanted, Wanted::Prefix(_)), leading) {
                 (false, []) => Box::new(TermQuery::new(term, IndexRecordOption::Basic)),
                 (false, _) => Box::new(PhraseQuery::new(terms(field, &parts))),
-                (true, []) => self.alike(field, FuzzyTermQuery::new_prefix(term, 0, true)),
+                (true, []) => self.fuzzy(field, FuzzyTermQuery::new_prefix(term, 0, true)),
                 (true, _) => {
-                    let (words, begins) = (terms(field, leading), last.clone());
-                    Box::new(PhraseBegins { field, words, begins, most: self.most_alike })
+                    let (words, prefix) = (terms(field, leading), last.clone());
+                    Box::new(PhrasePrefixQuery {
+                        field,
+                        words,
+                        prefix,
+                        expansions_max: self.expansions_max,
+                    })
                 }
             };
             alternatives.push(Box::new(ConstScoreQuery::new(query, PART_SCORE * boost)));
@@ -121,7 +132,7 @@ impl Reader<'_> {
         Box::new(DisjunctionMaxQuery::new(alternatives))
     }
 
-    fn whole(&mut self, wanted: &Wanted, is_exact: bool) -> Asked {
+    fn whole(&mut self, wanted: &Wanted, is_exact: bool) -> BoxedQuery {
         let fields = self.fields;
         match wanted {
             Wanted::Word(text) => match &self.words.of(text)[..] {
@@ -141,11 +152,16 @@ impl Reader<'_> {
                 match words.split_last() {
                     None => Box::new(EmptyQuery),
                     Some((word, [])) => {
-                        any(fields.map(|(field, boost)| self.begins(field, word, boost)))
+                        any(fields.map(|(field, boost)| self.prefix(field, word, boost)))
                     }
-                    Some((last, words)) => any(fields.map(|(field, boost)| -> Asked {
-                        let (words, begins) = (terms(field, words), last.clone());
-                        let phrase = PhraseBegins { field, words, begins, most: self.most_alike };
+                    Some((last, words)) => any(fields.map(|(field, boost)| -> BoxedQuery {
+                        let (words, prefix) = (terms(field, words), last.clone());
+                        let phrase = PhrasePrefixQuery {
+                            field,
+                            words,
+                            prefix,
+                            expansions_max: self.expansions_max,
+                        };
                         Box::new(ConstScoreQuery::new(Box::new(phrase), PREFIX_SCORE * boost))
                     })),
                 }
@@ -163,36 +179,37 @@ impl Reader<'_> {
         }
     }
 
-    fn word(&self, field: Field, word: &str, is_exact: bool, boost: f32) -> Asked {
+    fn word(&self, field: Field, word: &str, is_exact: bool, boost: f32) -> BoxedQuery {
         let term = Term::from_field_text(field, word);
-        let just_so: Asked = Box::new(TermQuery::new(term.clone(), IndexRecordOption::WithFreqs));
+        let exact_match: BoxedQuery =
+            Box::new(TermQuery::new(term.clone(), IndexRecordOption::WithFreqs));
         let errors = if is_exact { 0 } else { errors_forgiven(word) };
-        let mut asked = vec![just_so];
+        let mut compiled = vec![exact_match];
         if errors > 0 {
-            let alike = self.alike(field, FuzzyTermQuery::new(term, errors, true));
-            asked.push(Box::new(ConstScoreQuery::new(alike, ALIKE_SCORE)));
+            let fuzzy = self.fuzzy(field, FuzzyTermQuery::new(term, errors, true));
+            compiled.push(Box::new(ConstScoreQuery::new(fuzzy, ALIKE_SCORE)));
         }
-        Box::new(BoostQuery::new(any(asked), boost))
+        Box::new(BoostQuery::new(any(compiled), boost))
     }
 
-    fn begins(&self, field: Field, word: &str, boost: f32) -> Asked {
-        let begins = FuzzyTermQuery::new_prefix(Term::from_field_text(field, word), 0, true);
-        Box::new(ConstScoreQuery::new(self.alike(field, begins), PREFIX_SCORE * boost))
+    fn prefix(&self, field: Field, word: &str, boost: f32) -> BoxedQuery {
+        let prefix = FuzzyTermQuery::new_prefix(Term::from_field_text(field, word), 0, true);
+        Box::new(ConstScoreQuery::new(self.fuzzy(field, prefix), PREFIX_SCORE * boost))
     }
 
-    fn alike(&self, field: Field, word: FuzzyTermQuery) -> Asked {
-        match self.most_alike {
-            Some(most) => Box::new(Alike::new(field, word, most)),
+    fn fuzzy(&self, field: Field, word: FuzzyTermQuery) -> BoxedQuery {
+        match self.expansions_max {
+            Some(most) => Box::new(BoundedFuzzyQuery::new(field, word, most)),
             None => Box::new(word),
         }
     }
 
-    fn phrase(&self, words: &[String]) -> Asked {
+    fn phrase(&self, words: &[String]) -> BoxedQuery {
         let fields = [(self.fields.name, NAME_BOOST), (self.fields.words, 1.0)];
         match words {
             [] => Box::new(EmptyQuery),
             [word] => any(fields.map(|(field, boost)| self.word(field, word, true, boost))),
-            words => any(fields.map(|(field, boost)| -> Asked {
+            words => any(fields.map(|(field, boost)| -> BoxedQuery {
                 let phrase = PhraseQuery::new(terms(field, words));
                 Box::new(BoostQuery::new(Box::new(phrase), boost))
             })),
@@ -205,11 +222,11 @@ fn terms(field: Field, words: &[String]) -> Vec<Term> {
 }
 
 /// Returns a filter on an exact term, which does not affect the score.
-fn exact(field: Field, text: &str) -> Asked {
+fn exact(field: Field, text: &str) -> BoxedQuery {
     let term = TermQuery::new(Term::from_field_text(field, text), IndexRecordOption::Basic);
     Box::new(ConstScoreQuery::new(Box::new(term), 0.0))
 }
 
-fn any(asked: impl IntoIterator<Item = Asked>) -> Asked {
-    Box::new(BooleanQuery::union(asked.into_iter().collect()))
+fn any(compiled: impl IntoIterator<Item = BoxedQuery>) -> BoxedQuery {
+    Box::new(BooleanQuery::union(compiled.into_iter().collect()))
 }

@@ -148,7 +148,7 @@ fn copy_documents(source: &CheckedDirectory, target: &Path, fields: &Fields) -> 
         };
         let store = StoreReader::open(open(SegmentComponent::Store)?, 1)?;
         for stored in store.iter::<TantivyDocument>(alive.as_ref()) {
-            let document = Fields::kept(&stored?)?;
+            let document = Fields::stored_document(&stored?)?;
             if document.listed.is_none() && total > LOCAL_COPY_DOCUMENTS_MAX {
                 return Ok(());
             }

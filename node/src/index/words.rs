@@ -192,7 +192,7 @@ mod tests {
     use super::Words;
 
     #[test]
-    fn marks_belong_to_their_letters_and_what_is_typed_in_two_ways_is_one_word() {
+    fn composed_and_decomposed_forms_give_the_same_word() {
         let mut words = Words::default();
         for (composed, apart) in [
             ("Résumé", "Re\u{301}sume\u{301}"),

@@ -11,34 +11,37 @@ use tantivy_fst::Automaton;
 
 /// A [`FuzzyTermQuery`] that stops after a number of matching terms.
 #[derive(Clone, Debug)]
-pub(super) struct Alike {
+pub(super) struct BoundedFuzzyQuery {
     field: Field,
     word: FuzzyTermQuery,
-    most: u32,
+    matches_max: u32,
 }
 
-impl Alike {
-    /// `most` limits the automaton's matches, which include the prefixes of terms as well as whole
+impl BoundedFuzzyQuery {
+    /// `matches_max` limits the automaton's matches, which include the prefixes of terms as well as whole
     /// terms.
-    pub(super) const fn new(field: Field, word: FuzzyTermQuery, most: u32) -> Self {
-        Self { field, word, most }
+    pub(super) const fn new(field: Field, word: FuzzyTermQuery, matches_max: u32) -> Self {
+        Self { field, word, matches_max }
     }
 }
 
-impl Query for Alike {
+impl Query for BoundedFuzzyQuery {
     fn weight(&self, _: EnableScoring<'_>) -> tantivy::Result<Box<dyn Weight>> {
-        let words = Bounded { words: self.word.automaton()?, left: AtomicU32::new(self.most) };
+        let words = BoundedAutomaton {
+            words: self.word.automaton()?,
+            left: AtomicU32::new(self.matches_max),
+        };
         Ok(Box::new(AutomatonWeight::new(self.field, words)))
     }
 }
 
 /// An automaton that rejects everything after a fixed number of matches.
-struct Bounded {
+struct BoundedAutomaton {
     words: DfaWrapper,
     left: AtomicU32,
 }
 
-impl Automaton for Bounded {
+impl Automaton for BoundedAutomaton {
     type State = <DfaWrapper as Automaton>::State;
 
     fn start(&self) -> Self::State {
