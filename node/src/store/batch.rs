@@ -24,7 +24,7 @@ impl<E: Env> Store<E> {
         self.shared.check()?;
         let disk = self.shared.env.disk();
         let places = disk.get_many(Map::Blocks, cids.iter().map(block_key).collect()).await;
-        let places = places.map_err(|error| self.shared.noted(error))?;
+        let places = places.map_err(|error| self.shared.disk_error(error))?;
         let (mut keys, mut expected, mut room) = (Vec::new(), Vec::new(), REPAIR_BATCH_BYTES_MAX);
         for (position, (cid, place)) in cids.iter().zip(places).enumerate() {
             if let Some(Place::Small { bytes, checksum: sum }) =
@@ -37,7 +37,7 @@ impl<E: Env> Store<E> {
             }
         }
         let values = disk.get_many(Map::Small, keys).await;
-        let values = values.map_err(|error| self.shared.noted(error))?;
+        let values = values.map_err(|error| self.shared.disk_error(error))?;
         let mut blocks = vec![None; cids.len()];
         for ((position, length, sum), value) in expected.into_iter().zip(values) {
             if let Some(value) = value.filter(|it| it.len() == length && checksum(it) == sum) {

@@ -121,17 +121,17 @@ mod tests {
     #[test]
     fn too_many_new_owners_are_reported_as_an_overflow() {
         let (tracker, cid) = (ChangeTracker::new(), Cid::of(Codec::Raw, b""));
-        let refer = |number: u64| {
+        let add_reference = |number: u64| {
             let mut batch = Batch::default();
             for key in index::reference_keys(&cid, &upload_in(1, number)) {
                 batch.put(Map::References, key, Vec::new());
             }
             tracker.record(BatchChanges::of(&batch));
         };
-        (1..=GC_PENDING_MAX as u64).for_each(refer);
+        (1..=GC_PENDING_MAX as u64).for_each(add_reference);
         assert_eq!(tracker.lock().new_owners.as_ref().unwrap().len(), GC_PENDING_MAX);
-        refer(0);
-        refer(1);
+        add_reference(0);
+        add_reference(1);
         assert_eq!(tracker.lock().new_owners, None);
     }
 }

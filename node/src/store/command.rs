@@ -6,7 +6,7 @@ use protocol::wire::BlockOutcome;
 use protocol::{Cid, OwnerId};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use super::depart::{ConfirmedRange, Proviso, Step};
+use super::depart::{ConfirmedRange, DeletionStep, Proviso};
 use super::error::StoreError;
 
 /// The reply channel of a command. Its caller may have been cancelled.
@@ -18,8 +18,8 @@ pub(super) enum Command {
     Put(Put),
     Claim(Claim),
     Release { owner: OwnerId, reply: ReplyTo<Released> },
-    Depart { wanted: Vec<ConfirmedRange>, proviso: Proviso, reply: ReplyTo<Step> },
-    TakeNew { is_open: bool, reply: ReplyTo<()> },
+    Depart { wanted: Vec<ConfirmedRange>, proviso: Proviso, reply: ReplyTo<DeletionStep> },
+    SetAccepting { is_open: bool, reply: ReplyTo<()> },
     MarkCorrupt { cid: Cid, seen: Option<Place>, reply: ReplyTo<()> },
     Stop { reply: oneshot::Sender<()> },
 }
@@ -46,16 +46,16 @@ pub(super) struct Claim {
 
 impl Put {
     /// Releases the queue permit and replies.
-    pub(super) fn answer(self, answer: Result<BlockOutcome, StoreError>) {
+    pub(super) fn respond(self, result: Result<BlockOutcome, StoreError>) {
         drop(self.room);
         // The caller may have been cancelled.
-        self.reply.send(answer).ok();
+        self.reply.send(result).ok();
     }
 }
 
 impl Claim {
-    pub(super) fn answer(self, answer: Result<Vec<Option<u32>>, StoreError>) {
-        self.reply.send(answer).ok();
+    pub(super) fn respond(self, result: Result<Vec<Option<u32>>, StoreError>) {
+        self.reply.send(result).ok();
     }
 }
 

@@ -17,10 +17,10 @@ use protocol::repair::{Bucket, Row, RowKey, Summary};
 use protocol::{Cid, OwnerId};
 
 use super::command::Command;
-use super::draft::Draft;
 use super::error::StoreError;
 use super::handle::{Shared, Store};
 use super::task::Writer;
+use super::update::IndexUpdate;
 use crate::env::{Disk, Durability, Env, Map};
 
 /// Ranges per command to the writer.
@@ -71,11 +71,11 @@ pub(super) struct ConfirmedRange {
 
 /// The result of one or more commands.
 #[derive(Debug, Default)]
-pub(super) struct Step {
+pub(super) struct DeletionStep {
     /// Here `partitions` counts ranges.
     departed: Departed,
     /// How many ranges, from the first, were examined.
-    looked_at: usize,
+    examined: usize,
     /// Ranges that were kept because they exceed [`STORE_DROP_ROWS_MAX`].
     oversized: Vec<ConfirmedRange>,
 }
@@ -117,7 +117,8 @@ impl<E: Env> Store<E> {
             ConfirmedRange { partition, from, until, bucket }
         });
         let whole: Vec<ConfirmedRange> = whole.collect();
-        let Step { mut departed, oversized, .. } = self.depart_ranges(&whole, &proviso).await?;
+        let DeletionStep { mut departed, oversized, .. } =
+            self.depart_ranges(&whole, &proviso).await?;
         for partition in oversized {
             if !proviso.holds() {
                 break;
@@ -134,14 +135,14 @@ impl<E: Env> Store<E> {
         &self,
         ranges: &[ConfirmedRange],
         proviso: &Proviso,
-    ) -> Result<Step, StoreError> {
-        let mut total = Step::default();
-        while total.looked_at < ranges.len() {
-            let wanted = ranges[total.looked_at..].iter().take(RANGES_MAX).cloned().collect();
+    ) -> Result<DeletionStep, StoreError> {
+        let mut total = DeletionStep::default();
+        while total.examined < ranges.len() {
+            let wanted = ranges[total.examined..].iter().take(RANGES_MAX).cloned().collect();
             let proviso = proviso.clone();
-            let step = self.ask(|reply| Command::Depart { wanted, proviso, reply }).await?;
+            let step = self.call_writer(|reply| Command::Depart { wanted, proviso, reply }).await?;
             total.departed.include(step.departed);
-            total.looked_at += step.looked_at.max(1);
+            total.examined += step.examined.max(1);
             total.oversized.extend(step.oversized);
         }
         Ok(total)
@@ -179,7 +180,7 @@ impl<E: Env> Shared<E> {
     ) -> Result<ReferencePage, StoreError> {
         let (from, until) = (range.from.clone(), range.until.clone());
         let found = self.env.disk().scan(Map::References, from, until, limit + 1).await;
-        let found = found.map_err(|error| self.noted(error))?;
+        let found = found.map_err(|error| self.disk_error(error))?;
         let partition = range.partition;
         let page = self.env.compute(move || {
             let keys = found.iter().take(limit);
@@ -205,17 +206,17 @@ impl<E: Env> Writer<E> {
         &mut self,
         wanted: &[ConfirmedRange],
         proviso: &Proviso,
-    ) -> Result<Step, StoreError> {
+    ) -> Result<DeletionStep, StoreError> {
         self.shared.check()?;
-        let mut draft = Draft::new(&self.table);
-        let (mut step, mut references, mut freed_small_bytes) = (Step::default(), 0, 0);
+        let mut update = IndexUpdate::new(&self.table);
+        let (mut step, mut references, mut freed_small_bytes) = (DeletionStep::default(), 0, 0);
         let mut partitions = BTreeSet::new();
         for range in wanted {
             // Reads do not see the draft, so two ranges that share a block need separate batches.
             if references >= STORE_DROP_STEP || !partitions.insert(range.partition) {
                 break;
             }
-            step.looked_at += 1;
+            step.examined += 1;
             let page = self.shared.reference_page(range, STORE_DROP_ROWS_MAX).await?;
             references += page.references.len();
             if page.next.is_some() {
@@ -238,12 +239,12 @@ impl<E: Env> Writer<E> {
                     still_referenced.insert(*cid);
                     continue;
                 }
-                draft.drop_references(index::reference_keys(cid, owner));
-                draft.drop_references(index::root_keys(cid, owner));
+                update.drop_references(index::reference_keys(cid, owner));
+                update.drop_references(index::root_keys(cid, owner));
             }
             for (cid, place) in blocks.iter().filter(|(cid, _)| !still_referenced.contains(cid)) {
-                draft.vacate(cid, *place);
-                draft.forget(cid);
+                update.vacate(cid, *place);
+                update.delete_block(cid);
                 step.departed.blocks += 1;
                 step.departed.bytes += place.block_bytes();
                 if let Place::Small { bytes, .. } = place {
@@ -253,10 +254,10 @@ impl<E: Env> Writer<E> {
             step.departed.partitions += 1;
         }
         // Check the proviso last, with no wait between it and the write.
-        if draft.is_empty() || !proviso.holds() {
-            return Ok(Step { departed: Departed::default(), ..step });
+        if update.is_empty() || !proviso.holds() {
+            return Ok(DeletionStep { departed: Departed::default(), ..step });
         }
-        let changes = draft.finish();
+        let changes = update.finish();
         self.commit(changes, Durability::Synced).await?;
         self.freed_small_bytes += freed_small_bytes;
         Ok(step)
@@ -272,7 +273,7 @@ impl<E: Env> Writer<E> {
         cids.dedup();
         let keys: Vec<Bytes> = cids.iter().map(index::block_key).collect();
         let places = self.shared.env.disk().get_many(Map::Blocks, keys).await;
-        let places = places.map_err(|error| self.shared.noted(error))?;
+        let places = places.map_err(|error| self.shared.disk_error(error))?;
         let blocks = cids.into_iter().zip(places).map(|(cid, value)| {
             let place = Place::decode(&value?).filter(|place| place.is_held())?;
             Some((cid, place))
@@ -296,7 +297,7 @@ impl<E: Env> Writer<E> {
                 continue;
             }
             let found = self.shared.env.disk().scan(Map::References, from, Some(until), 1).await;
-            if !found.map_err(|error| self.shared.noted(error))?.is_empty() {
+            if !found.map_err(|error| self.shared.disk_error(error))?.is_empty() {
                 return Ok(true);
             }
         }

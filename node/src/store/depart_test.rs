@@ -50,7 +50,7 @@ fn always() -> Proviso {
 }
 
 #[tokio::test]
-async fn what_departs_is_gone_with_its_references_and_the_rest_stays() {
+async fn deletes_only_the_confirmed_partitions() {
     let store = store().await;
     let cids = fill(&store, 100).await;
     let all = buckets(&store).await;
@@ -74,7 +74,7 @@ async fn what_departs_is_gone_with_its_references_and_the_rest_stays() {
 }
 
 #[tokio::test]
-async fn what_came_or_went_since_the_others_were_asked_keeps_its_partition() {
+async fn keeps_partitions_that_changed_since_confirmation() {
     let store = store().await;
     let cids = fill(&store, 10).await;
     let all = buckets(&store).await;
@@ -94,7 +94,7 @@ async fn what_came_or_went_since_the_others_were_asked_keeps_its_partition() {
 }
 
 #[tokio::test]
-async fn without_its_proviso_nothing_departs() {
+async fn deletes_nothing_unless_the_condition_holds() {
     let store = store().await;
     fill(&store, 10).await;
     let all = buckets(&store).await;
@@ -109,7 +109,7 @@ async fn without_its_proviso_nothing_departs() {
 }
 
 #[tokio::test]
-async fn references_that_nobody_can_have_confirmed_keep_what_they_refer_to() {
+async fn keeps_the_references_of_corrupt_blocks() {
     let store = store().await;
     let cids = fill(&store, 4).await;
     // A corrupt block's references are in no inventory.
@@ -117,10 +117,10 @@ async fn references_that_nobody_can_have_confirmed_keep_what_they_refer_to() {
     store.put(wrong, Bytes::from_static(b"wrong"), A, false).await.unwrap();
     let all = buckets(&store).await;
     store.mark_corrupt(wrong).await;
-    let mut told = all.clone();
-    told.extend(all.iter().map(|(partition, _)| (*partition, Bucket::default())));
-    assert_eq!(store.depart(told, always()).await.unwrap().partitions, 4);
+    let mut confirmed = all.clone();
+    confirmed.extend(all.iter().map(|(partition, _)| (*partition, Bucket::default())));
+    assert_eq!(store.depart(confirmed, always()).await.unwrap().partitions, 4);
     assert_eq!(store.has(cids).await.unwrap(), [false; 4]);
     store.put(wrong, Bytes::from_static(b"right"), OwnerId::REPAIR, false).await.unwrap();
-    assert_eq!(buckets(&store).await.len(), 1, "its reference stands");
+    assert_eq!(buckets(&store).await.len(), 1, "the reference was kept");
 }

@@ -15,14 +15,14 @@ use protocol::wire::BlockOutcome;
 use protocol::{Cid, OwnerId};
 
 use super::command::{Claim, Put};
-use super::draft::{Changes, Draft};
 use super::error::StoreError;
 use super::task::Writer;
+use super::update::{Changes, IndexUpdate};
 use crate::env::{Disk, DiskError, DiskFile, Durability, Env, Map};
 
 /// One write in a group.
 #[derive(Debug)]
-pub(super) enum Member {
+pub(super) enum GroupWrite {
     Put(Put),
     Claim(Claim),
 }
@@ -40,7 +40,7 @@ enum Verdict {
 }
 
 /// The writes and replies of one group.
-struct Plan {
+struct GroupPlan {
     verdicts: Vec<Verdict>,
     /// Headers and blocks for the active segment, in order.
     parts: Vec<Bytes>,
@@ -52,7 +52,7 @@ struct Plan {
     stored_bytes: u64,
 }
 
-impl Member {
+impl GroupWrite {
     /// Returns the size of the block being put, or 0 for a claim.
     pub(super) fn block_bytes(&self) -> u64 {
         match self {
@@ -70,15 +70,15 @@ impl Member {
     }
 
     /// Replies to the caller, and releases the queue permit of a put.
-    fn answer(self, verdict: Verdict, full: impl Fn() -> StoreError) {
+    fn respond(self, verdict: Verdict, full: impl Fn() -> StoreError) {
         match (self, verdict) {
             (Self::Put(put), Verdict::Put(outcome)) => {
                 if put.owner == OwnerId::REPAIR && outcome == BlockOutcome::Stored {
                     tracing::debug!(cid = %put.cid, "corrupt replica repaired");
                 }
-                put.answer(Ok(outcome));
+                put.respond(Ok(outcome));
             }
-            (Self::Claim(claim), Verdict::Held(held)) => claim.answer(Ok(held)),
+            (Self::Claim(claim), Verdict::Held(held)) => claim.respond(Ok(held)),
             (member, Verdict::Unreferenced(cid)) => {
                 member.refuse(StoreError::Unreferenced { cid });
             }
@@ -88,16 +88,16 @@ impl Member {
 
     fn refuse(self, error: StoreError) {
         match self {
-            Self::Put(put) => put.answer(Err(error)),
-            Self::Claim(claim) => claim.answer(Err(error)),
+            Self::Put(put) => put.respond(Err(error)),
+            Self::Claim(claim) => claim.respond(Err(error)),
         }
     }
 }
 
 impl<E: Env> Writer<E> {
     /// Commits a group and replies to its callers.
-    pub(super) async fn perform(&mut self, mut group: Vec<Member>) {
-        if self.is_leaving {
+    pub(super) async fn perform(&mut self, mut group: Vec<GroupWrite>) {
+        if self.is_draining {
             for new in group.extract_if(.., |member| !member.is_repair()) {
                 new.refuse(StoreError::Leaving);
             }
@@ -110,7 +110,7 @@ impl<E: Env> Writer<E> {
                 let refused =
                     verdicts.iter().filter(|verdict| matches!(verdict, Verdict::Full)).count();
                 for (member, verdict) in group.into_iter().zip(verdicts) {
-                    member.answer(verdict, || self.full());
+                    member.respond(verdict, || self.full());
                 }
                 if refused > 0 {
                     self.shared.metrics.full.inc_by(refused as u64);
@@ -124,13 +124,13 @@ impl<E: Env> Writer<E> {
 
     /// Fails a whole group. If the disk is full, its claims are retried alone, because they add no
     /// block data.
-    async fn refuse_group(&mut self, group: Vec<Member>, error: &StoreError) {
-        let is_claim = |member: &Member| matches!(member, Member::Claim(_));
+    async fn refuse_group(&mut self, group: Vec<GroupWrite>, error: &StoreError) {
+        let is_claim = |member: &GroupWrite| matches!(member, GroupWrite::Claim(_));
         let again = matches!(error, StoreError::Full { .. }) && !group.iter().all(is_claim);
         let (claims, rest): (Vec<_>, Vec<_>) =
             group.into_iter().partition(|member| again && is_claim(member));
         for member in rest {
-            member.refuse(self.repeated(error));
+            member.refuse(self.clone_error(error));
         }
         if !claims.is_empty() {
             // This recurses at most once, because a group of only claims is not retried.
@@ -138,14 +138,14 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    async fn store_group(&mut self, group: &[Member]) -> Result<Vec<Verdict>, StoreError> {
+    async fn store_group(&mut self, group: &[GroupWrite]) -> Result<Vec<Verdict>, StoreError> {
         self.shared.check()?;
         let mut places = self.places_of(group).await?;
         let missing_bytes = self.missing_bytes(group, &places);
         if missing_bytes > 0 {
             let corrupt_before = self.shared.metrics.corrupt_blocks.get();
             self.make_room(missing_bytes).await?;
-            self.refresh_room().await?;
+            self.refresh_free_space().await?;
             // Compaction may have found that one of the group's blocks is corrupt.
             if self.shared.metrics.corrupt_blocks.get() != corrupt_before {
                 places = self.places_of(group).await?;
@@ -161,10 +161,10 @@ impl<E: Env> Writer<E> {
 
     /// Returns the claimed references that already exist. Repair and drain repeat their claims, and
     /// these need no write.
-    async fn known_references(&self, group: &[Member]) -> Result<BTreeSet<RowKey>, StoreError> {
+    async fn known_references(&self, group: &[GroupWrite]) -> Result<BTreeSet<RowKey>, StoreError> {
         let claims = group.iter().filter_map(|member| match member {
-            Member::Claim(claim) if !claim.root => Some(claim),
-            Member::Claim(_) | Member::Put(_) => None,
+            GroupWrite::Claim(claim) if !claim.root => Some(claim),
+            GroupWrite::Claim(_) | GroupWrite::Put(_) => None,
         });
         let rows = claims.flat_map(|claim| {
             let owner = claim.owner;
@@ -179,22 +179,22 @@ impl<E: Env> Writer<E> {
             of_block
         });
         let found = self.shared.env.disk().get_many(Map::References, keys.collect()).await;
-        let found = found.map_err(|error| self.shared.noted(error))?;
+        let found = found.map_err(|error| self.shared.disk_error(error))?;
         Ok(rows.into_iter().zip(found).filter_map(|(row, found)| found.map(|_| row)).collect())
     }
 
     /// Returns the locations of the group's blocks that are in the index.
-    async fn places_of(&self, group: &[Member]) -> Result<BTreeMap<Cid, Place>, StoreError> {
+    async fn places_of(&self, group: &[GroupWrite]) -> Result<BTreeMap<Cid, Place>, StoreError> {
         let mut cids = Vec::new();
         for member in group {
             match member {
-                Member::Put(put) => cids.push(put.cid),
-                Member::Claim(claim) => cids.extend_from_slice(&claim.cids),
+                GroupWrite::Put(put) => cids.push(put.cid),
+                GroupWrite::Claim(claim) => cids.extend_from_slice(&claim.cids),
             }
         }
         let keys = cids.iter().map(block_key).collect();
         let values = self.shared.env.disk().get_many(Map::Blocks, keys).await;
-        let values = values.map_err(|error| self.shared.noted(error))?;
+        let values = values.map_err(|error| self.shared.disk_error(error))?;
         let known = cids.into_iter().zip(values).filter_map(|(cid, value)| {
             let place = Place::decode(&value?)?;
             Some((cid, place))
@@ -203,10 +203,10 @@ impl<E: Env> Writer<E> {
     }
 
     /// Returns the disk space that the group's new blocks need.
-    fn missing_bytes(&self, group: &[Member], places: &BTreeMap<Cid, Place>) -> u64 {
+    fn missing_bytes(&self, group: &[GroupWrite], places: &BTreeMap<Cid, Place>) -> u64 {
         let mut missing = BTreeMap::new();
         for member in group {
-            if let Member::Put(put) = member
+            if let GroupWrite::Put(put) = member
                 && !places.get(&put.cid).is_some_and(|place| place.is_held())
             {
                 missing.insert(put.cid, footprint(put.bytes.len() as u64));
@@ -215,13 +215,13 @@ impl<E: Env> Writer<E> {
         missing.values().sum()
     }
 
-    fn needs_segment(&self, group: &[Member], places: &BTreeMap<Cid, Place>) -> bool {
+    fn needs_segment(&self, group: &[GroupWrite], places: &BTreeMap<Cid, Place>) -> bool {
         group.iter().any(|member| match member {
-            Member::Put(put) => {
+            GroupWrite::Put(put) => {
                 !self.is_small(put.bytes.len() as u64)
                     && !places.get(&put.cid).is_some_and(|place| place.is_held())
             }
-            Member::Claim(_) => false,
+            GroupWrite::Claim(_) => false,
         })
     }
 
@@ -232,12 +232,12 @@ impl<E: Env> Writer<E> {
     /// Computes the group's writes and replies, without disk I/O.
     fn plan(
         &self,
-        group: &[Member],
+        group: &[GroupWrite],
         places: &mut BTreeMap<Cid, Place>,
         known: &BTreeSet<RowKey>,
-    ) -> Plan {
-        let mut draft = Draft::new(&self.table);
-        let mut plan = Plan {
+    ) -> GroupPlan {
+        let mut update = IndexUpdate::new(&self.table);
+        let mut plan = GroupPlan {
             verdicts: Vec::with_capacity(group.len()),
             parts: Vec::new(),
             segment_bytes: 0,
@@ -248,8 +248,8 @@ impl<E: Env> Writer<E> {
         };
         for member in group {
             let verdict = match member {
-                Member::Put(put) => self.plan_put(put, places, &mut draft, &mut plan),
-                Member::Claim(claim) => {
+                GroupWrite::Put(put) => self.plan_put(put, places, &mut update, &mut plan),
+                GroupWrite::Claim(claim) => {
                     let mut held = Vec::with_capacity(claim.cids.len());
                     for cid in &claim.cids {
                         let place = places.get(cid).filter(|place| place.is_held());
@@ -259,7 +259,7 @@ impl<E: Env> Writer<E> {
                         let row = RowKey { cid: *cid, owner: claim.owner };
                         let is_known = !claim.root && known.contains(&row);
                         if bytes.is_some() && claim.owner != OwnerId::REPAIR && !is_known {
-                            draft.refer(cid, &claim.owner, claim.root);
+                            update.add_reference(cid, &claim.owner, claim.root);
                             plan.synced = true;
                         }
                         held.push(bytes);
@@ -271,10 +271,10 @@ impl<E: Env> Writer<E> {
         }
         if let (Some(active), true) = (&self.active, plan.segment_bytes > 0) {
             let end = self.table.segment(active.number).indexed + plan.segment_bytes;
-            draft.indexed(active.number, end);
+            update.indexed(active.number, end);
         }
-        if !draft.is_empty() {
-            plan.changes = Some(draft.finish());
+        if !update.is_empty() {
+            plan.changes = Some(update.finish());
         }
         plan
     }
@@ -283,14 +283,14 @@ impl<E: Env> Writer<E> {
         &self,
         put: &Put,
         places: &mut BTreeMap<Cid, Place>,
-        draft: &mut Draft<'_>,
-        plan: &mut Plan,
+        update: &mut IndexUpdate<'_>,
+        plan: &mut GroupPlan,
     ) -> Verdict {
         let is_repair = put.owner == OwnerId::REPAIR;
         match places.get(&put.cid) {
             Some(place) if place.is_held() => {
                 if !is_repair {
-                    draft.refer(&put.cid, &put.owner, put.root);
+                    update.add_reference(&put.cid, &put.owner, put.root);
                     plan.synced = true;
                 }
                 return Verdict::Put(BlockOutcome::AlreadyHeld);
@@ -320,14 +320,14 @@ impl<E: Env> Writer<E> {
                 Place::Segment { number, offset, bytes }
             }
             Some(_) | None => {
-                draft.keep_small(&put.cid, put.bytes.clone());
+                update.put_small(&put.cid, put.bytes.clone());
                 plan.synced = true;
                 Place::Small { bytes, checksum: checksum(&put.bytes) }
             }
         };
-        draft.settle(&put.cid, place);
+        update.set_location(&put.cid, place);
         if !is_repair {
-            draft.refer(&put.cid, &put.owner, put.root);
+            update.add_reference(&put.cid, &put.owner, put.root);
         }
         places.insert(put.cid, place);
         plan.stored_blocks += 1;
@@ -335,7 +335,7 @@ impl<E: Env> Writer<E> {
         Verdict::Put(BlockOutcome::Stored)
     }
 
-    async fn execute(&mut self, plan: Plan) -> Result<Vec<Verdict>, StoreError> {
+    async fn execute(&mut self, plan: GroupPlan) -> Result<Vec<Verdict>, StoreError> {
         let skip_sync = self.bugs.has(Bug::AckBeforeSync);
         self.append(plan.parts, !skip_sync).await?;
         if let Some(changes) = plan.changes {
@@ -344,7 +344,7 @@ impl<E: Env> Writer<E> {
             let durability =
                 if plan.synced && !skip_sync { Durability::Synced } else { Durability::Buffered };
             if let Err(error) = self.commit(changes, durability).await {
-                self.cut_back().await?;
+                self.truncate_active().await?;
                 return Err(error);
             }
         }
@@ -371,7 +371,7 @@ impl<E: Env> Writer<E> {
         match active.file.write_at(end, parts).await {
             Ok(()) => {}
             Err(DiskError::Full) => {
-                self.cut_back().await?;
+                self.truncate_active().await?;
                 self.room = None;
                 return Err(self.full());
             }
@@ -395,7 +395,7 @@ impl<E: Env> Writer<E> {
     }
 
     /// Truncates the active segment to its indexed length. Data beyond that was never acknowledged.
-    pub(super) async fn cut_back(&self) -> Result<(), StoreError> {
+    pub(super) async fn truncate_active(&self) -> Result<(), StoreError> {
         let Some(active) = &self.active else { return Ok(()) };
         if self.shared.check().is_err() {
             return Ok(());
@@ -411,7 +411,7 @@ impl<E: Env> Writer<E> {
     }
 
     /// Copies a group's error for one of its callers.
-    fn repeated(&self, error: &StoreError) -> StoreError {
+    fn clone_error(&self, error: &StoreError) -> StoreError {
         match error {
             StoreError::Full { .. } => {
                 self.shared.metrics.full.inc();

@@ -20,7 +20,7 @@ use super::changes::ChangeTracker;
 use super::command::{Claim, Command, Put};
 use super::error::StoreError;
 use super::metrics::StoreMetrics;
-use super::pulse::Pulse;
+use super::progress::Progress;
 use super::recent::RecentBlocks;
 use super::settings::{StoreSettings, Usage};
 use super::task::Writer;
@@ -39,7 +39,7 @@ pub(super) struct Shared<E: Env> {
     /// Segments open for reading, by number.
     pub(super) files: Mutex<LruCache<u32, <E::Disk as Disk>::File>>,
     pub(super) metrics: StoreMetrics,
-    pub(super) pulse: Pulse,
+    pub(super) progress: Progress,
     pub(super) recent: Mutex<RecentBlocks>,
     pub(super) changes: ChangeTracker,
     /// Reports corrupt blocks to repair.
@@ -89,7 +89,7 @@ impl<E: Env> Shared<E> {
     }
 
     /// Converts a disk error, and fails the store if the error is fatal.
-    pub(super) fn noted(&self, error: DiskError) -> StoreError {
+    pub(super) fn disk_error(&self, error: DiskError) -> StoreError {
         if let DiskError::Failed { detail } = &error {
             self.fail(detail.clone());
         }
@@ -141,7 +141,7 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
         has_unknown_references: AtomicBool::new(false),
         files: Mutex::new(LruCache::new(FILES_OPEN_MAX)),
         metrics,
-        pulse: Pulse::default(),
+        progress: Progress::default(),
         recent: Mutex::default(),
         changes: ChangeTracker::new(),
         found,
@@ -193,7 +193,7 @@ impl<E: Env> Store<E> {
         let size = size.ok_or(too_large)?;
         let room = Arc::clone(&self.room).acquire_many_owned(size.max(1)).await;
         let room = room.map_err(|_| StoreError::Stopped)?;
-        self.ask(|reply| Command::Put(Put { cid, bytes, owner, root, reply, room })).await
+        self.call_writer(|reply| Command::Put(Put { cid, bytes, owner, root, reply, room })).await
     }
 
     /// Durably adds a reference from `owner` to each of `cids` that is stored. Returns their
@@ -214,7 +214,7 @@ impl<E: Env> Store<E> {
             // a sync. If a block arrives in between, the put that follows finds it.
             let seen = self.has(cids.clone()).await?;
             held.extend(if seen.contains(&true) {
-                self.ask(|reply| {
+                self.call_writer(|reply| {
                     Command::Claim(Claim { cids, owner, root, is_restore: false, reply })
                 })
                 .await?
@@ -243,7 +243,7 @@ impl<E: Env> Store<E> {
         self.shared.check()?;
         let keys = cids.iter().map(index::block_key).collect();
         let entries = self.shared.env.disk().get_many(Map::Blocks, keys).await;
-        let entries = entries.map_err(|error| self.shared.noted(error))?;
+        let entries = entries.map_err(|error| self.shared.disk_error(error))?;
         let length = |entry: Option<Bytes>| {
             let place = entry.and_then(|value| index::Place::decode(&value))?;
             place.is_held().then(|| u32::try_from(place.block_bytes()).unwrap_or(u32::MAX))
@@ -259,14 +259,14 @@ impl<E: Env> Store<E> {
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn take_new(&self, is_open: bool) -> Result<(), StoreError> {
-        self.ask(|reply| Command::TakeNew { is_open, reply }).await
+        self.call_writer(|reply| Command::SetAccepting { is_open, reply }).await
     }
 
     /// Returns the writer's progress counter, or `None` while it is idle. A value that stops
     /// changing indicates a stalled disk.
     #[must_use]
     pub fn step_under_way(&self) -> Option<u64> {
-        self.shared.pulse.step()
+        self.shared.progress.step()
     }
 
     /// Permanently fails the store, because this peer can no longer do what other peers rely on.
@@ -278,7 +278,8 @@ impl<E: Env> Store<E> {
     /// missing if it is corrupt.
     pub async fn mark_corrupt(&self, cid: Cid) {
         // Ignoring an error is safe, because a stopped store serves no blocks.
-        let marked = self.ask(|reply| Command::MarkCorrupt { cid, seen: None, reply }).await;
+        let marked =
+            self.call_writer(|reply| Command::MarkCorrupt { cid, seen: None, reply }).await;
         if let Err(error) = marked {
             tracing::debug!(%cid, err = %error, "cannot mark a block as corrupt");
         }
@@ -307,7 +308,7 @@ impl<E: Env> Store<E> {
     pub async fn release(&self, owner: OwnerId) -> Result<(u64, u64), StoreError> {
         let (mut blocks, mut bytes) = (0, 0);
         loop {
-            let step = self.ask(|reply| Command::Release { owner, reply }).await?;
+            let step = self.call_writer(|reply| Command::Release { owner, reply }).await?;
             blocks += step.blocks;
             bytes += step.bytes;
             if !step.more {
@@ -325,7 +326,7 @@ impl<E: Env> Store<E> {
         let (from, until) = index::range_of(&index::roots_of(&cid));
         let found =
             self.shared.env.disk().scan(Map::References, from, until, STORE_OWNERS_MAX).await;
-        let found = found.map_err(|error| self.shared.noted(error))?;
+        let found = found.map_err(|error| self.shared.disk_error(error))?;
         Ok(found.iter().filter_map(|(key, _)| index::owner_in(key)).collect())
     }
 
@@ -353,7 +354,7 @@ impl<E: Env> Store<E> {
             // Most owners have few blocks, so one scan usually finds many of them.
             let keys = (limit - owners.len()).min(OWNER_KEYS_MAX);
             let found = disk.scan(Map::References, from.clone(), until.clone(), keys).await;
-            let found = found.map_err(|error| self.shared.noted(error))?;
+            let found = found.map_err(|error| self.shared.disk_error(error))?;
             let mut found: Vec<OwnerId> =
                 found.iter().filter_map(|(key, _)| index::owner_before_block(key)).collect();
             found.dedup();
@@ -383,7 +384,7 @@ impl<E: Env> Store<E> {
             from = index::behind(&key);
         }
         let found = self.shared.env.disk().scan(Map::References, from, until, limit).await;
-        let found = found.map_err(|error| self.shared.noted(error))?;
+        let found = found.map_err(|error| self.shared.disk_error(error))?;
         Ok(found.iter().filter_map(|(key, _)| index::block_in(key)).collect())
     }
 
@@ -425,19 +426,19 @@ impl<E: Env> Store<E> {
     }
 
     /// Sends a command to the writer and waits for its reply.
-    pub(super) async fn ask<T>(
+    pub(super) async fn call_writer<T>(
         &self,
         command: impl FnOnce(oneshot::Sender<Result<T, StoreError>>) -> Command,
     ) -> Result<T, StoreError> {
         self.shared.check()?;
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let sent = self.commands.send(command(reply)).await;
-        sent.map_err(|_| self.gone())?;
-        answer.await.map_err(|_| self.gone())?
+        sent.map_err(|_| self.stop_reason())?;
+        response.await.map_err(|_| self.stop_reason())?
     }
 
     /// Returns the reason why the writer has stopped.
-    fn gone(&self) -> StoreError {
+    fn stop_reason(&self) -> StoreError {
         self.shared.check().err().unwrap_or(StoreError::Stopped)
     }
 }

@@ -17,12 +17,12 @@ use super::handle::Store;
 use crate::env::{Disk, DiskError, Env, Home, Map, MapReader};
 
 /// References examined per call. This takes a few milliseconds, after which other reads get a turn.
-const LOOKED_AT_MAX: usize = 4096;
+const EXAMINED_MAX: usize = 4096;
 
 /// References per scan when listing all partitions.
-const READ_OF_ALL: usize = 1024;
+const FULL_SCAN_ROWS: usize = 1024;
 /// References per scan when listing selected partitions, each of which may have only a few.
-const READ_OF_SOME: usize = 64;
+const PARTITION_SCAN_ROWS: usize = 64;
 
 /// A request for one page of the inventory.
 #[derive(Clone, Debug)]
@@ -84,28 +84,28 @@ impl<E: Env> Store<E> {
         self.shared.check()?;
         let disk = self.shared.env.disk();
         let rows = disk.query(Home::Blocks, move |reader| read(reader, &wanted)).await;
-        rows.map_err(|error| self.shared.noted(error))
+        rows.map_err(|error| self.shared.disk_error(error))
     }
 }
 
 fn read(reader: &dyn MapReader, wanted: &RowsWanted) -> Result<Rows, DiskError> {
     let (_, until) = index::range_of(index::REFERENCES);
-    let at_a_time = if wanted.partitions.is_some() { READ_OF_SOME } else { READ_OF_ALL };
+    let scan_rows = if wanted.partitions.is_some() { PARTITION_SCAN_ROWS } else { FULL_SCAN_ROWS };
     let mut found = Rows::default();
     let mut block: Option<(Cid, Option<u32>)> = None;
-    let (mut looked_at, mut last) = (0, wanted.after);
+    let (mut examined, mut last) = (0, wanted.after);
     let mut from = wanted.begin();
     while let Some(begin) = from.take() {
-        let keys = reader.scan(Map::References, &begin, until.as_deref(), at_a_time)?;
-        if keys.len() == at_a_time {
+        let keys = reader.scan(Map::References, &begin, until.as_deref(), scan_rows)?;
+        if keys.len() == scan_rows {
             from = keys.last().and_then(|(key, _)| wanted.resume_after(key));
         }
         for at in keys.iter().filter_map(|(key, _)| index::reference_in(key)) {
-            if found.rows.len() >= wanted.limit || looked_at >= LOOKED_AT_MAX {
+            if found.rows.len() >= wanted.limit || examined >= EXAMINED_MAX {
                 found.next = last;
                 return Ok(found);
             }
-            looked_at += 1;
+            examined += 1;
             last = Some(at);
             if at.owner == OwnerId::REPAIR || !wanted.has(Partition::of(&at.cid)) {
                 continue;

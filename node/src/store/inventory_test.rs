@@ -50,13 +50,13 @@ async fn all(
         assert!(page.rows.len() <= limit);
         found.extend(page.rows);
         let Some(next) = page.next else { return found };
-        assert!(after < Some(next), "it goes on");
+        assert!(after < Some(next), "the cursor advances");
         after = Some(next);
     }
 }
 
 #[tokio::test]
-async fn all_rows_come_in_order_whatever_the_page() {
+async fn lists_all_rows_in_order_for_any_page_size() {
     let store = store().await;
     let rows = fill(&store, 120).await;
     for limit in [1, 7, 160, 5_000] {
@@ -65,7 +65,7 @@ async fn all_rows_come_in_order_whatever_the_page() {
 }
 
 #[tokio::test]
-async fn only_partitions_that_are_wanted_are_shown() {
+async fn lists_only_the_selected_partitions() {
     let store = store().await;
     let rows = fill(&store, 120).await;
     let held: BTreeSet<Partition> = rows.iter().map(Row::partition).collect();
@@ -82,7 +82,7 @@ async fn only_partitions_that_are_wanted_are_shown() {
 }
 
 #[tokio::test]
-async fn what_is_corrupt_or_released_is_in_no_inventory() {
+async fn omits_corrupt_blocks_and_released_references() {
     let store = store().await;
     let mut rows = fill(&store, 10).await;
     // Store bytes that do not match their CID.
@@ -97,7 +97,7 @@ async fn what_is_corrupt_or_released_is_in_no_inventory() {
 }
 
 #[tokio::test]
-async fn after_the_loss_of_an_index_the_owners_that_records_name_are_in_the_inventory() {
+async fn rebuilt_index_lists_the_owners_named_in_records() {
     let disk = MemoryDisk::new(10 << 20);
     let env = TestEnv::new(disk.clone());
     let mut settings = StoreSettings::with_capacity(1 << 20);

@@ -18,7 +18,7 @@ impl<E: Env> Store<E> {
         self.shared.check()?;
         let (from, until) = index::range_of(LOST_KEYS);
         let rows = self.shared.env.disk().scan(Map::Segments, from, until, limit).await;
-        let rows = rows.map_err(|error| self.shared.noted(error))?;
+        let rows = rows.map_err(|error| self.shared.disk_error(error))?;
         Ok(rows.iter().filter_map(|(key, value)| block_in(key).zip(block_in(value))).collect())
     }
 
@@ -36,6 +36,6 @@ impl<E: Env> Store<E> {
             batch.put(Map::Segments, [LOST_KEYS, &block_key(root)].concat(), block_key(block));
         }
         let written = self.shared.env.disk().write(batch, Durability::Synced).await;
-        written.map_err(|error| self.shared.noted(error))
+        written.map_err(|error| self.shared.disk_error(error))
     }
 }

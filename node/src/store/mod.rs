@@ -11,10 +11,10 @@
 mod batch;
 mod changes;
 mod command;
+mod compaction;
 mod depart;
 #[cfg(test)]
 mod depart_test;
-mod draft;
 mod error;
 mod group;
 mod handle;
@@ -26,12 +26,11 @@ mod metrics;
 #[cfg(test)]
 mod model_test;
 mod placeholder;
-mod pulse;
+mod progress;
 mod read;
 #[cfg(test)]
 mod real_test;
 mod recent;
-mod reclaim;
 mod recovery;
 mod references;
 mod release;
@@ -46,6 +45,7 @@ mod summary;
 mod task;
 #[cfg(test)]
 pub(crate) mod testing;
+mod update;
 
 pub use crate::compat::planted::StorePlanted as Planted;
 pub use depart::{Departed, Proviso};

@@ -123,7 +123,7 @@ impl Run {
             }
             _ => {
                 let number = self.prng.below(BLOCKS);
-                self.look_at(number).await
+                self.check_block(number).await
             }
         }
     }
@@ -133,9 +133,9 @@ impl Run {
         let count = 1 + self.prng.below(6);
         let references: Vec<_> = (0..count).map(|_| self.reference()).collect();
         let puts = references.iter().map(|reference| {
-            let Reference { block: number, owner: who, root } = *reference;
+            let Reference { block: number, owner: owner_number, root } = *reference;
             let store = self.store.clone();
-            async move { store.put(cid(number), block(number), owner(who), root).await }
+            async move { store.put(cid(number), block(number), owner(owner_number), root).await }
         });
         for result in futures::future::join_all(puts).await {
             result.map_err(|error| error.to_string())?;
@@ -148,10 +148,15 @@ impl Run {
         let references: Vec<_> = (0..4).map(|_| self.reference()).collect();
         let mut acks = Vec::new();
         for reference in &references {
-            let Reference { block: number, owner: who, root } = *reference;
+            let Reference { block: number, owner: owner_number, root } = *reference;
             let store = self.store.clone();
-            let put = async move { store.put(cid(number), block(number), owner(who), root).await };
-            #[expect(clippy::disallowed_methods, reason = "this is the machine below the test")]
+            let put = async move {
+                store.put(cid(number), block(number), owner(owner_number), root).await
+            };
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the test environment spawns real tasks"
+            )]
             acks.push(tokio::spawn(put));
         }
         for _ in 0..self.prng.below(25) {
@@ -175,12 +180,12 @@ impl Run {
         let started = start(self.env.clone(), self.settings.clone()).await;
         self.store = started.map_err(|error| format!("start: {error}"))?;
         for number in 0..BLOCKS {
-            self.look_at(number).await?;
+            self.check_block(number).await?;
         }
         Ok(())
     }
 
-    async fn look_at(&mut self, number: u64) -> Result<(), String> {
+    async fn check_block(&mut self, number: u64) -> Result<(), String> {
         let (must, may) = self.held(number);
         let bytes = self.store.get(cid(number)).await.map_err(|error| error.to_string())?;
         let has = self.store.has(vec![cid(number)]).await.map_err(|error| error.to_string())?;
@@ -188,15 +193,18 @@ impl Run {
         check(!must || bytes.is_some(), "an acknowledged block is gone")?;
         check(may || bytes.is_none(), "a released block is still held")?;
         if let Some(bytes) = bytes {
-            check(bytes == block(number), "a block has other bytes")?;
+            check(bytes == block(number), "a block has the wrong bytes")?;
         }
         let found = self.store.owners(cid(number)).await.map_err(|error| error.to_string())?;
-        for who in 0..OWNERS {
-            let reference = Reference { block: number, owner: who, root: true };
-            let told = found.contains(&owner(who));
-            check(!self.certain.contains(&reference) || told, "a root is not told")?;
+        for owner_number in 0..OWNERS {
+            let reference = Reference { block: number, owner: owner_number, root: true };
+            let is_listed = found.contains(&owner(owner_number));
+            check(
+                !self.certain.contains(&reference) || is_listed,
+                "a root reference is not listed",
+            )?;
             let known = self.certain.contains(&reference) || self.possible.contains(&reference);
-            check(known || !told, "a root is told that nobody has")?;
+            check(known || !is_listed, "an unknown root reference is listed")?;
         }
         Ok(())
     }
@@ -212,8 +220,8 @@ impl Run {
             tokio::task::yield_now().await;
         }
         let usage = self.store.usage();
-        check(usage.blocks == 0, "blocks are counted that nobody holds")?;
-        check(usage.used_bytes < self.settings.segment_bytes, "space was not regained")?;
+        check(usage.blocks == 0, "released blocks are still counted")?;
+        check(usage.used_bytes < self.settings.segment_bytes, "space was not reclaimed")?;
         self.restart(true).await?;
         check(self.store.usage().blocks == 0, "blocks came back")
     }
@@ -233,7 +241,7 @@ async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_acknowledged_is_lost_and_nothing_released_stays() {
+async fn store_matches_the_model_across_crashes() {
     let mut failures = BTreeMap::new();
     for seed in 0..300 {
         if let Err(failure) = run(seed, None).await {
@@ -244,7 +252,7 @@ async fn nothing_acknowledged_is_lost_and_nothing_released_stays() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_that_acknowledges_before_the_sync_is_found_out() {
+async fn detects_acknowledgement_before_sync() {
     for seed in 0..300 {
         if let Err(failure) = run(seed, Some(Bug::AckBeforeSync)).await {
             assert!(failure.contains("acknowledged") || failure.contains("corrupt"), "{failure}");

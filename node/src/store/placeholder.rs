@@ -14,7 +14,7 @@ impl<E: Env> Shared<E> {
     pub(super) async fn has_placeholder(&self) -> Result<bool, StoreError> {
         let (from, until) = index::range_of(&index::owned_by(&OwnerId::REPAIR));
         let found = self.env.disk().scan(Map::References, from, until, 1).await;
-        Ok(!found.map_err(|error| self.noted(error))?.is_empty())
+        Ok(!found.map_err(|error| self.disk_error(error))?.is_empty())
     }
 }
 
@@ -37,6 +37,6 @@ impl<E: Env> Store<E> {
         owner: OwnerId,
     ) -> Result<(), StoreError> {
         let claim = |reply| Claim { cids, owner, root: false, is_restore: true, reply };
-        self.ask(|reply| Command::Claim(claim(reply))).await.map(drop)
+        self.call_writer(|reply| Command::Claim(claim(reply))).await.map(drop)
     }
 }

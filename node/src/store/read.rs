@@ -24,11 +24,11 @@ enum PageCache {
 
 /// The result of reading a block's location.
 #[derive(Debug)]
-pub(super) enum Found {
+pub(super) enum ReadResult {
     /// The block, with its record header unless it is a small block.
-    Whole(Option<RecordHeader>, Bytes),
+    Intact(Option<RecordHeader>, Bytes),
     /// The data is missing or fails its checksum.
-    Damaged,
+    Corrupt,
 }
 
 impl<E: Env> Store<E> {
@@ -88,7 +88,7 @@ impl<E: Env> Store<E> {
             if !place.is_held() {
                 return Err(StoreError::Corrupt { cid });
             }
-            if let Found::Whole(header, bytes) = self.shared.read(&cid, place, cache).await? {
+            if let ReadResult::Intact(header, bytes) = self.shared.read(&cid, place, cache).await? {
                 self.shared.metrics.read_bytes.inc_by(bytes.len() as u64);
                 return Ok(Some((header, bytes)));
             }
@@ -98,7 +98,7 @@ impl<E: Env> Store<E> {
                 break;
             }
         }
-        let marked = self.ask(|reply| Command::MarkCorrupt { cid, seen, reply }).await;
+        let marked = self.call_writer(|reply| Command::MarkCorrupt { cid, seen, reply }).await;
         if let Err(error) = marked {
             tracing::debug!(%cid, err = %error, "cannot mark a block as corrupt");
         }
@@ -110,40 +110,49 @@ impl<E: Env> Shared<E> {
     /// Returns a block's location in the index.
     pub(super) async fn lookup(&self, cid: &Cid) -> Result<Option<Place>, StoreError> {
         let value = self.env.disk().get(Map::Blocks, block_key(cid)).await;
-        let value = value.map_err(|error| self.noted(error))?;
+        let value = value.map_err(|error| self.disk_error(error))?;
         Ok(value.and_then(|value| Place::decode(&value)))
     }
 
-    async fn read(&self, cid: &Cid, place: Place, cache: PageCache) -> Result<Found, StoreError> {
+    async fn read(
+        &self,
+        cid: &Cid,
+        place: Place,
+        cache: PageCache,
+    ) -> Result<ReadResult, StoreError> {
         let read = match place {
             Place::Small { bytes, checksum } => self.read_small(cid, bytes, checksum).await,
             Place::Segment { number, offset, bytes } => {
                 self.read_record(cid, number, offset, bytes, cache).await
             }
-            Place::Corrupt => Ok(Found::Damaged),
+            Place::Corrupt => Ok(ReadResult::Corrupt),
         };
         match read {
             Ok(found) => Ok(found),
-            Err(DiskError::Missing { .. } | DiskError::Corrupt { .. }) => Ok(Found::Damaged),
+            Err(DiskError::Missing { .. } | DiskError::Corrupt { .. }) => Ok(ReadResult::Corrupt),
             Err(error @ (DiskError::Full | DiskError::Failed { .. } | DiskError::Closed)) => {
-                Err(self.noted(error))
+                Err(self.disk_error(error))
             }
         }
     }
 
     /// Reads a block and retries once, so that a transient error does not condemn a good replica.
-    pub(super) async fn read_twice(&self, cid: &Cid, place: Place) -> Result<Found, StoreError> {
+    pub(super) async fn read_twice(
+        &self,
+        cid: &Cid,
+        place: Place,
+    ) -> Result<ReadResult, StoreError> {
         match self.read(cid, place, PageCache::Use).await? {
-            Found::Damaged => self.read(cid, place, PageCache::Use).await,
-            whole @ Found::Whole(..) => Ok(whole),
+            ReadResult::Corrupt => self.read(cid, place, PageCache::Use).await,
+            whole @ ReadResult::Intact(..) => Ok(whole),
         }
     }
 
-    async fn read_small(&self, cid: &Cid, bytes: u32, sum: u64) -> Result<Found, DiskError> {
+    async fn read_small(&self, cid: &Cid, bytes: u32, sum: u64) -> Result<ReadResult, DiskError> {
         let value = self.env.disk().get(Map::Small, block_key(cid)).await?;
         Ok(value
             .filter(|value| value.len() as u64 == u64::from(bytes) && checksum(value) == sum)
-            .map_or(Found::Damaged, |value| Found::Whole(None, value)))
+            .map_or(ReadResult::Corrupt, |value| ReadResult::Intact(None, value)))
     }
 
     async fn read_record(
@@ -153,19 +162,19 @@ impl<E: Env> Shared<E> {
         offset: u64,
         bytes: u32,
         cache: PageCache,
-    ) -> Result<Found, DiskError> {
+    ) -> Result<ReadResult, DiskError> {
         let file = self.segment_file(number).await?;
         let len = RECORD_HEADER_BYTES + bytes as usize;
         let record = match cache {
             PageCache::Use => file.read_at(offset, len).await?,
             PageCache::Bypass => file.read_uncached_at(offset, len).await?,
         };
-        let Ok(header) = RecordHeader::decode(&record) else { return Ok(Found::Damaged) };
+        let Ok(header) = RecordHeader::decode(&record) else { return Ok(ReadResult::Corrupt) };
         let payload = record.slice(RECORD_HEADER_BYTES..);
         if header.cid != *cid || header.payload_bytes != bytes || !header.fits(&payload) {
-            return Ok(Found::Damaged);
+            return Ok(ReadResult::Corrupt);
         }
-        Ok(Found::Whole(Some(header), payload))
+        Ok(ReadResult::Intact(Some(header), payload))
     }
 
     /// Returns a segment's file, open for reading.

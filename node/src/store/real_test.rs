@@ -18,7 +18,7 @@ type RealStore = Store<TestEnv<RealDisk>>;
 const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
 const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
 
-struct Bench {
+struct Fixture {
     dir: TempDir,
     settings: StoreSettings,
 }
@@ -28,7 +28,7 @@ struct Running {
     store: RealStore,
 }
 
-impl Bench {
+impl Fixture {
     fn new(capacity_bytes: u64) -> Self {
         let mut settings = StoreSettings::with_capacity(capacity_bytes);
         settings.reserve_bytes = Some(0);
@@ -60,8 +60,8 @@ fn block(seed: u64, length: usize) -> (Cid, Bytes) {
 
 #[tokio::test]
 async fn blocks_large_and_small_outlive_a_restart() {
-    let bench = Bench::new(1 << 30);
-    let running = bench.start().await;
+    let fixture = Fixture::new(1 << 30);
+    let running = fixture.start().await;
     let blocks: Vec<_> = [0, 1, 1000, 65_535, 65_536, 1 << 20, 2 << 20]
         .into_iter()
         .enumerate()
@@ -72,7 +72,7 @@ async fn blocks_large_and_small_outlive_a_restart() {
     }
     let usage = running.store.usage();
     running.stop().await;
-    let running = bench.start().await;
+    let running = fixture.start().await;
     assert_eq!(running.store.usage(), usage);
     for (cid, bytes) in &blocks {
         assert_eq!(running.store.get(*cid).await.unwrap().as_ref(), Some(bytes));
@@ -83,8 +83,8 @@ async fn blocks_large_and_small_outlive_a_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_writers_share_few_syncs() {
-    let bench = Bench::new(1 << 30);
-    let running = bench.start().await;
+    let fixture = Fixture::new(1 << 30);
+    let running = fixture.start().await;
     let writers = (0..32u64).map(|writer| {
         // Build the blocks first, so that the writers wait only for the disk.
         let blocks: Vec<_> = (0..31).map(|at| block(writer * 1000 + at, 64 << 10)).collect();
@@ -104,9 +104,9 @@ async fn many_writers_share_few_syncs() {
 
 #[tokio::test]
 async fn a_full_store_takes_blocks_again_once_some_were_released() {
-    let mut bench = Bench::new(16 << 20);
-    bench.settings.segment_bytes = 4 << 20;
-    let running = bench.start().await;
+    let mut fixture = Fixture::new(16 << 20);
+    fixture.settings.segment_bytes = 4 << 20;
+    let running = fixture.start().await;
     let mut kept = Vec::new();
     let mut seed = 0;
     loop {
@@ -134,17 +134,17 @@ async fn a_full_store_takes_blocks_again_once_some_were_released() {
 }
 
 #[tokio::test]
-async fn garbage_at_the_end_of_a_segment_is_cut_off() {
-    let bench = Bench::new(1 << 30);
-    let running = bench.start().await;
+async fn truncates_garbage_at_the_end_of_a_segment() {
+    let fixture = Fixture::new(1 << 30);
+    let running = fixture.start().await;
     let (cid, bytes) = block(1, 100_000);
     running.store.put(cid, bytes.clone(), A, false).await.unwrap();
     let used = running.store.usage().used_bytes;
     running.stop().await;
-    let path = bench.dir.path().join("segments/0000000001.segment");
+    let path = fixture.dir.path().join("segments/0000000001.segment");
     let mut file = OpenOptions::new().append(true).open(path).unwrap();
     file.write_all(b"ShBk and then nothing that makes sense").unwrap();
-    let running = bench.start().await;
+    let running = fixture.start().await;
     assert_eq!(running.store.usage().used_bytes, used);
     assert_eq!(running.disk.list().await.unwrap(), [("0000000001.segment".to_owned(), used)]);
     assert_eq!(running.store.get(cid).await.unwrap(), Some(bytes));
@@ -152,20 +152,20 @@ async fn garbage_at_the_end_of_a_segment_is_cut_off() {
 }
 
 #[tokio::test]
-async fn a_lost_index_is_made_again() {
-    let bench = Bench::new(1 << 30);
-    let running = bench.start().await;
+async fn rebuilds_a_lost_index() {
+    let fixture = Fixture::new(1 << 30);
+    let running = fixture.start().await;
     let (cid, bytes) = block(1, 100_000);
     running.store.put(cid, bytes.clone(), A, true).await.unwrap();
     running.stop().await;
-    std::fs::remove_dir_all(bench.dir.path().join("index")).unwrap();
-    let running = bench.start().await;
+    std::fs::remove_dir_all(fixture.dir.path().join("index")).unwrap();
+    let running = fixture.start().await;
     assert_eq!(running.store.get(cid).await.unwrap(), Some(bytes));
     running.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_reads_what_was_written_and_comes_behind_what_is_queued() {
+async fn transaction_sees_completed_writes_and_follows_queued_ones() {
     let dir = tempfile::tempdir().unwrap();
     let disk = RealDisk::open(dir.path()).unwrap();
     let put = |value: &str| {
@@ -192,7 +192,7 @@ async fn a_transaction_reads_what_was_written_and_comes_behind_what_is_queued() 
 }
 
 #[tokio::test]
-async fn questions_are_answered_alike_from_files_and_from_memory() {
+async fn queries_agree_with_a_cold_or_warm_cache() {
     const ROWS: u64 = 5_000;
     let dir = tempfile::tempdir().unwrap();
     let disk = RealDisk::open(dir.path()).unwrap();
@@ -210,14 +210,14 @@ async fn questions_are_answered_alike_from_files_and_from_memory() {
     let mut prng = Prng::new(1);
     for _ in 0..300 {
         let (first, rows) = (prng.below(ROWS), prng.below(100));
-        let question = move |reader: &dyn MapReader| {
+        let query = move |reader: &dyn MapReader| {
             let row = reader.get(Map::Metadata, &key_of(2 * first))?;
             let gap = reader.get(Map::Metadata, &key_of(2 * first + 1))?;
             let limit = usize::try_from(rows).unwrap_or(0);
             let page = reader.scan(Map::Metadata, &key_of(2 * first), None, limit)?;
             Ok((row, gap, page))
         };
-        let (row, gap, page) = disk.query(Home::Metadata, question).await.unwrap();
+        let (row, gap, page) = disk.query(Home::Metadata, query).await.unwrap();
         assert_eq!((row, gap), (Some(value_of(first)), None));
         let expected: Vec<_> = (first..ROWS.min(first + rows))
             .map(|number| (key_of(2 * number), value_of(number)))
@@ -279,14 +279,14 @@ async fn a_disk_is_opened_once_and_refuses_calls_when_closed() {
 
 #[tokio::test]
 async fn a_record_rewritten_with_a_fitting_checksum_is_not_returned_as_verified() {
-    let bench = Bench::new(1 << 30);
-    let running = bench.start().await;
+    let fixture = Fixture::new(1 << 30);
+    let running = fixture.start().await;
     let ((cid, bytes), (_, other)) = (block(1, 1 << 20), block(2, 1 << 20));
     running.store.put(cid, bytes.clone(), A, true).await.unwrap();
     assert_eq!(running.store.get_verified(cid).await.unwrap().as_ref(), Some(&bytes));
     assert_eq!(running.store.get_uncached(cid).await.unwrap(), Some(bytes));
     let header = protocol::record::RecordHeader::of(cid, A, true, &other).unwrap();
-    let path = bench.dir.path().join("segments").join(super::segment::name_of(1));
+    let path = fixture.dir.path().join("segments").join(super::segment::name_of(1));
     let mut file = OpenOptions::new().write(true).open(path).unwrap();
     file.write_all(&[&header.encode()[..], &other].concat()).unwrap();
     assert!(matches!(running.store.get_verified(cid).await, Err(StoreError::Corrupt { .. })));

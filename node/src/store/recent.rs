@@ -8,7 +8,7 @@ use lru::LruCache;
 use protocol::Cid;
 
 /// Blocks whose checksum is remembered: 32 GiB of data in about 3 MiB.
-const CHECKSUMS_MAX: NonZeroUsize = NonZeroUsize::new(32_768).expect("it is not zero");
+const CHECKSUMS_MAX: NonZeroUsize = NonZeroUsize::new(32_768).expect("32,768 is not zero");
 
 /// Bytes of newly written blocks that stay in memory: half of one upload's window.
 const WRITTEN_BYTES_MAX: usize = 8 << 20;

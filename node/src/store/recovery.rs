@@ -18,16 +18,16 @@ use protocol::limits::{STORE_FALSE_RECORDS_MAX, STORE_STEP_RECORDS};
 use protocol::record::{RECORD_HEADER_BYTES, RECORD_MAGIC, RecordHeader};
 use protocol::{Cid, OwnerId};
 
-use super::draft::Draft;
 use super::error::StoreError;
 use super::handle::Shared;
-use super::segment::{self, Table};
+use super::segment::{self, SegmentTable};
 use super::settings::StoreSettings;
-use super::task::{Active, Writer, segments_range};
+use super::task::{ActiveSegment, Writer, segments_range};
+use super::update::IndexUpdate;
 use crate::env::{Disk, DiskError, DiskFile, Durability, Env, Map};
 
 /// The placeholder owner, which protects blocks whose references were lost.
-const UNKNOWN_OWNER: OwnerId = OwnerId::from_bytes([0; 16]);
+const PLACEHOLDER_OWNER: OwnerId = OwnerId::from_bytes([0; 16]);
 
 /// Bytes read at a time when searching for the next record header.
 const SEARCH_BYTES: usize = 1 << 20;
@@ -55,18 +55,18 @@ impl<E: Env> Writer<E> {
         shared: Arc<Shared<E>>,
         settings: StoreSettings,
     ) -> Result<Self, StoreError> {
-        let device = shared.env.disk().space().await.map_err(|error| shared.noted(error))?;
+        let device = shared.env.disk().space().await.map_err(|error| shared.disk_error(error))?;
         let mut writer = Self {
             shared,
             bugs: settings.bugs(),
             settings: settings.fitted_to(device),
-            table: Table::default(),
+            table: SegmentTable::default(),
             active: None,
             next_number: 1,
             victim: None,
             blocked: false,
-            quiet: false,
-            is_leaving: false,
+            is_idle: false,
+            is_draining: false,
             freed_small_bytes: 0,
             room: None,
         };
@@ -75,7 +75,7 @@ impl<E: Env> Writer<E> {
         let last_known = writer.table.segments.keys().chain(&doomed).chain(files.keys()).max();
         writer.next_number = last_known.map_or(1, |last| last + 1);
         for number in &doomed {
-            writer.forget_file(*number).await?;
+            writer.delete_segment_file(*number).await?;
         }
         // An interrupted rebuild leaves a segment that the index knows only in part.
         let is_rebuilding = writer.shared.has_placeholder().await?;
@@ -87,7 +87,7 @@ impl<E: Env> Writer<E> {
         }
         writer.note_lost_files(&files).await?;
         writer.reopen_last(&whole).await?;
-        let changes = Draft::new(&writer.table).finish();
+        let changes = IndexUpdate::new(&writer.table).finish();
         match writer.commit(changes, Durability::Synced).await {
             // A full disk must not prevent reads. The next start repeats the same recovery.
             Ok(()) | Err(StoreError::Full { .. }) => {}
@@ -100,7 +100,7 @@ impl<E: Env> Writer<E> {
     /// Returns the lengths of all segment files.
     async fn segment_files(&self) -> Result<BTreeMap<u32, u64>, StoreError> {
         let files = self.shared.env.disk().list().await;
-        let files = files.map_err(|error| self.shared.noted(error))?;
+        let files = files.map_err(|error| self.shared.disk_error(error))?;
         let numbered = |(name, length): (String, u64)| Some((segment::number_of(&name)?, length));
         Ok(files.into_iter().filter_map(numbered).collect())
     }
@@ -109,13 +109,13 @@ impl<E: Env> Writer<E> {
     async fn load_table(&mut self) -> Result<BTreeSet<u32>, StoreError> {
         let disk = self.shared.env.disk();
         let totals = disk.get(Map::Segments, TOTALS_KEY.into()).await;
-        let totals = totals.map_err(|error| self.shared.noted(error))?;
+        let totals = totals.map_err(|error| self.shared.disk_error(error))?;
         self.table.totals = totals.and_then(|value| Totals::decode(&value)).unwrap_or_default();
         let mut doomed = BTreeSet::new();
         let (mut from, until) = segments_range();
         loop {
             let page = disk.scan(Map::Segments, from, until.clone(), STORE_STEP_RECORDS).await;
-            let page = page.map_err(|error| self.shared.noted(error))?;
+            let page = page.map_err(|error| self.shared.disk_error(error))?;
             for (key, value) in &page {
                 let (Some(number), Some(segment)) = (segment_in(key), Segment::decode(value))
                 else {
@@ -146,16 +146,16 @@ impl<E: Env> Writer<E> {
         let from = known.map_or(0, |segment| segment.indexed);
         if length < from {
             tracing::error!(number, length, indexed = from, "segment file is truncated");
-            self.give_up_behind(number, length).await?;
-            let mut draft = Draft::new(&self.table);
-            draft.indexed(number, length);
-            let changes = draft.finish();
+            self.mark_lost_after(number, length).await?;
+            let mut update = IndexUpdate::new(&self.table);
+            update.indexed(number, length);
+            let changes = update.finish();
             self.commit(changes, Durability::Buffered).await?;
             return Ok(false);
         }
         if length > from {
             let file = self.shared.segment_file(number).await;
-            let file = file.map_err(|error| self.shared.noted(error))?;
+            let file = file.map_err(|error| self.shared.disk_error(error))?;
             // After a process kill the tail may exist only in the page cache. Once it is indexed, a
             // retried put is acknowledged without another write, so it must be durable first.
             file.sync().await.map_err(|error| self.fatal(error))?;
@@ -166,7 +166,7 @@ impl<E: Env> Writer<E> {
         if !self.table.segments.contains_key(&number) {
             // The file was created just before a crash, or has no intact record.
             self.shared.open_files().pop(&number);
-            self.forget_file(number).await?;
+            self.delete_segment_file(number).await?;
         }
         Ok(true)
     }
@@ -197,7 +197,7 @@ impl<E: Env> Writer<E> {
                 }
             }
             records += step.len();
-            self.index_again(tail, &step, end).await?;
+            self.index_replayed(tail, &step, end).await?;
             if ended {
                 break;
             }
@@ -259,12 +259,12 @@ impl<E: Env> Writer<E> {
         match tail.file.read_at(offset, bytes).await {
             Ok(bytes) => Ok(bytes),
             Err(DiskError::Corrupt { .. }) => Ok(bytes::Bytes::new()),
-            Err(error) => Err(self.shared.noted(error)),
+            Err(error) => Err(self.shared.disk_error(error)),
         }
     }
 
     /// Adds replayed records to the index, and sets the segment's indexed length to `end`.
-    async fn index_again<F>(
+    async fn index_replayed<F>(
         &mut self,
         tail: &Tail<F>,
         records: &[Record],
@@ -275,13 +275,13 @@ impl<E: Env> Writer<E> {
         }
         let keys = records.iter().map(|record| block_key(&record.header.cid)).collect();
         let values = self.shared.env.disk().get_many(Map::Blocks, keys).await;
-        let values = values.map_err(|error| self.shared.noted(error))?;
+        let values = values.map_err(|error| self.shared.disk_error(error))?;
         let known = records
             .iter()
             .zip(values)
             .filter_map(|(record, value)| Some((record.header.cid, Place::decode(&value?)?)));
         let mut places: BTreeMap<Cid, Place> = known.collect();
-        let mut draft = Draft::new(&self.table);
+        let mut update = IndexUpdate::new(&self.table);
         for Record { offset, header } in records {
             let old = places.get(&header.cid).copied();
             if header.moved && old.is_none() && !tail.index_lost {
@@ -289,22 +289,22 @@ impl<E: Env> Writer<E> {
                 continue;
             }
             if let Some(old) = old {
-                draft.vacate(&header.cid, old);
+                update.vacate(&header.cid, old);
             }
             // The later record wins, because it replaced one that was corrupt or being compacted.
             let (number, offset, bytes) = (tail.number, *offset, header.payload_bytes);
             let place = Place::Segment { number, offset, bytes };
-            draft.settle(&header.cid, place);
+            update.set_location(&header.cid, place);
             places.insert(header.cid, place);
             if !header.moved || tail.index_lost {
-                draft.refer(&header.cid, &header.owner, header.root);
+                update.add_reference(&header.cid, &header.owner, header.root);
             }
             if tail.index_lost {
-                draft.refer(&header.cid, &UNKNOWN_OWNER, false);
+                update.add_reference(&header.cid, &PLACEHOLDER_OWNER, false);
             }
         }
-        draft.indexed(tail.number, end);
-        let changes = draft.finish();
+        update.indexed(tail.number, end);
+        let changes = update.finish();
         self.commit(changes, Durability::Buffered).await
     }
 
@@ -321,14 +321,14 @@ impl<E: Env> Writer<E> {
                     bytes,
                     "segment file is missing; check that its disk is mounted"
                 );
-                self.give_up_behind(number, 0).await?;
+                self.mark_lost_after(number, 0).await?;
             }
             if indexed > 0 {
                 // Keep the row so that the number is not reused. If the file returns, it is
                 // replayed from the start.
-                let mut draft = Draft::new(&self.table);
-                draft.indexed(number, 0);
-                let changes = draft.finish();
+                let mut update = IndexUpdate::new(&self.table);
+                update.indexed(number, 0);
+                let changes = update.finish();
                 self.commit(changes, Durability::Buffered).await?;
             }
         }
@@ -337,14 +337,14 @@ impl<E: Env> Writer<E> {
 
     /// Marks a segment's blocks that extend past offset `end` as corrupt, so that repair restores
     /// them and no peer counts them as replicas.
-    async fn give_up_behind(&mut self, number: u32, end: u64) -> Result<(), StoreError> {
+    async fn mark_lost_after(&mut self, number: u32, end: u64) -> Result<(), StoreError> {
         let (mut from, until) = index::range_of(&index::records_of(number));
         let mut given_up = 0;
         loop {
             let disk = self.shared.env.disk();
             let page = disk.scan(Map::Segments, from, until.clone(), STORE_STEP_RECORDS).await;
-            let page = page.map_err(|error| self.shared.noted(error))?;
-            let mut draft = Draft::new(&self.table);
+            let page = page.map_err(|error| self.shared.disk_error(error))?;
+            let mut update = IndexUpdate::new(&self.table);
             for (key, value) in &page {
                 let (Some(cid), Some(at)) = (block_in(value), index::offset_in(key)) else {
                     continue;
@@ -354,12 +354,12 @@ impl<E: Env> Writer<E> {
                     && (its, offset) == (number, at)
                     && at + footprint(bytes.into()) > end
                 {
-                    draft.vacate(&cid, place);
-                    draft.settle(&cid, Place::Corrupt);
+                    update.vacate(&cid, place);
+                    update.set_location(&cid, Place::Corrupt);
                     given_up += 1;
                 }
             }
-            let changes = draft.finish();
+            let changes = update.finish();
             self.commit(changes, Durability::Buffered).await?;
             match page.last() {
                 Some((last, _)) if page.len() == STORE_STEP_RECORDS => from = index::behind(last),
@@ -383,8 +383,8 @@ impl<E: Env> Writer<E> {
         // data.
         if whole.contains(&number) && segment.indexed < self.settings.segment_bytes {
             let file = self.shared.segment_file(number).await;
-            let file = file.map_err(|error| self.shared.noted(error))?;
-            self.active = Some(Active { number, file });
+            let file = file.map_err(|error| self.shared.disk_error(error))?;
+            self.active = Some(ActiveSegment { number, file });
         }
         Ok(())
     }

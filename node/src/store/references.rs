@@ -18,7 +18,7 @@ impl<E: Env> Store<E> {
             cids.iter().map(|cid| is_referenced(reader, cid, &owners)).collect()
         };
         let found = self.shared.env.disk().query(Home::Blocks, lookup).await;
-        found.map_err(|error| self.shared.noted(error))
+        found.map_err(|error| self.shared.disk_error(error))
     }
 
     /// Returns up to `limit` owners that reference a block.
@@ -30,7 +30,7 @@ impl<E: Env> Store<E> {
         self.shared.check()?;
         let (from, until) = index::range_of(&index::references_of(&cid));
         let found = self.shared.env.disk().scan(Map::References, from, until, limit).await;
-        let found = found.map_err(|error| self.shared.noted(error))?;
+        let found = found.map_err(|error| self.shared.disk_error(error))?;
         Ok(found.iter().filter_map(|(key, _)| index::owner_in(key)).collect())
     }
 }

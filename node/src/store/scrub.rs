@@ -30,7 +30,7 @@ impl<E: Env> Store<E> {
         self.shared.check()?;
         let from = after.map_or_else(Bytes::new, |after| index::behind(&index::block_key(&after)));
         let found = self.shared.env.disk().scan(Map::Blocks, from, None, limit).await;
-        let found = found.map_err(|error| self.shared.noted(error))?;
+        let found = found.map_err(|error| self.shared.disk_error(error))?;
         let indexed = found.into_iter().filter_map(|(key, value)| {
             let place = Place::decode(&value)?;
             let bytes = place.is_held().then(|| footprint(place.block_bytes()));
@@ -57,7 +57,7 @@ impl<E: Env> Store<E> {
     pub async fn scrub_place(&self) -> Result<Option<Bytes>, StoreError> {
         self.shared.check()?;
         let kept = self.shared.env.disk().get(Map::Segments, scrub_key()).await;
-        kept.map_err(|error| self.shared.noted(error))
+        kept.map_err(|error| self.shared.disk_error(error))
     }
 
     /// Saves the scrub position without a sync. Losing it in a crash only repeats some work.
@@ -70,7 +70,7 @@ impl<E: Env> Store<E> {
         batch.put(Map::Segments, scrub_key(), place);
         // The writer never uses this key, so this bypasses it.
         let written = self.shared.env.disk().write(batch, Durability::Buffered).await;
-        written.map_err(|error| self.shared.noted(error))
+        written.map_err(|error| self.shared.disk_error(error))
     }
 }
 

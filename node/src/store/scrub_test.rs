@@ -26,10 +26,10 @@ async fn all(store: &Store<TestEnv<MemoryDisk>>, limit: usize) -> Vec<Indexed> {
 }
 
 #[tokio::test]
-async fn every_block_comes_once_in_the_order_of_names_and_corrupt_ones_are_told() {
+async fn lists_each_block_once_and_reports_corrupt_ones() {
     let store = store(&TestEnv::new(MemoryDisk::new(10 << 20))).await;
     let mut corrupt = store.take_corrupt().unwrap();
-    assert!(store.take_corrupt().is_none(), "one listens");
+    assert!(store.take_corrupt().is_none(), "there is only one receiver");
     let mut cids = Vec::new();
     for number in 0..50u8 {
         let bytes = Bytes::from(vec![number; 9]);
@@ -42,7 +42,7 @@ async fn every_block_comes_once_in_the_order_of_names_and_corrupt_ones_are_told(
     // Store bytes that do not match their CID.
     let wrong = Cid::of(Codec::Raw, b"right");
     store.put(wrong, Bytes::from_static(b"wrong"), A, false).await.unwrap();
-    assert!(corrupt.try_recv().is_err(), "nobody looked yet");
+    assert!(corrupt.try_recv().is_err(), "the block has not been verified yet");
     store.mark_corrupt(wrong).await;
     assert_eq!(corrupt.try_recv().unwrap(), wrong);
     cids.push(wrong);
@@ -64,7 +64,7 @@ async fn every_block_comes_once_in_the_order_of_names_and_corrupt_ones_are_told(
 }
 
 #[tokio::test]
-async fn the_place_of_a_scrub_outlives_a_restart() {
+async fn scrub_position_survives_a_restart() {
     let env = TestEnv::new(MemoryDisk::new(10 << 20));
     let first = store(&env).await;
     assert_eq!(first.scrub_place().await.unwrap(), None);

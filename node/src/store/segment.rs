@@ -18,12 +18,12 @@ pub(super) fn number_of(name: &str) -> Option<u32> {
 /// An in-memory copy of the segment rows and totals in `Map::Segments`, without segments being
 /// deleted.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Table {
+pub(super) struct SegmentTable {
     pub(super) segments: BTreeMap<u32, Segment>,
     pub(super) totals: Totals,
 }
 
-impl Table {
+impl SegmentTable {
     /// Returns the store's disk usage in bytes.
     pub(super) fn used_bytes(&self) -> u64 {
         let files: u64 = self.segments.values().map(|segment| segment.indexed).sum();
@@ -41,7 +41,7 @@ mod tests {
     use super::{name_of, number_of};
 
     #[test]
-    fn a_name_leads_back_to_its_number() {
+    fn file_names_round_trip() {
         assert_eq!(name_of(12), "0000000012.segment");
         assert_eq!(number_of(&name_of(u32::MAX)), Some(u32::MAX));
         for name in ["", "12.segment", "0000000012", "+000000012.segment", "9999999999.segment"] {

@@ -17,13 +17,13 @@ const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
 const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
 const FIRST: &str = "0000000001.segment";
 
-struct Bench {
+struct Fixture {
     disk: MemoryDisk,
     env: TestEnv<MemoryDisk>,
     settings: StoreSettings,
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         let disk = MemoryDisk::new(10 << 20);
         let mut settings = StoreSettings::with_capacity(1 << 20);
@@ -67,19 +67,19 @@ async fn fill(store: &TestStore) -> Vec<(Cid, Bytes)> {
     panic!("the store does not fill up");
 }
 
-async fn all_are_whole(store: &TestStore, blocks: &[(Cid, Bytes)]) {
+async fn assert_all_intact(store: &TestStore, blocks: &[(Cid, Bytes)]) {
     for (cid, bytes) in blocks {
         assert_eq!(store.get(*cid).await.unwrap().as_ref(), Some(bytes), "{cid}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_store_reads_on_and_takes_blocks_again_once_some_were_released() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+async fn full_store_serves_reads_and_accepts_puts_after_a_release() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let blocks = fill(&store).await;
     assert_eq!(blocks.len(), (1 << 20) / 4080);
-    all_are_whole(&store, &blocks).await;
+    assert_all_intact(&store, &blocks).await;
     assert!(store.usage().used_bytes <= 1 << 20);
     // Release every second block, so that each segment is half garbage.
     let (freed, bytes) = store.release(A).await.unwrap();
@@ -88,39 +88,39 @@ async fn a_full_store_reads_on_and_takes_blocks_again_once_some_were_released() 
         put(&store, &block(1_000_000 + seed, 4000), A).await.unwrap();
     }
     let kept: Vec<_> = blocks.into_iter().skip(1).step_by(2).collect();
-    all_are_whole(&store, &kept).await;
-    let store = bench.restart().await;
-    all_are_whole(&store, &kept).await;
+    assert_all_intact(&store, &kept).await;
+    let store = fixture.restart().await;
+    assert_all_intact(&store, &kept).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_full_device_refuses_puts_and_loses_nothing() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let kept = block(1, 4000);
     put(&store, &kept, A).await.unwrap();
     // Another process fills the device between the store's space check and its write.
-    bench.disk.set_device_bytes(8000);
+    fixture.disk.set_device_bytes(8000);
     let refused = block(2, 9000);
     assert!(matches!(put(&store, &refused, A).await, Err(StoreError::Full { .. })));
     assert!(matches!(put(&store, &refused, A).await, Err(StoreError::Full { .. })));
-    all_are_whole(&store, std::slice::from_ref(&kept)).await;
+    assert_all_intact(&store, std::slice::from_ref(&kept)).await;
     assert_eq!(store.get(refused.0).await.unwrap(), None);
     // The partial write was truncated.
-    assert_eq!(bench.disk.list().await.unwrap(), [(FIRST.to_owned(), 4080)]);
-    bench.disk.set_device_bytes(10 << 20);
+    assert_eq!(fixture.disk.list().await.unwrap(), [(FIRST.to_owned(), 4080)]);
+    fixture.disk.set_device_bytes(10 << 20);
     put(&store, &refused, A).await.unwrap();
-    bench.env.kill().await;
-    bench.disk.crash_losing_all();
-    let store = bench.start().await;
-    all_are_whole(&store, &[kept, refused]).await;
+    fixture.env.kill().await;
+    fixture.disk.crash_losing_all();
+    let store = fixture.start().await;
+    assert_all_intact(&store, &[kept, refused]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_failed_sync_nothing_is_done_any_more() {
-    let bench = Bench::new();
-    let store = bench.start().await;
-    bench.disk.fail_syncs();
+async fn failed_sync_stops_the_store() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
+    fixture.disk.fail_syncs();
     let failed = |result: Result<(), StoreError>| {
         matches!(result, Err(StoreError::Disk(DiskError::Failed { .. })))
     };
@@ -132,15 +132,15 @@ async fn after_a_failed_sync_nothing_is_done_any_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_flipped_byte_is_never_served_and_the_block_can_be_put_anew() {
+async fn corrupt_block_is_never_served_and_can_be_rewritten() {
     for at in [5, 20, 70, 79, 80, 4079] {
-        let bench = Bench::new();
-        let store = bench.start().await;
+        let fixture = Fixture::new();
+        let store = fixture.start().await;
         let blocks = [block(1, 4000), block(2, 4000)];
         for block in &blocks {
             put(&store, block, A).await.unwrap();
         }
-        bench.disk.rot(FIRST, |bytes| bytes[at] ^= 1);
+        fixture.disk.corrupt(FIRST, |bytes| bytes[at] ^= 1);
         let (cid, _) = blocks[0];
         assert!(matches!(store.get(cid).await, Err(StoreError::Corrupt { .. })), "byte {at}");
         assert_eq!(store.has(vec![cid]).await.unwrap(), [false]);
@@ -148,101 +148,101 @@ async fn a_flipped_byte_is_never_served_and_the_block_can_be_put_anew() {
         assert!(matches!(store.get(cid).await, Err(StoreError::Corrupt { .. })), "byte {at}");
         assert_eq!(store.metrics().corrupt_blocks.get(), 1);
         put(&store, &blocks[0], B).await.unwrap();
-        all_are_whole(&store, &blocks).await;
+        assert_all_intact(&store, &blocks).await;
         // The crash loses the index updates, so recovery replays both records.
-        bench.env.kill().await;
-        bench.disk.crash_losing_all();
-        let store = bench.start().await;
-        all_are_whole(&store, &blocks).await;
+        fixture.env.kill().await;
+        fixture.disk.crash_losing_all();
+        let store = fixture.start().await;
+        assert_all_intact(&store, &blocks).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_repair_replaces_a_corrupt_copy_and_adds_no_reference() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let (damaged, unknown) = (block(1, 4000), block(2, 4000));
     put(&store, &damaged, A).await.unwrap();
     let refused = put(&store, &unknown, OwnerId::REPAIR).await;
     assert!(matches!(refused, Err(StoreError::Unreferenced { .. })), "{refused:?}");
-    bench.disk.rot(FIRST, |bytes| bytes[100] ^= 1);
+    fixture.disk.corrupt(FIRST, |bytes| bytes[100] ^= 1);
     assert!(store.get(damaged.0).await.is_err());
     put(&store, &damaged, OwnerId::REPAIR).await.unwrap();
-    all_are_whole(&store, std::slice::from_ref(&damaged)).await;
-    let store = bench.restart().await;
-    all_are_whole(&store, std::slice::from_ref(&damaged)).await;
+    assert_all_intact(&store, std::slice::from_ref(&damaged)).await;
+    let store = fixture.restart().await;
+    assert_all_intact(&store, std::slice::from_ref(&damaged)).await;
     // Releasing its only real owner frees it.
     let claimed = store.claim(vec![damaged.0], OwnerId::REPAIR, false).await.unwrap();
-    assert_eq!(claimed, [Some(4000)], "it is held, and in nobody else's name");
+    assert_eq!(claimed, [Some(4000)], "the claim finds the block but adds no reference");
     assert_eq!(store.release(A).await.unwrap().0, 1);
     assert_eq!(store.get(damaged.0).await.unwrap(), None);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_that_is_being_emptied_takes_nothing_new_and_is_repaired_all_the_same() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+async fn draining_store_accepts_only_repairs() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let (held, new) = (block(1, 4000), block(2, 4000));
     put(&store, &held, A).await.unwrap();
     store.take_new(false).await.unwrap();
     assert!(matches!(put(&store, &new, A).await, Err(StoreError::Leaving)));
     // Claims are refused too, because their owner would rely on this replica.
     assert!(matches!(store.claim(vec![held.0], B, false).await, Err(StoreError::Leaving)));
-    bench.disk.rot(FIRST, |bytes| bytes[100] ^= 1);
+    fixture.disk.corrupt(FIRST, |bytes| bytes[100] ^= 1);
     assert!(store.get(held.0).await.is_err());
     put(&store, &held, OwnerId::REPAIR).await.unwrap();
-    all_are_whole(&store, std::slice::from_ref(&held)).await;
+    assert_all_intact(&store, std::slice::from_ref(&held)).await;
     store.take_new(true).await.unwrap();
     put(&store, &new, A).await.unwrap();
-    all_are_whole(&store, &[held, new]).await;
+    assert_all_intact(&store, &[held, new]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repaired_copy_that_is_found_again_after_a_crash_adds_no_reference_either() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+async fn replayed_repair_adds_no_reference() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let blocks = [block(1, 4000), block(2, 4000)];
     for block in &blocks {
         put(&store, block, A).await.unwrap();
     }
     // The claim syncs the references so far. The crash loses the later index updates.
     store.claim(vec![blocks[1].0], B, false).await.unwrap();
-    bench.disk.rot(FIRST, |bytes| bytes[100] ^= 1);
+    fixture.disk.corrupt(FIRST, |bytes| bytes[100] ^= 1);
     assert!(store.get(blocks[0].0).await.is_err());
     put(&store, &blocks[0], OwnerId::REPAIR).await.unwrap();
-    bench.env.kill().await;
-    bench.disk.crash_losing_all();
-    let store = bench.start().await;
-    all_are_whole(&store, &blocks).await;
+    fixture.env.kill().await;
+    fixture.disk.crash_losing_all();
+    let store = fixture.start().await;
+    assert_all_intact(&store, &blocks).await;
     assert_eq!(store.release(A).await.unwrap().0, 1);
     assert_eq!(store.get(blocks[0].0).await.unwrap(), None);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_block_put_anew_outlives_a_crash_that_forgets_the_damage() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+async fn rewritten_block_survives_losing_the_corruption_mark() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let blocks = [block(1, 4000), block(2, 4000)];
     for block in &blocks {
         put(&store, block, A).await.unwrap();
     }
     // The claim syncs the index with the original locations.
     store.claim(vec![blocks[1].0], B, false).await.unwrap();
-    bench.disk.rot(FIRST, |bytes| bytes[100] ^= 1);
+    fixture.disk.corrupt(FIRST, |bytes| bytes[100] ^= 1);
     assert!(store.get(blocks[0].0).await.is_err());
     put(&store, &blocks[0], A).await.unwrap();
-    bench.env.kill().await;
-    bench.disk.crash_losing_all();
-    let store = bench.start().await;
-    all_are_whole(&store, &blocks).await;
+    fixture.env.kill().await;
+    fixture.disk.crash_losing_all();
+    let store = fixture.start().await;
+    assert_all_intact(&store, &blocks).await;
     assert_eq!(store.usage().blocks, 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crash_at_any_moment_of_regaining_space_loses_nothing_and_revives_nothing() {
+async fn crash_during_compaction_neither_loses_nor_revives_blocks() {
     for moment in 0..150 {
-        let bench = Bench::new();
-        let store = bench.start().await;
+        let fixture = Fixture::new();
+        let store = fixture.start().await;
         let kept: Vec<_> = (0..3).map(|seed| block(seed, 2000)).collect();
         // `B` keeps three blocks, which lie between blocks that only `A` references.
         for (number, block_kept) in kept.iter().enumerate() {
@@ -254,10 +254,10 @@ async fn a_crash_at_any_moment_of_regaining_space_loses_nothing_and_revives_noth
         for _ in 0..moment {
             tokio::task::yield_now().await;
         }
-        bench.env.kill().await;
-        bench.disk.crash_losing_all();
-        let store = bench.start().await;
-        all_are_whole(&store, &kept).await;
+        fixture.env.kill().await;
+        fixture.disk.crash_losing_all();
+        let store = fixture.start().await;
+        assert_all_intact(&store, &kept).await;
         assert_eq!(store.usage().blocks, 3, "moment {moment}");
         assert_eq!(store.release(B).await.unwrap(), (3, 6000), "moment {moment}");
         assert_eq!(store.usage().blocks, 0);
@@ -265,23 +265,23 @@ async fn a_crash_at_any_moment_of_regaining_space_loses_nothing_and_revives_noth
 }
 
 #[tokio::test(start_paused = true)]
-async fn space_comes_back_although_nobody_writes_any_more() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+async fn idle_store_reclaims_space() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let kept: Vec<_> = (0..2).map(|seed| block(seed, 3000)).collect();
     // Less than half of a mostly empty segment becomes garbage.
     for block in &kept {
         put(&store, block, B).await.unwrap();
     }
     let used_bytes = store.usage().used_bytes;
-    assert!(used_bytes < bench.settings.segment_bytes / 2);
+    assert!(used_bytes < fixture.settings.segment_bytes / 2);
     put(&store, &block(7, 1200), A).await.unwrap();
     assert_eq!(store.release(A).await.unwrap().0, 1);
     // Only poll the usage, because a command would keep the writer from going idle.
     while store.usage().used_bytes != used_bytes {
         tokio::task::yield_now().await;
     }
-    all_are_whole(&store, &kept).await;
+    assert_all_intact(&store, &kept).await;
     assert_eq!(store.release(B).await.unwrap().0, 2);
     while store.usage().used_bytes != 0 {
         tokio::task::yield_now().await;
@@ -289,10 +289,10 @@ async fn space_comes_back_although_nobody_writes_any_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_index_is_cleared_of_small_blocks_that_were_freed() {
-    let mut bench = Bench::new();
-    (bench.settings.capacity_bytes, bench.settings.small_block_bytes) = (8 << 20, 64 << 10);
-    let store = bench.start().await;
+async fn freeing_many_small_blocks_flushes_the_index() {
+    let mut fixture = Fixture::new();
+    (fixture.settings.capacity_bytes, fixture.settings.small_block_bytes) = (8 << 20, 64 << 10);
+    let store = fixture.start().await;
     for seed in 0..100 {
         put(&store, &block(seed, 4000), A).await.unwrap();
     }
@@ -302,17 +302,17 @@ async fn an_index_is_cleared_of_small_blocks_that_were_freed() {
     for _ in 0..1000 {
         tokio::task::yield_now().await;
     }
-    assert_eq!(bench.disk.settled(), 0);
+    assert_eq!(fixture.disk.settled(), 0);
     assert_eq!(store.release(A).await.unwrap().0, 100);
-    while bench.disk.settled() == 0 {
+    while fixture.disk.settled() == 0 {
         tokio::task::yield_now().await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_block_is_marked_corrupt_only_if_it_is() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+async fn mark_corrupt_verifies_the_block_first() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let (cid, bytes) = block(1, 4000);
     put(&store, &(cid, bytes), A).await.unwrap();
     store.mark_corrupt(cid).await;
@@ -325,108 +325,108 @@ async fn a_block_is_marked_corrupt_only_if_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_torn_end_is_cut_off() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+async fn recovery_truncates_a_torn_tail() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let blocks = [block(1, 4000), block(2, 3000)];
     for block in &blocks {
         put(&store, block, A).await.unwrap();
     }
-    bench.env.kill().await;
+    fixture.env.kill().await;
     // Append a valid header with an incomplete block, then garbage.
-    bench.disk.rot(FIRST, |bytes| {
+    fixture.disk.corrupt(FIRST, |bytes| {
         bytes.extend_from_within(..2000);
         bytes.extend([0x5A; 100]);
     });
-    let store = bench.start().await;
+    let store = fixture.start().await;
     assert_eq!(store.metrics().torn_bytes.get(), 2100);
     assert_eq!(store.usage().used_bytes, 7160);
     put(&store, &block(3, 1000), A).await.unwrap();
-    all_are_whole(&store, &[blocks[0].clone(), blocks[1].clone(), block(3, 1000)]).await;
+    assert_all_intact(&store, &[blocks[0].clone(), blocks[1].clone(), block(3, 1000)]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn damage_in_the_end_costs_only_the_damaged_block() {
+async fn corruption_in_the_tail_loses_only_that_block() {
     for at in [10, 100] {
-        let bench = Bench::new();
-        let store = bench.start().await;
+        let fixture = Fixture::new();
+        let store = fixture.start().await;
         let blocks = [block(1, 4000), block(2, 4000), block(3, 4000)];
         for block in &blocks {
             put(&store, block, A).await.unwrap();
         }
-        bench.env.kill().await;
-        bench.disk.crash_losing_all();
-        bench.disk.rot(FIRST, |bytes| bytes[4080 + at] ^= 1);
-        let store = bench.start().await;
+        fixture.env.kill().await;
+        fixture.disk.crash_losing_all();
+        fixture.disk.corrupt(FIRST, |bytes| bytes[4080 + at] ^= 1);
+        let store = fixture.start().await;
         let held = store.has(blocks.iter().map(|block| block.0).collect()).await.unwrap();
         assert_eq!(held, [true, false, true], "byte {at}");
-        all_are_whole(&store, &[blocks[0].clone(), blocks[2].clone()]).await;
+        assert_all_intact(&store, &[blocks[0].clone(), blocks[2].clone()]).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_lost_file_or_its_lost_end_held_counts_as_not_held() {
+async fn blocks_of_a_missing_or_truncated_segment_count_as_missing() {
     for is_gone in [true, false] {
-        let bench = Bench::new();
-        let store = bench.start().await;
+        let fixture = Fixture::new();
+        let store = fixture.start().await;
         let blocks = [block(1, 4000), block(2, 4000), block(3, 4000)];
         for block in &blocks {
             put(&store, block, A).await.unwrap();
         }
         store.stop().await;
         let file = RefCell::new(Vec::new());
-        bench.disk.rot(FIRST, |bytes| file.borrow_mut().clone_from(bytes));
+        fixture.disk.corrupt(FIRST, |bytes| file.borrow_mut().clone_from(bytes));
         if is_gone {
-            bench.disk.remove(FIRST).await.unwrap();
+            fixture.disk.remove(FIRST).await.unwrap();
         } else {
-            bench.disk.rot(FIRST, |bytes| bytes.truncate(4080 + 4079));
+            fixture.disk.corrupt(FIRST, |bytes| bytes.truncate(4080 + 4079));
         }
         // The second restart finds the same state.
         for _ in 0..2 {
-            let store = bench.restart().await;
+            let store = fixture.restart().await;
             let held = store.has(blocks.iter().map(|block| block.0).collect()).await.unwrap();
             assert_eq!(held, [!is_gone, false, false]);
             assert_eq!(store.usage().blocks, u64::from(!is_gone));
             store.stop().await;
         }
-        let store = bench.restart().await;
+        let store = fixture.restart().await;
         for block in &blocks[1..] {
             put(&store, block, A).await.unwrap();
         }
-        all_are_whole(&store, &blocks[1..]).await;
+        assert_all_intact(&store, &blocks[1..]).await;
         if !is_gone {
             continue;
         }
         // The file returns, as when a disk is mounted again. Its blocks come back with only their
         // original owner.
         store.stop().await;
-        drop(bench.disk.open(FIRST, true).await.unwrap());
-        bench.disk.rot(FIRST, |bytes| bytes.clone_from(&file.borrow()));
-        let store = bench.restart().await;
-        all_are_whole(&store, &blocks).await;
+        drop(fixture.disk.open(FIRST, true).await.unwrap());
+        fixture.disk.corrupt(FIRST, |bytes| bytes.clone_from(&file.borrow()));
+        let store = fixture.restart().await;
+        assert_all_intact(&store, &blocks).await;
         assert_eq!(store.usage().blocks, 3);
         assert_eq!(store.owners_after(None, 9).await.unwrap(), [A]);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_index_is_made_again_from_the_segments() {
-    let bench = Bench::new();
-    let store = bench.start().await;
+async fn rebuilds_a_lost_index_from_the_segments() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let blocks: Vec<_> = (0..20).map(|seed| block(seed, 4000)).collect();
     for block in &blocks {
         store.put(block.0, block.1.clone(), A, true).await.unwrap();
     }
     store.claim(blocks.iter().map(|block| block.0).collect(), B, false).await.unwrap();
     store.stop().await;
-    bench.disk.lose_index();
-    let store = bench.restart().await;
-    all_are_whole(&store, &blocks).await;
+    fixture.disk.lose_index();
+    let store = fixture.restart().await;
+    assert_all_intact(&store, &blocks).await;
     assert_eq!(store.usage().blocks, 20);
     assert_eq!(store.owners(blocks[3].0).await.unwrap(), [A]);
     // No segment records `B`'s references, so releasing `A` must not free the blocks.
     assert_eq!(store.release(A).await.unwrap(), (0, 0));
-    all_are_whole(&store, &blocks).await;
+    assert_all_intact(&store, &blocks).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -435,36 +435,36 @@ async fn an_interrupted_rebuild_still_protects_every_block() {
 
     use crate::env::{Batch, Disk, Durability, Map};
 
-    let bench = Bench::new();
-    let store = bench.start().await;
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
     let blocks: Vec<_> = (0..3).map(|seed| block(seed, 4000)).collect();
     for block in &blocks {
         put(&store, block, A).await.unwrap();
     }
     store.stop().await;
-    bench.disk.lose_index();
+    fixture.disk.lose_index();
     // A rebuild has begun the segment and protected its first block.
     let mut begun = Batch::default();
     begun.put(Map::Segments, segment_key(1), Segment::default().encode());
     for key in reference_keys(&blocks[0].0, &OwnerId::REPAIR) {
         begun.put(Map::References, key, Bytes::new());
     }
-    bench.disk.write(begun, Durability::Synced).await.unwrap();
-    let store = bench.restart().await;
+    fixture.disk.write(begun, Durability::Synced).await.unwrap();
+    let store = fixture.restart().await;
     assert!(store.has_unknown_references());
     assert_eq!(store.release(A).await.unwrap(), (0, 0));
 
     store.take_new(false).await.unwrap();
     store.restore_references(vec![blocks[2].0], B).await.unwrap();
     assert_eq!(store.release(OwnerId::REPAIR).await.unwrap().0, 2);
-    all_are_whole(&store, &blocks[2..]).await;
+    assert_all_intact(&store, &blocks[2..]).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn puts_that_wait_share_a_sync_and_equal_blocks_are_stored_once() {
-    let mut bench = Bench::new();
-    bench.settings.segment_bytes = 1 << 20;
-    let store = bench.start().await;
+    let mut fixture = Fixture::new();
+    fixture.settings.segment_bytes = 1 << 20;
+    let store = fixture.start().await;
     let puts = (0..100u64).map(|number| {
         let (store, (cid, bytes)) = (store.clone(), block(number / 2, 4000));
         async move { store.put(cid, bytes, if number % 2 == 0 { A } else { B }, true).await }
@@ -480,10 +480,10 @@ async fn puts_that_wait_share_a_sync_and_equal_blocks_are_stored_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_of_many_references_ends() {
-    let mut bench = Bench::new();
-    bench.settings.capacity_bytes = 8 << 20;
-    let store = bench.start().await;
+async fn releases_many_references_in_steps() {
+    let mut fixture = Fixture::new();
+    fixture.settings.capacity_bytes = 8 << 20;
+    let store = fixture.start().await;
     let puts = (0..2000u64).map(|number| {
         let (store, (cid, bytes)) =
             (store.clone(), block(number, 20 + usize::try_from(number / 2).unwrap()));
@@ -499,7 +499,7 @@ async fn a_release_of_many_references_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn a_block_beyond_the_limit_is_refused() {
-    let store = Bench::new().start().await;
+    let store = Fixture::new().start().await;
     let bytes = Bytes::from(vec![0; (2 << 20) + 1]);
     let refused = store.put(block(1, 1).0, bytes, A, false).await;
     assert!(matches!(refused, Err(StoreError::TooLarge { .. })));
@@ -512,16 +512,16 @@ async fn a_put_retried_after_a_process_kill_survives_power_loss() {
     let block = block(1, 4000);
     // The disk yields at every call, so this kills the process at each step of the put in turn.
     for steps in 0..40 {
-        let bench = Bench::new();
-        let store = bench.start().await;
+        let fixture = Fixture::new();
+        let store = fixture.start().await;
         assert!(futures::FutureExt::now_or_never(put(&store, &block, A)).is_none());
         for _ in 0..steps {
             tokio::task::yield_now().await;
         }
-        let store = bench.restart().await;
+        let store = fixture.restart().await;
         put(&store, &block, A).await.unwrap();
-        bench.env.kill().await;
-        bench.disk.crash_losing_all();
-        all_are_whole(&bench.start().await, std::slice::from_ref(&block)).await;
+        fixture.env.kill().await;
+        fixture.disk.crash_losing_all();
+        assert_all_intact(&fixture.start().await, std::slice::from_ref(&block)).await;
     }
 }

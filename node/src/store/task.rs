@@ -16,13 +16,13 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::changes::BatchChanges;
 use super::command::Command;
-use super::draft::{Changes, Draft};
 use super::error::StoreError;
-use super::group::Member;
+use super::group::GroupWrite;
 use super::handle::Shared;
-use super::read::Found;
-use super::segment::{self, Table};
+use super::read::ReadResult;
+use super::segment::{self, SegmentTable};
 use super::settings::StoreSettings;
+use super::update::{Changes, IndexUpdate};
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Map};
 
 /// How long a free space reading stays valid. Other programs also use the device.
@@ -31,15 +31,15 @@ const SPACE_MILLIS_MAX: u64 = 1000;
 const SPACE_BYTES_MAX: u64 = 64 << 20;
 
 /// The segment that is being appended to.
-pub(super) struct Active<F> {
+pub(super) struct ActiveSegment<F> {
     pub(super) number: u32,
     pub(super) file: F,
 }
 
 /// A free space reading, and the bytes written since.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Room {
-    asked: Instant,
+pub(super) struct FreeSpace {
+    read_at: Instant,
     free_bytes: u64,
     reserve_bytes: u64,
     written_bytes: u64,
@@ -50,8 +50,8 @@ pub(super) struct Writer<E: Env> {
     pub(super) shared: Arc<Shared<E>>,
     pub(super) bugs: Bugs,
     pub(super) settings: StoreSettings,
-    pub(super) table: Table,
-    pub(super) active: Option<Active<<E::Disk as Disk>::File>>,
+    pub(super) table: SegmentTable,
+    pub(super) active: Option<ActiveSegment<<E::Disk as Disk>::File>>,
     /// Greater than every number used so far, so that no number names two files.
     pub(super) next_number: u32,
     /// The segment being compacted.
@@ -59,12 +59,12 @@ pub(super) struct Writer<E: Env> {
     /// Compaction could not proceed. It is retried after the next command.
     pub(super) blocked: bool,
     /// No command has arrived for a while.
-    pub(super) quiet: bool,
+    pub(super) is_idle: bool,
     /// New blocks and references are refused.
-    pub(super) is_leaving: bool,
+    pub(super) is_draining: bool,
     /// Bytes of freed small blocks that may still take space in the index.
     pub(super) freed_small_bytes: u64,
-    pub(super) room: Option<Room>,
+    pub(super) room: Option<FreeSpace>,
 }
 
 impl<E: Env> Writer<E> {
@@ -72,14 +72,14 @@ impl<E: Env> Writer<E> {
     pub(super) async fn run(mut self, mut queue: mpsc::Receiver<Command>) {
         let mut next = None;
         while let Some(command) = self.next_command(&mut next, &mut queue).await {
-            self.shared.pulse.begin();
-            (self.blocked, self.quiet) = (false, false);
+            self.shared.progress.begin();
+            (self.blocked, self.is_idle) = (false, false);
             match command {
                 Command::Put(put) => {
-                    next = self.perform_group(Member::Put(put), &mut queue).await;
+                    next = self.perform_group(GroupWrite::Put(put), &mut queue).await;
                 }
                 Command::Claim(claim) => {
-                    next = self.perform_group(Member::Claim(claim), &mut queue).await;
+                    next = self.perform_group(GroupWrite::Claim(claim), &mut queue).await;
                 }
                 Command::Release { owner, reply } => {
                     // The release happens even if its caller was cancelled.
@@ -88,8 +88,8 @@ impl<E: Env> Writer<E> {
                 Command::Depart { wanted, proviso, reply } => {
                     reply.send(self.depart_step(&wanted, &proviso).await).ok();
                 }
-                Command::TakeNew { is_open, reply } => {
-                    self.is_leaving = !is_open;
+                Command::SetAccepting { is_open, reply } => {
+                    self.is_draining = !is_open;
                     reply.send(Ok(())).ok();
                 }
                 Command::MarkCorrupt { cid, seen, reply } => {
@@ -101,7 +101,7 @@ impl<E: Env> Writer<E> {
                 }
             }
             // Compact after every command, so that a stream of puts cannot starve compaction.
-            self.regain().await;
+            self.compact().await;
             if self.shared.check().is_err() {
                 return;
             }
@@ -121,28 +121,28 @@ impl<E: Env> Writer<E> {
         }
         loop {
             // An index flush can take arbitrarily long, so it must not count as a stall.
-            self.shared.pulse.rest();
+            self.shared.progress.pause();
             match queue.try_recv() {
                 Ok(command) => return Some(command),
                 Err(mpsc::error::TryRecvError::Disconnected) => return None,
                 Err(mpsc::error::TryRecvError::Empty) if self.has_garbage() => {
-                    self.shared.pulse.begin();
-                    self.regain().await;
+                    self.shared.progress.begin();
+                    self.compact().await;
                     continue;
                 }
-                Err(mpsc::error::TryRecvError::Empty) if self.quiet && self.is_unsettled() => {
-                    self.settle().await;
+                Err(mpsc::error::TryRecvError::Empty) if self.is_idle && self.needs_flush() => {
+                    self.flush_index().await;
                     continue;
                 }
                 Err(mpsc::error::TryRecvError::Empty) => {}
             }
-            let Some(pause) = self.quiet_after() else { return queue.recv().await };
+            let Some(pause) = self.idle_timeout() else { return queue.recv().await };
             let until = self.shared.env.now().after(pause);
             tokio::select! {
                 biased; // commands before idle work
                 command = queue.recv() => return command,
                 () = self.shared.env.sleep_until(until) => {
-                    (self.blocked, self.quiet) = (false, true);
+                    (self.blocked, self.is_idle) = (false, true);
                 }
             }
         }
@@ -152,7 +152,7 @@ impl<E: Env> Writer<E> {
     /// of another kind that ended the group, if any.
     async fn perform_group(
         &mut self,
-        first: Member,
+        first: GroupWrite,
         queue: &mut mpsc::Receiver<Command>,
     ) -> Option<Command> {
         let bytes_max = self.settings.segment_bytes.min(STORE_GROUP_BYTES_MAX.into());
@@ -161,12 +161,12 @@ impl<E: Env> Writer<E> {
         let mut next = None;
         while group.len() < STORE_QUEUE_COMMANDS_MAX && bytes < bytes_max {
             let member = match queue.try_recv() {
-                Ok(Command::Put(put)) => Member::Put(put),
-                Ok(Command::Claim(claim)) => Member::Claim(claim),
+                Ok(Command::Put(put)) => GroupWrite::Put(put),
+                Ok(Command::Claim(claim)) => GroupWrite::Claim(claim),
                 Ok(
                     other @ (Command::Release { .. }
                     | Command::Depart { .. }
-                    | Command::TakeNew { .. }
+                    | Command::SetAccepting { .. }
                     | Command::MarkCorrupt { .. }
                     | Command::Stop { .. }),
                 ) => {
@@ -191,7 +191,7 @@ impl<E: Env> Writer<E> {
         self.shared.check()?;
         let batch = std::mem::take(&mut changes.batch);
         self.write(batch, durability).await?;
-        self.shared.pulse.advance();
+        self.shared.progress.advance();
         self.table.apply(changes);
         self.publish_usage();
         Ok(())
@@ -250,27 +250,27 @@ impl<E: Env> Writer<E> {
     }
 
     /// Reads the free space, unless the last reading is still valid.
-    pub(super) async fn refresh_room(&mut self) -> Result<(), StoreError> {
+    pub(super) async fn refresh_free_space(&mut self) -> Result<(), StoreError> {
         let now = self.shared.env.now();
         let fresh = self.room.is_some_and(|room| {
-            now.since(room.asked).as_millis() < SPACE_MILLIS_MAX.into()
+            now.since(room.read_at).as_millis() < SPACE_MILLIS_MAX.into()
                 && room.written_bytes < SPACE_BYTES_MAX
         });
         if fresh {
             return Ok(());
         }
         let space = self.shared.env.disk().space().await;
-        let space = space.map_err(|error| self.shared.noted(error))?;
+        let space = space.map_err(|error| self.shared.disk_error(error))?;
         let reserve_bytes = self.settings.reserve_on(space);
         let database = self.shared.env.disk().database_space().await;
-        let database = database.map_err(|error| self.shared.noted(error))?;
+        let database = database.map_err(|error| self.shared.disk_error(error))?;
         // Small blocks and index rows must not use up the reserve of a separate metadata disk.
         // Leaving only this disk's reserve refuses new blocks, but still allows compaction.
         let is_database_full =
             database.is_some_and(|it| it.free_bytes < self.settings.reserve_on(it));
         let usable_bytes = if is_database_full { reserve_bytes } else { u64::MAX };
-        self.room = Some(Room {
-            asked: now,
+        self.room = Some(FreeSpace {
+            read_at: now,
             free_bytes: space.free_bytes.min(usable_bytes),
             reserve_bytes,
             written_bytes: 0,
@@ -305,7 +305,7 @@ impl<E: Env> Writer<E> {
         // index was lost if a segment has records but no row.
         self.write(batch, Durability::Synced).await?;
         self.table.segments.insert(number, Segment::default());
-        self.active = Some(Active { number, file });
+        self.active = Some(ActiveSegment { number, file });
         tracing::debug!(number, "segment created");
         Ok(())
     }
@@ -319,17 +319,17 @@ impl<E: Env> Writer<E> {
         }
         if seen.is_none() {
             // The caller saw a CID mismatch, but those bytes may not be the ones stored here now.
-            if let Found::Whole(_, bytes) = self.shared.read_twice(cid, place).await? {
+            if let ReadResult::Intact(_, bytes) = self.shared.read_twice(cid, place).await? {
                 let cid = *cid;
                 if self.shared.env.compute(move || cid.matches(&bytes)).await {
                     return Ok(());
                 }
             }
         }
-        let mut draft = Draft::new(&self.table);
-        draft.vacate(cid, place);
-        draft.settle(cid, Place::Corrupt);
-        let changes = draft.finish();
+        let mut update = IndexUpdate::new(&self.table);
+        update.vacate(cid, place);
+        update.set_location(cid, Place::Corrupt);
+        let changes = update.finish();
         // No sync is needed: if a crash loses the mark, the next read finds the corruption again.
         self.commit(changes, Durability::Buffered).await?;
         self.shared.found_corrupt(*cid);
@@ -339,7 +339,7 @@ impl<E: Env> Writer<E> {
     /// Syncs the index and makes later calls fail.
     async fn stop(&mut self, reply: Option<oneshot::Sender<()>>) {
         if self.shared.check().is_ok() {
-            let changes = Draft::new(&self.table).finish();
+            let changes = IndexUpdate::new(&self.table).finish();
             if let Err(error) = self.commit(changes, Durability::Synced).await {
                 tracing::warn!(err = %error, "cannot sync the block index at shutdown");
             }

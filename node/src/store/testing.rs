@@ -64,7 +64,7 @@ impl<D: Disk> Env for TestEnv<D> {
     }
 
     fn spawn(&self, _name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        #[expect(clippy::disallowed_methods, reason = "this is the machine below the test")]
+        #[expect(clippy::disallowed_methods, reason = "the test environment spawns real tasks")]
         let task = tokio::spawn(task);
         self.tasks.lock().unwrap().push(task);
     }
@@ -245,7 +245,7 @@ impl MemoryDisk {
     }
 
     /// Modifies a file directly, to simulate corruption.
-    pub(crate) fn rot(&self, name: &str, change: impl Fn(&mut Vec<u8>)) {
+    pub(crate) fn corrupt(&self, name: &str, change: impl Fn(&mut Vec<u8>)) {
         let state = &mut *self.lock();
         let id = state.files[name];
         let file = state.contents.get_mut(&id).unwrap();

@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use protocol::{Cid, OwnerId};
 
-use super::segment::Table;
+use super::segment::SegmentTable;
 use crate::env::{Batch, Map};
 
 /// Pending changes on top of `table`.
 #[derive(Debug)]
-pub(super) struct Draft<'a> {
-    table: &'a Table,
+pub(super) struct IndexUpdate<'a> {
+    table: &'a SegmentTable,
     batch: Batch,
     totals: Totals,
     segments: BTreeMap<u32, Segment>,
@@ -32,8 +32,8 @@ pub(super) struct Changes {
     segments: BTreeMap<u32, Segment>,
 }
 
-impl<'a> Draft<'a> {
-    pub(super) fn new(table: &'a Table) -> Self {
+impl<'a> IndexUpdate<'a> {
+    pub(super) fn new(table: &'a SegmentTable) -> Self {
         Self { table, batch: Batch::default(), totals: table.totals, segments: BTreeMap::new() }
     }
 
@@ -42,7 +42,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Records a block at `place` and counts its bytes. Vacate any previous location first.
-    pub(super) fn settle(&mut self, cid: &Cid, place: Place) {
+    pub(super) fn set_location(&mut self, cid: &Cid, place: Place) {
         self.batch.put(Map::Blocks, block_key(cid), place.encode());
         match place {
             Place::Small { bytes, .. } => self.totals.small_bytes += footprint(bytes.into()),
@@ -56,7 +56,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Stores the bytes of a small block.
-    pub(super) fn keep_small(&mut self, cid: &Cid, bytes: Bytes) {
+    pub(super) fn put_small(&mut self, cid: &Cid, bytes: Bytes) {
         self.batch.put(Map::Small, block_key(cid), bytes);
     }
 
@@ -79,7 +79,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Deletes the index row of a vacated block.
-    pub(super) fn forget(&mut self, cid: &Cid) {
+    pub(super) fn delete_block(&mut self, cid: &Cid) {
         self.batch.delete(Map::Blocks, block_key(cid));
     }
 
@@ -89,7 +89,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Adds a reference from `owner` to a block.
-    pub(super) fn refer(&mut self, cid: &Cid, owner: &OwnerId, root: bool) {
+    pub(super) fn add_reference(&mut self, cid: &Cid, owner: &OwnerId, root: bool) {
         let roots = root.then(|| index::root_keys(cid, owner));
         for key in index::reference_keys(cid, owner).into_iter().chain(roots.into_iter().flatten())
         {
@@ -123,7 +123,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-impl Table {
+impl SegmentTable {
     /// Applies changes whose batch has been written.
     pub(super) fn apply(&mut self, changes: Changes) {
         self.totals = changes.totals;

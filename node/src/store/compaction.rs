@@ -12,38 +12,38 @@ use bytes::Bytes;
 use protocol::Cid;
 use protocol::limits::{STORE_RECLAIM_STEP_BYTES, STORE_STEP_RECORDS};
 
-use super::draft::Draft;
 use super::error::StoreError;
-use super::read::Found;
+use super::read::ReadResult;
 use super::segment;
 use super::task::Writer;
+use super::update::IndexUpdate;
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map};
 
 /// Even a full store compacts a segment only if at least one byte in this many is garbage. Copying
 /// more than fifteen bytes to gain one would wear out the disk.
-const GARBAGE_PART_MIN: u64 = 16;
+const GARBAGE_DIVISOR: u64 = 16;
 
 /// The same threshold for an idle store, which copies at most seven bytes per byte reclaimed.
-const QUIET_GARBAGE_PART_MIN: u64 = 8;
+const IDLE_GARBAGE_DIVISOR: u64 = 8;
 
 /// Bytes of freed small blocks that make an index flush worthwhile. A flush writes a few files.
-const UNSETTLED_BYTES_MAX: u64 = 256 << 10;
+const UNFLUSHED_BYTES_MAX: u64 = 256 << 10;
 
 /// Time without commands after which the store counts as idle.
-const QUIET: Duration = Duration::from_secs(2);
+const IDLE_AFTER: Duration = Duration::from_secs(2);
 
 /// Delay before an idle store retries a compaction that lacked space.
-const QUIET_AGAIN: Duration = Duration::from_secs(60);
+const IDLE_RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// How urgently space is needed, which sets the garbage threshold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Need {
+enum Urgency {
     /// The store is serving commands.
     Low,
     /// The store is idle.
-    Quiet,
+    Idle,
     /// A put is waiting for space.
-    Pressing,
+    Urgent,
 }
 
 /// A possibly live record in the segment being compacted.
@@ -56,29 +56,29 @@ struct Candidate {
 impl<E: Env> Writer<E> {
     /// Returns whether background compaction has work to do.
     pub(super) fn has_garbage(&self) -> bool {
-        !self.blocked && (self.victim.is_some() || self.pick(self.need()).is_some())
+        !self.blocked && (self.victim.is_some() || self.pick(self.urgency()).is_some())
     }
 
     /// Returns how long to wait without a command before starting idle compaction, or `None` if it
     /// has nothing to do.
-    pub(super) fn quiet_after(&self) -> Option<Duration> {
-        let pause = match (self.quiet, self.blocked) {
-            (false, _) => QUIET,
-            (true, true) => QUIET_AGAIN,
+    pub(super) fn idle_timeout(&self) -> Option<Duration> {
+        let pause = match (self.is_idle, self.blocked) {
+            (false, _) => IDLE_AFTER,
+            (true, true) => IDLE_RETRY_AFTER,
             (true, false) => return None,
         };
         let is_worth_it =
-            self.victim.is_some() || self.pick(Need::Quiet).is_some() || self.is_unsettled();
+            self.victim.is_some() || self.pick(Urgency::Idle).is_some() || self.needs_flush();
         is_worth_it.then_some(pause)
     }
 
     /// Returns whether enough small blocks were freed to justify flushing the index.
-    pub(super) fn is_unsettled(&self) -> bool {
-        self.freed_small_bytes >= UNSETTLED_BYTES_MAX
+    pub(super) fn needs_flush(&self) -> bool {
+        self.freed_small_bytes >= UNFLUSHED_BYTES_MAX
     }
 
     /// Flushes the index so that RocksDB can reclaim the space of freed small blocks.
-    pub(super) async fn settle(&mut self) {
+    pub(super) async fn flush_index(&mut self) {
         // Reset this even on failure. The flush is retried once more blocks are freed.
         self.freed_small_bytes = 0;
         if let Err(error) = self.shared.env.disk().settle(Home::Blocks).await {
@@ -87,16 +87,16 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    fn need(&self) -> Need {
-        if self.quiet { Need::Quiet } else { Need::Low }
+    fn urgency(&self) -> Urgency {
+        if self.is_idle { Urgency::Idle } else { Urgency::Low }
     }
 
     /// Runs one background compaction step, if there is work.
-    pub(super) async fn regain(&mut self) {
+    pub(super) async fn compact(&mut self) {
         if !self.has_garbage() {
             return;
         }
-        match self.reclaim_step(self.need()).await {
+        match self.compaction_step(self.urgency()).await {
             Ok(true) => {}
             Ok(false) => self.blocked = true,
             Err(error) => {
@@ -111,10 +111,10 @@ impl<E: Env> Writer<E> {
         if bytes == 0 {
             return Ok(());
         }
-        self.refresh_room().await?;
+        self.refresh_free_space().await?;
         while !self.fits(bytes) {
-            match self.reclaim_step(Need::Pressing).await {
-                Ok(true) => self.refresh_room().await?,
+            match self.compaction_step(Urgency::Urgent).await {
+                Ok(true) => self.refresh_free_space().await?,
                 Ok(false) | Err(StoreError::Full { .. }) => break,
                 Err(error) => return Err(error),
             }
@@ -124,9 +124,9 @@ impl<E: Env> Writer<E> {
 
     /// Moves some blocks out of the segment being compacted, or deletes it if none are left.
     /// Returns whether that made progress.
-    async fn reclaim_step(&mut self, need: Need) -> Result<bool, StoreError> {
-        let Some(victim) = self.victim.or_else(|| self.pick(need)) else { return Ok(false) };
-        self.refresh_room().await?;
+    async fn compaction_step(&mut self, urgency: Urgency) -> Result<bool, StoreError> {
+        let Some(victim) = self.victim.or_else(|| self.pick(urgency)) else { return Ok(false) };
+        self.refresh_free_space().await?;
         if self.victim.is_none() && !self.fits_moved(self.table.segment(victim).live) {
             // A compaction that cannot finish would use space without freeing any.
             return Ok(false);
@@ -149,18 +149,18 @@ impl<E: Env> Writer<E> {
     }
 
     /// Returns the qualifying segment with the fewest live bytes.
-    fn pick(&self, need: Need) -> Option<u32> {
+    fn pick(&self, urgency: Urgency) -> Option<u32> {
         let active = self.active.as_ref().map(|active| active.number);
         let worth_it = |(number, segment): &(&u32, &Segment)| {
             let garbage = segment.indexed.saturating_sub(segment.live);
             // Compacting the active segment closes it, so a busy store first lets it grow.
             let grown = Some(**number) != active
-                || need != Need::Low
+                || urgency != Urgency::Low
                 || segment.indexed >= self.settings.segment_bytes / 8;
-            let enough = match need {
-                Need::Low => garbage > segment.indexed / 2,
-                Need::Quiet => garbage >= segment.indexed / QUIET_GARBAGE_PART_MIN,
-                Need::Pressing => garbage >= segment.indexed / GARBAGE_PART_MIN,
+            let enough = match urgency {
+                Urgency::Low => garbage > segment.indexed / 2,
+                Urgency::Idle => garbage >= segment.indexed / IDLE_GARBAGE_DIVISOR,
+                Urgency::Urgent => garbage >= segment.indexed / GARBAGE_DIVISOR,
             };
             garbage > 0 && grown && enough
         };
@@ -172,7 +172,7 @@ impl<E: Env> Writer<E> {
         let (from, until) = index::range_of(&index::records_of(victim));
         let found =
             self.shared.env.disk().scan(Map::Segments, from, until, STORE_STEP_RECORDS).await;
-        let found = found.map_err(|error| self.shared.noted(error))?;
+        let found = found.map_err(|error| self.shared.disk_error(error))?;
         let candidates = found.into_iter().filter_map(|(key, value)| {
             let (cid, offset) = (block_in(&value)?, index::offset_in(&key)?);
             Some(Candidate { key, cid, offset })
@@ -191,7 +191,7 @@ impl<E: Env> Writer<E> {
             return Ok(false);
         };
         let start = self.table.segment(number).indexed;
-        let mut draft = Draft::new(&self.table);
+        let mut update = IndexUpdate::new(&self.table);
         let (mut parts, mut moved_bytes, mut corrupt) = (Vec::new(), 0, Vec::new());
         for Candidate { key, cid, offset } in candidates {
             let place = self.shared.lookup(&cid).await?;
@@ -199,7 +199,7 @@ impl<E: Env> Writer<E> {
                 matches!(place, Place::Segment { number, offset: at, .. }
                     if (*number, *at) == (victim, offset))
             }) else {
-                draft.drop_record_key(key);
+                update.drop_record_key(key);
                 continue;
             };
             let taken = footprint(bytes.into());
@@ -210,30 +210,30 @@ impl<E: Env> Writer<E> {
             if !self.fits_moved(moved_bytes + taken) {
                 break;
             }
-            draft.vacate(&cid, place);
+            update.vacate(&cid, place);
             match self.shared.read_twice(&cid, place).await? {
-                Found::Whole(Some(mut header), payload) => {
+                ReadResult::Intact(Some(mut header), payload) => {
                     header.moved = true;
                     parts.push(Bytes::copy_from_slice(&header.encode()));
                     parts.push(payload);
                     let offset = start + moved_bytes;
-                    draft.settle(&cid, Place::Segment { number, offset, bytes });
+                    update.set_location(&cid, Place::Segment { number, offset, bytes });
                     moved_bytes += taken;
                 }
-                Found::Whole(None, _) | Found::Damaged => {
+                ReadResult::Intact(None, _) | ReadResult::Corrupt => {
                     corrupt.push(cid);
-                    draft.settle(&cid, Place::Corrupt);
+                    update.set_location(&cid, Place::Corrupt);
                 }
             }
         }
-        if draft.is_empty() {
+        if update.is_empty() {
             return Ok(false);
         }
-        draft.indexed(number, start + moved_bytes);
-        let changes = draft.finish();
+        update.indexed(number, start + moved_bytes);
+        let changes = update.finish();
         self.append(parts, true).await?;
         if let Err(error) = self.commit(changes, Durability::Buffered).await {
-            self.cut_back().await?;
+            self.truncate_active().await?;
             return Err(error);
         }
         corrupt.into_iter().for_each(|cid| self.shared.found_corrupt(cid));
@@ -252,7 +252,7 @@ impl<E: Env> Writer<E> {
         // deleted.
         self.write(batch, Durability::Synced).await?;
         self.table.segments.remove(&number);
-        let forgotten = self.forget_file(number).await;
+        let forgotten = self.delete_segment_file(number).await;
         // Close any handle that a reader has cached, because an open file keeps its disk space.
         self.shared.open_files().pop(&number);
         forgotten?;
@@ -264,7 +264,7 @@ impl<E: Env> Writer<E> {
     }
 
     /// Deletes a segment's file, then its index row.
-    pub(super) async fn forget_file(&self, number: u32) -> Result<(), StoreError> {
+    pub(super) async fn delete_segment_file(&self, number: u32) -> Result<(), StoreError> {
         match self.shared.env.disk().remove(&segment::name_of(number)).await {
             Ok(()) | Err(DiskError::Missing { .. }) => {}
             Err(error) => return Err(self.fatal(error)),
