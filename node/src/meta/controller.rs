@@ -17,7 +17,7 @@ use tracing::{debug, info};
 use super::due;
 use super::handle::Meta;
 use super::leases;
-use super::quiet;
+use super::pause;
 use super::read::Freshness;
 use super::status::{MetaStatus, RaftId};
 use crate::env::Env;
@@ -32,7 +32,7 @@ pub(super) fn start<E: Env>(meta: &Meta<E>) {
     meta.env().spawn("meta.lifecycle", while_leading(meta.clone(), super::lifecycle::expire));
     meta.env().spawn("meta.bucket_scan", while_leading(meta.clone(), super::bucket_scan::run));
     meta.env().spawn("meta.usage_count", while_leading(meta.clone(), super::usage_count::run));
-    meta.env().spawn("meta.quiet", while_leading(meta.clone(), quiet::watch));
+    meta.env().spawn("meta.quiet", while_leading(meta.clone(), pause::watch));
 }
 
 /// Runs `work` during each term in which this peer leads, and cancels it when that ends.

@@ -10,7 +10,7 @@ use protocol::format::FormatError;
 use protocol::raft::{Ballot, Configuration, Configured, Content, Place, Record};
 
 use super::types::{
-    Entry, LeaderId, LogId, Membership, Payload, Proposal, Seat, StoredMembership, Vote,
+    Entry, LeaderId, LogId, Membership, Payload, Proposal, RaftNode, StoredMembership, Vote,
 };
 
 pub(super) fn invalid_data(error: FormatError) -> io::Error {
@@ -44,8 +44,8 @@ fn membership(configuration: Configuration) -> Result<Membership, FormatError> {
     if configuration.voters.is_empty() && configuration.seats.is_empty() {
         return Ok(Membership::default());
     }
-    let seat = |key| Seat { peer: PeerId::from_public_key(key) };
-    let seats: BTreeMap<u64, Seat> =
+    let seat = |key| RaftNode { peer: PeerId::from_public_key(key) };
+    let seats: BTreeMap<u64, RaftNode> =
         configuration.seats.into_iter().map(|(id, key)| (id, seat(key))).collect();
     Membership::new(configuration.voters, seats).map_err(|error| FormatError::Malformed {
         what: "configuration",
@@ -105,13 +105,13 @@ mod tests {
     use protocol::raft::{Configuration, Content, Place, Record};
 
     use super::{configuration, entry, record};
-    use crate::meta::types::{Membership, Seat};
+    use crate::meta::types::{Membership, RaftNode};
 
     #[test]
-    fn an_entry_is_the_same_after_both_ways() {
+    fn entries_round_trip() {
         let seats = [1, 2, 300].map(|id: u64| {
             let key = [u8::try_from(id % 256).unwrap(); 32];
-            (id, Seat { peer: PeerId::from_public_key(key) })
+            (id, RaftNode { peer: PeerId::from_public_key(key) })
         });
         let voters = vec![[1].into(), [1, 300].into()];
         let membership = Membership::new(voters, BTreeMap::from(seats)).unwrap();

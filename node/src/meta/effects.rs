@@ -67,7 +67,7 @@ impl Effects {
 }
 
 #[derive(Debug)]
-struct Follower {
+struct Subscriber {
     wants: fn(&Effect) -> bool,
     queue: mpsc::Sender<Effect>,
     missed: Arc<AtomicBool>,
@@ -75,42 +75,42 @@ struct Follower {
 
 /// Publishes effects to subscribers. Clones share the subscriber list.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Teller {
-    followers: Arc<Mutex<Vec<Follower>>>,
+pub(super) struct EffectPublisher {
+    subscribers: Arc<Mutex<Vec<Subscriber>>>,
 }
 
-impl Teller {
+impl EffectPublisher {
     /// Subscribes to all later effects that pass `wants`.
-    pub(super) fn follow(&self, wants: fn(&Effect) -> bool) -> Effects {
+    pub(super) fn subscribe(&self, wants: fn(&Effect) -> bool) -> Effects {
         let (queue, receiver) = mpsc::channel(META_EFFECTS_MAX);
         let missed = Arc::new(AtomicBool::new(false));
-        let follower = Follower { wants, queue, missed: Arc::clone(&missed) };
-        self.followers.lock().unwrap_or_else(PoisonError::into_inner).push(follower);
+        let subscriber = Subscriber { wants, queue, missed: Arc::clone(&missed) };
+        self.subscribers.lock().unwrap_or_else(PoisonError::into_inner).push(subscriber);
         Effects { queue: receiver, missed }
     }
 
     /// Sends effects to every subscriber, in subscription order.
-    pub(super) fn tell(&self, effects: &[Effect]) {
-        let mut followers = self.followers.lock().unwrap_or_else(PoisonError::into_inner);
-        followers.retain(|follower| !follower.queue.is_closed());
-        for follower in followers.iter() {
-            let mut wanted = effects.iter().filter(|effect| (follower.wants)(effect));
-            let fits = wanted.all(|effect| follower.queue.try_send(effect.clone()).is_ok());
+    pub(super) fn publish(&self, effects: &[Effect]) {
+        let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
+        subscribers.retain(|subscriber| !subscriber.queue.is_closed());
+        for subscriber in subscribers.iter() {
+            let mut wanted = effects.iter().filter(|effect| (subscriber.wants)(effect));
+            let fits = wanted.all(|effect| subscriber.queue.try_send(effect.clone()).is_ok());
             if !fits {
-                follower.missed.store(true, Ordering::Release);
+                subscriber.missed.store(true, Ordering::Release);
                 // Wake the subscriber in case it has just drained its queue.
-                follower.queue.try_send(Effect::SettingsChanged).ok();
+                subscriber.queue.try_send(Effect::SettingsChanged).ok();
             }
         }
     }
 
     /// Tells every subscriber to reread the state.
-    pub(super) fn tell_missed(&self) {
-        let followers = self.followers.lock().unwrap_or_else(PoisonError::into_inner);
-        for follower in followers.iter() {
-            follower.missed.store(true, Ordering::Release);
+    pub(super) fn publish_missed(&self) {
+        let subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
+        for subscriber in subscribers.iter() {
+            subscriber.missed.store(true, Ordering::Release);
             // Wake the subscriber. If its queue is full, it wakes anyway.
-            follower.queue.try_send(Effect::SettingsChanged).ok();
+            subscriber.queue.try_send(Effect::SettingsChanged).ok();
         }
     }
 }
@@ -121,39 +121,39 @@ mod tests {
     use protocol::limits::META_EFFECTS_MAX;
     use protocol::metadata::Effect;
 
-    use super::{Teller, Told};
+    use super::{EffectPublisher, Told};
 
     #[test]
-    fn a_follower_hears_all_in_order_or_that_it_missed_some() {
-        let teller = Teller::default();
-        let mut quick = teller.follow(|_| true);
-        let mut slow = teller.follow(|effect| *effect != Effect::MembersChanged);
+    fn subscriber_gets_every_effect_in_order_or_an_overflow() {
+        let publisher = EffectPublisher::default();
+        let mut quick = publisher.subscribe(|_| true);
+        let mut slow = publisher.subscribe(|effect| *effect != Effect::MembersChanged);
         for _ in 0..2 {
-            teller.tell(&vec![Effect::DueChanged; META_EFFECTS_MAX - 1]);
-            teller.tell(&[Effect::TokensChanged]);
+            publisher.publish(&vec![Effect::DueChanged; META_EFFECTS_MAX - 1]);
+            publisher.publish(&[Effect::TokensChanged]);
             for _ in 1..META_EFFECTS_MAX {
-                let heard = quick.next().now_or_never().flatten();
-                assert_eq!(heard, Some(Told::Effect(Effect::DueChanged)));
+                let received = quick.next().now_or_never().flatten();
+                assert_eq!(received, Some(Told::Effect(Effect::DueChanged)));
             }
-            let heard = quick.next().now_or_never().flatten();
-            assert_eq!(heard, Some(Told::Effect(Effect::TokensChanged)));
+            let received = quick.next().now_or_never().flatten();
+            assert_eq!(received, Some(Told::Effect(Effect::TokensChanged)));
         }
         assert_eq!(slow.next().now_or_never().flatten(), Some(Told::Missed));
-        assert_eq!(slow.next().now_or_never(), None, "what came before is history");
+        assert_eq!(slow.next().now_or_never(), None, "earlier effects are discarded");
         assert_eq!(slow.try_next(), None);
-        teller.tell(&[Effect::DueChanged, Effect::MembersChanged]);
+        publisher.publish(&[Effect::DueChanged, Effect::MembersChanged]);
         assert_eq!(slow.try_next(), Some(Told::Effect(Effect::DueChanged)));
-        assert_eq!(slow.try_next(), None, "it does not want to hear of members");
+        assert_eq!(slow.try_next(), None, "member changes are filtered out");
         for _ in 0..2 {
             assert!(matches!(quick.try_next(), Some(Told::Effect(_))));
         }
-        teller.tell_missed();
+        publisher.publish_missed();
         assert_eq!(quick.next().now_or_never().flatten(), Some(Told::Missed));
-        teller.tell(&[Effect::MembersChanged]);
-        for follower in [&mut quick, &mut slow] {
-            let _missed = follower.next().now_or_never();
+        publisher.publish(&[Effect::MembersChanged]);
+        for subscriber in [&mut quick, &mut slow] {
+            let _missed = subscriber.next().now_or_never();
         }
-        drop(teller);
+        drop(publisher);
         assert_eq!(quick.next().now_or_never(), Some(None));
     }
 }

@@ -28,8 +28,8 @@ const FULL_PAUSE: Duration = Duration::from_millis(500);
 const TRIES_PER_LINE: u32 = 120;
 
 /// How to report that a write has finished.
-pub(super) enum Told {
-    Nobody,
+pub(super) enum Completion {
+    Ignore,
     /// Send the result on this channel.
     Signal(oneshot::Sender<io::Result<()>>),
     /// Run `flushed` if the write succeeded, then notify openraft.
@@ -44,7 +44,7 @@ pub(super) struct Job {
     pub(super) changes: Vec<Change>,
     /// Whether it must be synced before it is reported as finished.
     pub(super) synced: bool,
-    pub(super) told: Told,
+    pub(super) completion: Completion,
 }
 
 impl Job {
@@ -152,7 +152,7 @@ async fn run<E: Env>(
         }
         batch.changes.extend(hint.lock().unwrap_or_else(PoisonError::into_inner).take());
         let durability = if synced { Durability::Synced } else { Durability::Buffered };
-        let outcome = write_when_there_is_room(&env, batch, durability).await;
+        let outcome = write_retrying_if_full(&env, batch, durability).await;
         if let Err(error) = &outcome
             && !matches!(error, DiskError::Closed)
         {
@@ -163,11 +163,11 @@ async fn run<E: Env>(
                 Ok(()) => Ok(()),
                 Err(error) => Err(io::Error::other(error.to_string())),
             };
-            match job.told {
-                Told::Nobody => {}
+            match job.completion {
+                Completion::Ignore => {}
                 // The caller may have been cancelled.
-                Told::Signal(done) => drop(done.send(result)),
-                Told::Raft { callback, flushed } => {
+                Completion::Signal(done) => drop(done.send(result)),
+                Completion::Raft { callback, flushed } => {
                     if result.is_ok() {
                         flushed();
                     }
@@ -185,7 +185,7 @@ async fn run<E: Env>(
 ///
 /// # Errors
 /// Any [`DiskError`] but [`DiskError::Full`].
-pub(super) async fn write_when_there_is_room<E: Env>(
+pub(super) async fn write_retrying_if_full<E: Env>(
     env: &E,
     batch: Batch,
     durability: Durability,

@@ -17,31 +17,31 @@ use protocol::{ClusterId, Fault, Instant, Kind, PeerId};
 use tokio::sync::{Mutex, Semaphore};
 use tracing::{info, warn};
 
-use super::check_in::CheckIn;
 use super::controller;
 use super::effects::Effects;
 use super::flusher::{Failure, Flusher};
 use super::log::{IDENTITY, Log};
 use super::machine::{Machine, MachineView};
 use super::metrics::MetaMetrics;
-use super::network::{Lines, Post};
-use super::quiet::Quiet;
+use super::network::{MemberClients, RaftTransport};
+use super::pause::ReplicationPause;
+use super::quorum_probe::QuorumProbe;
 use super::read::ReadIndexes;
+use super::rollback::RollbackCheck;
 use super::runtime::MetaHost;
 use super::serve::failed;
 use super::settings::MetaSettings;
 use super::snapshot::Receiver;
 use super::status::{MetaStatus, RaftId, StatusWatch};
-use super::touch::Question;
-use super::types::{Metrics, Raft, Seat};
+use super::types::{Metrics, Raft, RaftNode};
 use crate::env::{Batch, Disk, Durability, Env, Home, Map, Net};
 use crate::rpc::Rpc;
 use protocol::limits::META_PROPOSALS_MAX;
 
 /// How long a stopping leader waits for its successor to take over.
-const TRANSFER_PATIENCE: Duration = Duration::from_millis(1_500);
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Timeout of the founder's first command, which needs only a local sync.
-const FOUND_PATIENCE: Duration = Duration::from_secs(30);
+const FOUND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A handle to this peer's Raft node and its copy of the metadata. Clones share it.
 pub struct Meta<E: Env> {
@@ -58,8 +58,8 @@ struct Inner<E: Env> {
     log: Log<E>,
     machine: MachineView,
     receiver: Receiver<E>,
-    post: Post<E>,
-    check_in: CheckIn<E>,
+    transport: RaftTransport<E>,
+    rollback_check: RollbackCheck<E>,
     failure: Failure,
     metrics: MetaMetrics,
     proposals: Semaphore,
@@ -71,8 +71,8 @@ struct Inner<E: Env> {
     heard_nanos: AtomicU64,
     /// Whether that has happened yet. Until then, `heard_nanos` is the start time.
     is_heard: AtomicBool,
-    question: Question,
-    quiet: Quiet,
+    quorum_probe: QuorumProbe,
+    replication_pause: ReplicationPause,
     corruption: OnceLock<String>,
     /// A lower level than this build's, when it stands in for an older one.
     level_limit: OnceLock<FeatureLevel>,
@@ -114,14 +114,20 @@ impl<E: Env> Meta<E> {
         let machine = Machine::open(&env, failure.clone(), metrics.clone(), observer);
         let machine = machine.await.map_err(unreadable)?;
         let view = machine.view();
-        let post = Post::new(env.clone(), rpc, identity);
+        let transport = RaftTransport::new(env.clone(), rpc, identity);
         let is_off = bugs.has(Bug::RollbackUndetected);
-        let check_in = CheckIn::start(env.clone(), post.clone(), failure.clone(), is_off);
-        let check_in = check_in.await.map_err(unreadable)?;
-        let quiet = Quiet::default();
-        let lines = Lines::new(post.clone(), check_in.clone(), quiet.clone(), settings.election.0);
+        let rollback_check =
+            RollbackCheck::start(env.clone(), transport.clone(), failure.clone(), is_off);
+        let rollback_check = rollback_check.await.map_err(unreadable)?;
+        let replication_pause = ReplicationPause::default();
+        let clients = MemberClients::new(
+            transport.clone(),
+            rollback_check.clone(),
+            replication_pause.clone(),
+            settings.election.0,
+        );
         let host = MetaHost::new(env.clone(), settings.election.0);
-        let raft = Raft::new(identity.raft_id, config, lines, log.clone(), machine);
+        let raft = Raft::new(identity.raft_id, config, clients, log.clone(), machine);
         let raft = host.scope(raft).await.map_err(unreadable)?;
         let inner = Inner {
             receiver: Receiver::new(env.clone(), view.clone()),
@@ -132,8 +138,8 @@ impl<E: Env> Meta<E> {
             raft,
             log,
             machine: view,
-            post,
-            check_in,
+            transport,
+            rollback_check,
             failure,
             metrics,
             proposals: Semaphore::new(META_PROPOSALS_MAX),
@@ -141,8 +147,8 @@ impl<E: Env> Meta<E> {
             changing: Mutex::new(()),
             heard_nanos: AtomicU64::new(env.now().as_nanos()),
             is_heard: AtomicBool::new(false),
-            question: Question::default(),
-            quiet,
+            quorum_probe: QuorumProbe::default(),
+            replication_pause,
             corruption: OnceLock::new(),
             level_limit: OnceLock::new(),
             has_cluster_time: AtomicBool::new(false),
@@ -153,8 +159,8 @@ impl<E: Env> Meta<E> {
         meta.enable_cluster_time().await;
         meta.env().spawn("meta.watch", meta.clone().watch());
         // A founder has no other voters to wait for.
-        meta.take_part_if_enough();
-        meta.env().spawn("meta.check_in", meta.clone().keep_checked_in());
+        meta.participate_if_confirmed();
+        meta.env().spawn("meta.check_in", meta.clone().run_rollback_check());
         if meta.settings().controller {
             controller::start(&meta);
         }
@@ -193,11 +199,11 @@ impl<E: Env> Meta<E> {
                 return Err(Fault::new(Kind::Conflict, detail));
             }
         } else {
-            let seat = Seat { peer: self.env().net().local_peer() };
+            let seat = RaftNode { peer: self.env().net().local_peer() };
             let members = std::collections::BTreeMap::from([(self.raft_id().0, seat)]);
             self.on_host(self.raft().initialize(members)).await.map_err(failed)?;
         }
-        self.submit(first, FOUND_PATIENCE).await
+        self.submit(first, FOUND_TIMEOUT).await
     }
 
     /// Returns this peer's view of the Raft group.
@@ -250,7 +256,7 @@ impl<E: Env> Meta<E> {
     /// `wants`.
     #[must_use]
     pub fn effects(&self, wants: fn(&Effect) -> bool) -> Effects {
-        self.inner.machine.teller().follow(wants)
+        self.inner.machine.publisher().subscribe(wants)
     }
 
     /// Returns the number of applied log entries. Their effects have already been published.
@@ -288,13 +294,14 @@ impl<E: Env> Meta<E> {
             .members
             .iter()
             .filter(|seat| seat.is_voter && seat.raft_id != status.raft_id && seat.lag.is_some());
-        let Some(heir) = others.min_by_key(|seat| (seat.lag, seat.raft_id)) else { return };
-        let transfer = self.on_host(self.raft().trigger().transfer_leader(heir.raft_id.0)).await;
+        let Some(successor) = others.min_by_key(|seat| (seat.lag, seat.raft_id)) else { return };
+        let transfer =
+            self.on_host(self.raft().trigger().transfer_leader(successor.raft_id.0)).await;
         if transfer.is_err() {
             return;
         }
         let mut watch = self.watch_status();
-        let end = self.env().now().after(self.timeouts().scale(TRANSFER_PATIENCE));
+        let end = self.env().now().after(self.timeouts().scale(TRANSFER_TIMEOUT));
         while self.status().is_leader {
             tokio::select! {
                 biased; // a leader change beats the deadline
@@ -363,16 +370,16 @@ impl<E: Env> Meta<E> {
         &self.inner.receiver
     }
 
-    pub(super) fn post(&self) -> &Post<E> {
-        &self.inner.post
+    pub(super) fn transport(&self) -> &RaftTransport<E> {
+        &self.inner.transport
     }
 
     pub(super) fn log(&self) -> &Log<E> {
         &self.inner.log
     }
 
-    pub(super) fn check_in(&self) -> &CheckIn<E> {
-        &self.inner.check_in
+    pub(super) fn rollback_check(&self) -> &RollbackCheck<E> {
+        &self.inner.rollback_check
     }
 
     pub(super) fn failure(&self) -> &Failure {
@@ -404,12 +411,12 @@ impl<E: Env> Meta<E> {
         &self.inner.has_cluster_time
     }
 
-    pub(super) fn quiet(&self) -> &Quiet {
-        &self.inner.quiet
+    pub(super) fn replication_pause(&self) -> &ReplicationPause {
+        &self.inner.replication_pause
     }
 
-    pub(super) fn question(&self) -> &Question {
-        &self.inner.question
+    pub(super) fn quorum_probe(&self) -> &QuorumProbe {
+        &self.inner.quorum_probe
     }
 
     pub(super) fn changing(&self) -> &Mutex<()> {
@@ -417,7 +424,7 @@ impl<E: Env> Meta<E> {
     }
 
     /// Returns the peer that has a Raft id, according to this peer's membership.
-    pub(super) fn seat_of(&self, raft_id: u64) -> Option<PeerId> {
+    pub(super) fn peer_of(&self, raft_id: u64) -> Option<PeerId> {
         let metrics = self.raft().metrics();
         let membership = Arc::clone(&metrics.borrow_watched().membership_config);
         membership.membership().get_node(&raft_id).map(|seat| seat.peer)

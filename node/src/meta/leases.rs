@@ -22,20 +22,20 @@ use crate::env::Env;
 /// Expiries proposed concurrently, so that they share syncs.
 const EXPIRIES_MAX: usize = 64;
 /// Timeout of an expiry proposal, and the delay before a failed one is retried.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(500);
 
 /// The deadline and renewal count of every lease.
 #[derive(Debug, Default)]
-struct Countdowns {
+struct LeaseTimers {
     leases: BTreeMap<LeaseId, (Instant, u64)>,
     /// The leases ordered by deadline.
     order: BTreeSet<(Instant, LeaseId)>,
 }
 
-impl Countdowns {
+impl LeaseTimers {
     /// Starts a timer, unless one is running for the same renewal count.
-    fn note(&mut self, id: LeaseId, renewals: u64, ends: Instant) {
+    fn start_unless_running(&mut self, id: LeaseId, renewals: u64, ends: Instant) {
         if self.leases.get(&id).is_some_and(|(_, seen)| *seen == renewals) {
             return;
         }
@@ -59,9 +59,10 @@ impl Countdowns {
     }
 
     /// Returns up to [`EXPIRIES_MAX`] expired leases with their renewal counts, earliest first.
-    fn over(&self, now: Instant) -> Vec<(LeaseId, u64)> {
-        let over = self.order.iter().take_while(|(ends, _)| *ends <= now).take(EXPIRIES_MAX);
-        let with_renewals = over.filter_map(|(_, id)| Some((id.clone(), self.leases.get(id)?.1)));
+    fn expired(&self, now: Instant) -> Vec<(LeaseId, u64)> {
+        let expired = self.order.iter().take_while(|(ends, _)| *ends <= now).take(EXPIRIES_MAX);
+        let with_renewals =
+            expired.filter_map(|(_, id)| Some((id.clone(), self.leases.get(id)?.1)));
         with_renewals.collect()
     }
 }
@@ -73,37 +74,37 @@ pub(super) async fn expire<E: Env>(meta: Meta<E>) {
     let concerns =
         |effect: &Effect| matches!(effect, Effect::LeaseChanged { .. } | Effect::LeaseEnded { .. });
     let mut effects = meta.effects(concerns);
-    let mut countdowns = Countdowns::default();
+    let mut timers = LeaseTimers::default();
     let mut is_complete = false;
     loop {
         if !is_complete {
-            is_complete = load(&meta, &mut countdowns).await;
+            is_complete = load(&meta, &mut timers).await;
         }
         let retry = (!is_complete).then(|| env.now().after(RETRY));
-        let wake = [retry, countdowns.next()].into_iter().flatten().min();
+        let wake = [retry, timers.next()].into_iter().flatten().min();
         let wake = wake.unwrap_or(Instant::from_nanos(u64::MAX));
         tokio::select! {
             biased; // renewals first, because they postpone deadlines
-            told = effects.next() => match told {
+            event = effects.next() => match event {
                 Some(Told::Effect(Effect::LeaseChanged { id, ttl_ms, renewals })) => {
                     let ends = env.now().after(Duration::from_millis(ttl_ms));
-                    countdowns.set(id, renewals, ends);
+                    timers.set(id, renewals, ends);
                 }
-                Some(Told::Effect(Effect::LeaseEnded { id })) => countdowns.end(&id),
+                Some(Told::Effect(Effect::LeaseEnded { id })) => timers.end(&id),
                 Some(Told::Effect(_)) => {}
                 Some(Told::Missed) => {
                     is_complete = false;
                 }
                 None => return,
             },
-            () = env.sleep_until(wake) => propose(&meta, &mut countdowns).await,
+            () = env.sleep_until(wake) => propose(&meta, &mut timers).await,
         }
     }
 }
 
 /// Reconciles the timers with all stored leases, keeping those of leases that were not renewed.
 /// Returns `false` if the read fails.
-async fn load<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) -> bool {
+async fn load<E: Env>(meta: &Meta<E>, timers: &mut LeaseTimers) -> bool {
     let mut seen: BTreeSet<LeaseId> = BTreeSet::new();
     let mut after: Option<LeaseId> = None;
     loop {
@@ -124,7 +125,7 @@ async fn load<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) -> bool {
         for Lease { id, ttl_ms, renewals, .. } in page {
             let whole = Duration::from_millis(ttl_ms);
             let left = if meta.bugs().has(Bug::LeaseCutShort) { Duration::ZERO } else { whole };
-            countdowns.note(id.clone(), renewals, now.after(left));
+            timers.start_unless_running(id.clone(), renewals, now.after(left));
             seen.insert(id);
         }
         if is_last {
@@ -132,31 +133,31 @@ async fn load<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) -> bool {
         }
     }
     let gone: Vec<LeaseId> =
-        countdowns.leases.keys().filter(|id| !seen.contains(*id)).cloned().collect();
-    gone.iter().for_each(|id| countdowns.end(id));
+        timers.leases.keys().filter(|id| !seen.contains(*id)).cloned().collect();
+    gone.iter().for_each(|id| timers.end(id));
     true
 }
 
 /// Proposes the expiry of the leases whose deadline has passed.
-async fn propose<E: Env>(meta: &Meta<E>, countdowns: &mut Countdowns) {
-    let over = countdowns.over(meta.env().now());
-    let proposals = over.iter().map(|(lease, renewals)| {
+async fn propose<E: Env>(meta: &Meta<E>, timers: &mut LeaseTimers) {
+    let expired = timers.expired(meta.env().now());
+    let proposals = expired.iter().map(|(lease, renewals)| {
         let op = Op::Expire { lease: lease.clone(), renewals: *renewals };
-        meta.propose(op, Actor::System, PATIENCE)
+        meta.propose(op, Actor::System, PROPOSAL_TIMEOUT)
     });
     let outcomes = join_all(proposals).await;
-    for ((id, renewals), outcome) in over.into_iter().zip(outcomes) {
+    for ((id, renewals), outcome) in expired.into_iter().zip(outcomes) {
         match outcome {
             // The lease has ended or was renewed. Its effect reports which.
             Ok(_) => {
-                if countdowns.leases.get(&id).is_some_and(|(_, seen)| *seen == renewals) {
-                    countdowns.end(&id);
+                if timers.leases.get(&id).is_some_and(|(_, seen)| *seen == renewals) {
+                    timers.end(&id);
                 }
             }
             Err(fault) => {
                 debug!(lease = %id, err = %fault, "cannot expire lease");
                 let again = meta.env().now().after(RETRY);
-                countdowns.set(id, renewals, again);
+                timers.set(id, renewals, again);
             }
         }
     }
@@ -167,20 +168,20 @@ mod tests {
     use protocol::Instant;
     use protocol::metadata::LeaseId;
 
-    use super::Countdowns;
+    use super::LeaseTimers;
 
     #[test]
-    fn a_countdown_runs_on_unless_its_lease_was_renewed() {
+    fn timer_restarts_only_on_renewal() {
         let at = Instant::from_millis;
-        let mut countdowns = Countdowns::default();
-        countdowns.set(LeaseId::Session(1), 0, at(100));
-        countdowns.set(LeaseId::Session(2), 0, at(50));
-        countdowns.note(LeaseId::Session(1), 0, at(900));
-        assert_eq!(countdowns.next(), Some(at(50)));
-        assert_eq!(countdowns.over(at(100)).len(), 2);
-        countdowns.note(LeaseId::Session(1), 1, at(900));
-        assert_eq!(countdowns.over(at(100)), [(LeaseId::Session(2), 0)]);
-        countdowns.end(&LeaseId::Session(2));
-        assert_eq!(countdowns.next(), Some(at(900)));
+        let mut timers = LeaseTimers::default();
+        timers.set(LeaseId::Session(1), 0, at(100));
+        timers.set(LeaseId::Session(2), 0, at(50));
+        timers.start_unless_running(LeaseId::Session(1), 0, at(900));
+        assert_eq!(timers.next(), Some(at(50)));
+        assert_eq!(timers.expired(at(100)).len(), 2);
+        timers.start_unless_running(LeaseId::Session(1), 1, at(900));
+        assert_eq!(timers.expired(at(100)), [(LeaseId::Session(2), 0)]);
+        timers.end(&LeaseId::Session(2));
+        assert_eq!(timers.next(), Some(at(900)));
     }
 }

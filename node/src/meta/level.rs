@@ -38,7 +38,8 @@ impl<E: Env> Meta<E> {
         if member.raft_id == self.raft_id().0 {
             return Some(self.own_build());
         }
-        match self.post().ask(member.raft_id, member.peer, Ask::Version, VERSION_TIMEOUT).await {
+        match self.transport().ask(member.raft_id, member.peer, Ask::Version, VERSION_TIMEOUT).await
+        {
             Ok(Answer::Version { version, level }) => Some(Build { version, level }),
             Err(fault) if fault.kind == Kind::Invalid => {
                 Some(Build { version: RELEASED_VERSION.to_owned(), level: FeatureLevel::RELEASED })

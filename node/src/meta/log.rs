@@ -22,7 +22,7 @@ use protocol::raft::{Ballot, Place, Record, decode, encode};
 use tokio::sync::oneshot;
 
 use super::convert::{self, entry_bytes, invalid_data};
-use super::flusher::{Flusher, Job, Told};
+use super::flusher::{Completion, Flusher, Job};
 use super::types::{Entry, LogId, Types, Vote};
 use crate::env::{Change, Disk, DiskError, Env, Home, Map};
 
@@ -403,7 +403,7 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
         let job = Job {
             changes: vec![self.put(VOTE, value)],
             synced: !self.bugs.has(Bug::VoteNotSynced),
-            told: Told::Signal(done),
+            completion: Completion::Signal(done),
         };
         self.flusher.queue(job).await?;
         durable.await.map_err(io::Error::other)??;
@@ -447,15 +447,15 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
         let flushed = Box::new(self.note_flushed(until));
         if self.sync_before_return {
             let (done, durable) = oneshot::channel();
-            let job = Job { changes, synced: true, told: Told::Signal(done) };
+            let job = Job { changes, synced: true, completion: Completion::Signal(done) };
             self.flusher.queue(job).await?;
             let outcome = durable.await.map_err(io::Error::other)?;
             flushed();
             callback.io_completed(outcome);
             return Ok(());
         }
-        let told = Told::Raft { callback, flushed };
-        self.flusher.queue(Job { changes, synced: true, told }).await
+        let completion = Completion::Raft { callback, flushed };
+        self.flusher.queue(Job { changes, synced: true, completion }).await
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
@@ -465,7 +465,7 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
             from: key(last.next_index()),
             until: key(u64::MAX),
         }];
-        self.flusher.queue(Job { changes, synced: false, told: Told::Nobody }).await
+        self.flusher.queue(Job { changes, synced: false, completion: Completion::Ignore }).await
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
@@ -477,7 +477,7 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
             until: key(upto.index.saturating_add(1)),
         };
         let changes = vec![self.put(PURGED, value), purged];
-        self.flusher.queue(Job { changes, synced: false, told: Told::Nobody }).await
+        self.flusher.queue(Job { changes, synced: false, completion: Completion::Ignore }).await
     }
 }
 

@@ -105,23 +105,23 @@ async fn append<E: Env>(log: &mut Log<E>, entries: Vec<Entry>) {
 }
 
 #[tokio::test]
-async fn what_is_said_to_be_committed_is_there_after_a_start() {
-    for (said, told) in
+async fn commit_hint_is_kept_only_if_its_entry_exists() {
+    for (saved, expected) in
         [(id(1, 3), Some(id(1, 3))), (id(1, 5), Some(id(1, 5))), (id(1, 9), None), (id(2, 3), None)]
     {
         let env = TestEnv::new(MemoryDisk::new(DEVICE_BYTES));
         let mut log = open(&env, false, Bugs::NONE).await;
         append(&mut log, (0..5).map(|index| entry(1, index, 10)).collect()).await;
-        log.save_committed(Some(said)).await.unwrap();
+        log.save_committed(Some(saved)).await.unwrap();
         // The hint is saved with the next write.
         append(&mut log, vec![entry(1, 5, 10)]).await;
         let mut log = open(&env, false, Bugs::NONE).await;
-        assert_eq!(log.read_committed().await.unwrap(), told, "{said}");
+        assert_eq!(log.read_committed().await.unwrap(), expected, "{saved}");
     }
 }
 
 #[tokio::test]
-async fn what_was_flushed_survives_a_power_cut_and_what_was_voted_too() {
+async fn flushed_entries_and_votes_survive_a_power_cut() {
     let (mut with_tail, mut lost_votes) = (0, 0);
     for seed in 0..200 {
         for skip_sync in [false, true] {
@@ -174,7 +174,7 @@ async fn a_long_log_is_read_from_disk_and_memory_alike() {
     for index in 0..count {
         append(&mut log, vec![entry(1, index, 10_000)]).await;
     }
-    assert!(log.lock().first_cached > count / 4, "nothing was let go of");
+    assert!(log.lock().first_cached > count / 4, "no entry was evicted");
     let all = log.try_get_log_entries(0..count).await.unwrap();
     assert!(all.iter().zip(0..).all(|(entry, index)| entry.log_id.index == index));
     assert_eq!(all.len() as u64, count);

@@ -24,15 +24,15 @@ use protocol::metadata::{
 use protocol::raft::{Configured, Content, Progress, Record, encode};
 
 use super::convert;
-use super::effects::Teller;
-use super::flusher::{Failure, wait_for_room, write_when_there_is_room};
+use super::effects::EffectPublisher;
+use super::flusher::{Failure, wait_for_room, write_retrying_if_full};
 use super::log::{PROGRESS, io_error};
 use super::metrics::MetaMetrics;
-use super::rows::Rows;
+use super::row_cache::RowCache;
 use super::settings::Observer;
 use super::snapshot::{Contents, copy_view};
 use super::source::{Generation, end_of, key_in, read_progress};
-use super::types::{Applied, Entry, LeaderId, LogId, Payload, Seat, StoredMembership, Types};
+use super::types::{Applied, Entry, LeaderId, LogId, Payload, RaftNode, StoredMembership, Types};
 use super::watch::{FairReceiver, FairSender, channel};
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map, MapReader};
 
@@ -41,15 +41,15 @@ use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map, MapReader};
 const BATCH_ENTRIES_MAX: usize = 512;
 const BATCH_BYTES_MAX: usize = 2 << 20;
 
-type Meta = SnapshotMeta<LeaderId, u64, Seat>;
-type Snapshot<E> = openraft::Snapshot<LeaderId, u64, Seat, Contents<E>>;
+type Meta = SnapshotMeta<LeaderId, u64, RaftNode>;
+type Snapshot<E> = openraft::Snapshot<LeaderId, u64, RaftNode, Contents<E>>;
 
 /// Shared access to the state machine's progress and effects while openraft owns it.
 #[derive(Clone, Debug)]
 pub(super) struct MachineView {
     applied: FairReceiver<u64>,
     generations: Arc<AtomicU32>,
-    teller: Teller,
+    publisher: EffectPublisher,
 }
 
 impl MachineView {
@@ -75,8 +75,8 @@ impl MachineView {
         self.generations.fetch_add(1, Ordering::Relaxed)
     }
 
-    pub(super) fn teller(&self) -> &Teller {
-        &self.teller
+    pub(super) fn publisher(&self) -> &EffectPublisher {
+        &self.publisher
     }
 }
 
@@ -84,7 +84,7 @@ impl MachineView {
 pub(super) struct Machine<E: Env> {
     env: E,
     progress: Mutex<Progress>,
-    rows: Arc<Rows>,
+    rows: Arc<RowCache>,
     applied: FairSender<u64>,
     view: MachineView,
     failure: Failure,
@@ -125,18 +125,18 @@ impl<E: Env> Machine<E> {
         let mut batch = Batch::default();
         batch.delete_range(Map::Metadata, Bytes::new(), key_in(progress.generation, &[]));
         batch.delete_range(Map::Metadata, end_of(progress.generation), end_of(u32::MAX));
-        write_when_there_is_room(env, batch, Durability::Buffered).await?;
+        write_retrying_if_full(env, batch, Durability::Buffered).await?;
         let count = progress.applied.map_or(0, |place| place.index + 1);
         let (sender, applied) = channel(count);
         let view = MachineView {
             applied,
             generations: Arc::new(AtomicU32::new(progress.generation.saturating_add(1))),
-            teller: Teller::default(),
+            publisher: EffectPublisher::default(),
         };
         Ok(Self {
             env: env.clone(),
             progress: Mutex::new(progress),
-            rows: Arc::new(Rows::new()),
+            rows: Arc::new(RowCache::new()),
             applied: sender,
             view,
             failure,
@@ -198,7 +198,7 @@ impl<E: Env> Machine<E> {
         self.metrics.entries_applied.inc_by(entries.len() as u64);
         // Publish the effects first, so that a reader of the applied index finds all effects up to
         // it queued.
-        self.view.teller.tell(&step.effects);
+        self.view.publisher.publish(&step.effects);
         self.applied.modify(|slot| {
             *slot = applied;
             true
@@ -221,7 +221,7 @@ impl<E: Env> Machine<E> {
     }
 
     /// Makes `generation` the current state and deletes all earlier ones, in one write.
-    async fn take_over(&self, meta: &Meta, generation: u32) -> Result<(), DiskError> {
+    async fn install_generation(&self, meta: &Meta, generation: u32) -> Result<(), DiskError> {
         check_level(&self.env, generation).await?;
         let progress = Progress {
             generation,
@@ -234,12 +234,12 @@ impl<E: Env> Machine<E> {
         batch.put(Map::RaftState, PROGRESS, bytes);
         batch.delete_range(Map::Metadata, Bytes::new(), key_in(generation, &[]));
         // Sync the state, because the log up to this point is purged next.
-        write_when_there_is_room(&self.env, batch, Durability::Synced).await?;
+        write_retrying_if_full(&self.env, batch, Durability::Synced).await?;
         let applied = progress.applied.map_or(0, |place| place.index + 1);
         self.observer.installed(applied);
         *self.progress() = progress;
         self.metrics.snapshots_installed.inc();
-        self.view.teller.tell_missed();
+        self.view.publisher.publish_missed();
         self.applied.modify(|slot| {
             *slot = applied;
             true
@@ -296,7 +296,7 @@ fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
 
 impl<E: Env> RaftStateMachine<Types> for Machine<E> {
     type SnapshotData = Contents<E>;
-    type SnapshotBuilder = Built<E>;
+    type SnapshotBuilder = SnapshotBuilder<E>;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         let meta = self.meta()?;
@@ -326,8 +326,8 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
         }
     }
 
-    async fn get_snapshot_builder(&mut self) -> Built<E> {
-        Built { meta: self.meta(), _env: std::marker::PhantomData }
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<E> {
+        SnapshotBuilder { meta: self.meta(), _env: std::marker::PhantomData }
     }
 
     async fn install_snapshot(
@@ -343,12 +343,12 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
                     copy_view(&self.env, &view, theirs, generation).await?;
                     generation
                 }
-                Contents::Elsewhere => {
+                Contents::Placeholder => {
                     let detail = "cannot install an empty snapshot".to_owned();
                     return Err(DiskError::Failed { detail });
                 }
             };
-            self.take_over(meta, generation).await
+            self.install_generation(meta, generation).await
         };
         installed.await.map_err(|error| {
             self.failure.set(format!("cannot install snapshot: {error}"));
@@ -370,17 +370,17 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
 }
 
 /// A snapshot builder that only records the position, because the state on disk is the snapshot.
-pub(super) struct Built<E> {
+pub(super) struct SnapshotBuilder<E> {
     meta: Result<Meta, io::Error>,
     _env: std::marker::PhantomData<fn() -> E>,
 }
 
-impl<E: Env> RaftSnapshotBuilder<Types> for Built<E> {
+impl<E: Env> RaftSnapshotBuilder<Types> for SnapshotBuilder<E> {
     type SnapshotData = Contents<E>;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot<E>, io::Error> {
         let taken = Err(io::Error::other("the snapshot has already been built"));
         let meta = std::mem::replace(&mut self.meta, taken)?;
-        Ok(Snapshot { meta, snapshot: Contents::Elsewhere })
+        Ok(Snapshot { meta, snapshot: Contents::Placeholder })
     }
 }

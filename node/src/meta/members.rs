@@ -16,7 +16,7 @@ use super::convert;
 use super::handle::Meta;
 use super::serve::failed;
 use super::status::{MembershipAt, RaftId};
-use super::types::{Seat, Types};
+use super::types::{RaftNode, Types};
 use crate::env::Env;
 
 type Changed = Result<(), Fault>;
@@ -29,9 +29,9 @@ impl<E: Env> Meta<E> {
     pub async fn ask_seats(
         &self,
         peer: PeerId,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Vec<(RaftId, PeerId)>, Fault> {
-        let Answer::Seats(seats) = self.post().ask(ANYBODY, peer, Ask::Seats, patience).await?
+        let Answer::Seats(seats) = self.transport().ask(ANYBODY, peer, Ask::Seats, timeout).await?
         else {
             return Err(Fault::new(
                 Kind::Unavailable,
@@ -47,7 +47,7 @@ impl<E: Env> Meta<E> {
     /// [`Kind::Conflict`] if another change is in progress, or [`Kind::Unavailable`] if this peer
     /// is not the leader.
     pub async fn add_learner(&self, raft_id: RaftId, peer: PeerId) -> Changed {
-        let seats = BTreeMap::from([(raft_id.0, Seat { peer })]);
+        let seats = BTreeMap::from([(raft_id.0, RaftNode { peer })]);
         self.change(ChangeMembers::AddNodes(seats), None).await
     }
 
@@ -90,7 +90,7 @@ impl<E: Env> Meta<E> {
 
     async fn change(
         &self,
-        change: ChangeMembers<u64, Seat>,
+        change: ChangeMembers<u64, RaftNode>,
         expected: Option<MembershipAt>,
     ) -> Changed {
         let _one = self.changing().lock().await;

@@ -25,33 +25,33 @@ use protocol::timeouts::transfer_time;
 use protocol::wire::{Class, Reply, Request};
 use protocol::{Fault, Kind, PeerId};
 
-use super::check_in::CheckIn;
 use super::convert;
-use super::quiet::Quiet;
+use super::pause::ReplicationPause;
+use super::rollback::RollbackCheck;
 use super::snapshot::{Contents, Pages};
-use super::types::{Entry, LeaderId, Payload, Seat, Types, Vote};
+use super::types::{Entry, LeaderId, Payload, RaftNode, Types, Vote};
 use crate::env::Env;
 use crate::rpc::Rpc;
 
 /// Timeout for replicating entries and syncing them, before the allowance for their size.
-const APPEND_PATIENCE: Duration = Duration::from_millis(800);
+const APPEND_TIMEOUT: Duration = Duration::from_millis(800);
 /// Timeout for one snapshot page, before the allowance for its size.
-const PAGE_PATIENCE: Duration = Duration::from_secs(5);
+const PAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for installing a complete snapshot, which is one synced write.
-const FINISH_PATIENCE: Duration = Duration::from_secs(20);
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Approximate encoded size of a log entry without its command.
 const ENTRY_OVERHEAD_BYTES: usize = 24;
 
 /// Sends Raft messages with this peer's identity. Clones share the RPC client.
 #[derive(Clone, Debug)]
-pub(super) struct Post<E: Env> {
+pub(super) struct RaftTransport<E: Env> {
     env: E,
     rpc: Rpc<E>,
     identity: Identity,
 }
 
-impl<E: Env> Post<E> {
+impl<E: Env> RaftTransport<E> {
     pub(super) fn new(env: E, rpc: Rpc<E>, identity: Identity) -> Self {
         Self { env, rpc, identity }
     }
@@ -66,16 +66,16 @@ impl<E: Env> Post<E> {
         to: u64,
         peer: PeerId,
         ask: Ask,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Answer, Fault> {
         let Identity { raft_id: from, cluster } = self.identity;
         let internal = |error: FormatError| {
             Fault::new(Kind::Internal, format!("invalid Raft message: {error}"))
         };
         let body = seal("letter", &Letter { cluster, from, to, ask }).map_err(internal)?;
-        let patience = patience.saturating_add(transfer_time(body.len() as u64));
+        let timeout = timeout.saturating_add(transfer_time(body.len() as u64));
         let request = Request::Meta { body };
-        match self.rpc.call(peer, Class::Control, request, patience).await? {
+        match self.rpc.call(peer, Class::Control, request, timeout).await? {
             Reply::Meta { body } => open("answer", &body).map_err(internal),
             Reply::Put(_)
             | Reply::Held { .. }
@@ -95,33 +95,33 @@ impl<E: Env> Post<E> {
 
 /// Creates openraft's client for each member.
 #[derive(Debug)]
-pub(super) struct Lines<E: Env> {
-    post: Post<E>,
-    check_in: CheckIn<E>,
-    quiet: Quiet,
+pub(super) struct MemberClients<E: Env> {
+    transport: RaftTransport<E>,
+    rollback_check: RollbackCheck<E>,
+    replication_pause: ReplicationPause,
     heartbeat_timeout: Duration,
 }
 
-impl<E: Env> Lines<E> {
+impl<E: Env> MemberClients<E> {
     pub(super) fn new(
-        post: Post<E>,
-        check_in: CheckIn<E>,
-        quiet: Quiet,
+        transport: RaftTransport<E>,
+        rollback_check: RollbackCheck<E>,
+        replication_pause: ReplicationPause,
         heartbeat_timeout: Duration,
     ) -> Self {
-        Self { post, check_in, quiet, heartbeat_timeout }
+        Self { transport, rollback_check, replication_pause, heartbeat_timeout }
     }
 }
 
-impl<E: Env> RaftNetworkFactory<Types> for Lines<E> {
-    type Network = Line<E>;
+impl<E: Env> RaftNetworkFactory<Types> for MemberClients<E> {
+    type Network = MemberClient<E>;
 
-    async fn new_client(&mut self, target: u64, seat: &Seat) -> Line<E> {
-        let (post, check_in) = (self.post.clone(), self.check_in.clone());
-        Line {
-            post,
-            check_in,
-            quiet: self.quiet.clone(),
+    async fn new_client(&mut self, target: u64, seat: &RaftNode) -> MemberClient<E> {
+        let (transport, rollback_check) = (self.transport.clone(), self.rollback_check.clone());
+        MemberClient {
+            transport,
+            rollback_check,
+            replication_pause: self.replication_pause.clone(),
             target,
             peer: seat.peer,
             heartbeat_timeout: self.heartbeat_timeout,
@@ -132,17 +132,17 @@ impl<E: Env> RaftNetworkFactory<Types> for Lines<E> {
 
 /// openraft's client for one member.
 #[derive(Debug)]
-pub(super) struct Line<E: Env> {
-    post: Post<E>,
-    check_in: CheckIn<E>,
-    quiet: Quiet,
+pub(super) struct MemberClient<E: Env> {
+    transport: RaftTransport<E>,
+    rollback_check: RollbackCheck<E>,
+    replication_pause: ReplicationPause,
     target: u64,
     peer: PeerId,
     heartbeat_timeout: Duration,
     batch: BatchSize,
 }
 
-impl<E: Env> Line<E> {
+impl<E: Env> MemberClient<E> {
     /// Sends `bytes` of entries or snapshot data, and adapts the batch size to the response time.
     async fn send_batch(
         &mut self,
@@ -150,18 +150,18 @@ impl<E: Env> Line<E> {
         bytes: usize,
         timeout: Duration,
     ) -> Result<Answer, RPCError<Types>> {
-        let started = self.post.env.now();
+        let started = self.transport.env.now();
         let response = self.ask(ask, timeout).await;
-        let elapsed = response.is_ok().then(|| self.post.env.now().since(started));
-        let target = self.post.rpc.timeouts().scale(self.heartbeat_timeout) / 2;
+        let elapsed = response.is_ok().then(|| self.transport.env.now().since(started));
+        let target = self.transport.rpc.timeouts().scale(self.heartbeat_timeout) / 2;
         self.batch.record(bytes, elapsed, target);
         response
     }
 
-    async fn ask(&self, ask: Ask, patience: Duration) -> Result<Answer, RPCError<Types>> {
-        let noted = self.check_in.ensure_noted(self.target, self.peer, patience).await;
+    async fn ask(&self, ask: Ask, timeout: Duration) -> Result<Answer, RPCError<Types>> {
+        let noted = self.rollback_check.ensure_recorded(self.target, self.peer, timeout).await;
         noted.map_err(|fault| RPCError::Unreachable(Unreachable::from_string(fault)))?;
-        let answer = self.post.ask(self.target, self.peer, ask, patience).await;
+        let answer = self.transport.ask(self.target, self.peer, ask, timeout).await;
         match answer {
             Ok(Answer::Misdelivered) => {
                 let text = format!("peer {} is no longer Raft member {}", self.peer, self.target);
@@ -172,7 +172,7 @@ impl<E: Env> Line<E> {
         }
     }
 
-    async fn stand(
+    async fn request_vote(
         &self,
         request: VoteRequest<Types>,
         ask: fn(Candidacy) -> Ask,
@@ -194,22 +194,22 @@ impl<E: Env> Line<E> {
     async fn send_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<LeaderId, u64, Seat, Contents<E>>,
+        snapshot: Snapshot<LeaderId, u64, RaftNode, Contents<E>>,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let Contents::Frozen { view, generation } = snapshot.snapshot else {
             return Err(broken("the snapshot has no contents"));
         };
-        let transfer = self.post.env.prng().next_u64();
+        let transfer = self.transport.env.prng().next_u64();
         let mut pages = Pages::new(&view, generation);
         let mut number = 0;
-        let (started, mut sent_bytes) = (self.post.env.now(), 0);
+        let (started, mut sent_bytes) = (self.transport.env.now(), 0);
         loop {
             let page = pages.next_within(self.batch.bytes()).await.map_err(broken)?;
             // An empty state is one empty page.
             if page.is_empty() && number > 0 {
                 break;
             }
-            let elapsed = self.post.env.now().since(started);
+            let elapsed = self.transport.env.now().since(started);
             if is_snapshot_overdue(sent_bytes, elapsed) {
                 let seconds = elapsed.as_secs();
                 return Err(broken(format!(
@@ -220,7 +220,7 @@ impl<E: Env> Line<E> {
             sent_bytes += bytes as u64;
             let entries = page.into_iter().map(|(key, value)| (Blob(key), Blob(value))).collect();
             let ask = Ask::Page { transfer, number, entries };
-            let Answer::Page(is_kept) = self.send_batch(ask, bytes, PAGE_PATIENCE).await? else {
+            let Answer::Page(is_kept) = self.send_batch(ask, bytes, PAGE_TIMEOUT).await? else {
                 return Err(unexpected().into());
             };
             if !is_kept {
@@ -235,7 +235,7 @@ impl<E: Env> Line<E> {
             applied: snapshot.meta.last_log_id.map(convert::place),
             configured: convert::configured(&snapshot.meta.last_membership),
         };
-        let Answer::Finished(ballot) = self.ask(ask, FINISH_PATIENCE).await? else {
+        let Answer::Finished(ballot) = self.ask(ask, INSTALL_TIMEOUT).await? else {
             return Err(unexpected().into());
         };
         let ballot = ballot.ok_or_else(|| broken("the receiver is missing snapshot pages"))?;
@@ -268,7 +268,7 @@ fn broken(detail: impl ToString) -> StreamingError<Types> {
     StreamingError::Network(NetworkError::from_string(detail))
 }
 
-impl<E: Env> RaftNetworkV2<Types> for Line<E> {
+impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
     type SnapshotData = Contents<E>;
 
     async fn append_entries(
@@ -277,14 +277,14 @@ impl<E: Env> RaftNetworkV2<Types> for Line<E> {
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let ballot = convert::ballot(request.vote);
-        if self.quiet.is_kept_in(ballot.term) {
+        if self.replication_pause.is_paused_in(ballot.term) {
             return Err(RPCError::Unreachable(Unreachable::from_string(
                 "this leader has paused replication",
             )));
         }
         let (count, bytes) = leading_batch(&request.entries, self.batch.bytes());
         let (batch, rest) = request.entries.split_at(count);
-        let timeout = if batch.is_empty() { self.heartbeat_timeout } else { APPEND_PATIENCE };
+        let timeout = if batch.is_empty() { self.heartbeat_timeout } else { APPEND_TIMEOUT };
         let ask = Ask::Append {
             ballot,
             previous: request.prev_log_id.map(convert::place),
@@ -314,7 +314,7 @@ impl<E: Env> RaftNetworkV2<Types> for Line<E> {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.stand(request, Ask::Vote, &option).await
+        self.request_vote(request, Ask::Vote, &option).await
     }
 
     async fn pre_vote(
@@ -322,13 +322,13 @@ impl<E: Env> RaftNetworkV2<Types> for Line<E> {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.stand(request, Ask::PreVote, &option).await
+        self.request_vote(request, Ask::PreVote, &option).await
     }
 
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<LeaderId, u64, Seat, Contents<E>>,
+        snapshot: Snapshot<LeaderId, u64, RaftNode, Contents<E>>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {

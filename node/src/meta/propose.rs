@@ -38,30 +38,25 @@ enum Attempt {
 impl<E: Env> Meta<E> {
     /// Commits and applies a command, and returns its outcome.
     ///
-    /// Retries across leader changes for up to `patience`, scaled by [`Meta::timeouts`]. A
+    /// Retries across leader changes for up to `timeout`, scaled by [`Meta::timeouts`]. A
     /// cancelled call may still take effect.
     ///
     /// # Errors
     /// The state machine's rejection, or [`Kind::Invalid`] if the command is too long. On timeout,
     /// [`Kind::Unavailable`] with a message that says whether the outcome is unknown.
-    pub async fn propose(
-        &self,
-        op: Op,
-        actor: Actor,
-        patience: Duration,
-    ) -> Result<Outcome, Fault> {
+    pub async fn propose(&self, op: Op, actor: Actor, timeout: Duration) -> Result<Outcome, Fault> {
         let mut request = [0; 16];
         self.env().fill_secret(&mut request);
         let command = Command { request: RequestId(request), at: WallTime::default(), actor, op };
-        self.submit(command, patience).await
+        self.submit(command, timeout).await
     }
 
     /// Like [`Meta::propose`], for a command whose request id the caller has chosen.
     ///
     /// # Errors
     /// As [`Meta::propose`].
-    pub async fn submit(&self, command: Command, patience: Duration) -> Result<Outcome, Fault> {
-        self.decide(command, patience).await?.map_err(Fault::from)
+    pub async fn submit(&self, command: Command, timeout: Duration) -> Result<Outcome, Fault> {
+        self.decide(command, timeout).await?.map_err(Fault::from)
     }
 
     /// Like [`Meta::submit`], but returns the state machine's rejection as a value.
@@ -160,9 +155,9 @@ impl<E: Env> Meta<E> {
             Some((raft_id, peer)) => {
                 self.metrics().proposals_forwarded.inc();
                 // A leader that is silent for an election timeout has been replaced.
-                let patience = self.settings().election.1.min(end.since(self.env().now()));
+                let timeout = self.settings().election.1.min(end.since(self.env().now()));
                 let ask = Ask::Propose(command.clone());
-                match self.post().ask(raft_id, peer, ask, patience).await {
+                match self.transport().ask(raft_id, peer, ask, timeout).await {
                     Ok(Answer::Proposed(answer)) => Attempt::Done(answer),
                     Ok(Answer::NotLeader(leader)) => Attempt::NotLeader(
                         leader.map(|(id, key)| (id, PeerId::from_public_key(key))),

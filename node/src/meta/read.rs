@@ -69,7 +69,7 @@ impl ReadIndexes {
 }
 
 impl<E: Env> Meta<E> {
-    /// Runs `question` on a consistent snapshot of the metadata. The closure may block, and may run
+    /// Runs `query_fn` on a consistent snapshot of the metadata. The closure may block, and may run
     /// more than once.
     ///
     /// # Errors
@@ -78,7 +78,7 @@ impl<E: Env> Meta<E> {
     pub async fn read<T: Send + 'static>(
         &self,
         freshness: Freshness,
-        question: impl Fn(&dyn Source) -> Result<T, SourceError> + Send + 'static,
+        query_fn: impl Fn(&dyn Source) -> Result<T, SourceError> + Send + 'static,
     ) -> Result<T, Fault> {
         if freshness != Freshness::Local {
             let end = self.env().now().after(self.timeouts().scale(READ_PATIENCE));
@@ -93,7 +93,7 @@ impl<E: Env> Meta<E> {
         }
         let outcome = self.env().disk().query(Home::Metadata, move |reader| {
             let state = Generation::current(reader)?;
-            let result = question(&state);
+            let result = query_fn(&state);
             Ok(state.corruption().map_or(Ok(result), Err))
         });
         outcome.await.flatten().map_err(|error| self.read_failed(&error))?.map_err(failed)
@@ -219,9 +219,9 @@ impl<E: Env> Meta<E> {
         match leader {
             Some((raft_id, _)) if raft_id == self.raft_id().0 => self.read_index_here().await,
             Some((raft_id, peer)) => {
-                let patience = self.settings().election.1.min(end.since(self.env().now()));
+                let timeout = self.settings().election.1.min(end.since(self.env().now()));
                 let request = self.own_vote().await.map_or(Ask::ReadIndex, Ask::ReadIndexAt);
-                let answer = self.post().ask(raft_id, peer, request, patience).await;
+                let answer = self.transport().ask(raft_id, peer, request, timeout).await;
                 answer.unwrap_or(Answer::NotLeader(None))
             }
             None => Answer::NotLeader(None),
@@ -231,7 +231,7 @@ impl<E: Env> Meta<E> {
     /// Returns this peer's current vote, if the leader may rely on it and can decode it. Before the
     /// rollback check, a later vote could have been forgotten.
     async fn own_vote(&self) -> Option<Ballot> {
-        if !self.check_in().takes_part() {
+        if !self.rollback_check().is_participating() {
             return None;
         }
         let read_level = |reader: &dyn MapReader| Ok(query::level(&Generation::current(reader)?));

@@ -52,20 +52,20 @@ trait Host: Send + Sync {
     fn timeout_min(&self) -> Duration;
 }
 
-struct Machine<E> {
+struct EnvHost<E> {
     env: E,
-    chance: Mutex<Prng>,
+    rng: Mutex<Prng>,
     clock: Mutex<RaftClock>,
     timeout_min: Duration,
 }
 
-impl<E> Machine<E> {
+impl<E> EnvHost<E> {
     fn clock(&self) -> MutexGuard<'_, RaftClock> {
         self.clock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<E: Env> Host for Machine<E> {
+impl<E: Env> Host for EnvHost<E> {
     fn now(&self) -> Instant {
         // Read under the lock, so that a concurrent change of preset cannot turn time back.
         let clock = self.clock();
@@ -82,7 +82,7 @@ impl<E: Env> Host for Machine<E> {
     }
 
     fn next_u64(&self) -> u64 {
-        self.chance.lock().unwrap_or_else(PoisonError::into_inner).next_u64()
+        self.rng.lock().unwrap_or_else(PoisonError::into_inner).next_u64()
     }
 
     fn set_preset(&self, preset: TimeoutPreset) {
@@ -101,8 +101,8 @@ impl MetaHost {
     /// openraft allows a heartbeat only one heartbeat interval for its response, which would limit
     /// the round trip between voters to that interval. Its other requests use the election timeout.
     pub(super) fn new<E: Env>(env: E, timeout_min: Duration) -> Self {
-        let chance = Mutex::new(env.prng());
-        Self(Arc::new(Machine { env, chance, clock: Mutex::default(), timeout_min }))
+        let rng = Mutex::new(env.prng());
+        Self(Arc::new(EnvHost { env, rng, clock: Mutex::default(), timeout_min }))
     }
 
     /// Returns the time on Raft's clock.
@@ -186,9 +186,9 @@ impl MetaInstant {
 
 /// The host's RNG, for openraft.
 #[derive(Debug)]
-pub(super) struct MetaChance(MetaHost);
+pub(super) struct MetaRng(MetaHost);
 
-impl TryRng for MetaChance {
+impl TryRng for MetaRng {
     type Error = core::convert::Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Self::Error> {
@@ -254,7 +254,7 @@ impl AsyncRuntime for MetaRuntime {
     type Instant = MetaInstant;
     type TimeoutError = Elapsed;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = MetaTimeout<T>;
-    type ThreadLocalRng = MetaChance;
+    type ThreadLocalRng = MetaRng;
     type Mpsc = <Tokio as AsyncRuntime>::Mpsc;
     type Watch = FairWatch;
     type Oneshot = <Tokio as AsyncRuntime>::Oneshot;
@@ -305,8 +305,8 @@ impl AsyncRuntime for MetaRuntime {
         false
     }
 
-    fn thread_rng() -> MetaChance {
-        MetaChance(MetaHost::current())
+    fn thread_rng() -> MetaRng {
+        MetaRng(MetaHost::current())
     }
 
     fn new(_threads: usize) -> Self {

@@ -29,28 +29,28 @@ impl<E: Env> Meta<E> {
     /// [`Kind::Invalid`] if it is malformed, or [`Kind::Internal`] if Raft has failed on this peer.
     pub async fn serve(&self, from: PeerId, body: Bytes) -> Result<Bytes, Fault> {
         let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
-        let letter: Letter = open("letter", &body).map_err(invalid)?;
-        let answer = if self.is_for_us(from, &letter) {
-            self.answer(from, letter.from, letter.ask).await?
+        let envelope: Letter = open("letter", &body).map_err(invalid)?;
+        let response = if self.is_addressed_to_us(from, &envelope) {
+            self.handle_request(from, envelope.from, envelope.ask).await?
         } else {
             self.metrics().messages_refused.inc();
             Answer::Misdelivered
         };
-        seal("answer", &answer).map_err(invalid)
+        seal("answer", &response).map_err(invalid)
     }
 
-    fn is_for_us(&self, from: PeerId, letter: &Letter) -> bool {
+    fn is_addressed_to_us(&self, from: PeerId, envelope: &Letter) -> bool {
         let Identity { raft_id, cluster } = self.identity();
         // Accept an unknown sender, because it may be a leader that joined recently.
-        let seat = self.seat_of(letter.from);
-        let is_for_anybody = letter.to == ANYBODY && letter.ask == Ask::Seats;
-        letter.cluster == cluster
-            && (letter.to == raft_id || is_for_anybody)
-            && letter.from != raft_id
+        let seat = self.peer_of(envelope.from);
+        let is_for_anybody = envelope.to == ANYBODY && envelope.ask == Ask::Seats;
+        envelope.cluster == cluster
+            && (envelope.to == raft_id || is_for_anybody)
+            && envelope.from != raft_id
             && seat.is_none_or(|peer| peer == from)
     }
 
-    async fn answer(&self, peer: PeerId, from: u64, ask: Ask) -> Result<Answer, Fault> {
+    async fn handle_request(&self, peer: PeerId, from: u64, ask: Ask) -> Result<Answer, Fault> {
         match &ask {
             Ask::Append { .. } | Ask::Page { .. } | Ask::Finish { .. } => {
                 self.ready_for(from, peer, true).await?;

@@ -21,7 +21,7 @@ const ELECTION_MIN: Duration = Duration::from_millis(500);
 const ELECTION_MAX: Duration = Duration::from_millis(1_000);
 
 /// Interval between incarnation markers. Each costs a sync on this peer and on every voter.
-const MARK_PAUSE: Duration = Duration::from_secs(60);
+const MARKER_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Entries applied between snapshots. A snapshot allows the log before it to be purged.
 const SNAPSHOT_ENTRIES: u64 = 20_000;
@@ -128,7 +128,7 @@ impl MetaSettings {
             snapshot_entries: SNAPSHOT_ENTRIES,
             log_entries_kept: LOG_ENTRIES_KEPT,
             sync_before_return: false,
-            mark_pause: MARK_PAUSE,
+            mark_pause: MARKER_INTERVAL,
             controller: true,
             planted: super::Planted::default(),
             observer: Observer::default(),

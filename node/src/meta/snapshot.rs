@@ -12,7 +12,7 @@ use bytes::Bytes;
 use protocol::limits::META_PAGE_BYTES;
 use tokio::sync::Mutex;
 
-use super::flusher::write_when_there_is_room;
+use super::flusher::write_retrying_if_full;
 use super::machine::MachineView;
 use super::source::{PREFIX_BYTES, end_of, key_in};
 use crate::env::{Batch, Disk, DiskError, DiskView, Durability, Env, Map};
@@ -28,7 +28,7 @@ pub(super) enum Contents<E: Env> {
     Received { generation: u32 },
     /// A placeholder in a built snapshot. The data is read from the current state when it is
     /// needed.
-    Elsewhere,
+    Placeholder,
 }
 
 impl<E: Env> fmt::Debug for Contents<E> {
@@ -36,7 +36,7 @@ impl<E: Env> fmt::Debug for Contents<E> {
         match self {
             Self::Frozen { generation, .. } => write!(f, "Frozen({generation})"),
             Self::Received { generation } => write!(f, "Received({generation})"),
-            Self::Elsewhere => f.write_str("Elsewhere"),
+            Self::Placeholder => f.write_str("Elsewhere"),
         }
     }
 }
@@ -101,7 +101,7 @@ async fn write_page<E: Env>(
     for (key, value) in page {
         batch.put(Map::Metadata, key_in(generation, &key), value);
     }
-    write_when_there_is_room(env, batch, Durability::Buffered).await
+    write_retrying_if_full(env, batch, Durability::Buffered).await
 }
 
 /// A snapshot transfer being received.
@@ -147,7 +147,7 @@ impl<E: Env> Receiver<E> {
                 let mut batch = Batch::default();
                 let first = key_in(abandoned.generation, &[]);
                 batch.delete_range(Map::Metadata, first, end_of(abandoned.generation));
-                write_when_there_is_room(&self.env, batch, Durability::Buffered).await?;
+                write_retrying_if_full(&self.env, batch, Durability::Buffered).await?;
             }
             let generation = self.machine.next_generation();
             *slot = Some(Incoming { transfer, next: 0, generation });

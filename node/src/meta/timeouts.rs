@@ -12,7 +12,7 @@ impl<E: Env> Meta<E> {
     /// Returns the timeout preset in effect on this peer.
     #[must_use]
     pub fn timeouts(&self) -> TimeoutPreset {
-        self.post().rpc().timeouts()
+        self.transport().rpc().timeouts()
     }
 
     /// Applies the stored preset, and from then on every change of it.
@@ -31,7 +31,7 @@ impl<E: Env> Meta<E> {
         match self.read(Freshness::Local, query::timeouts).await {
             Ok(preset) if preset != self.timeouts() => {
                 self.host().set_preset(preset);
-                self.post().rpc().set_timeouts(preset);
+                self.transport().rpc().set_timeouts(preset);
                 info!(%preset, "timeout preset applied");
             }
             Ok(_) => {}

@@ -32,12 +32,12 @@ pub(super) struct Applied(pub(super) Bytes);
 
 /// What openraft stores about a member. Its node id is the Raft id of its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Seat {
+pub(super) struct RaftNode {
     /// The peer to contact.
     pub(super) peer: PeerId,
 }
 
-impl Default for Seat {
+impl Default for RaftNode {
     /// A placeholder that openraft's storage test suite requires.
     fn default() -> Self {
         Self { peer: PeerId::from_public_key([0; 32]) }
@@ -51,12 +51,12 @@ impl RaftTypeConfig for Types {
     type D = Proposal;
     type R = Applied;
     type NodeId = u64;
-    type Node = Seat;
+    type Node = RaftNode;
     type Term = u64;
     // Leader ids compare by term and node id, so two candidates in one term never tie.
     type LeaderId = leader_id_adv::LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Proposal, u64, Seat>;
+    type Payload = openraft::EntryPayload<Proposal, u64, RaftNode>;
     type Entry = openraft::impls::Entry<LeaderId, Self::Payload>;
     type AsyncRuntime = MetaRuntime;
     type Responder<T>
@@ -73,9 +73,9 @@ impl RaftTypeConfig for Types {
 pub(super) type LeaderId = leader_id_adv::LeaderId<u64, u64>;
 pub(super) type LogId = openraft::LogId<LeaderId>;
 pub(super) type Vote = openraft::Vote<LeaderId>;
-pub(super) type Payload = openraft::EntryPayload<Proposal, u64, Seat>;
+pub(super) type Payload = openraft::EntryPayload<Proposal, u64, RaftNode>;
 pub(super) type Entry = openraft::Entry<LeaderId, Payload>;
-pub(super) type Membership = openraft::Membership<u64, Seat>;
-pub(super) type StoredMembership = openraft::StoredMembership<LeaderId, u64, Seat>;
+pub(super) type Membership = openraft::Membership<u64, RaftNode>;
+pub(super) type StoredMembership = openraft::StoredMembership<LeaderId, u64, RaftNode>;
 pub(super) type Raft<E> = openraft::Raft<Types, Machine<E>>;
 pub(super) type Metrics = openraft::RaftMetrics<Types>;

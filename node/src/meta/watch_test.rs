@@ -46,7 +46,7 @@ fn a_change_before_the_wait_counts_and_is_seen_once() {
 }
 
 #[test]
-fn the_last_sender_wakes_those_who_wait_and_a_sender_without_receivers_fails() {
+fn closing_either_half_is_reported() {
     let (sender, mut receiver) = channel(1);
     let other = sender.clone();
     drop(sender);

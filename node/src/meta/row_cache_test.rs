@@ -6,7 +6,7 @@ use bytes::Bytes;
 use protocol::Prng;
 use protocol::metadata::Source;
 
-use super::{KEPT_BYTES_MAX, Rows};
+use super::{CACHE_BYTES_MAX, RowCache};
 use crate::env::{DiskError, Map, MapReader};
 use crate::meta::source::{Generation, key_in};
 
@@ -45,9 +45,9 @@ impl Counted {
 }
 
 #[test]
-fn what_is_read_is_what_was_written() {
+fn cached_reads_match_the_disk() {
     for seed in 0..200 {
-        let (mut prng, rows, mut disk) = (Prng::new(seed), Rows::new(), Counted::default());
+        let (mut prng, rows, mut disk) = (Prng::new(seed), RowCache::new(), Counted::default());
         let mut generation = 0;
         for step in 0..400 {
             let key = Bytes::from(vec![b'k', u8::try_from(prng.below(12)).unwrap_or(0)]);
@@ -76,7 +76,7 @@ fn what_is_read_is_what_was_written() {
 
 #[test]
 fn a_row_is_read_from_the_disk_once() {
-    let (rows, mut disk) = (Rows::new(), Counted::default());
+    let (rows, mut disk) = (RowCache::new(), Counted::default());
     disk.set(0, b"there", Some(Bytes::from_static(b"value")));
     for _ in 0..5 {
         let disk = Generation::new(&disk, 0);
@@ -88,8 +88,8 @@ fn a_row_is_read_from_the_disk_once() {
 }
 
 #[test]
-fn rows_take_a_bounded_room() {
-    let (rows, mut disk) = (Rows::new(), Counted::default());
+fn cache_size_is_bounded() {
+    let (rows, mut disk) = (RowCache::new(), Counted::default());
     let value = Bytes::from(vec![7; 1 << 10]);
     for number in 0..20_000_u32 {
         disk.set(0, &number.to_be_bytes(), Some(value.clone()));
@@ -97,8 +97,8 @@ fn rows_take_a_bounded_room() {
     for number in 0..20_000_u32 {
         rows.over(&Generation::new(&disk, 0)).get(&number.to_be_bytes()).unwrap_or(None);
         rows.changed(vec![(Bytes::copy_from_slice(&number.to_be_bytes()), Some(value.clone()))]);
-        let kept = rows.lock();
-        let bytes: usize = kept.values.iter().map(|(k, v)| super::weight(k, v.as_ref())).sum();
-        assert!(kept.bytes == bytes && bytes <= KEPT_BYTES_MAX, "{bytes} bytes, {}", kept.bytes);
+        let cache = rows.lock();
+        let bytes: usize = cache.values.iter().map(|(k, v)| super::weight(k, v.as_ref())).sum();
+        assert!(cache.bytes == bytes && bytes <= CACHE_BYTES_MAX, "{bytes} bytes, {}", cache.bytes);
     }
 }

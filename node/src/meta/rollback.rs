@@ -25,9 +25,9 @@ use protocol::timeouts::TimeoutPreset;
 use protocol::{Fault, Instant, Kind, PeerId};
 use tracing::{debug, info};
 
-use super::flusher::{Failure, write_when_there_is_room};
+use super::flusher::{Failure, write_retrying_if_full};
 use super::handle::Meta;
-use super::network::Post;
+use super::network::RaftTransport;
 use super::serve::failed;
 use super::watch::{FairReceiver, FairSender, channel};
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map};
@@ -40,40 +40,40 @@ const OTHERS: &[u8] = b"marked/";
 const OTHERS_END: &[u8] = b"marked0";
 
 /// Timeout for one voter to record a marker: a long round trip plus a sync.
-const PATIENCE: Duration = Duration::from_secs(1);
+const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 /// Backoff between rounds until the check passes, and the interval afterwards.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(320);
 const PAUSE_LATER: Duration = Duration::from_secs(1);
 /// How long to wait for all voters before a sufficient subset will do, because any of them may know
 /// a newer marker. It is shorter than the election timeout, so a restart causes no election.
-const OTHERS_PATIENCE: Duration = Duration::from_millis(500);
+const ALL_VOTERS_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to hold an incoming Raft RPC while the startup check runs.
-const LETTER_PATIENCE: Duration = Duration::from_millis(400);
+const HOLD_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 /// After this time, the leader's confirmation alone is enough. Every voter that this peer knows may
 /// have been replaced while it was offline.
 const LEADER_AFTER: Duration = Duration::from_secs(5);
 
 /// This peer's incarnation markers, and the latest ones it has recorded for others. Clones share
 /// them.
-pub(super) struct CheckIn<E: Env> {
+pub(super) struct RollbackCheck<E: Env> {
     inner: Arc<Inner<E>>,
 }
 
 struct Inner<E: Env> {
     env: E,
-    post: Post<E>,
+    transport: RaftTransport<E>,
     failure: Failure,
-    is_off: bool,
+    is_disabled: bool,
     began: Instant,
     /// The number of this run's first marker.
     start: u64,
     state: Mutex<State>,
     /// Serialises the recording of markers, so that memory matches the last write to disk.
-    noting: tokio::sync::Mutex<()>,
+    recording: tokio::sync::Mutex<()>,
     /// Whether the check has passed, so that this peer participates in Raft.
-    part: FairSender<bool>,
-    watch: FairReceiver<bool>,
+    participating: FairSender<bool>,
+    participation: FairReceiver<bool>,
 }
 
 struct State {
@@ -82,31 +82,31 @@ struct State {
     remembered: BTreeMap<u64, Mark>,
     /// The number of this peer's latest marker that each member has recorded, by Raft id. Bounded
     /// by the voters and leaders of one run.
-    noted: BTreeMap<u64, u64>,
+    recorded_by: BTreeMap<u64, u64>,
 }
 
-impl<E: Env> Clone for CheckIn<E> {
+impl<E: Env> Clone for RollbackCheck<E> {
     fn clone(&self) -> Self {
         Self { inner: Arc::clone(&self.inner) }
     }
 }
 
-impl<E: Env> fmt::Debug for CheckIn<E> {
+impl<E: Env> fmt::Debug for RollbackCheck<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CheckIn").finish_non_exhaustive()
+        f.debug_struct("RollbackCheck").finish_non_exhaustive()
     }
 }
 
-impl<E: Env> CheckIn<E> {
+impl<E: Env> RollbackCheck<E> {
     /// Loads the markers and durably creates the first one of this run.
     ///
     /// # Errors
     /// If the disk fails or a stored marker is corrupt.
     pub(super) async fn start(
         env: E,
-        post: Post<E>,
+        transport: RaftTransport<E>,
         failure: Failure,
-        is_off: bool,
+        is_disabled: bool,
     ) -> Result<Self, DiskError> {
         let read = env.disk().query(Home::Metadata, |reader| {
             let own = reader.get(Map::RaftState, OWN)?;
@@ -124,15 +124,26 @@ impl<E: Env> CheckIn<E> {
         }
         let own = own.map(|bytes| decode::<Marks>("marks", &bytes)).transpose();
         let own = own.map_err(|error| corrupt(&error))?;
-        let nonce = draw(&env);
+        let nonce = random_nonce(&env);
         let own = own.map_or_else(|| Marks::first(nonce), |own| own.next(nonce));
         let batch = batch_of(&own).map_err(|fault| corrupt(&fault))?;
-        write_when_there_is_room(&env, batch, Durability::Synced).await?;
-        let (part, watch) = channel(false);
+        write_retrying_if_full(&env, batch, Durability::Synced).await?;
+        let (participating, participation) = channel(false);
         let (began, start) = (env.now(), own.latest.number);
-        let state = Mutex::new(State { own, remembered, noted: BTreeMap::new() });
-        let noting = tokio::sync::Mutex::default();
-        let inner = Inner { env, post, failure, is_off, began, start, state, noting, part, watch };
+        let state = Mutex::new(State { own, remembered, recorded_by: BTreeMap::new() });
+        let recording = tokio::sync::Mutex::default();
+        let inner = Inner {
+            env,
+            transport,
+            failure,
+            is_disabled,
+            began,
+            start,
+            state,
+            recording,
+            participating,
+            participation,
+        };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -141,25 +152,25 @@ impl<E: Env> CheckIn<E> {
         self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn takes_part(&self) -> bool {
-        *self.inner.watch.value()
+    pub(super) fn is_participating(&self) -> bool {
+        *self.inner.participation.value()
     }
 
-    fn judge(&self, remembered: Option<Mark>, shown: &Marks) -> Standing {
-        let standing = judge(remembered, shown);
-        let is_passed = self.inner.is_off && standing == Standing::Outdated;
-        if is_passed { Standing::Newer } else { standing }
+    fn judge(&self, remembered: Option<Mark>, markers: &Marks) -> Standing {
+        let standing = judge(remembered, markers);
+        let is_ignored = self.inner.is_disabled && standing == Standing::Outdated;
+        if is_ignored { Standing::Newer } else { standing }
     }
 
     /// Has a member record this peer's marker, unless it has already recorded one from this run.
     ///
     /// # Errors
     /// [`Kind::Unavailable`] if it does not. Also fails if this peer's directory is an older copy.
-    pub(super) async fn ensure_noted(
+    pub(super) async fn ensure_recorded(
         &self,
         raft_id: u64,
         peer: PeerId,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(), Fault> {
         if self.inner.failure.get().is_some() {
             return Err(Fault::new(
@@ -167,17 +178,23 @@ impl<E: Env> CheckIn<E> {
                 "this peer has stopped participating in consensus",
             ));
         }
-        if self.lock().noted.get(&raft_id).is_some_and(|number| *number >= self.inner.start) {
+        if self.lock().recorded_by.get(&raft_id).is_some_and(|number| *number >= self.inner.start) {
             return Ok(());
         }
-        self.show(raft_id, peer, patience).await
+        self.send_markers(raft_id, peer, timeout).await
     }
 
     /// Sends this peer's markers to a member, and stops this peer if the member knows a newer one.
-    async fn show(&self, raft_id: u64, peer: PeerId, patience: Duration) -> Result<(), Fault> {
-        let shown = self.lock().own.clone();
-        let number = shown.latest.number;
-        let answer = self.inner.post.ask(raft_id, peer, Ask::CheckIn(shown), patience).await?;
+    async fn send_markers(
+        &self,
+        raft_id: u64,
+        peer: PeerId,
+        timeout: Duration,
+    ) -> Result<(), Fault> {
+        let markers = self.lock().own.clone();
+        let number = markers.latest.number;
+        let answer =
+            self.inner.transport.ask(raft_id, peer, Ask::CheckIn(markers), timeout).await?;
         let remembered = if let Answer::Outdated(remembered) = answer {
             Some(remembered)
         } else if answer == Answer::Noted {
@@ -193,31 +210,31 @@ impl<E: Env> CheckIn<E> {
             self.inner.failure.set_outdated(outdated(peer));
             return Err(Fault::new(Kind::Conflict, outdated(peer)));
         }
-        let noted = state.noted.entry(raft_id).or_default();
-        *noted = number.max(*noted);
+        let recorded_by = state.recorded_by.entry(raft_id).or_default();
+        *recorded_by = number.max(*recorded_by);
         Ok(())
     }
 
     /// Durably creates a new marker.
     async fn renew(&self) -> Result<(), Fault> {
-        let own = self.lock().own.next(draw(&self.inner.env));
+        let own = self.lock().own.next(random_nonce(&self.inner.env));
         let written = self.inner.env.disk().write(batch_of(&own)?, Durability::Synced).await;
-        written.map_err(|error| self.unwritten(&error))?;
+        written.map_err(|error| self.write_error(&error))?;
         self.lock().own = own;
         Ok(())
     }
 
-    /// Records a member's latest marker. If the table is full, ids for which `is_seated` is false
+    /// Records a member's latest marker. If the table is full, ids for which `is_member` is false
     /// are evicted.
     async fn note(
         &self,
         raft_id: u64,
-        shown: &Marks,
-        is_seated: impl Fn(u64) -> bool,
+        markers: &Marks,
+        is_member: impl Fn(u64) -> bool,
     ) -> Result<Answer, Fault> {
-        let _one = self.inner.noting.lock().await;
+        let _one = self.inner.recording.lock().await;
         let remembered = self.lock().remembered.get(&raft_id).copied();
-        match (self.judge(remembered, shown), remembered) {
+        match (self.judge(remembered, markers), remembered) {
             (Standing::Outdated, Some(remembered)) => return Ok(Answer::Outdated(remembered)),
             (Standing::Current, _) => return Ok(Answer::Noted),
             (Standing::Newer | Standing::Outdated, _) => {}
@@ -225,24 +242,24 @@ impl<E: Env> CheckIn<E> {
         let mut batch = Batch::default();
         let mut gone = BTreeSet::new();
         if remembered.is_none() && self.lock().remembered.len() >= META_MARKS_MAX {
-            gone.extend(self.lock().remembered.keys().copied().filter(|id| !is_seated(*id)));
+            gone.extend(self.lock().remembered.keys().copied().filter(|id| !is_member(*id)));
             if gone.is_empty() {
                 return Err(Fault::new(Kind::Busy, "this peer's incarnation table is full"));
             }
         }
         gone.iter().for_each(|id| batch.delete(Map::RaftState, key_of(*id)));
-        let value = encode("mark", &shown.latest).map_err(failed)?;
+        let value = encode("mark", &markers.latest).map_err(failed)?;
         batch.put(Map::RaftState, key_of(raft_id), value);
         let written = self.inner.env.disk().write(batch, Durability::Synced).await;
-        written.map_err(|error| self.unwritten(&error))?;
+        written.map_err(|error| self.write_error(&error))?;
         let mut state = self.lock();
         state.remembered.retain(|id, _| !gone.contains(id));
-        state.remembered.insert(raft_id, shown.latest);
+        state.remembered.insert(raft_id, markers.latest);
         Ok(Answer::Noted)
     }
 
     /// Converts the error of a marker write. A disk failure stops the peer.
-    fn unwritten(&self, error: &DiskError) -> Fault {
+    fn write_error(&self, error: &DiskError) -> Fault {
         match error {
             DiskError::Full | DiskError::Closed => Fault::new(
                 Kind::Unavailable,
@@ -258,8 +275,8 @@ impl<E: Env> CheckIn<E> {
 
 impl<E: Env> Meta<E> {
     /// Records a member's latest marker.
-    pub(super) async fn note(&self, raft_id: u64, shown: &Marks) -> Result<Answer, Fault> {
-        self.check_in().note(raft_id, shown, |id| self.seat_of(id).is_some()).await
+    pub(super) async fn note(&self, raft_id: u64, markers: &Marks) -> Result<Answer, Fault> {
+        self.rollback_check().note(raft_id, markers, |id| self.peer_of(id).is_some()).await
     }
 
     /// Waits until this peer may handle a vote request or entries from a member. `leads` means that
@@ -274,26 +291,30 @@ impl<E: Env> Meta<E> {
         peer: PeerId,
         leads: bool,
     ) -> Result<(), Fault> {
-        let check_in = self.check_in();
+        let rollback_check = self.rollback_check();
         // A joining peer reads the cluster's preset from the log that this check lets in.
-        let timeout =
-            if self.applied() == 0 { TimeoutPreset::Wan.scale(PATIENCE) } else { PATIENCE };
-        check_in.ensure_noted(raft_id, peer, timeout).await?;
-        if check_in.takes_part() {
+        let timeout = if self.applied() == 0 {
+            TimeoutPreset::Wan.scale(RECORD_TIMEOUT)
+        } else {
+            RECORD_TIMEOUT
+        };
+        rollback_check.ensure_recorded(raft_id, peer, timeout).await?;
+        if rollback_check.is_participating() {
             return Ok(());
         }
         if leads
-            && self.env().now().since(check_in.inner.began) >= self.timeouts().scale(LEADER_AFTER)
+            && self.env().now().since(rollback_check.inner.began)
+                >= self.timeouts().scale(LEADER_AFTER)
         {
-            self.take_part();
+            self.start_participating();
             return Ok(());
         }
-        let end = self.env().now().after(self.timeouts().scale(LETTER_PATIENCE));
-        let mut watch = check_in.inner.watch.clone();
-        while !*watch.value() {
+        let end = self.env().now().after(self.timeouts().scale(HOLD_REQUEST_TIMEOUT));
+        let mut participation = rollback_check.inner.participation.clone();
+        while !*participation.value() {
             tokio::select! {
                 biased; // a result beats a deadline that has just passed
-                _ = watch.next() => {}
+                _ = participation.next() => {}
                 () = self.env().sleep_until(end) => {
                     let detail = "this peer has not reached enough members to finish its rollback check; retry later";
                     return Err(Fault::new(Kind::Unavailable, detail));
@@ -304,17 +325,21 @@ impl<E: Env> Meta<E> {
     }
 
     /// Starts participating in Raft: voting, acknowledging entries and standing for election.
-    fn take_part(&self) {
-        let has_begun = self.check_in().inner.part.modify(|part| !std::mem::replace(part, true));
+    fn start_participating(&self) {
+        let has_begun = self
+            .rollback_check()
+            .inner
+            .participating
+            .modify(|participating| !std::mem::replace(participating, true));
         if has_begun {
             self.raft().runtime_config().elect(true);
         }
     }
 
     /// Starts participating if enough voters have recorded this run.
-    pub(super) fn take_part_if_enough(&self) {
-        let check_in = self.check_in();
-        if check_in.takes_part() || check_in.inner.failure.get().is_some() {
+    pub(super) fn participate_if_confirmed(&self) {
+        let rollback_check = self.rollback_check();
+        if rollback_check.is_participating() || rollback_check.inner.failure.get().is_some() {
             return;
         }
         let voters: Vec<BTreeSet<u64>> = {
@@ -323,46 +348,47 @@ impl<E: Env> Meta<E> {
             membership.membership().get_joint_config().clone()
         };
         let own = self.raft_id().0;
-        let noted: BTreeSet<u64> = check_in.lock().noted.keys().copied().collect();
+        let recorded_by: BTreeSet<u64> =
+            rollback_check.lock().recorded_by.keys().copied().collect();
         // openraft reports no voters until it has read its log. A peer with an empty log may have
         // voted, but knows no members to check with.
         let is_known = voters.iter().any(|set| !set.is_empty()) || self.log().is_empty();
-        let is_everybody = voters.iter().flatten().all(|id| *id == own || noted.contains(id));
-        let has_waited =
-            self.env().now().since(check_in.inner.began) >= self.timeouts().scale(OTHERS_PATIENCE);
-        if is_known && (is_everybody || has_waited && is_enough(&voters, own, &noted)) {
-            info!(voters = noted.len(), "rollback check passed");
-            self.take_part();
+        let is_everybody = voters.iter().flatten().all(|id| *id == own || recorded_by.contains(id));
+        let has_waited = self.env().now().since(rollback_check.inner.began)
+            >= self.timeouts().scale(ALL_VOTERS_TIMEOUT);
+        if is_known && (is_everybody || has_waited && is_enough(&voters, own, &recorded_by)) {
+            info!(voters = recorded_by.len(), "rollback check passed");
+            self.start_participating();
         }
     }
 
     /// Keeps every voter informed of this peer's latest marker, and periodically creates a new one.
-    pub(super) async fn keep_checked_in(self) {
-        let check_in = self.check_in();
+    pub(super) async fn run_rollback_check(self) {
+        let rollback_check = self.rollback_check();
         let mut renewal = self.env().now().after(self.settings().mark_pause);
         let mut pause = PAUSE_MIN;
         let (mut asked, mut answers) = (BTreeSet::new(), FuturesUnordered::new());
         loop {
-            for (raft_id, peer) in self.unaware() {
+            for (raft_id, peer) in self.voters_without_latest_marker() {
                 if asked.insert(raft_id) {
-                    answers.push(
-                        async move { (raft_id, check_in.show(raft_id, peer, PATIENCE).await) },
-                    );
+                    answers.push(async move {
+                        (raft_id, rollback_check.send_markers(raft_id, peer, RECORD_TIMEOUT).await)
+                    });
                 }
             }
-            self.take_part_if_enough();
-            if check_in.inner.failure.get().is_some() {
+            self.participate_if_confirmed();
+            if rollback_check.inner.failure.get().is_some() {
                 return;
             }
-            let takes_part = check_in.takes_part();
-            if takes_part && self.env().now() >= renewal {
+            let is_participating = rollback_check.is_participating();
+            if is_participating && self.env().now() >= renewal {
                 renewal = self.env().now().after(self.settings().mark_pause);
-                if let Err(fault) = check_in.renew().await {
+                if let Err(fault) = rollback_check.renew().await {
                     debug!(err = %fault, "cannot create a new incarnation");
                 }
                 continue;
             }
-            pause = if takes_part { PAUSE_LATER } else { (2 * pause).min(PAUSE_MAX) };
+            pause = if is_participating { PAUSE_LATER } else { (2 * pause).min(PAUSE_MAX) };
             let until = self.env().now().after(pause);
             loop {
                 tokio::select! {
@@ -372,7 +398,7 @@ impl<E: Env> Meta<E> {
                         if let Err(fault) = outcome {
                             debug!(err = %fault, "incarnation not recorded");
                         }
-                        self.take_part_if_enough();
+                        self.participate_if_confirmed();
                     }
                     () = self.env().sleep_until(until) => break,
                 }
@@ -381,10 +407,10 @@ impl<E: Env> Meta<E> {
     }
 
     /// Returns the other voters that have not recorded this peer's latest marker.
-    fn unaware(&self) -> Vec<(u64, PeerId)> {
-        let state = self.check_in().lock();
+    fn voters_without_latest_marker(&self) -> Vec<(u64, PeerId)> {
+        let state = self.rollback_check().lock();
         let latest = state.own.latest.number;
-        let is_aware = |id| state.noted.get(&id).is_some_and(|number| *number >= latest);
+        let is_aware = |id| state.recorded_by.get(&id).is_some_and(|number| *number >= latest);
         let seats = self.status().members.into_iter();
         let others = seats.filter(|seat| seat.is_voter && seat.raft_id != self.raft_id());
         let others = others.map(|seat| (seat.raft_id.0, seat.peer));
@@ -392,7 +418,7 @@ impl<E: Env> Meta<E> {
     }
 }
 
-fn draw<E: Env>(env: &E) -> u64 {
+fn random_nonce<E: Env>(env: &E) -> u64 {
     let mut nonce = [0; 8];
     env.fill_secret(&mut nonce);
     u64::from_le_bytes(nonce)

@@ -17,17 +17,17 @@ const NEVER: u64 = u64::MAX;
 
 /// The term in which replication is paused, if any. Clones share it.
 #[derive(Clone, Debug)]
-pub(super) struct Quiet(Arc<AtomicU64>);
+pub(super) struct ReplicationPause(Arc<AtomicU64>);
 
-impl Default for Quiet {
+impl Default for ReplicationPause {
     fn default() -> Self {
         Self(Arc::new(AtomicU64::new(NEVER)))
     }
 }
 
-impl Quiet {
+impl ReplicationPause {
     /// Returns whether appends and heartbeats of this term are suppressed.
-    pub(super) fn is_kept_in(&self, term: u64) -> bool {
+    pub(super) fn is_paused_in(&self, term: u64) -> bool {
         self.0.load(Ordering::Relaxed) == term
     }
 }
@@ -41,7 +41,7 @@ pub(super) async fn watch<E: Env>(meta: Meta<E>) {
         let status = meta.status();
         let silence = status.quorum_silence().unwrap_or_else(|| env.now().since(since));
         let term = if keeps_quiet(silence, election) { status.term } else { NEVER };
-        meta.quiet().0.store(term, Ordering::Relaxed);
+        meta.replication_pause().0.store(term, Ordering::Relaxed);
         env.sleep_until(env.now().after(election / 4)).await;
     }
 }

@@ -14,18 +14,18 @@ use super::source::Generation;
 
 /// Cache capacity. It must hold the rows of one batch; those that every command reads take a few
 /// hundred bytes.
-const KEPT_BYTES_MAX: usize = 4 << 20;
+const CACHE_BYTES_MAX: usize = 4 << 20;
 /// Approximate overhead per cached row.
 const ROW_BYTES: usize = 128;
 
 /// The row cache.
 #[derive(Debug)]
-pub(super) struct Rows {
-    kept: Mutex<Kept>,
+pub(super) struct RowCache {
+    cache: Mutex<CacheState>,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct CacheState {
     /// The generation that the cached rows belong to.
     generation: u32,
     /// `None` caches the absence of a row.
@@ -34,50 +34,51 @@ struct Kept {
 }
 
 /// A [`Source`] that reads a generation through the cache.
-pub(super) struct Remembering<'a> {
+pub(super) struct CachedGeneration<'a> {
     disk: &'a Generation<'a>,
-    rows: &'a Rows,
+    rows: &'a RowCache,
 }
 
-impl Rows {
+impl RowCache {
     pub(super) fn new() -> Self {
-        let kept = Kept { generation: 0, values: LruCache::unbounded(), bytes: 0 };
-        Self { kept: Mutex::new(kept) }
+        let cache = CacheState { generation: 0, values: LruCache::unbounded(), bytes: 0 };
+        Self { cache: Mutex::new(cache) }
     }
 
     /// Returns a cached reader of `disk`, which must include every write passed to
     /// [`Self::changed`].
-    pub(super) fn over<'a>(&'a self, disk: &'a Generation<'a>) -> Remembering<'a> {
-        let mut kept = self.lock();
-        if kept.generation != disk.number() {
-            *kept = Kept { generation: disk.number(), values: LruCache::unbounded(), bytes: 0 };
+    pub(super) fn over<'a>(&'a self, disk: &'a Generation<'a>) -> CachedGeneration<'a> {
+        let mut cache = self.lock();
+        if cache.generation != disk.number() {
+            *cache =
+                CacheState { generation: disk.number(), values: LruCache::unbounded(), bytes: 0 };
         }
-        drop(kept);
-        Remembering { disk, rows: self }
+        drop(cache);
+        CachedGeneration { disk, rows: self }
     }
 
     /// Updates the cached rows after a write to the most recently read generation.
     pub(super) fn changed(&self, changes: Vec<(Bytes, Option<Bytes>)>) {
-        let mut kept = self.lock();
+        let mut cache = self.lock();
         for (key, value) in changes {
-            if kept.values.contains(&key) {
-                kept.keep(key, value);
+            if cache.values.contains(&key) {
+                cache.insert(key, value);
             }
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, CacheState> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Kept {
-    fn keep(&mut self, key: Bytes, value: Option<Bytes>) {
+impl CacheState {
+    fn insert(&mut self, key: Bytes, value: Option<Bytes>) {
         self.bytes += weight(&key, value.as_ref());
         if let Some((key, old)) = self.values.push(key, value) {
             self.bytes -= weight(&key, old.as_ref());
         }
-        while self.bytes > KEPT_BYTES_MAX {
+        while self.bytes > CACHE_BYTES_MAX {
             let Some((key, value)) = self.values.pop_lru() else { break };
             self.bytes -= weight(&key, value.as_ref());
         }
@@ -88,13 +89,13 @@ fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
     ROW_BYTES + key.len() + value.map_or(0, Bytes::len)
 }
 
-impl Source for Remembering<'_> {
+impl Source for CachedGeneration<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, SourceError> {
         if let Some(value) = self.rows.lock().values.get(key) {
             return Ok(value.clone());
         }
         let value = self.disk.get(key)?;
-        self.rows.lock().keep(Bytes::copy_from_slice(key), value.clone());
+        self.rows.lock().insert(Bytes::copy_from_slice(key), value.clone());
         Ok(value)
     }
 
@@ -109,5 +110,5 @@ impl Source for Remembering<'_> {
 }
 
 #[cfg(test)]
-#[path = "rows_test.rs"]
+#[path = "row_cache_test.rs"]
 mod tests;

@@ -13,25 +13,25 @@ use super::handle::Meta;
 use crate::env::Env;
 
 /// How long a successful probe stays valid. More frequent checks start no new one.
-const GOOD_FOR: Duration = Duration::from_secs(1);
+const PROBE_VALIDITY: Duration = Duration::from_secs(1);
 
 /// Maximum election timeouts without contact before the quorum counts as lost. The leader lease
 /// lasts one, so an election starts within two. The rest allows for a split vote.
-const PATIENCE_ELECTIONS: u32 = 4;
+const ELECTION_TIMEOUTS_MAX: u32 = 4;
 
 /// The state of the read index probe, which is retried until it succeeds.
 #[derive(Debug, Default)]
-pub(super) struct Question(Mutex<Asked>);
+pub(super) struct QuorumProbe(Mutex<ProbeState>);
 
 #[derive(Debug, Default)]
-struct Asked {
+struct ProbeState {
     /// When the running probe started, if there is one.
     since: Option<Instant>,
     answered: Option<Instant>,
 }
 
-impl Question {
-    fn lock(&self) -> MutexGuard<'_, Asked> {
+impl QuorumProbe {
+    fn lock(&self) -> MutexGuard<'_, ProbeState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -47,21 +47,21 @@ impl<E: Env> Meta<E> {
         let now = self.env().now();
         let quorum = self.status().quorum_silence();
         let unanswered = {
-            let mut asked = self.question().lock();
-            let is_new =
-                asked.since.is_none() && asked.answered.is_none_or(|at| now.since(at) >= GOOD_FOR);
+            let mut probe = self.quorum_probe().lock();
+            let is_new = probe.since.is_none()
+                && probe.answered.is_none_or(|at| now.since(at) >= PROBE_VALIDITY);
             if is_new {
-                asked.since = Some(now);
+                probe.since = Some(now);
                 let meta = self.clone();
-                self.env().spawn("meta.touch", async move { meta.ask_until_answered().await });
+                self.env().spawn("meta.touch", async move { meta.probe_until_success().await });
             }
-            asked.since.map(|since| now.since(since))
+            probe.since.map(|since| now.since(since))
         };
         let touch = Touch { leader: self.leader_silence(), quorum, unanswered };
-        touch.check(self.timeouts().scale(self.settings().election.1 * PATIENCE_ELECTIONS))
+        touch.check(self.timeouts().scale(self.settings().election.1 * ELECTION_TIMEOUTS_MAX))
     }
 
-    async fn ask_until_answered(&self) {
+    async fn probe_until_success(&self) {
         loop {
             let is_answered = tokio::select! {
                 biased; // after a failure, no probe can succeed
@@ -70,10 +70,10 @@ impl<E: Env> Meta<E> {
             };
             let now = self.env().now();
             if is_answered {
-                *self.question().lock() = Asked { since: None, answered: Some(now) };
+                *self.quorum_probe().lock() = ProbeState { since: None, answered: Some(now) };
                 return;
             }
-            self.env().sleep_until(now.after(GOOD_FOR)).await;
+            self.env().sleep_until(now.after(PROBE_VALIDITY)).await;
         }
     }
 }
