@@ -26,20 +26,20 @@ const COPIED_BELOW_BYTES: usize = 64 << 10;
 #[derive(Clone)]
 pub struct BlockCache {
     /// `None` if the cache is disabled.
-    kept: Option<Kept>,
+    enabled: Option<Enabled>,
     metrics: CacheMetrics,
 }
 
 #[derive(Clone)]
-struct Kept {
+struct Enabled {
     /// Occasionally replaced by a resized table with the same blocks.
     table: Arc<RwLock<Table>>,
     /// Held during an insert and its evictions, so that the cache exceeds its capacity by at most
     /// one block.
-    turn: Arc<Mutex<()>>,
+    insert_lock: Arc<Mutex<()>>,
 }
 
-impl Kept {
+impl Enabled {
     fn table(&self) -> Table {
         // The table stays valid even if the lock is poisoned.
         self.table.read().unwrap_or_else(PoisonError::into_inner).clone()
@@ -59,11 +59,11 @@ impl BlockCache {
     pub fn new(capacity_bytes: u64) -> Self {
         let metrics = CacheMetrics::default();
         metrics.capacity_bytes.set(i64::try_from(capacity_bytes).unwrap_or(i64::MAX));
-        let kept = (capacity_bytes > 0).then(|| Kept {
+        let enabled = (capacity_bytes > 0).then(|| Enabled {
             table: Arc::new(RwLock::new(Table::new(capacity_bytes))),
-            turn: Arc::default(),
+            insert_lock: Arc::default(),
         });
-        Self { kept, metrics }
+        Self { enabled, metrics }
     }
 
     /// Returns a cached block. Hits and misses both count towards the block's frequency, which
@@ -71,7 +71,7 @@ impl BlockCache {
     #[must_use]
     pub fn get(&self, cid: &Cid) -> Option<Bytes> {
         // A block that is being evicted counts as a miss.
-        let found = self.kept.as_ref()?.table().blocks.get(cid).and_then(|slot| slot.bytes());
+        let found = self.enabled.as_ref()?.table().blocks.get(cid).and_then(|slot| slot.bytes());
         if found.is_some() {
             self.metrics.hits.inc();
         } else {
@@ -83,7 +83,7 @@ impl BlockCache {
     /// Returns whether a block is cached, without counting an access.
     #[must_use]
     pub fn contains(&self, cid: &Cid) -> bool {
-        self.kept.as_ref().is_some_and(|kept| kept.table().blocks.contains_key(cid))
+        self.enabled.as_ref().is_some_and(|enabled| enabled.table().blocks.contains_key(cid))
     }
 
     /// Offers a block to the cache. It is admitted if it is read more often than the blocks it
@@ -91,25 +91,25 @@ impl BlockCache {
     ///
     /// Cost: a copy of a small block, and the bookkeeping for reads since the last call.
     pub fn put(&self, block: &VerifiedBlock) {
-        let Some(kept) = &self.kept else { return };
+        let Some(enabled) = &self.enabled else { return };
         let bytes = match block.bytes() {
             short if short.len() < COPIED_BELOW_BYTES => Bytes::copy_from_slice(short),
             long => long.clone(),
         };
-        let _turn = match kept.turn.try_lock() {
-            Ok(turn) => turn,
+        let _insert_lock = match enabled.insert_lock.try_lock() {
+            Ok(insert_lock) => insert_lock,
             // The lock protects no data, so poisoning can be ignored.
-            Err(TryLockError::Poisoned(turn)) => turn.into_inner(),
+            Err(TryLockError::Poisoned(insert_lock)) => insert_lock.into_inner(),
             // Do not wait for the other insert, because resizing a large table takes seconds.
             Err(TryLockError::WouldBlock) => return,
         };
-        let mut table = kept.table();
+        let mut table = enabled.table();
         table.blocks.insert(block.cid(), Arc::new(Slot::new(bytes)));
-        // At once: put off, as many blocks as are offered in a third of a second would be beyond the bound.
+        // Evict now, or inserts could exceed the capacity during moka's delay of 300 ms.
         table.blocks.run_pending_tasks();
-        if let Some(fitted) = table.fitted() {
-            *kept.table.write().unwrap_or_else(PoisonError::into_inner) = fitted.clone();
-            table = fitted;
+        if let Some(resized) = table.resized() {
+            *enabled.table.write().unwrap_or_else(PoisonError::into_inner) = resized.clone();
+            table = resized;
         }
         let held_bytes = i64::try_from(table.blocks.weighted_size()).unwrap_or(i64::MAX);
         self.metrics.held_bytes.set(held_bytes);

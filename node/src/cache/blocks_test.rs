@@ -60,7 +60,7 @@ fn read_all(cache: &BlockCache, numbers: Range<u64>) -> usize {
 }
 
 #[test]
-fn what_was_put_is_found_and_counted() {
+fn counts_hits_and_misses() {
     let cache = BlockCache::new(1 << 20);
     assert_eq!(cache.get(&block(1).cid()), None);
     cache.put(&block(1));
@@ -74,7 +74,7 @@ fn what_was_put_is_found_and_counted() {
 }
 
 #[test]
-fn bytes_of_another_name_are_no_verified_block() {
+fn rejects_bytes_that_do_not_match_the_cid() {
     let name = block(1).cid();
     assert_eq!(VerifiedBlock::check(name, block(2).into_bytes()), None);
     let cut = block(1).into_bytes().slice(1..);
@@ -99,7 +99,7 @@ fn a_block_larger_than_the_cache_is_not_kept() {
 }
 
 /// Allowed excess per inserting thread: the block being inserted.
-const BEYOND_MAX: u64 = 300_000;
+const EXCESS_BYTES_MAX: u64 = 300_000;
 
 #[test]
 fn memory_stays_within_the_bound_after_every_block() {
@@ -118,7 +118,7 @@ fn memory_stays_within_the_bound_after_every_block() {
         cache.put(&block);
         drop(block);
         let live = live_bytes.load(Ordering::Relaxed);
-        assert!(live <= CAPACITY + BEYOND_MAX, "{live} bytes live after block {number}");
+        assert!(live <= CAPACITY + EXCESS_BYTES_MAX, "{live} bytes live after block {number}");
         let held = cache.metrics().held_bytes.get();
         assert!(held <= i64::try_from(CAPACITY).unwrap(), "{held} bytes held");
         fullest = fullest.max(held);
@@ -143,7 +143,7 @@ fn memory_stays_within_the_bound_when_many_offer_at_once() {
                     cache.put(&block);
                     drop(block);
                     let live = live_bytes.load(Ordering::Relaxed);
-                    assert!(live <= CAPACITY + THREADS * BEYOND_MAX, "{live} bytes live");
+                    assert!(live <= CAPACITY + THREADS * EXCESS_BYTES_MAX, "{live} bytes live");
                 }
             });
         }
@@ -151,7 +151,7 @@ fn memory_stays_within_the_bound_when_many_offer_at_once() {
 }
 
 #[test]
-fn a_small_block_does_not_keep_the_memory_it_came_in() {
+fn small_block_does_not_pin_its_frame() {
     let (cache, live_bytes) = (BlockCache::new(1 << 20), Arc::default());
     let frame = counted(vec![3; 70_000], &live_bytes);
     let block = verified(frame.slice(69_000..));
@@ -165,7 +165,7 @@ fn a_small_block_does_not_keep_the_memory_it_came_in() {
 }
 
 #[test]
-fn a_scan_leaves_what_is_wanted_again_and_again() {
+fn scan_does_not_evict_popular_blocks() {
     // A cache of 100 blocks, of which 20 are read repeatedly.
     let cache = BlockCache::new(100 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
     read_all(&cache, 3_000..3_100);
@@ -180,7 +180,7 @@ fn a_scan_leaves_what_is_wanted_again_and_again() {
 }
 
 #[test]
-fn what_is_wanted_anew_displaces_what_is_wanted_no_more() {
+fn newly_popular_blocks_displace_old_ones() {
     let cache = BlockCache::new(100 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
     for _ in 0..20 {
         read_all(&cache, 0..100);
@@ -193,8 +193,8 @@ fn what_is_wanted_anew_displaces_what_is_wanted_no_more() {
 }
 
 #[test]
-fn equal_reads_keep_equal_blocks() {
-    let kept = || {
+fn eviction_is_deterministic() {
+    let enabled = || {
         let (cache, mut prng) = (BlockCache::new(100_000), Prng::new(7));
         for _ in 0..20_000 {
             let number = prng.below(20) * prng.below(20);
@@ -204,11 +204,11 @@ fn equal_reads_keep_equal_blocks() {
             (0..400).map(|number| cache.contains(&block(number).cid())).collect();
         (found, cache.metrics().hits.get())
     };
-    assert_eq!(kept(), kept());
+    assert_eq!(enabled(), enabled());
 }
 
 #[test]
-fn what_fills_the_cache_and_comes_once_pushes_out_nothing_that_came_twice() {
+fn blocks_read_once_do_not_evict_blocks_read_twice() {
     let cache = BlockCache::new(8 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
     assert_eq!((read_all(&cache, 0..6), read_all(&cache, 0..6)), (0, 6));
     assert_eq!(read_all(&cache, 100..165), 0);
@@ -216,7 +216,7 @@ fn what_fills_the_cache_and_comes_once_pushes_out_nothing_that_came_twice() {
 }
 
 #[test]
-fn what_is_popular_stays_once_the_cache_is_full() {
+fn full_cache_keeps_popular_blocks() {
     // A fifth of the blocks get four fifths of the reads, and just fit in the cache. With moka's
     // default sketch size, only 140,525 of 200,000 reads hit.
     let blocks: Vec<VerifiedBlock> = (0..2_000).map(block).collect();

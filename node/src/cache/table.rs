@@ -22,10 +22,10 @@ use super::slot::Slot;
 type Hasher = BuildHasherDefault<DefaultHasher>;
 
 /// Reads credited to each block in a rebuilt table, so that a block read once cannot evict it.
-const READS_KEPT: usize = 2;
+const INITIAL_READS: usize = 2;
 
 /// Blocks credited between maintenance runs, few enough not to overflow moka's read buffer.
-const TOLD_MAX: usize = 64;
+const CREDIT_BATCH: usize = 64;
 
 /// Cached blocks by CID, bounded by total weight.
 #[derive(Clone, Debug)]
@@ -33,7 +33,7 @@ pub(super) struct Table {
     pub(super) blocks: Cache<Cid, Arc<Slot>, Hasher>,
     capacity: u64,
     /// The number of blocks that the sketch is sized for, or 0 for moka's default.
-    counted: u64,
+    sketch_blocks: u64,
 }
 
 impl Table {
@@ -44,39 +44,39 @@ impl Table {
             .eviction_listener(|_, slot, _| slot.clear())
             .eviction_policy(EvictionPolicy::tiny_lfu())
             .build_with_hasher(Hasher::default());
-        Self { blocks, capacity, counted: 0 }
+        Self { blocks, capacity, sketch_blocks: 0 }
     }
 
     /// Returns a rebuilt table if this one is full and its sketch size is off by more than a factor
-    /// of two. Frequencies restart at [`READS_KEPT`]. It costs a few microseconds per block, and
+    /// of two. Frequencies restart at [`INITIAL_READS`]. It costs a few microseconds per block, and
     /// happens a few times in a peer's lifetime.
-    pub(super) fn fitted(&self) -> Option<Self> {
+    pub(super) fn resized(&self) -> Option<Self> {
         let held = self.blocks.entry_count();
         let is_full = self.blocks.weighted_size() >= self.capacity / 8 * 7;
-        let is_near = held <= 2 * self.counted && self.counted <= 2 * held;
+        let is_near = held <= 2 * self.sketch_blocks && self.sketch_blocks <= 2 * held;
         if !is_full || is_near {
             return None;
         }
-        let mut fitted = Self::new(self.capacity);
-        fitted.count_for(held);
+        let mut resized = Self::new(self.capacity);
+        resized.size_sketch(held);
         for (cid, slot) in &self.blocks {
-            fitted.blocks.insert(*cid, slot);
+            resized.blocks.insert(*cid, slot);
         }
-        fitted.blocks.run_pending_tasks();
+        resized.blocks.run_pending_tasks();
         for (at, (cid, _)) in self.blocks.iter().enumerate() {
-            (0..READS_KEPT).for_each(|_| drop(fitted.blocks.get(cid.as_ref())));
-            if at % TOLD_MAX == 0 {
-                fitted.blocks.run_pending_tasks();
+            (0..INITIAL_READS).for_each(|_| drop(resized.blocks.get(cid.as_ref())));
+            if at % CREDIT_BATCH == 0 {
+                resized.blocks.run_pending_tasks();
             }
         }
-        fitted.blocks.run_pending_tasks();
-        Some(fitted)
+        resized.blocks.run_pending_tasks();
+        Some(resized)
     }
 
     /// Sizes the sketch of an empty table for `blocks` entries. moka sizes it from the entry count
     /// when the table first becomes half full, so this briefly fills the table with dummy entries.
     /// Only the last ones have any weight.
-    fn count_for(&mut self, blocks: u64) {
+    fn size_sketch(&mut self, blocks: u64) {
         let name = |number: u64| {
             let mut digest = [0; 32];
             digest[..8].copy_from_slice(&number.to_be_bytes());
@@ -96,6 +96,6 @@ impl Table {
         self.blocks.run_pending_tasks();
         (1..next).for_each(|number| self.blocks.invalidate(&name(number)));
         self.blocks.run_pending_tasks();
-        self.counted = blocks;
+        self.sketch_blocks = blocks;
     }
 }
