@@ -144,13 +144,17 @@ impl DataDir {
 
 /// Replaces a private file in `dir` atomically and durably.
 pub(super) fn write_atomically(dir: &Path, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
-    let (path, beside) = (dir.join(name), dir.join(format!("{name}.new")));
+    let (path, temporary) = (dir.join(name), dir.join(format!("{name}.new")));
     let write = || -> std::io::Result<()> {
-        let mut file =
-            OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&beside)?;
+        let mut file = OpenOptions::new()
+            .create(true)
+            .truncate(true)
+            .write(true)
+            .mode(0o600)
+            .open(&temporary)?;
         file.write_all(bytes)?;
         file.sync_all()?;
-        fs::rename(&beside, &path)?;
+        fs::rename(&temporary, &path)?;
         File::open(dir)?.sync_all()
     };
     write().with_context(|| format!("cannot write {}", path.display()))
@@ -232,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copied_directory_is_refused_until_its_owner_says_that_it_moved() {
+    fn copied_directory_is_refused_without_the_moved_flag() {
         let dir = tempfile::tempdir().unwrap();
         let (old, new) = (dir.path().join("old"), dir.path().join("new"));
         let data = DataDir::take(&old).unwrap();

@@ -22,7 +22,7 @@ use crate::home::{Home, Stage};
 use crate::meta::{self, Freshness, Meta};
 
 /// Timeout of each command that the founder proposes after the first.
-const KEY_PATIENCE: Duration = Duration::from_secs(30);
+const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What to do at startup if the data directory is not yet a member of a cluster.
 #[derive(Clone, Debug)]
@@ -182,14 +182,14 @@ pub(crate) async fn enter<E: Env>(
             // Commit the key before founding completes, because that deletes the only local copy.
             if let Some(seed) = Home::seed(env).await? {
                 let op = Op::SetCatalogKey { seed: ClusterSeed(seed) };
-                meta.propose(op, Actor::System, KEY_PATIENCE).await?;
+                meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;
             }
             if let Some(op) = meta.plan_upgrade().await? {
-                meta.propose(op, Actor::System, KEY_PATIENCE).await?;
+                meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;
             }
             if timeouts != meta.timeouts() {
                 let op = Op::Control(ControlOp::SetTimeouts { preset: timeouts });
-                meta.propose(op, Actor::System, KEY_PATIENCE).await?;
+                meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;
             }
             let home = Home { cluster: home.cluster, stage: Stage::Member(Vec::new()) };
             home.save_with(env, Home::without_seed()).await?;

@@ -24,7 +24,7 @@ const SEED: &[u8] = b"seed";
 const LOCKED_VERSION: u8 = 2;
 
 /// The record's name in error messages.
-const WHAT: &str = "the cluster membership record";
+const RECORD_NAME: &str = "the cluster membership record";
 
 /// Size limit of the record. It exceeds that of a join response.
 const BYTES_MAX: usize = 2 * GUEST_ANSWER_BYTES_MAX;
@@ -61,7 +61,7 @@ impl Home {
             Some((&LOCKED_VERSION, body)) => [&[FORMAT_VERSION][..], body].concat().into(),
             Some(_) | None => bytes,
         };
-        let (cluster, stage) = decode(WHAT, &bytes, BYTES_MAX).map_err(unfit)?;
+        let (cluster, stage) = decode(RECORD_NAME, &bytes, BYTES_MAX).map_err(format_error)?;
         Ok(Some(Self { cluster: ClusterId::from_bytes(cluster), stage }))
     }
 
@@ -79,7 +79,7 @@ impl Home {
     /// The disk fails.
     pub(crate) async fn save_with<E: Env>(&self, env: &E, mut batch: Batch) -> Result<(), Fault> {
         let record = (self.cluster.as_bytes(), &self.stage);
-        let bytes = encode(WHAT, &record, BYTES_MAX).map_err(unfit)?;
+        let bytes = encode(RECORD_NAME, &record, BYTES_MAX).map_err(format_error)?;
         batch.put(Map::RaftState, KEY, bytes);
         env.disk().write(batch, Durability::Synced).await.map_err(failed)
     }
@@ -87,7 +87,11 @@ impl Home {
     /// Adds the record of a cluster's only member after a disaster recovery.
     pub(crate) fn put_recovered(cluster: ClusterId, batch: &mut Batch) -> Result<(), Fault> {
         let record = (cluster.as_bytes(), Stage::Member(Vec::new()));
-        batch.put(Map::RaftState, KEY, locked(&encode(WHAT, &record, BYTES_MAX).map_err(unfit)?));
+        batch.put(
+            Map::RaftState,
+            KEY,
+            locked(&encode(RECORD_NAME, &record, BYTES_MAX).map_err(format_error)?),
+        );
         Ok(())
     }
 
@@ -152,10 +156,10 @@ fn locked(record: &[u8]) -> Bytes {
     [&[LOCKED_VERSION][..], &record[1..]].concat().into()
 }
 
-fn unfit(error: FormatError) -> Fault {
+fn format_error(error: FormatError) -> Fault {
     Fault::new(Kind::Internal, error.to_string())
 }
 
 fn failed(error: DiskError) -> Fault {
-    Fault::new(Kind::Internal, format!("{WHAT}: {error}"))
+    Fault::new(Kind::Internal, format!("{RECORD_NAME}: {error}"))
 }

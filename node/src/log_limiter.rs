@@ -7,7 +7,7 @@ use lru::LruCache;
 use protocol::{Instant, PeerId};
 
 /// Minimum interval between messages about one peer.
-const QUIET: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Number of peers tracked. An evicted peer can be logged again early.
 const PEERS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("1024 is not zero");
@@ -15,39 +15,39 @@ const PEERS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("1024 is not zero
 /// Tracks when each peer was last logged.
 #[derive(Debug)]
 pub(crate) struct LogLimiter {
-    named: LruCache<PeerId, Instant>,
+    last_logged: LruCache<PeerId, Instant>,
 }
 
 impl LogLimiter {
     pub(crate) fn new() -> Self {
-        Self { named: LruCache::new(PEERS_MAX) }
+        Self { last_logged: LruCache::new(PEERS_MAX) }
     }
 
     /// Returns whether `peer` may be logged now, and if so records the time.
     pub(crate) fn may_log(&mut self, peer: PeerId, now: Instant) -> bool {
-        if self.named.get(&peer).is_some_and(|at| now.since(*at) < QUIET) {
+        if self.last_logged.get(&peer).is_some_and(|at| now.since(*at) < LOG_INTERVAL) {
             return false;
         }
-        self.named.put(peer, now);
+        self.last_logged.put(peer, now);
         true
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{LogLimiter, QUIET};
+    use super::{LOG_INTERVAL, LogLimiter};
     use protocol::{Instant, PeerId};
     use std::time::Duration;
 
     #[test]
-    fn a_peer_is_named_once_a_minute() {
+    fn logs_each_peer_once_a_minute() {
         let mut limiter = LogLimiter::new();
         let start = Instant::ZERO;
         let (a, b) = (PeerId::from_public_key([1; 32]), PeerId::from_public_key([2; 32]));
         assert!(limiter.may_log(a, start));
-        assert!(!limiter.may_log(a, start.after(QUIET - Duration::from_millis(1))));
+        assert!(!limiter.may_log(a, start.after(LOG_INTERVAL - Duration::from_millis(1))));
         assert!(limiter.may_log(b, start));
-        assert!(limiter.may_log(a, start.after(QUIET)));
+        assert!(limiter.may_log(a, start.after(LOG_INTERVAL)));
     }
 
     #[test]
@@ -59,6 +59,6 @@ mod tests {
             key[..4].copy_from_slice(&n.to_be_bytes());
             assert!(limiter.may_log(PeerId::from_public_key(key), start));
         }
-        assert_eq!(limiter.named.len(), super::PEERS_MAX.get());
+        assert_eq!(limiter.last_logged.len(), super::PEERS_MAX.get());
     }
 }

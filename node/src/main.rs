@@ -2,7 +2,7 @@
 //! offline command.
 //!
 //! `run` starts and stops the drivers and the [`node::Node`] above them.
-#![expect(clippy::disallowed_methods, reason = "the process stands outside the seam")]
+#![expect(clippy::disallowed_methods, reason = "process setup runs outside Env")]
 
 mod args;
 mod daemon;
@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     let args = match args::Args::parse() {
         Ok(args) => args,
         Err(error) if error.use_stderr() => {
-            complain(error.to_string().trim_start_matches("error: ").trim_end());
+            print_error(error.to_string().trim_start_matches("error: ").trim_end());
             return ExitCode::from(USAGE);
         }
         Err(help) => help.exit(),
@@ -46,14 +46,14 @@ fn main() -> ExitCode {
     let config = match args.config() {
         Ok(config) => config,
         Err(errors) => {
-            errors.iter().for_each(|error| complain(error));
+            errors.iter().for_each(|error| print_error(error));
             return ExitCode::from(USAGE);
         }
     };
     if args.prints_config() {
         return print_config(&config);
     }
-    log_by(&config.settings);
+    init_logging(&config.settings);
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
@@ -66,7 +66,7 @@ fn main() -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(fault) => {
-            complain(&format!("cannot start threads: {fault}"));
+            print_error(&format!("cannot start threads: {fault}"));
             return ExitCode::FAILURE;
         }
     };
@@ -79,7 +79,7 @@ fn main() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(fault) => {
-            complain(&format!("{fault:#}"));
+            print_error(&format!("{fault:#}"));
             index.restart_if_corrupt();
             ExitCode::FAILURE
         }
@@ -88,11 +88,11 @@ fn main() -> ExitCode {
 
 fn exit_status(outcome: anyhow::Result<()>) -> ExitCode {
     let Err(error) = outcome else { return ExitCode::SUCCESS };
-    complain(&format!("{error:#}"));
+    print_error(&format!("{error:#}"));
     ExitCode::FAILURE
 }
 
-fn log_by(settings: &Settings) {
+fn init_logging(settings: &Settings) {
     // Silence noisy libraries, unless the operator's filter names them:
     // - Kademlia warns every minute while a peer is alone, which is normal.
     // - Guests that exceed their request limits must not be able to fill the log.
@@ -114,25 +114,22 @@ fn log_by(settings: &Settings) {
     }
 }
 
-#[expect(
-    clippy::print_stderr,
-    reason = "before the log exists, standard error is where people look"
-)]
-fn complain(fault: &str) {
+#[expect(clippy::print_stderr, reason = "logging may not be set up yet")]
+fn print_error(fault: &str) {
     eprintln!("shoald: {}", redact(fault));
 }
 
 fn print_config(config: &Config) -> ExitCode {
     for warning in &config.warnings {
-        complain(&format!("warning: {warning}"));
+        print_error(&format!("warning: {warning}"));
     }
     // Without the ticket, the printed file would create a new cluster instead of joining one.
     if config.settings.join.is_some() {
-        complain("warning: the output contains the join ticket; keep it private");
+        print_error("warning: the output contains the join ticket; keep it private");
     }
     match writeln!(std::io::stdout(), "{}", config.describe()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            complain(&format!("cannot write to standard output: {error}"));
+            print_error(&format!("cannot write to standard output: {error}"));
             ExitCode::FAILURE
         }
         Ok(()) | Err(_) => ExitCode::SUCCESS,

@@ -112,7 +112,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         Some(ticket) => Entry::Join(ticket.clone()),
         None if is_settled(&env).await? => Entry::Stay,
         None => Entry::Found(Founding {
-            cluster_name: named(&settings.cluster.clone().unwrap_or_else(new_cluster_name))?,
+            cluster_name: display_name(&settings.cluster.clone().unwrap_or_else(new_cluster_name))?,
             admin_token_hash: access::hash_of(&data_dir.admin_token()?),
             replicas: settings.replicas,
             grace_ms: u64::try_from(settings.grace.as_millis()).unwrap_or(u64::MAX),
@@ -144,7 +144,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         env,
         NodeSettings {
             entry,
-            name: named(&settings.name)?,
+            name: display_name(&settings.name)?,
             zone: settings.zone.clone(),
             store: StoreSettings::with_capacity(capacity_bytes),
             cache_bytes: settings.cache_bytes,
@@ -225,7 +225,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         warn!(%http, "the API is not encrypted, so tokens can be read on the network; set --tls-cert and --tls-key, or use a TLS proxy");
     }
 
-    let outcome = until_the_end(&node, &failed).await;
+    let outcome = wait_for_shutdown(&node, &failed).await;
     api.stopping.store(true, Ordering::Relaxed);
     stop.cancel();
     let clean = async {
@@ -258,14 +258,14 @@ pub(super) async fn capacity_of(settings: &Settings, disk: &RealDisk) -> anyhow:
 }
 
 /// Waits for a signal or a fatal error. After a signal, a second one exits the process at once.
-async fn until_the_end(node: &Node<RealEnv>, failed: &CancellationToken) -> anyhow::Result<()> {
+async fn wait_for_shutdown(node: &Node<RealEnv>, failed: &CancellationToken) -> anyhow::Result<()> {
     let mut terminate =
         signal(SignalKind::terminate()).context("cannot install signal handlers")?;
     let mut interrupt =
         signal(SignalKind::interrupt()).context("cannot install signal handlers")?;
     tokio::select! {
         biased; // report a failure ahead of a signal
-        reason = node.failed() => bail!(told(&reason)),
+        reason = node.failed() => bail!(describe_failure(&reason)),
         () = failed.cancelled() => bail!("a task panicked; its message is in the log"),
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
@@ -283,7 +283,7 @@ async fn until_the_end(node: &Node<RealEnv>, failed: &CancellationToken) -> anyh
 }
 
 /// Describes a fatal error for the operator.
-fn told(reason: &Fault) -> String {
+fn describe_failure(reason: &Fault) -> String {
     let Fault { kind, detail, .. } = reason;
     if *kind == Kind::Conflict || detail.contains("is newer than this build") {
         return detail.clone();
@@ -295,7 +295,7 @@ fn told(reason: &Fault) -> String {
 }
 
 /// Validates a peer or cluster name.
-fn named(text: &str) -> anyhow::Result<DisplayName> {
+fn display_name(text: &str) -> anyhow::Result<DisplayName> {
     DisplayName::new(text).map_err(|error| anyhow::anyhow!("{error}"))
 }
 

@@ -267,7 +267,7 @@ const GRACE: Duration = Duration::from_secs(3600);
 /// The default grace period, so that the blocks of the newest snapshot normally still exist.
 const SNAPSHOT_INTERVAL: Duration = GRACE;
 
-/// The minimum of `away` and `scrub-within`. Connections can drop for less than this, and no scrub
+/// The minimum of every interval setting. Connections can drop for less than this, and no scrub
 /// finishes that fast.
 const SECONDS_MIN: Duration = Duration::from_secs(1);
 
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_is_told_at_once_by_name() {
+    fn reports_every_invalid_setting_by_name() {
         let env = environment([("SHOAL_GRACE".to_owned(), "1".to_owned())].into_iter());
         let faults = read(vec![
             file("capacitty = 1\nreplicas = 99\nhttp = 5\nlisten = ['nowhere']\nzone = 'a b'\naway = '5ms'\nscrub-within = '0s'\nrepair-rate = 0\nsteal = 'no way'\ncache = 'much'\nfederate = 2\ncatalog-quota = 'many'\nblock-clusters = ['me']\nguest-rate = 0"),
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_printed_reads_back_as_the_same() {
+    fn printed_configuration_round_trips() {
         let settings = read(vec![file(
             "cluster = 'c'\ncapacity = '5GB'\ncache = '1.5 MiB'\nmdns = false\ngrace = '90s'\naway = '3s'\nscrub-within = '7d'\nrepair-rate = '50MiB'\nsteal = false\nfederate = false\ncatalog-quota = 7\ncatalogs-quota = 9\nblock-clusters = ['0123456789abcdef0123456789abcdef']\nguest-rate = '1MiB'\nprivate-metrics = true",
         )])
