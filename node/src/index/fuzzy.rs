@@ -18,8 +18,7 @@ pub(super) struct BoundedFuzzyQuery {
 }
 
 impl BoundedFuzzyQuery {
-    /// `matches_max` limits the automaton's matches, which include the prefixes of terms as well as whole
-    /// terms.
+    /// `matches_max` counts every automaton match, including those on prefixes of terms.
     pub(super) const fn new(field: Field, word: FuzzyTermQuery, matches_max: u32) -> Self {
         Self { field, word, matches_max }
     }

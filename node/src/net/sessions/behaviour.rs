@@ -1,7 +1,7 @@
 //! The libp2p behaviour that tracks each peer's session, connections and last known addresses.
 //!
-//! The address book holds at most [`ADDRESS_BOOK_PEERS_MAX`] peers, and `ConnectionLimits` bounds the
-//! connections.
+//! The address book holds at most [`ADDRESS_BOOK_PEERS_MAX`] peers, and `ConnectionLimits` bounds
+//! the connections.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 

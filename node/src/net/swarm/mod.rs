@@ -345,8 +345,8 @@ impl SwarmTask {
         }
     }
 
-    /// Connects to a peer if necessary and sends the result to `waiter`. `has_new_address` means that a new
-    /// address was just recorded for it.
+    /// Connects to a peer if necessary and sends the result to `waiter`. `has_new_address` means
+    /// that an address was just recorded for it.
     fn connect(
         &mut self,
         peer: PeerId,
