@@ -95,6 +95,7 @@ fn bodies(route: &str) -> Vec<Value> {
         "PUT grants/{bucket}/{user}" => vec![json!({ "access": "read" })],
         "POST users" => vec![json!({ "name": "$user" })],
         "PATCH users/{name}" => vec![json!({ "restricted": false })],
+        "PATCH users/{name}/quota" => vec![json!({ "quota_bytes": null })],
         "POST tokens" | "POST s3-keys" => vec![json!({ "user": "$user" })],
         "POST session" => vec![json!({ "token": "none" })],
         "PUT cluster/gc" => vec![json!({ "paused": true })],
