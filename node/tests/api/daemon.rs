@@ -95,6 +95,10 @@ impl Daemon {
             .json(&json!({ "token": token }))
     }
 
+    pub(crate) fn data_dir(&self) -> std::path::PathBuf {
+        self.directory.path().join("data")
+    }
+
     /// Waits for a log line that contains `text`.
     pub(crate) async fn log_line(&self, text: &str) -> String {
         eventually(text, async || {

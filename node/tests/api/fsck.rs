@@ -1,8 +1,7 @@
-//! Paging, input checks and permissions of `GET /api/v1/fsck`.
+//! Paging and input checks of `GET /api/v1/fsck`.
 
 use protocol::api::{FsckPage, FsckState};
 use rustix::process::Signal;
-use serde_json::json;
 
 use super::daemon::{Daemon, Expect, eventually};
 
@@ -51,7 +50,7 @@ async fn pages_cover_every_live_version_and_pin_once() {
 }
 
 #[tokio::test]
-async fn bad_input_and_other_users_are_refused() {
+async fn bad_input_is_refused() {
     let daemon = Daemon::start(&[]).await;
     for (query, status) in [
         ("bucket=none", 404),
@@ -62,15 +61,6 @@ async fn bad_input_and_other_users_are_refused() {
     ] {
         daemon.admin(&format!("GET /api/v1/fsck?{query}")).expect(status).await;
     }
-    daemon.admin("POST /api/v1/users").json(&json!({ "name": "ann" })).expect(201).await;
-    let token = daemon.admin("POST /api/v1/tokens").json(&json!({ "user": "ann" }));
-    let token = token.expect(201).await.json();
-    daemon
-        .guest("GET /api/v1/fsck")
-        .bearer_auth(token["token"].as_str().unwrap())
-        .expect(403)
-        .await;
-    daemon.guest("GET /api/v1/fsck").expect(401).await;
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ mod headers;
 mod isolation;
 mod monitoring;
 mod objects;
+mod permission_table;
 mod permissions;
 mod publishing;
 mod quotas;

@@ -1,4 +1,4 @@
-//! The S3 API: atomic writes, rejected bodies, space, access control and the shared object model.
+//! The S3 API: atomic writes, rejected bodies, space, forms and the shared object model.
 
 use futures::future::join_all;
 use reqwest::RequestBuilder;
@@ -194,44 +194,14 @@ async fn one_object_is_reachable_through_s3_the_native_api_its_cid_and_search() 
 }
 
 #[tokio::test]
-async fn grants_and_acls_decide_who_reads_and_writes() {
-    let (daemon, s3) = start(&[]).await;
-    daemon.restricted("ann").await;
-    let ann = S3::new(&daemon, "ann").await;
-    s3.put("box/private", "secret").await;
+async fn a_form_sets_the_key_and_acl_of_its_object() {
+    let (_daemon, s3) = start(&[]).await;
     let fields = [("key", "up/${filename}"), ("acl", "public-read")];
     s3.form("box", &fields, "posted").expect(204).await;
     let encrypted = [("key", "a"), ("x-amz-server-side-encryption", "AES256")];
     fails(s3.form("box", &encrypted, ""), 501, "NotImplemented").await;
 
     assert_eq!(s3.anonymous("GET /box/up/note.txt").expect(200).await.body, "posted");
-    for line in [
-        "GET /box/private",
-        "GET /box/missing",
-        "GET /box",
-        "GET /nothing",
-        "DELETE /box/up/note.txt",
-    ] {
-        fails(s3.anonymous(line), 403, "AccessDenied").await;
-    }
-    fails(ann.request("GET /box/private"), 404, "NoSuchBucket").await;
-    ann.put("own", "").await;
-    let copy = || ann.with("PUT /own/copy", &[("x-amz-copy-source", "box/private")]);
-    fails(copy(), 404, "NoSuchBucket").await;
-    assert_eq!(ann.request("GET /").expect(200).await.elements("Name"), ["own"]);
-
-    daemon
-        .admin("PUT /api/v1/grants/box/ann")
-        .json(&json!({ "access": "read" }))
-        .send()
-        .await
-        .unwrap()
-        .error_for_status()
-        .unwrap();
-    copy().expect(200).await;
-    assert_eq!(ann.get("own/copy").await, "secret");
-    fails(ann.request("PUT /box/private").body("x"), 403, "AccessDenied").await;
-    fails(ann.request("PUT /box?versioning=").body(ENABLE_VERSIONING), 403, "AccessDenied").await;
 }
 
 #[tokio::test]

@@ -123,6 +123,7 @@ pub(super) async fn drain(
 ) -> Result<(StatusCode, Json<api::Peer>), Failure> {
     let mut params = Params::new(query);
     let wait = params.parse("wait_ms", "a number of milliseconds")?.map(Duration::from_millis);
+    caller.must_be_admin()?;
     let member = member(&api, &id).await?;
     if member.state == MemberState::Active {
         proposed(&api, &caller, &headers, Op::Drain { raft_id: member.raft_id }).await?;

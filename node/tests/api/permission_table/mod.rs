@@ -1,0 +1,140 @@
+//! Sends every S3 operation and native route as each kind of user, and compares the results with
+//! `table.txt`.
+//!
+//! To add a route, give it a row there. If it needs a body or a query, add it to `requests.rs`.
+
+mod requests;
+mod routes;
+mod table;
+mod world;
+
+use std::collections::BTreeSet;
+
+use reqwest::RequestBuilder;
+
+use super::daemon::Daemon;
+use table::{ACTORS, Expected, MODES, Row};
+use world::{CONTENT_MARKER, World};
+
+/// One cell of the table, ready to be sent.
+struct Cell<'a> {
+    row: &'a Row,
+    actor: &'static str,
+    expected: Expected,
+    request: RequestBuilder,
+    /// Text that the response contains if it shows the data.
+    shows: String,
+}
+
+impl<'a> Cell<'a> {
+    async fn prepare(world: &mut World, row: &'a Row, column: usize) -> Self {
+        let actor = ACTORS[column];
+        let (request, shows) = world.build(&requests::of(row), actor).await;
+        Self { row, actor, expected: row.cells[column], request, shows }
+    }
+
+    /// Sends the request. Returns a description if the result differs from the table.
+    async fn difference(self) -> Option<String> {
+        let Self { row, actor, expected, request, shows } = self;
+        let mut response = request.send().await.unwrap();
+        let (status, headers) = (response.status(), format!("{:?}", response.headers()));
+        let body = if headers.contains("text/event-stream") {
+            response.chunk().await.unwrap().unwrap()
+        } else {
+            response.bytes().await.unwrap()
+        };
+        let text = format!("{} {headers}", String::from_utf8_lossy(&body));
+        // S3 reports some failures in the body of a 200 response.
+        let has_succeeded = status.is_success() && !(row.is_s3() && text.contains("<Error>"));
+        let is_as_expected = match expected {
+            Expected::Yes => has_succeeded && text.contains(&shows),
+            Expected::Omits => has_succeeded && !text.contains(&shows),
+            Expected::Status(code) => {
+                let s3_code = match (code, actor) {
+                    _ if !row.is_s3() || body.is_empty() => "",
+                    (403, _) => "<Code>AccessDenied<",
+                    (404, "none") => "<Code>NoSuchBucket<",
+                    _ => "",
+                };
+                status == code && text.contains(s3_code) && !text.contains(CONTENT_MARKER)
+            }
+        };
+        (!is_as_expected)
+            .then(|| format!("{row} as {actor}: expected {expected:?}, got {status} {text:.300}"))
+    }
+}
+
+/// Runs the rows of a bucket mode, or else those that involve no bucket.
+async fn check(mode: Option<&'static str>) {
+    let mut rows = table::rows();
+    rows.retain(|row| mode.map_or(row.modes.is_empty(), |mode| row.modes.contains(&mode)));
+    let mut world = World::start(mode).await;
+    let (mut inert, mut changing, mut differences) = (Vec::new(), Vec::new(), Vec::new());
+    for row in &rows {
+        for (column, expected) in row.cells.iter().enumerate() {
+            if *expected == Expected::Yes && !requests::of(row).is_read() {
+                changing.push((row, column));
+            } else {
+                inert.push(Cell::prepare(&mut world, row, column).await);
+            }
+        }
+    }
+
+    // Reads and denied requests share their fixtures, because they must change nothing.
+    let before = world.state().await;
+    for cell in inert {
+        differences.extend(cell.difference().await);
+    }
+    let after = world.state().await;
+    let changed = before.symmetric_difference(&after);
+    differences.extend(changed.map(|row| format!("a read or a denied request changed {row:.200}")));
+
+    for (row, column) in changing {
+        world.forget_fixtures();
+        differences.extend(Cell::prepare(&mut world, row, column).await.difference().await);
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+#[tokio::test]
+async fn native_buckets() {
+    check(Some("native")).await;
+}
+
+#[tokio::test]
+async fn unversioned_buckets() {
+    check(Some("unversioned")).await;
+}
+
+#[tokio::test]
+async fn versioned_buckets() {
+    check(Some("enabled")).await;
+}
+
+#[tokio::test]
+async fn suspended_buckets() {
+    check(Some("suspended")).await;
+}
+
+#[tokio::test]
+async fn locked_buckets() {
+    check(Some("locked")).await;
+}
+
+#[tokio::test]
+async fn routes_without_a_bucket() {
+    check(None).await;
+}
+
+#[tokio::test]
+async fn the_table_has_every_operation_in_every_mode() {
+    let served = routes::served(&Daemon::start(&[]).await).await;
+    let rows = table::rows();
+    for mode in MODES {
+        let applying = rows.iter().filter(|row| row.modes.is_empty() || row.modes.contains(&mode));
+        let listed: BTreeSet<String> = applying.map(|row| row.operation.to_owned()).collect();
+        let (missing, stale) = (&served - &listed, &listed - &served);
+        assert!(missing.is_empty(), "add rows to table.txt for {missing:?} in mode {mode}");
+        assert!(stale.is_empty(), "table.txt has rows for {stale:?}, which are not served");
+    }
+}

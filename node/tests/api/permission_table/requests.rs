@@ -1,0 +1,372 @@
+//! The request for each row. A `{placeholder}` names a fixture that `world.rs` creates.
+
+use serde_json::{Value, json};
+
+use super::table::Row;
+use super::world::CONTENT_MARKER;
+
+pub(super) const TAGS: &str =
+    "<Tagging><TagSet><Tag><Key>topic</Key><Value>reef</Value></Tag></TagSet></Tagging>";
+pub(super) const CORS: &str = "<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod>\
+    <AllowedOrigin>*</AllowedOrigin></CORSRule></CORSConfiguration>";
+pub(super) const LIFECYCLE: &str = "<LifecycleConfiguration><Rule><Filter><Prefix>tmp/</Prefix>\
+    </Filter><Status>Enabled</Status><Expiration><Days>30</Days></Expiration></Rule>\
+    </LifecycleConfiguration>";
+
+pub(super) fn versioning(status: &str) -> String {
+    format!("<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>")
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Template {
+    pub(super) is_s3: bool,
+    /// Whether it is an S3 browser upload to the bucket in `line`.
+    pub(super) is_form: bool,
+    /// "METHOD /path?query".
+    pub(super) line: String,
+    pub(super) headers: Vec<(&'static str, &'static str)>,
+    pub(super) body: String,
+    /// Text that the response contains if it shows the data.
+    pub(super) shows: &'static str,
+}
+
+impl Template {
+    pub(super) fn is_read(&self) -> bool {
+        ["GET ", "HEAD ", "OPTIONS "].iter().any(|method| self.line.starts_with(method))
+    }
+
+    fn header(mut self, name: &'static str, value: &'static str) -> Self {
+        self.headers.push((name, value));
+        self
+    }
+
+    fn body(self, body: impl Into<String>) -> Self {
+        Self { body: body.into(), ..self }
+    }
+
+    fn json(self, body: &Value) -> Self {
+        self.header("content-type", "application/json").body(body.to_string())
+    }
+
+    fn shows(self, shows: &'static str) -> Self {
+        Self { shows, ..self }
+    }
+}
+
+fn send(line: impl Into<String>) -> Template {
+    Template { line: line.into(), ..Template::default() }
+}
+
+pub(super) fn of(row: &Row) -> Template {
+    let template = if row.is_s3() { s3(row) } else { native(row) };
+    Template { is_s3: row.is_s3(), ..template }
+}
+
+/// Returns the object that a variant is about.
+fn object(variant: &str) -> &'static str {
+    match variant {
+        "public-read" | "out of the bucket, public-read" => "{bucket}/{acl}",
+        "public-read bucket" => "{listable}/seed",
+        "missing key" => "{bucket}/{new}",
+        "missing bucket" => "{new}/seed",
+        "published" => "{bucket}/{published}",
+        "published bucket" => "{published_bucket}/seed",
+        _ => "{bucket}/{key}",
+    }
+}
+
+fn s3(row: &Row) -> Template {
+    let object = object(row.variant);
+    let bucket = object.split('/').next().unwrap();
+    let get = |query: &str, shows| send(format!("GET /{bucket}?{query}")).shows(shows);
+    let get_object = |query: &str, shows| send(format!("GET /{object}?{query}")).shows(shows);
+    let put = |query: &str, body: &str| send(format!("PUT /{{empty}}?{query}")).body(body);
+    let copy = |line: &str, source| send(line).header("x-amz-copy-source", source);
+    let upload = "/{bucket}/{multipart.key}?uploadId={multipart}";
+    let part = "PUT /{bucket}/{multipart.key}?partNumber=2&uploadId={multipart}";
+    match (row.operation, row.variant) {
+        ("ListBuckets", _) => send("GET /").shows("{bucket}"),
+        ("CreateBucket", "exists already") => send("PUT /{bucket}"),
+        ("CreateBucket", _) => send("PUT /{new}"),
+        ("DeleteBucket", _) => send("DELETE /{empty}"),
+        ("HeadBucket", _) => send(format!("HEAD /{bucket}")),
+        ("GetBucketLocation", _) => get("location=", "LocationConstraint"),
+        ("GetBucketVersioning", _) => get("versioning=", "VersioningConfiguration"),
+        ("PutBucketVersioning", _) => put("versioning=", &versioning("Enabled")),
+        ("GetBucketAcl", _) => get("acl=", "FULL_CONTROL"),
+        ("PutBucketAcl", _) => put("acl=", "").header("x-amz-acl", "public-read"),
+        ("GetBucketTagging", _) => get("tagging=", "reef"),
+        ("PutBucketTagging", _) => put("tagging=", &TAGS.replace("reef", "other")),
+        ("DeleteBucketTagging", _) => send("DELETE /{configured}?tagging="),
+        ("GetBucketLifecycleConfiguration", _) => get("lifecycle=", "tmp/"),
+        ("PutBucketLifecycleConfiguration", _) => put("lifecycle=", LIFECYCLE),
+        ("DeleteBucketLifecycle", _) => send("DELETE /{configured}?lifecycle="),
+        ("GetBucketCors", _) => get("cors=", "AllowedOrigin"),
+        ("PutBucketCors", _) => put("cors=", CORS),
+        ("DeleteBucketCors", _) => send("DELETE /{configured}?cors="),
+        ("Preflight", _) => send("OPTIONS /{bucket}/{key}")
+            .header("origin", "https://app.example")
+            .header("access-control-request-method", "GET"),
+
+        ("ListObjects", _) => get("prefix=se", "seed"),
+        ("ListObjectsV2", _) => get("list-type=2&prefix=se", "seed"),
+        ("ListObjectVersions", _) => get("prefix=se&versions=", "seed"),
+        ("ListMultipartUploads", _) => get("uploads=", "{multipart.key}"),
+        ("ListParts", _) => send(format!("GET {upload}")).shows("{multipart.etag}"),
+
+        ("GetObject", "older public-read version") => {
+            send("GET /{bucket}/{overwritten}?versionId={overwritten.id}").shows(CONTENT_MARKER)
+        }
+        ("GetObject", _) => send(format!("GET /{object}")).shows(CONTENT_MARKER),
+        ("HeadObject", _) => send(format!("HEAD /{object}")).shows("etag"),
+        ("GetObjectAttributes", _) => {
+            get_object("attributes=", "ObjectSize").header("x-amz-object-attributes", "ObjectSize")
+        }
+        ("GetObjectTagging", _) => get_object("tagging=", "reef"),
+        ("GetObjectAcl", _) => get_object("acl=", "FULL_CONTROL"),
+        ("PutObject", "public-read") => {
+            send("PUT /{bucket}/{new}").header("x-amz-acl", "public-read").body("{new}")
+        }
+        ("PutObject", _) => send("PUT /{bucket}/{key}").body("{new}"),
+        ("PostObject", _) => Template { is_form: true, ..send("POST /{bucket}").body("{new}") },
+        ("CopyObject", "into the bucket") => copy("PUT /{bucket}/{new}", "{own}/{own_key}"),
+        ("CopyObject", _) => copy("PUT /{own}/{new}", object),
+        ("PutObjectTagging", _) => {
+            send("PUT /{bucket}/{key}?tagging=").body(TAGS.replace("reef", "other"))
+        }
+        ("DeleteObjectTagging", _) => send("DELETE /{bucket}/{key}?tagging="),
+        ("PutObjectAcl", _) => send("PUT /{bucket}/{key}?acl=").header("x-amz-acl", "public-read"),
+        ("DeleteObject", "" | "public-read") => send(format!("DELETE /{object}")),
+        ("DeleteObject", "one version") => send("DELETE /{bucket}/{key}?versionId={key.id}"),
+        ("DeleteObjects", _) => send("POST /{bucket}?delete=")
+            .body("<Delete><Object><Key>{key}</Key></Object></Delete>"),
+        ("CreateMultipartUpload", _) => send("POST /{bucket}/{new}?uploads="),
+        ("UploadPart", _) => send(part).body("{new}"),
+        ("UploadPartCopy", "into the bucket") => copy(part, "{own}/{own_key}"),
+        ("UploadPartCopy", _) => {
+            copy("PUT /{own}/{own_multipart.key}?partNumber=2&uploadId={own_multipart}", object)
+        }
+        ("CompleteMultipartUpload", _) => send(format!("POST {upload}")).body(
+            "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber>\
+             <ETag>\"{multipart.etag}\"</ETag></Part></CompleteMultipartUpload>",
+        ),
+        ("AbortMultipartUpload", _) => send(format!("DELETE {upload}")),
+        _ => object_lock(row),
+    }
+}
+
+fn object_lock(row: &Row) -> Template {
+    let retain = |key: &str, mode: &str| {
+        send(format!("PUT /{{bucket}}/{key}?retention=")).body(format!(
+            "<Retention><Mode>{mode}</Mode>\
+             <RetainUntilDate>2199-01-01T00:00:00Z</RetainUntilDate></Retention>"
+        ))
+    };
+    let hold = |key: &str, status: &str| {
+        send(format!("PUT /{{bucket}}/{key}?legal-hold="))
+            .body(format!("<LegalHold><Status>{status}</Status></LegalHold>"))
+    };
+    let delete = |key: &str| send(format!("DELETE /{{bucket}}/{{{key}}}?versionId={{{key}.id}}"));
+    let template = match (row.operation, row.variant.trim_end_matches(", bypass")) {
+        ("GetObjectLockConfiguration", _) => send("GET /{bucket}?object-lock=").shows("Enabled"),
+        ("PutObjectLockConfiguration", _) => send("PUT /{empty}?object-lock=").body(
+            "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>\
+             <DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule>\
+             </ObjectLockConfiguration>",
+        ),
+        ("GetObjectRetention", _) => send("GET /{bucket}/{governed}?retention=").shows("2200"),
+        ("GetObjectLegalHold", _) => send("GET /{bucket}/{held}?legal-hold=").shows(">ON<"),
+        ("PutObjectRetention", "") => retain("{key}", "GOVERNANCE"),
+        ("PutObjectRetention", "shorten governance") => retain("{governed}", "GOVERNANCE"),
+        ("PutObjectRetention", "shorten compliance") => retain("{compliant}", "COMPLIANCE"),
+        ("PutObjectLegalHold", "") => hold("{key}", "ON"),
+        ("PutObjectLegalHold", "lift") => hold("{held}", "OFF"),
+        ("DeleteObject", "governance") => delete("governed"),
+        ("DeleteObject", "compliance") => delete("compliant"),
+        ("DeleteObject", "legal hold") => delete("held"),
+        _ => panic!("add a request for {row}"),
+    };
+    match row.variant.ends_with("bypass") {
+        true => template.header("x-amz-bypass-governance-retention", "true"),
+        false => template,
+    }
+}
+
+fn native(row: &Row) -> Template {
+    let (method, path) = row.operation.split_once(' ').unwrap();
+    let route = format!("{method} {}", path.trim_start_matches("/api/v1/"));
+    let area = route.split([' ', '/']).filter(|word| !word.is_empty()).nth(1).unwrap_or_default();
+    // Builds the request with the path's first parameter replaced, and the text after the path.
+    let with = |value: &str, suffix: &str| {
+        let (head, rest) = row.operation.split_once('{').unwrap();
+        send(format!("{head}{value}{}{suffix}", rest.split_once('}').unwrap().1))
+    };
+    let request = Native { row, route: &route, with: &with };
+    let template = match area {
+        "buckets" | "grants" | "locks" => request.buckets(),
+        "objects" | "versions" | "search" | "public" => request.objects(),
+        "content" | "blocks" | "uploads" | "ipfs" => request.content(),
+        _ => request.administration(),
+    };
+    let template = template.unwrap_or_else(|| {
+        assert!(row.variant.is_empty(), "add a request for {row}");
+        send(row.operation)
+    });
+    if method == "HEAD" { template.shows("etag") } else { template }
+}
+
+/// Chooses the request for a native route. `None` means the route as it is, without a body.
+struct Native<'a> {
+    row: &'a Row,
+    /// The operation without `/api/v1/`.
+    route: &'a str,
+    with: &'a dyn Fn(&str, &str) -> Template,
+}
+
+impl Native<'_> {
+    fn query(&self, query: &str) -> Template {
+        send(format!("{}?{query}", self.row.operation))
+    }
+
+    fn buckets(&self) -> Option<Template> {
+        let with = self.with;
+        let set = |body: Value| with("{empty}", "").json(&body);
+        let acquire = json!({ "op": "acquire", "owner": "me" });
+        Some(match (self.route, self.row.variant) {
+            ("GET buckets", _) => send(self.row.operation).shows("{bucket}"),
+            ("GET buckets/{name}", _) => with("{bucket}", "").shows("{bucket}"),
+            ("PUT buckets/{name}", "") => with("{new}", ""),
+            ("PUT buckets/{name}", "with a quota") => {
+                with("{new}", "").json(&json!({ "quota_bytes": 5 }))
+            }
+            ("PUT buckets/{name}", _) => with("{bucket}", ""),
+            ("PATCH buckets/{name}", "versions kept") => set(json!({ "keep_versions": 1 })),
+            ("PATCH buckets/{name}", "quota") => set(json!({ "quota_bytes": 5 })),
+            ("PATCH buckets/{name}", _) => set(json!({ "owner": "{user}" })),
+            ("DELETE buckets/{name}" | "PUT buckets/{name}/public", _) => with("{empty}", ""),
+            ("DELETE buckets/{name}/public", _) => with("{published_bucket}", ""),
+            ("GET grants", "on the bucket") => self.query("bucket={bucket}").shows("writer"),
+            ("GET grants", _) => self.query("user=reader").shows("{bucket}"),
+            ("PUT grants/{bucket}/{user}", _) => set(json!({ "access": "write" })),
+            ("DELETE grants/{bucket}/{user}", _) => send("DELETE /api/v1/grants/{empty}/reader"),
+            ("GET locks", _) => send(self.row.operation).shows("{lock}"),
+            ("GET locks/{name}", _) => with("{lock}", "").shows("holder"),
+            ("POST locks/{name}", "") => with("{bucket}/{new}", "").json(&acquire),
+            ("POST locks/{name}", _) => with("{new}", "").json(&acquire),
+            _ => return None,
+        })
+    }
+
+    fn objects(&self) -> Option<Template> {
+        let Row { operation, variant, .. } = *self.row;
+        let post =
+            |target: &str, body: Value| send(format!("POST /api/v1/objects/{target}")).json(&body);
+        let (own, shared) = (
+            json!({ "bucket": "{own}", "key": "{own_key}" }),
+            json!({ "bucket": "{bucket}", "key": "{key}" }),
+        );
+        let object = object(variant);
+        Some(match (self.route.trim_end_matches("/{bucket}/{key}"), variant) {
+            ("GET objects", _) if !operation.ends_with('}') => {
+                self.query("owner=owner").shows("{bucket}")
+            }
+            ("GET objects/{bucket}", _) => send(operation).shows("seed"),
+            ("GET search", _) => self.query("q={indexed}&local=true").shows("{bucket}"),
+            ("GET versions", _) => send(operation).shows("{key.cid}"),
+            ("GET objects", "metadata") => self.query("meta").shows("{key.cid}"),
+            ("GET objects" | "HEAD objects" | "GET /public" | "HEAD /public", _) => {
+                send(operation.replace("{bucket}/{key}", object)).shows(CONTENT_MARKER)
+            }
+            ("PUT objects", _) => send(operation).body("{new}"),
+            ("PATCH objects", _) => self.query("append=true").body("{new}"),
+            ("POST objects", "name an upload") => {
+                let name = r#"{"op": "name", "cid": "{own_upload.cid}", "upload": "{own_upload}", "size": {own_upload.size}}"#;
+                send(operation).header("content-type", "application/json").body(name)
+            }
+            ("POST objects", "publish") => post(object, json!({ "op": "set", "public": true })),
+            ("POST objects", "user metadata") => {
+                post(object, json!({ "op": "set", "metadata": { "a": "b" } }))
+            }
+            ("POST objects", "restore") => {
+                post(object, json!({ "op": "restore", "version": "{key.version}" }))
+            }
+            ("POST objects", "copy in" | "move in") => {
+                post("{bucket}/{new}", json!({ "op": &variant[..4], "from": own }))
+            }
+            ("POST objects", "copy out" | "move out") => {
+                post("{own}/{new}", json!({ "op": &variant[..4], "from": shared }))
+            }
+            ("DELETE objects", "one version") => self.query("version={key.version}"),
+            ("DELETE objects", "held") => {
+                send("DELETE /api/v1/objects/{bucket}/{held}?version={held.version}")
+            }
+            _ => return None,
+        })
+    }
+
+    fn content(&self) -> Option<Template> {
+        let with = self.with;
+        let read = |cid: &str| with(cid, "").shows(CONTENT_MARKER);
+        let upload = if self.row.variant == "owner's upload" { "upload" } else { "own_upload" };
+        let (id, cid, size) =
+            (format!("{{{upload}}}"), format!("{{{upload}.cid}}"), format!("{{{upload}.size}}"));
+        Some(match (self.route.replace("HEAD", "GET").as_str(), self.row.variant) {
+            ("GET content", _) => send(self.row.operation).shows("{pin}"),
+            ("GET content/{cid}" | "GET blocks/{cid}" | "GET /ipfs/{cid}", "") => read("{key.cid}"),
+            (_, "published") => read("{published.cid}"),
+            (_, "pinned") => read("{pin}"),
+            (_, "naming its object") => {
+                read("{key.cid}").header("x-shoal-object", "{bucket}/{key}")
+            }
+            ("GET /ipfs/{cid}/", _) => with("{tree}", "").shows("leaf.txt"),
+            ("GET /ipfs/{cid}/{path}" | "OPTIONS /ipfs/{cid}/{path}", _) => {
+                let line = self.row.operation.replace("{cid}/{path}", "{tree}/leaf.txt");
+                send(line).shows(if self.route.starts_with("GET") { CONTENT_MARKER } else { "" })
+            }
+            ("OPTIONS /ipfs/{cid}" | "OPTIONS /ipfs/{cid}/", _) => with("{tree}", ""),
+            ("POST content", "") => send(self.row.operation).body("{new}"),
+            ("POST content", _) => self.query("upload={upload}").body("{new}"),
+            (_, "without sending it") => with("{key.cid}", "?upload={own_upload}&size={key.size}"),
+            ("PUT content/{cid}", _) => with(&cid, &format!("?upload={id}&size={size}")),
+            ("PATCH content/{cid}", _) => with("{pin}", "").json(&json!({ "public": true })),
+            ("DELETE content/{cid}", _) => with("{pin}", ""),
+            ("PUT blocks/{cid}", _) => with("{new.cid}", &format!("?upload={id}")).body("{new}"),
+            ("DELETE uploads/{id}", _) => with("{upload}", ""),
+            ("POST content/{cid}/import", _) => with("{remote}", &format!("?upload={id}")),
+            _ => return None,
+        })
+    }
+
+    fn administration(&self) -> Option<Template> {
+        let (with, plain) = (self.with, send(self.row.operation));
+        Some(match (self.route, self.row.variant) {
+            ("POST session", _) => {
+                plain.header("x-shoal-csrf", "1").json(&json!({ "token": "{own_token}" }))
+            }
+            ("DELETE session", _) => plain.header("x-shoal-csrf", "1"),
+            ("GET users", _) => plain.shows("writer"),
+            ("POST users", _) => plain.json(&json!({ "name": "{new}", "admin": true })),
+            ("PATCH users/{name}", _) => with("{user}", "").json(&json!({ "restricted": false })),
+            ("DELETE users/{name}", _) => with("{user}", ""),
+            ("GET users/{name}/quota", _) => with("owner", "").shows("quota_bytes"),
+            ("PATCH users/{name}/quota", _) => {
+                with("owner", "").json(&json!({ "quota_buckets": 1000 }))
+            }
+            ("GET tokens", _) => plain.shows("{token.label}"),
+            ("POST tokens" | "POST s3-keys", "") => plain.json(&json!({})),
+            ("POST tokens" | "POST s3-keys", _) => plain.json(&json!({ "user": "owner" })),
+            ("DELETE tokens/{id}", _) => with("{token}", ""),
+            ("GET /console/{path}", _) => with("main.js", ""),
+            ("GET queue", "failed jobs") => plain.shows("{failed_job.cid}"),
+            ("POST queue/{number}/retry" | "DELETE queue/{number}", _) => with("{failed_job}", ""),
+            ("PATCH cluster/settings", _) => plain.json(&json!({ "grace_ms": 7_654_321 })),
+            ("PUT cluster/gc", _) => plain.json(&json!({ "paused": true })),
+            ("DELETE cluster/invites/{id}", _) => with("{invite}", ""),
+            ("PATCH cluster/peers/{id}", _) => with("{peer}", "").json(&json!({ "zone": "z" })),
+            ("POST cluster/peers/{id}/drain", "") => with("{peer}", ""),
+            ("POST cluster/peers/{id}/drain", _) => with("{draining}", ""),
+            ("DELETE cluster/peers/{id}", _) => with("{peer}", "?force=true"),
+            _ => return None,
+        })
+    }
+}

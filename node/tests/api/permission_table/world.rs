@@ -1,0 +1,400 @@
+//! A daemon with the table's users, and the fixtures that requests name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::os::unix::fs::FileExt as _;
+
+use protocol::backup::BackupDecoder;
+use protocol::dag::directory::{self, Entry};
+use protocol::{Cid, Codec};
+use reqwest::RequestBuilder;
+use serde_json::{Value, json};
+
+use super::requests::{CORS, LIFECYCLE, TAGS, Template, versioning};
+use super::table::ACTORS;
+use crate::api::daemon::{Daemon, Expect, Reply, eventually};
+use crate::api::s3_client::S3;
+
+/// All stored content starts with this.
+pub(super) const CONTENT_MARKER: &str = "plankton";
+
+/// The fixtures that no request uses up, or that only the last rows do.
+const LASTING: [&str; 6] = ["bucket", "own", "indexed", "remote", "peer", "draining"];
+
+/// Tables that the peers change by themselves: cached responses, sessions, counters, addresses and
+/// topologies. The audit log shows any change to a member.
+const BACKGROUND_TABLES: &[u8] = b"qQsSnmeE";
+
+/// A fixture's values, by the suffix of their placeholder.
+type Fixture = BTreeMap<&'static str, String>;
+
+pub(super) struct World {
+    daemon: Daemon,
+    mode: Option<&'static str>,
+    users: BTreeMap<&'static str, (String, S3)>,
+    /// By name and by the user who made them.
+    fixtures: BTreeMap<(String, &'static str), Fixture>,
+    others: Vec<Daemon>,
+    names: u32,
+}
+
+async fn succeed(request: RequestBuilder) -> Reply {
+    let response = request.send().await.unwrap();
+    let (status, headers) = (response.status(), response.headers().clone());
+    let (url, body) = (response.url().clone(), response.text().await.unwrap());
+    assert!(status.is_success(), "cannot create a fixture at {url}: {status} {body}");
+    Reply { headers, body }
+}
+
+fn single(value: String) -> Fixture {
+    [("", value)].into()
+}
+
+fn raw_cid(content: &str) -> Cid {
+    Cid::of(Codec::Raw, content.as_bytes())
+}
+
+impl World {
+    pub(super) async fn start(mode: Option<&'static str>) -> Self {
+        let daemon = Daemon::start(&[]).await;
+        let mut users = BTreeMap::new();
+        for user in &ACTORS[1..] {
+            let token = match *user {
+                "admin" => daemon.token.clone(),
+                _ => daemon.restricted(user).await.token,
+            };
+            users.insert(*user, (token, S3::new(&daemon, user).await));
+        }
+        let unrestrict = daemon.admin("PATCH /api/v1/users/unres");
+        unrestrict.json(&json!({ "restricted": false })).expect(200).await;
+        Self { daemon, mode, users, fixtures: BTreeMap::new(), others: Vec::new(), names: 0 }
+    }
+
+    /// Makes later requests get new fixtures.
+    pub(super) fn forget_fixtures(&mut self) {
+        self.fixtures.retain(|(name, _), _| LASTING.contains(&name.as_str()));
+    }
+
+    /// Returns the rows of the metadata, and the number of stored blocks unless peers move them.
+    pub(super) async fn state(&self) -> BTreeSet<String> {
+        let backup = eventually("a backup", async || {
+            let response = self.daemon.admin("GET /api/v1/cluster/backup").send().await.ok()?;
+            response.error_for_status().ok()?.bytes().await.ok()
+        });
+        let mut decoder = BackupDecoder::default();
+        let rows = decoder.push(&backup.await).unwrap();
+        decoder.finish().unwrap();
+        let describe = |(key, value): &(bytes::Bytes, bytes::Bytes)| match key[..] {
+            [table, ..] if BACKGROUND_TABLES.contains(&table) => None,
+            [b'l', 0, ..] => None,
+            // A rejected commit renews the sender's own upload.
+            [b'l', 1, ..] => Some(key.escape_ascii().to_string()),
+            _ => Some(format!("{} = {}", key.escape_ascii(), value.escape_ascii())),
+        };
+        let mut state: BTreeSet<String> = rows.iter().filter_map(describe).collect();
+        if self.others.is_empty() {
+            let metrics = self.daemon.guest("GET /metrics").expect(200).await.body;
+            let blocks = metrics.lines().find(|line| line.starts_with("shoal_store_blocks "));
+            state.insert(blocks.unwrap().to_owned());
+        }
+        state
+    }
+
+    /// Returns the request as `actor` sends it, and its `shows` text.
+    pub(super) async fn build(
+        &mut self,
+        template: &Template,
+        actor: &'static str,
+    ) -> (RequestBuilder, String) {
+        let (line, body) =
+            (self.fill(&template.line, actor).await, self.fill(&template.body, actor).await);
+        let mut headers = Vec::new();
+        for (name, value) in &template.headers {
+            headers.push((*name, self.fill(value, actor).await));
+        }
+        let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, &**value)).collect();
+        let unsigned = |request: RequestBuilder| {
+            let add = |request: RequestBuilder, (name, value): &(&str, &str)| {
+                request.header(*name, *value)
+            };
+            headers.iter().fold(request, add).body(body.clone())
+        };
+        let request = match (self.users.get(actor), template.is_s3) {
+            (Some((_, s3)), true) if template.is_form => {
+                s3.form(line.trim_start_matches("POST /"), &[("key", &body)], &body)
+            }
+            (None, true) if template.is_form => {
+                let head = "--edge\r\nContent-Disposition: form-data; name=";
+                let form = format!(
+                    "{head}\"key\"\r\n\r\n{body}\r\n{head}\"file\"; filename=\"a\"\r\n\r\n{body}\r\n--edge--\r\n"
+                );
+                let request = self.s3("owner").anonymous(&line);
+                request.header("content-type", "multipart/form-data; boundary=edge").body(form)
+            }
+            (Some((_, s3)), true) => s3.with(&line, &headers).body(body.clone()),
+            (None, true) => unsigned(self.s3("owner").anonymous(&line)),
+            (Some((token, _)), false) => unsigned(self.daemon.guest(&line).bearer_auth(token)),
+            (None, false) => unsigned(self.daemon.guest(&line)),
+        };
+        (request, self.fill(template.shows, actor).await)
+    }
+
+    /// Replaces each `{fixture}` and `{fixture.field}`, and creates the fixtures that are missing.
+    async fn fill(&mut self, text: &str, actor: &'static str) -> String {
+        let mut filled = text.to_owned();
+        let candidates = text.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
+        for placeholder in candidates.filter(|name| name.starts_with(char::is_alphabetic)) {
+            let (name, field) = placeholder.split_once('.').unwrap_or((placeholder, ""));
+            let value = match (name, actor) {
+                ("own_token", "anon") => "none".to_owned(),
+                _ => self.fixture(name, actor).await[field].clone(),
+            };
+            filled = filled.replace(&format!("{{{placeholder}}}"), &value);
+        }
+        filled
+    }
+
+    /// Fixtures named `own*` belong to the actor, and the others to the owner.
+    async fn fixture(&mut self, name: &str, actor: &'static str) -> Fixture {
+        let user = if name.starts_with("own") && actor != "anon" { actor } else { "owner" };
+        let key = (name.to_owned(), user);
+        if !self.fixtures.contains_key(&key) {
+            let fixture = Box::pin(self.create(name, user)).await;
+            self.fixtures.insert(key.clone(), fixture);
+        }
+        self.fixtures[&key].clone()
+    }
+
+    async fn create(&mut self, fixture: &str, user: &'static str) -> Fixture {
+        self.names += 1;
+        let name = format!("name-{:05}", self.names);
+        match fixture {
+            "new" => [("cid", raw_cid(&name).to_string()), ("", name)].into(),
+            "bucket" | "empty" | "configured" | "listable" | "published_bucket" => {
+                self.bucket(fixture, &name).await;
+                single(name)
+            }
+            "own" => {
+                succeed(self.api(user, &format!("PUT buckets/{name}"))).await;
+                single(name)
+            }
+            "key" | "acl" | "published" | "overwritten" | "governed" | "compliant" | "held"
+            | "own_key" | "multipart" | "own_multipart" | "lock" | "indexed" => {
+                let parent = if fixture.starts_with("own") { "own" } else { "bucket" };
+                let bucket = self.fixture(parent, user).await[""].clone();
+                self.in_bucket(fixture, user, &bucket, name).await
+            }
+            "upload" | "own_upload" | "pin" | "tree" => self.unnamed(fixture, user, &name).await,
+            "peer" | "draining" | "remote" | "failed_job" => self.in_cluster(fixture, &name).await,
+            "own_token" => single(self.users[user].0.clone()),
+            "token" => {
+                let request = self.api(user, "POST tokens").json(&json!({ "label": name }));
+                [("", succeed(request).await.text("id")), ("label", name)].into()
+            }
+            "user" => {
+                let body = json!({ "name": name, "restricted": true });
+                succeed(self.api("admin", "POST users").json(&body)).await;
+                single(name)
+            }
+            "invite" => single(succeed(self.api("admin", "POST cluster/invites")).await.text("id")),
+            _ => panic!("no fixture is named {fixture}; add a request for the route that uses it"),
+        }
+    }
+
+    fn api(&self, user: &str, line: &str) -> RequestBuilder {
+        self.daemon.guest(&line.replacen(' ', " /api/v1/", 1)).bearer_auth(&self.users[user].0)
+    }
+
+    fn s3(&self, user: &str) -> &S3 {
+        &self.users[user].1
+    }
+
+    /// Creates a bucket in this world's mode, with a grant for the reader and for the writer.
+    async fn bucket(&self, fixture: &str, name: &str) {
+        let (s3, create) = (self.s3("owner"), format!("PUT /{name}"));
+        let configure = |section: &str, body: String| {
+            succeed(s3.request(&format!("{create}?{section}=")).body(body))
+        };
+        let mode = self.mode.expect("a row that needs a bucket belongs in a section for each mode");
+        succeed(match mode {
+            "native" => self.api("owner", &format!("PUT buckets/{name}")),
+            "locked" => s3.with(&create, &[("x-amz-bucket-object-lock-enabled", "true")]),
+            _ => s3.request(&create),
+        })
+        .await;
+        if let "enabled" | "suspended" = mode {
+            let status = if mode == "enabled" { "Enabled" } else { "Suspended" };
+            configure("versioning", versioning(status)).await;
+        }
+        for (user, access) in [("reader", "read"), ("writer", "write")] {
+            let grant = self.api("owner", &format!("PUT grants/{name}/{user}"));
+            succeed(grant.json(&json!({ "access": access }))).await;
+        }
+        if let "bucket" | "configured" = fixture {
+            for (section, body) in [("tagging", TAGS), ("cors", CORS), ("lifecycle", LIFECYCLE)] {
+                configure(section, body.to_owned()).await;
+            }
+        }
+        if let "bucket" | "listable" | "published_bucket" = fixture {
+            s3.put(&format!("{name}/seed"), &format!("{CONTENT_MARKER} {name}")).await;
+        }
+        if fixture == "listable" {
+            succeed(s3.with(&format!("{create}?acl="), &[("x-amz-acl", "public-read")])).await;
+        } else if fixture == "published_bucket" {
+            succeed(self.api("owner", &format!("PUT buckets/{name}/public"))).await;
+        }
+    }
+
+    async fn in_bucket(&self, fixture: &str, user: &str, bucket: &str, key: String) -> Fixture {
+        let (s3, name) = (self.s3(user), format!("{bucket}/{key}"));
+        match fixture {
+            "multipart" | "own_multipart" => {
+                let created = succeed(s3.request(&format!("POST /{name}?uploads="))).await;
+                let id = created.elements("UploadId")[0].to_owned();
+                let part = s3.put(&format!("{name}?partNumber=1&uploadId={id}"), &key).await;
+                [("", id), ("key", key), ("etag", part.header("etag").replace('"', ""))].into()
+            }
+            "lock" => {
+                let acquire = json!({ "op": "acquire", "owner": "holder", "ttl_ms": 3_600_000 });
+                succeed(self.api(user, &format!("POST locks/{name}")).json(&acquire)).await;
+                single(name)
+            }
+            "indexed" => {
+                eventually("the index", async || {
+                    let found = succeed(self.api("admin", "GET search?q=seed&local=true")).await;
+                    found.body.contains(bucket).then_some(())
+                })
+                .await;
+                single("seed".to_owned())
+            }
+            _ => self.object(fixture, user, bucket, key).await,
+        }
+    }
+
+    async fn object(&self, fixture: &str, user: &str, bucket: &str, key: String) -> Fixture {
+        let (s3, name) = (self.s3(user), format!("{bucket}/{key}"));
+        let until = ("x-amz-object-lock-retain-until-date", "2200-01-01T00:00:00Z");
+        let mut headers = match (fixture, self.mode == Some("locked")) {
+            ("acl" | "overwritten", _) => vec![("x-amz-acl", "public-read")],
+            ("governed", true) => vec![("x-amz-object-lock-mode", "GOVERNANCE"), until],
+            ("compliant", true) => vec![("x-amz-object-lock-mode", "COMPLIANCE"), until],
+            ("held", true) => vec![("x-amz-object-lock-legal-hold", "ON")],
+            _ => Vec::new(),
+        };
+        headers.push(("x-amz-tagging", "topic=reef"));
+        let content = format!("{CONTENT_MARKER} {key}");
+        succeed(s3.with(&format!("PUT /{name}"), &headers).body(content.clone())).await;
+        let details = match fixture {
+            "published" => {
+                let publish = json!({ "op": "set", "public": true });
+                self.api(user, &format!("POST objects/{name}")).json(&publish)
+            }
+            _ => self.api(user, &format!("GET objects/{name}?meta")),
+        };
+        let details = succeed(details).await;
+        let versions = succeed(s3.request(&format!("GET /{bucket}?prefix={key}&versions="))).await;
+        if fixture == "overwritten" {
+            s3.put(&name, "newer").await;
+        }
+        [
+            ("", key),
+            ("cid", details.text("cid")),
+            ("size", content.len().to_string()),
+            ("version", details.text("version")),
+            ("id", versions.elements("VersionId")[0].to_owned()),
+        ]
+        .into()
+    }
+
+    async fn unnamed(&self, fixture: &str, user: &str, name: &str) -> Fixture {
+        let content = format!("{CONTENT_MARKER} {name}");
+        if fixture == "pin" {
+            return single(succeed(self.api(user, "POST content").body(content)).await.text("cid"));
+        }
+        let begin = self.api(user, "POST uploads?ttl_ms=3600000");
+        let upload = succeed(begin).await.text("upload");
+        let put = |cid: Cid| self.api(user, &format!("PUT blocks/{cid}?upload={upload}"));
+        let (cid, size) = (raw_cid(&content), content.len() as u64);
+        succeed(put(cid).body(content)).await;
+        if fixture != "tree" {
+            return [("", upload), ("cid", cid.to_string()), ("size", size.to_string())].into();
+        }
+        let (entry, mut blocks) =
+            (Entry { name: "leaf.txt".to_owned(), cid, dag_bytes: size }, Vec::new());
+        let root = directory::build(vec![entry], &mut blocks).unwrap();
+        succeed(put(root.cid).body(blocks.remove(0).bytes)).await;
+        let pin = format!("PUT content/{}?upload={upload}&size={}", root.cid, root.dag_bytes);
+        succeed(self.api(user, &pin)).await;
+        single(root.cid.to_string())
+    }
+
+    async fn in_cluster(&mut self, fixture: &str, name: &str) -> Fixture {
+        if fixture == "failed_job" {
+            return self.failed_job().await;
+        }
+        let (other, value) = if fixture == "remote" {
+            self.remote_cluster(name).await
+        } else {
+            let peer = self.daemon.add_peer(name).await;
+            let id = peer.admin("GET /api/v1/status").expect(200).await.text("peer_id");
+            if fixture == "draining" {
+                succeed(self.api("admin", &format!("POST cluster/peers/{id}/drain"))).await;
+            }
+            (peer, id)
+        };
+        self.others.push(other);
+        single(value)
+    }
+
+    /// Starts another cluster, and returns it with a CID that it publishes.
+    async fn remote_cluster(&self, name: &str) -> (Daemon, String) {
+        let address = eventually("the peer's address", async || {
+            let cluster = succeed(self.api("admin", "GET cluster")).await.json();
+            cluster["peers"][0]["addrs"][0].as_str().map(str::to_owned)
+        })
+        .await;
+        let remote = Daemon::start(&["--bootstrap", &address]).await;
+        let cid = remote.put("far/away?public", name).await;
+        eventually("the remote content", async || {
+            let response = self.api("admin", &format!("GET content/{cid}")).send().await.ok()?;
+            response.error_for_status().ok()
+        })
+        .await;
+        (remote, cid)
+    }
+
+    /// Returns a job that failed permanently. The first call makes two, by corrupting the only
+    /// replica of two blocks.
+    async fn failed_job(&self) -> Fixture {
+        let failed = async || -> Vec<Value> {
+            let queue = succeed(self.api("admin", "GET queue")).await.json();
+            queue["dead_letters"].as_array().unwrap().clone()
+        };
+        if failed().await.is_empty() {
+            for word in ["first victim", "second victim"] {
+                succeed(self.api("admin", "POST content").body(word.repeat(10_000))).await;
+                self.corrupt(word);
+            }
+            succeed(self.api("admin", "POST repair/scrub")).await;
+            eventually("failed jobs", async || (failed().await.len() == 2).then_some(())).await;
+        }
+        let job = failed().await.remove(0);
+        let text = |field: &str| job[field].to_string().replace('"', "");
+        [("", text("number")), ("cid", text("subject"))].into()
+    }
+
+    /// Alters the stored block that consists of `word`.
+    fn corrupt(&self, word: &str) {
+        for entry in fs::read_dir(self.daemon.data_dir().join("segments")).unwrap() {
+            let file = File::options().read(true).write(true).open(entry.unwrap().path()).unwrap();
+            let mut start = Vec::new();
+            (&file).take(1 << 20).read_to_end(&mut start).unwrap();
+            if let Some(at) = start.windows(word.len()).position(|bytes| bytes == word.as_bytes()) {
+                file.write_all_at(b"!", at as u64).unwrap();
+                return file.sync_all().unwrap();
+            }
+        }
+        panic!("no segment holds {word:?}");
+    }
+}
