@@ -39,7 +39,7 @@ fn a_directory_of_the_released_build_opens_and_upgrades() {
 
     daemon.retry("POST /api/v1/cluster/upgrade", "");
     daemon.retry("PUT /api/v1/cluster/gc", pause);
-    daemon.wait_until("the new format", || format() == "2\n");
+    daemon.wait_until("the new format", || format() == "3\n");
     drop(daemon);
     assert_has_the_fixture(&Daemon::start(dir.path(), "true", &[]));
 }

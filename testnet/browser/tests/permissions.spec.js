@@ -64,6 +64,22 @@ test("an administrator restricts a user, grants access and reads the audit log",
   await ui.expectNoOverflow();
 });
 
+test("an administrator sets and removes a user's quota", async ({ ui, page, cluster }) => {
+  await cluster.api("POST", "users", { name: "tenant", restricted: true });
+  const quota = () => cluster.api("GET", "users/tenant/quota");
+  await ui.signIn("users");
+  await ui.click("Quota", ui.row("tenant"));
+  await ui.complete("Save", { "Size quota": "1.5", "Bucket quota": "0" });
+  expect(await quota()).toMatchObject({ quota_bytes: 1.5 * 2 ** 30, quota_buckets: 0 });
+
+  await ui.click("Quota", ui.row("tenant"));
+  await expect(ui.dialog.getByLabel("Bucket quota")).toHaveValue("0");
+  await ui.expectAccessible();
+  await page.screenshot({ path: test.info().outputPath("quota.png") });
+  await ui.complete("Save", { "Bucket quota": "" });
+  expect(await quota()).toMatchObject({ quota_bytes: 1.5 * 2 ** 30, quota_buckets: null });
+});
+
 test("a restricted user works in granted buckets and sees no others", async ({
   ui,
   page,

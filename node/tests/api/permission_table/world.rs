@@ -87,7 +87,9 @@ impl World {
         decoder.finish().unwrap();
         let describe = |(key, value): &(bytes::Bytes, bytes::Bytes)| match key[..] {
             [table, ..] if BACKGROUND_TABLES.contains(&table) => None,
+            // Session leases and cluster time.
             [b'l', 0, ..] => None,
+            [b'@', section, ..] if section != b'v' => None,
             // A rejected commit renews the sender's own upload.
             [b'l', 1, ..] => Some(key.escape_ascii().to_string()),
             _ => Some(format!("{} = {}", key.escape_ascii(), value.escape_ascii())),
