@@ -35,6 +35,9 @@ pub(super) struct Chaos {
     /// Run shard K of N: every N-th scenario, starting with the K-th.
     #[arg(long, value_name = "K/N", default_value = "1/1")]
     share: chaos::Share,
+    /// Succeed even if this system cannot run some scenarios, or parts of them.
+    #[arg(long, env = "SHOAL_ALLOW_SKIPS")]
+    allow_skips: bool,
     /// List the scenarios without running them.
     #[arg(long)]
     list: bool,
@@ -51,7 +54,12 @@ impl Suite {
             }
             Self::Chaos(args) => {
                 cables::enter()?;
-                runtime.block_on(chaos::run(&args.only, args.share, args.operations))
+                runtime.block_on(chaos::run_with(
+                    &args.only,
+                    args.share,
+                    args.operations,
+                    args.allow_skips,
+                ))
             }
             #[cfg(feature = "benchmarks")]
             Self::Bench(args) => {

@@ -21,6 +21,19 @@ fn up_works_with_private_metrics() {
     assert_eq!(status.matches("sees 2 of 2 alive").count(), 2, "{status}");
 }
 
+#[test]
+fn skipped_scenarios_fail_the_run_unless_they_are_allowed() {
+    // Without `unshare` on `PATH`, there are no network namespaces.
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = "chaos --only nat --only wan";
+    let mut command = Command::new(env!("CARGO_BIN_EXE_testnet"));
+    command.env("PATH", dir.path()).env_remove("SHOAL_ALLOW_SKIPS").args(arguments.split(' '));
+    assert_eq!(command.output().unwrap().status.code(), Some(1));
+    let out = testnet(dir.path(), &format!("{arguments} --allow-skips"));
+    assert!(out.contains("SKIPPED nat") && out.contains("SKIPPED wan"), "{out}");
+    assert!(out.ends_with("0 passed, 0 failed, 2 skipped\n"), "{out}");
+}
+
 #[cfg(feature = "benchmarks")]
 #[test]
 fn compare_measures_shoal_and_skips_missing_rivals() {

@@ -29,7 +29,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     match Tmpfs::mount(ctx.folder()?, DEVICE_BYTES) {
         Some(device) => by_device(ctx, &device).await.context("by its device"),
         None => {
-            ctx.note("skipped the full-device case: mounting a small file system requires root");
+            ctx.skip("the full-device case must mount a small file system, which requires root");
             Ok(())
         }
     }

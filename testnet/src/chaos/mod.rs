@@ -1,8 +1,7 @@
-//! Faults and bad input on real processes: scenarios that break something and see what a client sees.
+//! Scenarios that inject faults and invalid input into real daemons, and check what clients see.
 //!
-//! Each scenario starts a small network of its own in a temporary folder and takes it down, also when it
-//! fails. Nothing here waits for a fixed time: conditions are looked at until they hold or a deadline passes.
-//! Never: links the daemon; it is known by its ports, its files and its log alone.
+//! Each scenario runs its own small network in a temporary directory. It polls conditions until a
+//! deadline instead of sleeping, and observes a daemon only through its ports, files and log.
 
 mod appends;
 mod ask;
@@ -66,4 +65,4 @@ pub(crate) mod wait;
 mod wan;
 mod winners;
 
-pub use runner::{Share, list, run};
+pub use runner::{Share, list, run, run_with};

@@ -39,7 +39,7 @@ const RESTARTS_MAX: usize = 10;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     if !has_entered() {
-        ctx.note("skipped: network namespaces are not available");
+        ctx.skip("network namespaces are not available");
         return Ok(());
     }
     let announce = format!("/ip4/{SITE_A}/tcp/4779");

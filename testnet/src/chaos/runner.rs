@@ -316,20 +316,33 @@ pub fn list() {
     }
 }
 
-/// Runs this share of the scenarios of these names, of all when there is none, and prints how each ended. Returns
-/// whether all passed. `operations`: how many clients do in the scenario of histories. An interrupt takes the
-/// running one's network down and ends the run.
+/// Runs a share of the named scenarios, or of all if `only` is empty, and prints each result.
+/// Returns whether all passed; a skipped scenario did not. `operations` is the length of the client
+/// histories. An interrupt stops the current scenario's network and ends the run.
 ///
 /// # Errors
-/// A name is not known, or the run was interrupted.
+/// A name is unknown, or the run was interrupted.
 pub async fn run(only: &[String], share: Share, operations: u64) -> anyhow::Result<bool> {
+    run_with(only, share, operations, false).await
+}
+
+/// Like [`run`]. With `allow_skips`, scenarios that this system cannot run do not fail the run.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_with(
+    only: &[String],
+    share: Share,
+    operations: u64,
+    allow_skips: bool,
+) -> anyhow::Result<bool> {
     if let Some(name) = only.iter().find(|name| !SCENARIOS.iter().any(|one| one.name == **name)) {
         let names: Vec<&str> = SCENARIOS.iter().map(|one| one.name).collect();
         bail!("unknown scenario {name} (available: {})", names.join(", "));
     }
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    let (mut passed, mut failed) = (0_usize, 0_usize);
+    let (mut passed, mut failed, mut skipped) = (0_usize, 0_usize, 0_usize);
     let chosen =
         |scenario: &&Scenario| only.is_empty() || only.iter().any(|name| name == scenario.name);
     for scenario in SCENARIOS.iter().filter(chosen).skip(share.first).step_by(share.every) {
@@ -345,7 +358,12 @@ pub async fn run(only: &[String], share: Share, operations: u64) -> anyhow::Resu
         for note in ctx.notes() {
             println!("   {}: {note}", scenario.name);
         }
+        let skips = ctx.skips();
         match outcome {
+            Ok(()) if !skips.is_empty() => {
+                skipped += 1;
+                println!("SKIPPED {}: {} ({seconds:.1} s)", scenario.name, skips.join("; "));
+            }
             Ok(()) => {
                 passed += 1;
                 println!("ok {} ({seconds:.1} s)", scenario.name);
@@ -359,8 +377,12 @@ pub async fn run(only: &[String], share: Share, operations: u64) -> anyhow::Resu
             }
         }
     }
-    println!("{passed} passed, {failed} failed");
-    Ok(failed == 0)
+    println!("{passed} passed, {failed} failed, {skipped} skipped");
+    let has_forbidden_skips = skipped > 0 && !allow_skips;
+    if has_forbidden_skips {
+        println!("Skipped scenarios fail the run. Pass --allow-skips to accept them.");
+    }
+    Ok(failed == 0 && !has_forbidden_skips)
 }
 
 /// Runs one scenario; a panic in it is its failure, and so is a network that it leaves behind.

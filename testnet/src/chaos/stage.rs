@@ -25,6 +25,7 @@ pub(super) struct Ctx {
 #[derive(Debug, Default)]
 struct Record {
     notes: Vec<String>,
+    skips: Vec<String>,
     log_tails: Vec<String>,
     leftovers: Vec<String>,
 }
@@ -45,7 +46,17 @@ impl Ctx {
         self.operations
     }
 
-    /// Tells something that is neither success nor failure, such as what could not be tried here.
+    /// Records that all or part of the scenario cannot run here, so it does not count as passed.
+    pub(super) fn skip(&self, reason: &str) {
+        with(&self.record, |record| record.skips.push(reason.to_owned()));
+    }
+
+    /// Returns the reasons given to [`Self::skip`].
+    pub(super) fn skips(&self) -> Vec<String> {
+        with(&self.record, |record| record.skips.clone())
+    }
+
+    /// Adds a line to the scenario's output.
     pub(super) fn note(&self, note: impl Into<String>) {
         with(&self.record, |record| record.notes.push(note.into()));
     }

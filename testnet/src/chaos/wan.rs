@@ -25,7 +25,7 @@ const CLIENTS: u64 = 3;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     if !has_entered() {
-        ctx.note("skipped: this system does not allow network namespaces");
+        ctx.skip("network namespaces are not available");
         return Ok(());
     }
     let flags = ["--timeouts", "wan"].map(str::to_owned).to_vec();

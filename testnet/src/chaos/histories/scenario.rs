@@ -78,7 +78,7 @@ pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         faults.leaders
     ));
     if !has_entered() {
-        ctx.note("skipped partitions: cannot create network namespaces on this system");
+        ctx.skip("partitions need network namespaces, which are not available");
     }
     let surprises = world.surprises();
     ensure!(
