@@ -25,7 +25,7 @@ use super::quota::UploadMeter;
 use super::upload::{
     OnFailure, Piece, UploadOptions, Uploaded, adopt, upload_block, upload_pieces,
 };
-use super::{ObjectContext, write};
+use super::{ObjectContext, release, write};
 use crate::env::Env;
 use crate::meta::Freshness;
 
@@ -87,6 +87,7 @@ pub(crate) async fn begin_upload_with_ttl<E: Env>(
     let upload = started.owner();
     let op = Op::BeginUpload { upload, ttl_ms: millis(ttl) };
     context.meta.propose(op, actor, COMMIT_TIMEOUT).await?;
+    started.leave_to_lease();
     Ok((upload, ttl))
 }
 
@@ -99,7 +100,9 @@ pub async fn end_upload<E: Env>(
     actor: Actor,
     upload: OwnerId,
 ) -> Result<(), Fault> {
-    context.meta.propose(Op::EndUpload { upload }, actor, COMMIT_TIMEOUT).await.map(drop)
+    context.meta.propose(Op::EndUpload { upload }, actor, COMMIT_TIMEOUT).await?;
+    release::release_if_dead(context, upload).await;
+    Ok(())
 }
 
 /// Stores bytes as part of an upload.

@@ -8,15 +8,20 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use protocol::metadata::{UploadState, query};
 use protocol::wire::{Class, Reply, Request};
 use protocol::{Fault, Kind, OwnerId, PeerId};
 use tracing::debug;
 
 use super::ObjectContext;
 use crate::env::Env;
+use crate::meta::Freshness;
 
 /// Timeout per peer, which must walk all of the owner's references.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a client that ends an upload waits for its space.
+const EARLY_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Totals across the peers that responded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,6 +30,22 @@ pub(super) struct FreedBlocks {
     pub(super) blocks: u64,
     /// Bytes in those blocks.
     pub(super) bytes: u64,
+}
+
+/// Frees the blocks of an ended upload ahead of garbage collection, so that the client's next
+/// upload finds the space.
+pub(super) async fn release_if_dead<E: Env>(context: &ObjectContext<E>, upload: OwnerId) {
+    let releasing = async {
+        let state =
+            context.meta.read(Freshness::Latest, move |state| query::upload_state(state, upload));
+        // In any other state, a commit may reference the blocks.
+        if matches!(state.await, Ok(UploadState::Dead)) {
+            let view = context.peers.view();
+            let online = view.peers().keys().copied().filter(|peer| view.is_there(*peer)).collect();
+            release(context, upload, &online).await;
+        }
+    };
+    context.env.within(EARLY_RELEASE_TIMEOUT, releasing).await;
 }
 
 /// Releases an owner on those of `peers` that are reachable.

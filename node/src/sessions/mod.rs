@@ -1,11 +1,10 @@
-//! Under whose name uploads store their blocks, until a committed object refers to them.
+//! Allocates upload IDs, and protects an upload's blocks until an object references them.
 //!
-//! A session is a lease in the cluster's metadata; an upload's owner is a session and a number. While the
-//! session lives, blocks of its uploads are kept though nothing refers to them yet; once it is closed, what
-//! was not committed can never be again, and is freed (see `protocol::metadata`). One is opened by the first
-//! upload, renewed while uploads go on, and closed soon after the last one, or when it has grown old, so that
-//! what failed uploads left does not wait for others. Never: touches a block.
+//! A session is a lease in the metadata, and an upload ID is a session and a counter. Garbage
+//! collection keeps the blocks of a session's uploads until the upload ends or the session closes.
+//! The first upload opens a session, which closes when it is idle or old.
 
+mod discard;
 mod task;
 
 use std::sync::Arc;
@@ -17,38 +16,51 @@ use tokio::sync::{mpsc, oneshot};
 use crate::env::Env;
 use crate::meta::Meta;
 
-/// Uploads that wait for a session to be opened: as many as may be under way.
+/// Uploads that may wait for a session to open.
 const REQUESTS_MAX: usize = 256;
 
-/// An upload under way. Its blocks are safe while this lives and the cluster can be reached.
+/// An upload in progress. Its blocks are safe while this value lives and the cluster is reachable.
+/// If it is dropped without a commit, they are freed.
 #[derive(Debug)]
 pub struct Upload {
     owner: OwnerId,
     session: Arc<Session>,
+    is_leased: bool,
 }
 
 impl Upload {
-    /// Returns who refers to the upload's blocks.
+    /// Returns the ID under which the upload references its blocks.
     #[must_use]
     pub fn owner(&self) -> OwnerId {
         self.owner
+    }
+
+    /// Leaves the upload to a lease of its own, which has been committed.
+    pub(crate) fn leave_to_lease(mut self) {
+        self.is_leased = true;
     }
 }
 
 impl Drop for Upload {
     fn drop(&mut self) {
         self.session.active.fetch_sub(1, Ordering::Relaxed);
+        if !self.is_leased {
+            // If the queue is full, closing the session frees the blocks.
+            self.session.finished.try_send(self.owner).ok();
+        }
     }
 }
 
-/// An open session, and how many uploads go on in it.
+/// An open session.
 #[derive(Debug)]
 struct Session {
     id: u64,
+    /// Uploads in progress.
     active: AtomicU64,
+    finished: mpsc::Sender<OwnerId>,
 }
 
-/// Begins uploads. Clones are handles to the same service.
+/// Begins uploads. Clones share the same service.
 #[derive(Clone, Debug)]
 pub struct Sessions {
     requests: mpsc::Sender<oneshot::Sender<Result<Upload, Fault>>>,
@@ -59,14 +71,16 @@ impl Sessions {
     #[must_use]
     pub fn start<E: Env>(env: E, meta: Meta<E>) -> Self {
         let (requests, waiting) = mpsc::channel(REQUESTS_MAX);
-        env.clone().spawn("sessions", task::Task::new(env, meta).run(waiting));
+        let (finished, to_check) = mpsc::channel(discard::BATCH_MAX);
+        env.spawn("sessions.discard", discard::run(env.clone(), meta.clone(), to_check));
+        env.clone().spawn("sessions", task::Task::new(env, meta, finished).run(waiting));
         Self { requests }
     }
 
-    /// Begins an upload. The first one waits for the session to be committed.
+    /// Begins an upload. The first one waits for its session to be committed.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] when the cluster cannot agree now.
+    /// [`Kind::Unavailable`] without a quorum.
     pub async fn begin(&self) -> Result<Upload, Fault> {
         let stopped = || Fault::new(Kind::Unavailable, "this peer is shutting down");
         let (reply, begun) = oneshot::channel();

@@ -1,4 +1,4 @@
-//! The one task that opens, renews and closes the sessions of this peer.
+//! The task that opens, renews and closes the sessions of this peer.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use protocol::limits::MEMBER_SESSIONS_MAX;
 use protocol::metadata::{Actor, Op, Outcome, upload_in};
-use protocol::{Fault, Instant, Kind};
+use protocol::{Fault, Instant, Kind, OwnerId};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, warn};
 
@@ -17,25 +17,25 @@ use super::{Session, Upload};
 use crate::env::Env;
 use crate::meta::Meta;
 
-/// How long a session outlives its gateway: longer than a change of leader takes, several times over.
+/// How long a session outlives its gateway. It covers several leader elections.
 const SESSION_TTL: Duration = Duration::from_secs(60);
 
-/// How often a session with uploads under way is renewed.
+/// How often a session with active uploads is renewed.
 const RENEW_EVERY: Duration = Duration::from_secs(15);
 
-/// How long a session stays open without an upload: the next one mostly comes soon.
+/// How long an idle session stays open for the next upload.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
-/// Age at which a session takes no more uploads: what failed ones left is freed after it ends.
+/// Age at which a session takes no more uploads. Closing it frees any blocks that remain uncommitted.
 const AGE_MAX: Duration = Duration::from_secs(300);
 
-/// How often the sessions are looked at.
+/// How often the sessions are checked.
 const TICK: Duration = Duration::from_secs(1);
 
 /// How long the cluster may take to commit a session.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Sessions that are open at once, with as much room for those of the process before, which may not have run out.
+/// Open sessions. Half of the limit is left for unexpired sessions of the previous process.
 const SESSIONS_MAX: usize = MEMBER_SESSIONS_MAX / 2;
 
 struct Open {
@@ -44,35 +44,36 @@ struct Open {
     opened: Instant,
     renewed: Instant,
     used: Instant,
-    /// Whether something is being agreed on about it.
+    /// Whether a renewal or close is in flight.
     is_pending: bool,
-    /// Whether its closing was asked for: it may be closed already, whatever became of the answer.
+    /// Whether a close was proposed. It may have been applied even if the request failed.
     is_closing: bool,
 }
 
-/// What is done for an open session.
+/// A proposal about an open session.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Care {
+enum Action {
     Renew,
     Close,
 }
 
-/// What became of it: the session, what was done, and since when a renewal counts.
-type Cared = (u64, Care, Instant, Result<(), Fault>);
+/// The session, the action, when it was proposed, and its result.
+type Completion = (u64, Action, Instant, Result<(), Fault>);
 
 pub(super) struct Task<E: Env> {
     env: E,
     meta: Meta<E>,
     /// Oldest first; the last one takes new uploads unless it is old.
     open: Vec<Open>,
-    /// Renewals and closings under way, at most one for each session. Uploads do not wait for them: while the cluster
-    /// has no leader, they take their time.
-    care: FuturesUnordered<Pin<Box<dyn Future<Output = Cared> + Send>>>,
+    /// Proposals in flight, at most one per session. They can take long without a leader, so
+    /// uploads do not wait for them.
+    pending: FuturesUnordered<Pin<Box<dyn Future<Output = Completion> + Send>>>,
+    finished: mpsc::Sender<OwnerId>,
 }
 
 impl<E: Env> Task<E> {
-    pub(super) fn new(env: E, meta: Meta<E>) -> Self {
-        Self { env, meta, open: Vec::new(), care: FuturesUnordered::new() }
+    pub(super) fn new(env: E, meta: Meta<E>, finished: mpsc::Sender<OwnerId>) -> Self {
+        Self { env, meta, open: Vec::new(), pending: FuturesUnordered::new(), finished }
     }
 
     pub(super) async fn run(
@@ -82,17 +83,17 @@ impl<E: Env> Task<E> {
         loop {
             let tick = self.env.sleep_until(self.env.now().after(TICK));
             tokio::select! {
-                biased; // uploads that wait come before housekeeping, which is due by the second
+                biased; // waiting uploads come before housekeeping
                 request = waiting.recv() => {
                     let Some(reply) = request else { return };
                     let begun = self.begin().await;
-                    // Whoever asked may have gone; then the upload ends with its value.
+                    // If the caller has gone, dropping the value ends the upload.
                     drop(reply.send(begun));
                 }
-                Some(cared) = self.care.next(), if !self.care.is_empty() => self.note(cared),
+                Some(completion) = self.pending.next(), if !self.pending.is_empty() => self.complete(completion),
                 () = tick => {}
             }
-            self.keep();
+            self.maintain();
         }
     }
 
@@ -111,7 +112,7 @@ impl<E: Env> Task<E> {
         last.next += 1;
         last.used = now;
         last.session.active.fetch_add(1, Ordering::Relaxed);
-        Ok(Upload { owner, session: Arc::clone(&last.session) })
+        Ok(Upload { owner, session: Arc::clone(&last.session), is_leased: false })
     }
 
     async fn open(&mut self) -> Result<(), Fault> {
@@ -121,7 +122,7 @@ impl<E: Env> Task<E> {
         let raft_id = self.meta.raft_id().0;
         let op = Op::OpenSession { raft_id, ttl_ms: millis(SESSION_TTL) };
         let Outcome::SessionOpened { session: id } =
-            self.meta.propose(op, Actor::System, PATIENCE).await?
+            self.meta.propose(op, Actor::System, COMMIT_TIMEOUT).await?
         else {
             return Err(Fault::new(
                 Kind::Internal,
@@ -129,7 +130,8 @@ impl<E: Env> Task<E> {
             ));
         };
         let now = self.env.now();
-        let session = Arc::new(Session { id, active: AtomicU64::new(0) });
+        let session =
+            Arc::new(Session { id, active: AtomicU64::new(0), finished: self.finished.clone() });
         self.open.push(Open {
             session,
             next: 0,
@@ -142,8 +144,8 @@ impl<E: Env> Task<E> {
         Ok(())
     }
 
-    /// Begins to renew the sessions that are used and to close those that are not.
-    fn keep(&mut self) {
+    /// Starts renewing active sessions and closing idle ones.
+    fn maintain(&mut self) {
         let now = self.env.now();
         let newest = self.open.last().map(|open| open.session.id);
         for open in &mut self.open {
@@ -155,37 +157,37 @@ impl<E: Env> Task<E> {
             let idle = now.since(open.used);
             let is_over = idle >= IDLE_MAX || (Some(id) != newest && idle > Duration::ZERO);
             let is_due = is_active && now.since(open.renewed) >= RENEW_EVERY;
-            let (care, op) = if is_over {
-                (Care::Close, Op::CloseSession { session: id })
+            let (action, op) = if is_over {
+                (Action::Close, Op::CloseSession { session: id })
             } else if is_due {
-                (Care::Renew, Op::RenewSession { session: id })
+                (Action::Renew, Op::RenewSession { session: id })
             } else {
                 continue;
             };
             if std::mem::replace(&mut open.is_pending, true) {
                 continue;
             }
-            open.is_closing |= care == Care::Close;
+            open.is_closing |= action == Action::Close;
             let meta = self.meta.clone();
-            self.care.push(Box::pin(async move {
-                let outcome = meta.propose(op, Actor::System, PATIENCE).await;
-                (id, care, now, outcome.map(|_| ()))
+            self.pending.push(Box::pin(async move {
+                let outcome = meta.propose(op, Actor::System, COMMIT_TIMEOUT).await;
+                (id, action, now, outcome.map(|_| ()))
             }));
         }
     }
 
-    fn note(&mut self, (session, care, began, outcome): Cared) {
-        match (care, &outcome) {
+    fn complete(&mut self, (session, action, began, outcome): Completion) {
+        match (action, &outcome) {
             (_, Ok(())) => {}
-            (Care::Renew, Err(fault)) => {
+            (Action::Renew, Err(fault)) => {
                 warn!(session, err = %fault, "cannot renew upload session");
             }
-            // Not renewed any more, it ends by itself.
-            (Care::Close, Err(fault)) => {
+            // It expires, because it is no longer renewed.
+            (Action::Close, Err(fault)) => {
                 debug!(session, err = %fault, "cannot close upload session")
             }
         }
-        if care == Care::Close && outcome.is_ok() {
+        if action == Action::Close && outcome.is_ok() {
             self.open.retain(|open| open.session.id != session);
         } else if let Some(open) = self.open.iter_mut().find(|open| open.session.id == session) {
             open.is_pending = false;

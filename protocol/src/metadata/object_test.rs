@@ -341,6 +341,31 @@ fn an_upload_lives_by_its_session_its_own_lease_or_what_refers_to_it() {
 }
 
 #[test]
+fn from_level_3_an_ended_upload_does_not_wait_for_its_session() {
+    use super::{ControlOp, FeatureLevel};
+    use UploadState::{Dead, InProgress, Referenced};
+    for (level, ended) in
+        [(FeatureLevel::ACCESS_CONTROL, InProgress), (FeatureLevel::DATA_SAFETY, Dead)]
+    {
+        let (mut world, session) = World::founded();
+        let members = query::members(&world.map, None, 10).unwrap();
+        let members = members.iter().map(|member| member.raft_id).collect();
+        world.system(Op::Control(ControlOp::RaiseLevel { level, members })).unwrap();
+        let uploads = [1, 2, 3, 4].map(|number| upload(session, number));
+        let [leased, streamed, committed, of_another_user] = uploads;
+        world.user("ann", Op::BeginUpload { upload: leased, ttl_ms: 1000 }).unwrap();
+        world.user("ann", put(&object("docs", "a"), committed, Precondition::default())).unwrap();
+        world.user("ann", Op::EndUpload { upload: leased }).unwrap();
+        world.system(Op::EndUpload { upload: streamed }).unwrap();
+        world.system(Op::EndUpload { upload: committed }).unwrap();
+        world.user("bob", Op::EndUpload { upload: of_another_user }).unwrap();
+        assert_eq!(uploads.map(|id| state(&world, id)), [ended, ended, Referenced, InProgress]);
+        let late = world.user("ann", put(&object("docs", "b"), streamed, Precondition::default()));
+        assert_eq!(late.is_ok(), ended == InProgress);
+    }
+}
+
+#[test]
 fn who_gets_the_name_of_a_removed_user_gets_none_of_their_uploads() {
     let (mut world, session) = World::founded();
     let [begun, kept] = [1, 2].map(|number| upload(session, number));

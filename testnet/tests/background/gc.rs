@@ -130,6 +130,23 @@ fn with_peer(test: impl AsyncFnOnce(Peer)) {
 }
 
 #[test]
+fn a_dropped_upload_is_collected_while_its_session_stays_open() {
+    with_peer(async |peer| {
+        let begin = async || peer.node.objects().sessions.begin().await.unwrap();
+        let (cancelled, committed, active) = (begin().await, begin().await, begin().await);
+        let late_owner = cancelled.owner();
+        put(peer.store(), 0, cancelled.owner()).await;
+        peer.commit(1, committed.owner()).await;
+        put(peer.store(), 2, active.owner()).await;
+        drop((cancelled, committed));
+        assert_eq!(peer.remaining().await, [1, 2]);
+        // A write that was still in flight.
+        put(peer.store(), 3, late_owner).await;
+        assert_eq!(peer.remaining().await, [1, 2]);
+    });
+}
+
+#[test]
 fn every_kind_of_death_is_collected_without_a_sweep() {
     with_peer(async |peer| {
         let [sweeps, ..] = peer.reads();

@@ -185,10 +185,19 @@ impl Step<'_> {
 
     pub(super) fn end_upload_asked(&mut self, upload: OwnerId) -> Result<Outcome, Stop> {
         let lease: Option<Lease> = self.get(&keys::lease(&LeaseId::Upload(upload)))?;
+        // Only a peer may end an upload that has no lease, because nothing records its user.
+        let may_discard = lease.is_some() || self.user().is_none();
         if let Some(user) = lease.and_then(|lease| lease.user) {
             self.need_uploader(&user, upload)?;
         }
         self.end_upload(upload)?;
+        // Otherwise the session would keep the blocks until its other uploads have finished.
+        if may_discard
+            && query::level(&self.draft)? >= FeatureLevel::DATA_SAFETY
+            && query::state(&self.draft, upload)? == query::Known::Open
+        {
+            self.bury_upload(upload)?;
+        }
         Ok(Outcome::Done)
     }
 
