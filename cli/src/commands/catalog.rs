@@ -1,4 +1,4 @@
-//! `shoal catalog`: the clusters that are known, and how far what they publish is known here.
+//! `shoal catalog`: lists known clusters and the state of their cached catalogs.
 
 use protocol::api::{Clusters, KnownCluster, SearchState};
 
@@ -8,10 +8,10 @@ use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output;
 
-/// Shows what the first peer that answers knows.
+/// Shows the clusters that the first responding peer knows.
 ///
 /// # Errors
-/// The most telling of the peers' refusals.
+/// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     what: &CatalogCommand,
@@ -40,20 +40,7 @@ fn show(found: &Clusters) -> Result<(), Failure> {
     if found.clusters.is_empty() {
         return output::line("No other clusters have been discovered.");
     }
-    let rows = found.clusters.iter().map(|cluster| {
-        let state = match cluster.state {
-            SearchState::Searched => "cached",
-            SearchState::Building => "syncing",
-            SearchState::Unreachable => "unreachable",
-            SearchState::TooLarge => "too large to cache",
-            SearchState::Asked | SearchState::Unanswered | SearchState::PassedOver => {
-                "searched remotely"
-            }
-            SearchState::CutOff => "blocked: invalid data",
-        };
-        let [name, id, peers, entries, cached, age, _] = cells(cluster);
-        [name, id, peers, entries, cached, age, state.to_owned()]
-    });
+    let rows = found.clusters.iter().map(cells);
     output::table(
         ["CLUSTER", "ID", "PEERS", "ENTRIES", "CACHED", "AGE", "STATE"],
         &rows.collect::<Vec<_>>(),
@@ -63,14 +50,14 @@ fn show(found: &Clusters) -> Result<(), Failure> {
 /// Returns the piped format, which scripts rely on.
 fn lines(found: &Clusters) -> Vec<String> {
     let own = &found.own;
-    let told = match (own.told, own.entries) {
-        (false, _) => "no object was ever published, so nobody is told of a catalog".to_owned(),
+    let published = match (own.told, own.entries) {
+        (false, _) => "0 public objects (no catalog is announced until you publish)".to_owned(),
         (true, 1) => "1 public object".to_owned(),
         (true, entries) => format!("{entries} public objects"),
     };
-    let mut lines = vec![format!("this cluster: {}  {}  {told}", own.name, own.id)];
+    let mut lines = vec![format!("this cluster: {}  {}  {published}", own.name, own.id)];
     if found.clusters.is_empty() {
-        lines.push("no other cluster is known yet".to_owned());
+        lines.push("no other clusters have been discovered".to_owned());
         return lines;
     }
     lines.push(row(
@@ -87,14 +74,14 @@ fn row([name, id, peers, entries, held, age, state]: [String; 7]) -> String {
 fn cells(cluster: &KnownCluster) -> [String; 7] {
     let age = cluster.age_ms.map_or_else(|| "-".to_owned(), |age| format!("{} s", age / 1000));
     let state = match cluster.state {
-        SearchState::Searched => "known",
-        SearchState::Building => "being learned",
-        SearchState::Unreachable => "does not answer",
-        SearchState::TooLarge => "too large to be kept",
+        SearchState::Searched => "cached",
+        SearchState::Building => "syncing",
+        SearchState::Unreachable => "unreachable",
+        SearchState::TooLarge => "too large to cache",
         SearchState::Asked | SearchState::Unanswered | SearchState::PassedOver => {
-            "too large to be kept: asked by searches"
+            "searched remotely"
         }
-        SearchState::CutOff => "left alone: it told what cannot be true",
+        SearchState::CutOff => "blocked: invalid data",
     };
     [
         cluster.name.clone(),
@@ -114,12 +101,15 @@ mod tests {
     use super::lines;
 
     #[test]
-    fn each_cluster_is_a_line_and_who_publishes_nothing_is_told_so() {
+    fn lists_this_cluster_and_one_line_per_remote_cluster() {
         let own =
             OwnCatalog { id: "aa".to_owned(), name: "home".to_owned(), entries: 0, told: false };
         let mut found = Clusters { own, clusters: Vec::new() };
-        let told = lines(&found).join("\n");
-        assert!(told.contains("nobody is told") && told.contains("no other cluster"), "{told}");
+        let shown = lines(&found).join("\n");
+        assert!(
+            shown.contains("no catalog is announced") && shown.contains("no other cluster"),
+            "{shown}"
+        );
         found.clusters.push(KnownCluster {
             id: "bb".to_owned(),
             name: "reef".to_owned(),
@@ -131,10 +121,10 @@ mod tests {
             state: SearchState::Unreachable,
             contacts: Vec::new(),
         });
-        let told = lines(&found);
-        assert_eq!(told.len(), 3);
-        for part in ["reef", "bb", "5", "300", "299", "7 s", "does not answer"] {
-            assert!(told[2].contains(part), "{part} is not in {}", told[2]);
+        let shown = lines(&found);
+        assert_eq!(shown.len(), 3);
+        for part in ["reef", "bb", "5", "300", "299", "7 s", "unreachable"] {
+            assert!(shown[2].contains(part), "{part} is not in {}", shown[2]);
         }
     }
 }

@@ -11,10 +11,10 @@ use crate::commands::repair::seconds;
 use crate::failure::Failure;
 use crate::output;
 
-/// Shows the queue of the first peer that answers, or settles what it gave up.
+/// Shows the queue of the first peer that responds, or acts on its failed jobs.
 ///
 /// # Errors
-/// The most telling of the peers' refusals.
+/// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     what: Option<&QueueCommand>,
@@ -36,47 +36,48 @@ pub(crate) async fn run(
                 let (path, doing) = (format!("queue/{job}/retry"), format!("retry job {job}"));
                 Question::change(Method::POST, path, doing)
             };
-            settle(endpoints, selection, retry, json).await
+            settle(endpoints, selection, retry, "retrying", json).await
         }
         Some(QueueCommand::Forget(selection)) => {
             let forget = |job| {
                 let (path, doing) = (format!("queue/{job}"), format!("discard job {job}"));
                 Question::change(Method::DELETE, path, doing)
             };
-            settle(endpoints, selection, forget, json).await
+            settle(endpoints, selection, forget, "discarded", json).await
         }
     }
 }
 
-/// Returns the queue of the first peer that answers.
+/// Returns the queue of the first peer that responds.
 ///
 /// # Errors
-/// The most telling of the peers' refusals.
+/// The most specific error from the endpoints.
 pub(crate) async fn queue(endpoints: &Endpoints) -> Result<Queue, Failure> {
     Ok(Question::get("queue", "read the queue").ask(endpoints).await?)
 }
 
-/// Asks for something for each of the jobs, and shows the queue after that where JSON is wanted.
+/// Sends a request for each selected job. `verb` describes the action in the output.
 async fn settle(
     endpoints: &Endpoints,
     selection: &JobSelection,
     question: impl Fn(u64) -> Question,
+    verb: &str,
     json: bool,
 ) -> Result<(), Failure> {
-    // Each peer counts its own jobs: no other one may take its place from here on.
+    // Job numbers are local to a peer, so later requests must not fail over.
     let dead = queue(endpoints).await?.dead_letters;
     let jobs = if selection.all {
         dead.into_iter().map(|letter| letter.number).collect()
     } else {
         selection.jobs.clone()
     };
-    // One that is refused holds up none of the others.
+    // A failed request does not stop the others.
     let mut refused = None;
     let mut settled = 0;
     for job in &jobs {
         match question(*job).tell_it(endpoints).await {
             Ok(()) => settled += 1,
-            // All that are left: this one was settled by somebody else meanwhile.
+            // The job was retried or discarded in the meantime.
             Err(fault) if selection.all && fault.kind == Kind::NotFound => {}
             Err(fault) => refused = refused.or(Some(fault)),
         }
@@ -88,7 +89,10 @@ async fn settle(
         }
         return Err(fault.into());
     }
-    if json { output::json(&queue(endpoints).await?) } else { Ok(()) }
+    if json {
+        return output::json(&queue(endpoints).await?);
+    }
+    output::line(&format!("{verb} {settled} failed {}", if settled == 1 { "job" } else { "jobs" }))
 }
 
 fn show(queue: &Queue) -> Result<(), Failure> {
@@ -126,15 +130,17 @@ fn lines(queue: &Queue) -> Vec<String> {
     let mut lines = vec![counts(queue), amount(queue)];
     let kinds = queue.by_kind.iter().filter(|(_, jobs)| **jobs > 0);
     lines.extend(kinds.map(|(kind, jobs)| format!("{kind}: {jobs} jobs")));
-    lines.extend(queue.got.iter().map(|got| format!("took from {}: {}", got.peer, moved(got))));
-    lines.extend(queue.given.iter().map(|given| format!("{} took: {}", given.peer, moved(given))));
+    lines.extend(queue.got.iter().map(|got| format!("stolen from {}: {}", got.peer, moved(got))));
+    lines.extend(
+        queue.given.iter().map(|given| format!("stolen by {}: {}", given.peer, moved(given))),
+    );
     lines.extend(queue.dead_letters.iter().map(dead_letter));
     lines
 }
 
 fn counts(queue: &Queue) -> String {
     format!(
-        "{} waiting  {} running  {} taken by others  {} to be tried again  {} given up  {} of others here",
+        "{} waiting  {} running  {} leased to other peers  {} awaiting retry  {} failed  {} leased from other peers",
         queue.ready, queue.running, queue.granted, queue.pausing, queue.dead, queue.taken,
     )
 }
@@ -148,7 +154,7 @@ fn amount(queue: &Queue) -> String {
         0 => "-".to_owned(),
         rate => format!("{}/s", output::bytes_text(rate)),
     };
-    format!("to move {}  {oldest}  rate {rate}", output::bytes_text(queue.bytes))
+    format!("to transfer {}  {oldest}  rate {rate}", output::bytes_text(queue.bytes))
 }
 
 fn moved(moved: &Moved) -> String {
@@ -157,7 +163,7 @@ fn moved(moved: &Moved) -> String {
 
 fn dead_letter(letter: &DeadLetter) -> String {
     format!(
-        "given up: job {}  {}  {}  attempts {}  {}",
+        "failed: job {}  {}  {}  attempts {}  {}",
         letter.number, letter.kind, letter.subject, letter.attempts, letter.reason,
     )
 }
@@ -171,19 +177,19 @@ mod tests {
     #[test]
     fn an_empty_queue_is_two_lines() {
         let shown = lines(&Queue::default());
-        let counts = "0 waiting  0 running  0 taken by others  0 to be tried again  0 given up  0 of others here";
-        assert_eq!(shown, [counts, "to move 0 B  empty  rate -"]);
+        let counts = "0 waiting  0 running  0 leased to other peers  0 awaiting retry  0 failed  0 leased from other peers";
+        assert_eq!(shown, [counts, "to transfer 0 B  empty  rate -"]);
     }
 
     #[test]
-    fn a_full_queue_is_told_by_states_kinds_peers_and_what_was_given_up() {
+    fn a_busy_queue_lists_states_kinds_peers_and_failed_jobs() {
         let moved = |peer: &str, jobs| Moved { peer: peer.to_owned(), jobs, bytes: 2048 };
         let letter = DeadLetter {
             number: 7,
             kind: "repair".to_owned(),
             subject: "partition 3".to_owned(),
             attempts: 8,
-            reason: "nobody holds it".to_owned(),
+            reason: "no peer has the block".to_owned(),
         };
         let queue = Queue {
             peer: "12D3Kab".to_owned(),
@@ -205,13 +211,13 @@ mod tests {
         };
         let shown = lines(&queue);
         let expected = [
-            "12 waiting  2 running  30 taken by others  1 to be tried again  1 given up  4 of others here",
-            "to move 4.00 KiB  oldest 90 s  rate 1.00 KiB/s",
+            "12 waiting  2 running  30 leased to other peers  1 awaiting retry  1 failed  4 leased from other peers",
+            "to transfer 4.00 KiB  oldest 90 s  rate 1.00 KiB/s",
             "repair: 5 jobs",
             "replicate: 40 jobs",
-            "took from 12D3Kad: 4 jobs, 2.00 KiB",
-            "12D3Kac took: 30 jobs, 2.00 KiB",
-            "given up: job 7  repair  partition 3  attempts 8  nobody holds it",
+            "stolen from 12D3Kad: 4 jobs, 2.00 KiB",
+            "stolen by 12D3Kac: 30 jobs, 2.00 KiB",
+            "failed: job 7  repair  partition 3  attempts 8  no peer has the block",
         ];
         assert_eq!(shown, expected);
     }

@@ -10,10 +10,10 @@ use crate::commands::queue;
 use crate::failure::Failure;
 use crate::output;
 
-/// Shows how repair stands in the cluster, as the first peer says that answers.
+/// Shows the cluster's repair progress.
 ///
 /// # Errors
-/// The most telling of the peers' refusals.
+/// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     what: &RepairCommand,
@@ -21,7 +21,7 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     match what {
         RepairCommand::Status => {
-            let report = report(endpoints, Of::All).await?;
+            let report = report(endpoints, Scope::All).await?;
             if json {
                 return output::json(&report);
             }
@@ -49,10 +49,10 @@ pub(crate) async fn run(
     }
 }
 
-/// Shows or starts the scrub of the first peer that answers.
+/// Shows or starts the scrub of the first peer that responds.
 ///
 /// # Errors
-/// The most telling of the peers' refusals.
+/// The most specific error from the endpoints.
 pub(crate) async fn scrub(
     endpoints: &Endpoints,
     what: &ScrubCommand,
@@ -63,13 +63,13 @@ pub(crate) async fn scrub(
             let question = Question::change(Method::POST, "repair/scrub", "start a scrub");
             question.tell(endpoints).await?;
             if json {
-                output::json(&report(endpoints, Of::One).await?.status.scrub)
+                output::json(&report(endpoints, Scope::One).await?.status.scrub)
             } else {
-                Ok(())
+                output::line("scrub started on this peer; follow it with `shoal scrub status`")
             }
         }
         ScrubCommand::Status => {
-            let progress = report(endpoints, Of::One).await?.status.scrub;
+            let progress = report(endpoints, Scope::One).await?.status.scrub;
             if json {
                 output::json(&progress)
             } else if output::is_terminal() {
@@ -81,27 +81,32 @@ pub(crate) async fn scrub(
     }
 }
 
-/// Has every peer free what nothing refers to any more.
+/// Starts garbage collection on every online peer.
 ///
 /// # Errors
-/// The most telling of the peers' refusals.
+/// The most specific error from the endpoints.
 pub(crate) async fn collect(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
     let question = Question::change(Method::POST, "repair/collect", "start garbage collection");
     question.tell(endpoints).await?;
-    if json { output::json(&queue::queue(endpoints).await?) } else { Ok(()) }
+    if json {
+        return output::json(&queue::queue(endpoints).await?);
+    }
+    output::line(
+        "garbage collection started on every online peer; deleted data is kept until its grace period ends",
+    )
 }
 
-/// Who is asked how it stands.
+/// The scope of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Of {
-    /// The peer that answers.
+enum Scope {
+    /// The responding peer.
     One,
     /// The whole cluster.
     All,
 }
 
-async fn report(endpoints: &Endpoints, of: Of) -> Result<RepairReport, Failure> {
-    let own = (of == Of::One).then_some(true);
+async fn report(endpoints: &Endpoints, scope: Scope) -> Result<RepairReport, Failure> {
+    let own = (scope == Scope::One).then_some(true);
     let question = Question::get("repair", "read the repair status").parameter_if("own", own);
     Ok(question.ask(endpoints).await?)
 }
@@ -111,12 +116,8 @@ fn repair_fields(status: &RepairStatus) -> Vec<(&'static str, String)> {
     let mut fields =
         vec![("Under-replicated blocks", format!("{}{partial}", status.blocks_missing_copies))];
     if status.blocks_missing_copies > 0 {
-        let groups =
-            status.blocks_by_missing_copies.iter().zip(1..).filter(|(blocks, _)| **blocks > 0);
-        let groups: Vec<_> =
-            groups.map(|(blocks, lost)| format!("{blocks} missing {lost}")).collect();
         fields.extend([
-            ("By missing replicas", groups.join(", ")),
+            ("By missing replicas", by_missing_replicas(status)),
             ("Data to copy", output::bytes_text(status.bytes_missing)),
             ("Rate", format!("{}/s", output::bytes_text(status.rate_bytes_per_s))),
             ("Time remaining", status.left_ms.map_or("unknown".to_owned(), output::duration_text)),
@@ -132,6 +133,14 @@ fn repair_fields(status: &RepairStatus) -> Vec<(&'static str, String)> {
         fields.push(("Failed repairs", format!("{} (see `shoal queue`)", status.copies_given_up)));
     }
     fields
+}
+
+fn by_missing_replicas(status: &RepairStatus) -> String {
+    let groups = status.blocks_by_missing_copies.iter().zip(1..).filter(|(blocks, _)| **blocks > 0);
+    let groups = groups.map(|(blocks, missing)| {
+        format!("{blocks} missing {missing} {}", if missing == 1 { "replica" } else { "replicas" })
+    });
+    groups.collect::<Vec<_>>().join(", ")
 }
 
 pub(crate) fn scrub_state(progress: &ScrubProgress) -> String {
@@ -173,7 +182,7 @@ fn scrub_summary(progress: &ScrubProgress) -> String {
         )
     };
     format!(
-        "scrub: {present}  passes {}  read {} blocks ({})  corrupt {}  written anew {}",
+        "scrub: {present}  passes {}  read {} blocks ({})  corrupt {}  repaired {}",
         progress.passes,
         progress.blocks,
         output::bytes_text(progress.bytes),
@@ -182,39 +191,35 @@ fn scrub_summary(progress: &ScrubProgress) -> String {
     )
 }
 
-/// Returns a time as people read it, in whole seconds, rounded up: `90 s`.
+/// Formats milliseconds as whole seconds, rounded up: `90 s`.
 pub(crate) fn seconds(millis: u64) -> String {
     format!("{} s", millis.div_ceil(1000))
 }
 
 /// Returns the piped format, which scripts rely on.
 fn summary(status: &RepairStatus) -> String {
-    const NONE: &str = "no block is known to lack copies";
-    let mut more = if status.is_more { "  there may be more" } else { "" }.to_owned();
+    const NONE: &str = "no under-replicated blocks";
+    let mut more = if status.is_more { "  the count may be incomplete" } else { "" }.to_owned();
     match status.peers_away {
         0 => {}
-        1 => more += "  one peer is away: its copies are not counted",
-        peers => more += &format!("  {peers} peers are away: their copies are not counted"),
+        1 => more += "  1 peer is offline: its replicas are not counted",
+        peers => more += &format!("  {peers} peers are offline: their replicas are not counted"),
     }
     if status.copies_given_up > 0 {
-        more += &format!("  given up {} copies: see shoal queue", status.copies_given_up);
+        more += &format!("  failed repairs {}: see `shoal queue`", status.copies_given_up);
     }
     if status.blocks_missing_copies == 0 {
-        let waits = if status.copies_given_up > 0 { "nothing waits to be copied" } else { NONE };
+        let waits = if status.copies_given_up > 0 { "no repairs are pending" } else { NONE };
         return format!("{waits}{more}");
     }
-    let copies = status.blocks_by_missing_copies.iter().zip(1..);
-    let copies = copies.filter(|(blocks, _)| **blocks > 0);
-    let copies: Vec<String> =
-        copies.map(|(blocks, copies)| format!("{blocks} lack {copies}")).collect();
     let left = match status.left_ms {
         Some(millis) => seconds(millis),
         None => "-".to_owned(),
     };
     format!(
-        "blocks that lack copies {} ({})  to copy {}  rate {}/s  left {left}{more}",
+        "under-replicated blocks {} ({})  to copy {}  rate {}/s  left {left}{more}",
         status.blocks_missing_copies,
-        copies.join(", "),
+        by_missing_replicas(status),
         output::bytes_text(status.bytes_missing),
         output::bytes_text(status.rate_bytes_per_s),
     )
@@ -227,7 +232,7 @@ mod tests {
     use super::{scrub_summary, summary};
 
     #[test]
-    fn a_line_tells_how_far_the_scrub_is_or_when_it_begins() {
+    fn the_scrub_line_shows_progress_or_the_next_pass() {
         let waiting = ScrubProgress { left_ms: 90_000, passes: 2, ..ScrubProgress::default() };
         let shown = scrub_summary(&waiting);
         assert!(shown.contains("next pass in 90 s") && shown.contains("passes 2"), "{shown}");
@@ -242,17 +247,18 @@ mod tests {
     }
 
     #[test]
-    fn a_line_tells_what_lacks_and_whether_that_is_all() {
+    fn the_repair_line_shows_missing_replicas_and_incomplete_counts() {
         let done = RepairStatus { left_ms: Some(0), ..RepairStatus::default() };
-        assert_eq!(summary(&done), "no block is known to lack copies");
+        assert_eq!(summary(&done), "no under-replicated blocks");
         let begun = RepairStatus { is_more: true, ..done.clone() };
-        assert_eq!(summary(&begun), "no block is known to lack copies  there may be more");
+        assert_eq!(summary(&begun), "no under-replicated blocks  the count may be incomplete");
         let alone = RepairStatus { peers_away: 1, ..done.clone() };
-        let told = "is known to lack copies  one peer is away: its copies are not counted";
-        assert!(summary(&alone).ends_with(told), "{}", summary(&alone));
+        let expected =
+            "no under-replicated blocks  1 peer is offline: its replicas are not counted";
+        assert!(summary(&alone).ends_with(expected), "{}", summary(&alone));
         let lost = RepairStatus { copies_given_up: 5, is_more: false, ..begun.clone() };
-        let told = "nothing waits to be copied  given up 5 copies: see shoal queue";
-        assert_eq!(summary(&lost), told);
+        let expected = "no repairs are pending  failed repairs 5: see `shoal queue`";
+        assert_eq!(summary(&lost), expected);
         let lacking = RepairStatus {
             blocks_missing_copies: 5,
             bytes_missing: 2048,
@@ -262,6 +268,10 @@ mod tests {
             ..RepairStatus::default()
         };
         let shown = summary(&lacking);
-        assert!(shown.contains("5 (4 lack 1, 1 lack 3)") && shown.contains("left 2 s"), "{shown}");
+        assert!(
+            shown.contains("5 (4 missing 1 replica, 1 missing 3 replicas)")
+                && shown.contains("left 2 s"),
+            "{shown}"
+        );
     }
 }

@@ -98,7 +98,7 @@ async fn step<E: Env>(
     }
     let seated: BTreeSet<u64> = status.members.iter().map(|seat| seat.raft_id.0).collect();
     if let Some(new) = members.iter().find(|member| !seated.contains(&member.raft_id)) {
-        info!(raft_id = %RaftId(new.raft_id), peer = %new.peer, "adding Raft learner");
+        info!(raft_id = %RaftId(new.raft_id), peer = %new.peer, name = %new.name, "adding Raft learner");
         meta.add_learner(RaftId(new.raft_id), new.peer).await?;
         return Ok(true);
     }
@@ -126,7 +126,10 @@ async fn step<E: Env>(
         return Ok(false);
     }
     let after: BTreeSet<RaftId> = change.applied(&voters).into_iter().map(RaftId).collect();
-    info!(?change, "changing Raft voters");
+    let name = |id: &u64| wanted.get(id).map_or("a removed peer", |member| member.name.as_str());
+    let promoted = after.iter().find(|id| !voters.contains(&id.0)).map(|id| name(&id.0));
+    let demoted = change.demoted().as_ref().map(name);
+    info!(promoted, demoted, voters = after.len(), "changing Raft voters");
     meta.change_voters(&after, status.membership).await?;
     Ok(true)
 }

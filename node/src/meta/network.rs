@@ -72,11 +72,11 @@ impl<E: Env> RaftTransport<E> {
         let internal = |error: FormatError| {
             Fault::new(Kind::Internal, format!("invalid Raft message: {error}"))
         };
-        let body = seal("letter", &Letter { cluster, from, to, ask }).map_err(internal)?;
+        let body = seal("Raft request", &Letter { cluster, from, to, ask }).map_err(internal)?;
         let timeout = timeout.saturating_add(transfer_time(body.len() as u64));
         let request = Request::Meta { body };
         match self.rpc.call(peer, Class::Control, request, timeout).await? {
-            Reply::Meta { body } => open("answer", &body).map_err(internal),
+            Reply::Meta { body } => open("Raft response", &body).map_err(internal),
             Reply::Put(_)
             | Reply::Held { .. }
             | Reply::Block(_)

@@ -200,7 +200,7 @@ impl<E: Env> RollbackCheck<E> {
         } else if answer == Answer::Noted {
             None
         } else {
-            let detail = format!("peer {peer} did not record this peer's incarnation: {answer:?}");
+            let detail = format!("peer {peer} sent an unexpected response to the rollback check");
             return Err(Fault::new(Kind::Unavailable, detail));
         };
         let mut state = self.lock();

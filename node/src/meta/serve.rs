@@ -29,14 +29,14 @@ impl<E: Env> Meta<E> {
     /// [`Kind::Invalid`] if it is malformed, or [`Kind::Internal`] if Raft has failed on this peer.
     pub async fn serve(&self, from: PeerId, body: Bytes) -> Result<Bytes, Fault> {
         let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
-        let envelope: Letter = open("letter", &body).map_err(invalid)?;
+        let envelope: Letter = open("Raft request", &body).map_err(invalid)?;
         let response = if self.is_addressed_to_us(from, &envelope) {
             self.handle_request(from, envelope.from, envelope.ask).await?
         } else {
             self.metrics().messages_refused.inc();
             Answer::Misdelivered
         };
-        seal("answer", &response).map_err(invalid)
+        seal("Raft response", &response).map_err(invalid)
     }
 
     fn is_addressed_to_us(&self, from: PeerId, envelope: &Letter) -> bool {

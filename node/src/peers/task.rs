@@ -224,10 +224,16 @@ impl<E: Env> Task<E> {
             if was == Some(info.liveness) {
                 continue;
             }
+            let state = match info.liveness {
+                Liveness::Alive => "alive",
+                Liveness::Suspect => "suspect",
+                Liveness::Dead => "dead",
+                Liveness::Left => "removed",
+            };
             if was.is_some() && info.liveness == Liveness::Dead {
-                warn!(%peer, name = %info.name, state = ?info.liveness, "peer is offline");
+                warn!(%peer, name = %info.name, %state, "peer is offline");
             } else {
-                info!(%peer, name = %info.name, state = ?info.liveness, "peer state changed");
+                info!(%peer, name = %info.name, %state, "peer state changed");
             }
         }
     }

@@ -50,7 +50,9 @@ pub(super) async fn read(disk: &impl Disk) -> Result<Stored, DiskError> {
                     stored.numbers = stored.numbers.max(row.job.id.number.saturating_add(1));
                     stored.rows.push(row);
                 }
-                Err(error) => error!(?key, err = %error, "cannot decode a stored job"),
+                Err(error) => {
+                    error!(key = %protocol::metadata::s3::hex(&key), err = %error, "cannot decode a stored job")
+                }
             }
         }
         if is_last {
@@ -65,7 +67,7 @@ pub(super) fn put(changes: &[Change], batch: &mut Batch) {
         match change {
             Change::Add(row) | Change::Update(row) => match row.encode() {
                 Ok(bytes) => batch.put(Map::Jobs, key_of(row.job.id.number), bytes),
-                Err(error) => error!(job = ?row.job.id, err = %error, "cannot store a job"),
+                Err(error) => error!(job = row.job.id.number, err = %error, "cannot store a job"),
             },
             Change::Remove(job) => batch.delete(Map::Jobs, key_of(job.number)),
             Change::Numbers(numbers) => {

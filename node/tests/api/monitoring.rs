@@ -22,6 +22,7 @@ async fn status_covers_every_peer_and_survives_the_loss_of_quorum() {
             && status.peers.iter().all(|peer| peer.stats.is_some())
     })
     .await;
+    a0.log_line("changing Raft voters promoted=\"a").await;
     for peer in status.peers {
         let stats = peer.stats.unwrap();
         assert!(peer.reachable && peer.clock_offset_ms.is_some());

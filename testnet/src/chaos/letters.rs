@@ -31,7 +31,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let given_up = letters(ctx, &url, OBJECTS.len()).await?;
     let told = shoal(&folder, &[&url], &["queue"]).await?.expect(0)?.out;
     for letter in &given_up {
-        let line = format!("given up: job {}  scrub  {}", letter.number, letter.subject);
+        let line = format!("failed: job {}  scrub  {}", letter.number, letter.subject);
         ensure!(
             told.contains(&line) && told.contains("no replica of block"),
             "no {line:?} in {told}"
@@ -39,7 +39,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
 
     let told = shoal(&folder, &[&url], &["repair", "status"]).await?.expect(0)?.out;
-    ensure!(told.contains("given up 2 copies"), "the output omits the failed jobs: {told}");
+    ensure!(told.contains("failed repairs 2"), "the output omits the failed jobs: {told}");
 
     // Whoever has the file stores it again: its block is whole, and nothing is left to be done.
     let [stored, lost] = OBJECTS.map(|content| cid(content).to_string());

@@ -83,7 +83,7 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
     // Whichever peer is asked tells of all.
     let elsewhere = stage.url("a0")?;
     let told = shoal(&folder, &[&elsewhere], &["repair", "status"]).await?.expect(0)?.out;
-    let counted = format!("written anew {}", damaged.len());
+    let counted = format!("repaired {}", damaged.len());
     ensure!(told.contains(&counted), "no {counted:?} in {told}");
     read(ctx, &stage, &kept).await?;
     ctx.note(format!(

@@ -177,7 +177,7 @@ impl<E: Env> Scrubber<E> {
         let done = self.machine.status(0);
         self.machine.ended(now);
         self.metrics.passes.inc();
-        info!(blocks = done.blocks, bytes = done.bytes, found = done.found, "scrub pass ended");
+        info!(blocks = done.blocks, bytes = done.bytes, corrupt = done.found, "scrub pass ended");
         self.save_cursor().await;
     }
 
