@@ -1,6 +1,4 @@
-//! `shoal cluster`: who is in the cluster, who may join, and who leaves.
-//!
-//! Never: decides what is safe; the cluster does.
+//! `shoal cluster`: shows the cluster, and manages its members and join tickets.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: it waits in real time for a peer to be drained"
@@ -8,7 +6,10 @@
 
 use std::time::Duration;
 
-use protocol::api::{Cluster, CreateInvite, Invited, Invites, Peer, SetClusterSettings, SetPeer};
+use protocol::api::{
+    Capacity, CapacityState, Cluster, CreateInvite, Invited, Invites, Peer, SetClusterSettings,
+    SetPeer, Status,
+};
 use protocol::{Fault, Kind};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
@@ -23,15 +24,17 @@ use crate::commands::{backup, settings};
 use crate::failure::Failure;
 use crate::output::{self, Progress};
 
-/// How long a peer is asked to wait with its answer about a drain: well below the time after which it
-/// counts as gone.
+/// How long one drain request waits. It must be well below the request timeout.
 const DRAIN_POLL: Duration = Duration::from_secs(5);
 const _: () = assert!(DRAIN_POLL.as_secs() * 2 < ANSWER_TIMEOUT.as_secs());
 
-/// Does what is asked with the cluster of the first peer that answers.
+/// Longer than a peer waits for the other members' statistics.
+const CAPACITY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs a subcommand against the first peer that responds.
 ///
 /// # Errors
-/// The most telling of the peers' refusals.
+/// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     what: &ClusterCommand,
@@ -43,10 +46,16 @@ pub(crate) async fn run(
         }
         ClusterCommand::Status => {
             let cluster = read(endpoints).await?;
+            let capacity = capacity(endpoints).await;
             if json {
-                return output::json(&settings::with_versions(endpoints, &cluster).await);
+                let mut document = settings::with_versions(endpoints, &cluster).await;
+                if let Some(capacity) = capacity {
+                    document["capacity"] = json!(capacity);
+                }
+                return output::json(&document);
             }
-            output::line(&output::plain(&summary(&cluster)))?;
+            let space = capacity.as_ref().map(space_summary).unwrap_or_default();
+            output::line(&output::plain(&format!("{}{space}", summary(&cluster))))?;
             table(cluster.peers)
         }
         ClusterCommand::Peers => {
@@ -72,7 +81,7 @@ pub(crate) async fn run(
             if json {
                 return output::json(&json!({ "id": id }));
             }
-            output::line(&output::plain(&format!("withdrew ticket {id}")))
+            output::line(&output::plain(&format!("revoked ticket {id}")))
         }
         ClusterCommand::Drain { peer, wait } => drain(endpoints, peer, *wait, json).await,
         ClusterCommand::Remove { peer, force } => {
@@ -103,6 +112,12 @@ async fn read(endpoints: &Endpoints) -> Result<Cluster, Fault> {
     Question::get("cluster", "read the cluster status").ask(endpoints).await
 }
 
+/// Returns the usable space, unless the endpoint is too old or too slow to report it.
+async fn capacity(endpoints: &Endpoints) -> Option<Capacity> {
+    let request = Question::get("status", "read the usable space").within(CAPACITY_TIMEOUT);
+    request.impatient().ask::<Status>(endpoints).await.ok()?.capacity
+}
+
 async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), Failure> {
     let body = CreateInvite { valid_ms: args.valid_for.map(millis), label: args.label.clone() };
     let question = Question::change(Method::POST, "cluster/invites", "create a join ticket");
@@ -131,10 +146,10 @@ async fn set(
     if json { output::json(&peer) } else { table(vec![peer]) }
 }
 
-/// Asks for a drain until it is done.
+/// Starts a drain and waits for it to finish.
 ///
 /// # Errors
-/// [`Kind::Unavailable`] if it takes longer than `wait`; the peer goes on.
+/// [`Kind::Unavailable`] if it takes longer than `wait`; draining continues.
 async fn drain(
     endpoints: &Endpoints,
     named: &str,
@@ -179,7 +194,7 @@ async fn drain(
     output::line(&output::plain(&line))
 }
 
-/// Returns what a drain may be waiting for: copies need peers to hold them.
+/// Names the offline peers, which can hold up a drain.
 fn offline_note(cluster: &Cluster) -> String {
     let offline =
         cluster.peers.iter().filter(|peer| peer.state != "alive" && peer.state != "draining");
@@ -190,7 +205,7 @@ fn offline_note(cluster: &Cluster) -> String {
     }
 }
 
-/// Returns the peer that is meant: by its id, its name, or the beginning of its id.
+/// Finds a peer by its id, its name or an id prefix.
 ///
 /// # Errors
 /// [`Kind::NotFound`] if there is none, [`Kind::Conflict`] if there are several.
@@ -199,7 +214,7 @@ async fn find(endpoints: &Endpoints, named: &str) -> Result<Peer, Fault> {
 }
 
 fn choose(peers: Vec<Peer>, named: &str) -> Result<Peer, Fault> {
-    let is_meant: [fn(&Peer, &str) -> bool; 3] = [
+    let matches: [fn(&Peer, &str) -> bool; 3] = [
         |peer, named| peer.peer_id == named,
         |peer, named| peer.name == named,
         |peer, named| peer.peer_id.starts_with(named),
@@ -207,8 +222,8 @@ fn choose(peers: Vec<Peer>, named: &str) -> Result<Peer, Fault> {
     if named.is_empty() {
         return Err(Fault::new(Kind::Invalid, "the peer name is empty"));
     }
-    for is_meant in is_meant {
-        let mut found = peers.iter().filter(|peer| is_meant(peer, named));
+    for matches in matches {
+        let mut found = peers.iter().filter(|peer| matches(peer, named));
         let Some(peer) = found.next() else { continue };
         let others: Vec<_> = found.map(|peer| peer.peer_id.as_str()).collect();
         if others.is_empty() {
@@ -243,6 +258,21 @@ fn summary(cluster: &Cluster) -> String {
         cluster.leader.as_deref().unwrap_or("-"),
         cluster.peers.len()
     )
+}
+
+/// Returns the fields that follow [`summary`] on its line.
+fn space_summary(capacity: &Capacity) -> String {
+    let [usable, free] = [capacity.usable_bytes, capacity.free_bytes].map(output::bytes_text);
+    let mut text = format!("  usable {usable}  free {free}");
+    if !capacity.limited_by.is_empty() {
+        text += &format!("  limited by {}", capacity.limited_by.join(","));
+    }
+    if capacity.state == CapacityState::Full {
+        text += "  full: uploads fail";
+    } else if capacity.state == CapacityState::Reduced {
+        text += "  low on space: new data gets fewer replicas or zones";
+    }
+    text
 }
 
 fn table(peers: Vec<Peer>) -> Result<(), Failure> {
@@ -294,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_may_be_switched_off_is_told_from_one_that_may_not() {
+    fn a_drained_peer_is_distinguished_from_a_draining_one() {
         let shown = |state: &str, drained| {
             let [_, _, shown, ..] =
                 row(Peer { state: state.to_owned(), drained, ..peers().remove(0) });
@@ -306,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_meant_by_id_then_by_name_then_by_the_beginning_of_an_id() {
+    fn peers_are_matched_by_id_then_name_then_id_prefix() {
         let chosen = |named: &str| choose(peers(), named).map(|peer| peer.name);
         assert_eq!(chosen("12D3Kab").as_deref(), Ok("attic"), "an id before a name");
         assert_eq!(chosen("12D3Kac").as_deref(), Ok("house"), "an id before what begins like it");

@@ -15,7 +15,10 @@ pub(crate) fn print(status: &Status) -> Result<(), Failure> {
     if status.gc_paused {
         cluster += ". Garbage collection is paused; resume it with `shoal gc --resume`.";
     }
-    for paragraph in [&status.health.summary, &cluster] {
+    // The health summary already reports a lack of space.
+    let space = status.capacity.as_ref().map(|capacity| &capacity.summary);
+    let space = space.filter(|space| !status.health.summary.contains(*space));
+    for paragraph in [Some(&status.health.summary), space, Some(&cluster)].into_iter().flatten() {
         super::line(&(wrap(paragraph, prose_width()).join("\n") + "\n"))?;
     }
     let rows = status.peers.iter().map(|member| {

@@ -34,6 +34,32 @@ fn peer(cluster_id: &str, summary: &str) -> Fake {
     fake
 }
 
+#[test]
+fn piped_and_json_status_show_the_usable_space() {
+    let (home, fake) = (home(), Fake::start());
+    let capacity = json!({ "state": "full", "summary": "", "replicas": 3, "raw_bytes": 9000,
+        "usable_bytes": 2048, "free_bytes": 0, "writable_bytes": 0, "limited_by": ["b", "c"] });
+    let mut status = json!(Status::default());
+    status["capacity"] = capacity.clone();
+    fake.script("GET /api/v1/status", &[(200, &status.to_string())]);
+    fake.script("GET /api/v1/cluster", &[(200, CLUSTER)]);
+    let run = |args: &[&str]| text(&shoal(&[&fake.url], args, home.path()));
+    let piped = run(&["cluster", "status"]);
+    let fields = "usable 2.00 KiB  free 0 B  limited by b,c  full: uploads fail\nPEER";
+    assert!(piped.contains(fields), "{piped}");
+    let document: Value = serde_json::from_str(&run(&["cluster", "status", "--json"])).unwrap();
+    assert_eq!(document["capacity"], capacity);
+}
+
+#[test]
+fn maintenance_commands_say_what_they_started() {
+    let (home, fake) = (home(), Fake::start());
+    fake.script("POST /api/v1/repair/", &[(202, "")]);
+    let run = |args: &[&str]| text(&shoal(&[&fake.url], args, home.path()));
+    assert!(run(&["gc"]).starts_with("garbage collection started"));
+    assert!(run(&["scrub", "start"]).starts_with("scrub started"));
+}
+
 /// The client on a pseudo-terminal, provided by `script` from util-linux.
 struct Terminal {
     child: Child,
@@ -97,7 +123,7 @@ fn queue_and_repair_change_their_layout_only_on_a_terminal() {
     peer.script("GET /api/v1/repair", &[(200, &json!(RepairStatus::default()).to_string())]);
     for (line, terminal, piped) in [
         ("queue", "Waiting ", "0 waiting"),
-        ("repair status", "Under-replicated blocks  0", "no block is known"),
+        ("repair status", "Under-replicated blocks  0", "no under-replicated blocks"),
         ("scrub status", "Scrub ", "scrub: next pass"),
     ] {
         assert!(Terminal::start(&[&peer.url], line, home.path()).finish("").starts_with(terminal));

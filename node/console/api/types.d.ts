@@ -142,8 +142,17 @@ export interface Status {
   leader: string | null;
   replicas: number;
   health: Health;
+  capacity: Capacity | null;
   repair: Repair;
   peers: Peer[];
+}
+
+export interface Capacity {
+  state: "available" | "reduced" | "full";
+  replicas: number;
+  usable_bytes: number;
+  free_bytes: number;
+  limited_by: string[];
 }
 
 export interface Health {

@@ -70,6 +70,9 @@ async fn send<E: Env>(env: &E, ticket: &Ticket, question: Bytes) -> Result<Welco
             }
         }
     }
+    if let Some(clock) = protocol::api::clock_error(env.wall()) {
+        last.detail = format!("cannot join the cluster: {clock}");
+    }
     Err(last)
 }
 

@@ -64,3 +64,17 @@ pub struct Usage {
     /// Number of blocks stored.
     pub blocks: u64,
 }
+
+impl Usage {
+    /// Returns how many more bytes a store with the default reserve accepts. `database` is the
+    /// index's file system, if it is not that of the blocks.
+    pub(crate) fn free_bytes(self, blocks: Space, database: Option<Space>) -> u64 {
+        let settings = StoreSettings::with_capacity(self.capacity_bytes);
+        let above_reserve =
+            |space: Space| space.free_bytes.saturating_sub(settings.reserve_on(space));
+        if database.is_some_and(|space| above_reserve(space) == 0) {
+            return 0;
+        }
+        self.capacity_bytes.saturating_sub(self.used_bytes).min(above_reserve(blocks))
+    }
+}

@@ -3,11 +3,15 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Peer, RepairStatus};
+use super::{Capacity, CapacityState, Peer, RepairStatus};
+use crate::WallTime;
 use crate::topology::ReplicaCount;
 
 /// Peer names listed in one sentence.
 const NAMES_MAX: usize = 5;
+
+/// 1 January 1975, from when the certificates that libp2p generates are valid.
+const CERTIFICATES_VALID_FROM: WallTime = WallTime::from_unix_millis(157_766_400_000);
 
 /// Overall state of a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -16,7 +20,7 @@ pub enum HealthState {
     /// All peers are online and no block is known to be under-replicated.
     #[default]
     Healthy,
-    /// Requests are served, but peers are offline, or blocks are under-replicated or lost.
+    /// Reads are served, but peers are offline or full, or blocks are under-replicated or lost.
     Degraded,
     /// There is no quorum, or too few peers are online to accept writes.
     Unavailable,
@@ -76,7 +80,8 @@ impl Health {
                 HealthState::Unavailable,
                 format!(
                     "Unavailable for writes: too few storage peers are online ({writable} of \
-                     {write_quorum} required); start or add a peer."
+                     {write_quorum} required); {}.",
+                    write_remedy(peers, writable)
                 ),
             ),
             None => describe(peers, repair, failures_tolerated),
@@ -92,6 +97,30 @@ impl Health {
             failures_tolerated,
             lost_objects: 0,
         }
+    }
+
+    /// Adds a lack of space to the assessment.
+    #[must_use]
+    pub fn with_capacity(self, capacity: &Capacity) -> Self {
+        let summary = match (capacity.state, self.state) {
+            (CapacityState::Available, _) | (_, HealthState::Unavailable) => return self,
+            (_, HealthState::Healthy) => capacity.summary.clone(),
+            (_, HealthState::Degraded) => format!("{} {}", capacity.summary, self.summary),
+        };
+        Self { state: HealthState::Degraded, summary, ..self }
+    }
+
+    /// Blames the local clock for offline peers, if it prevents connections.
+    #[must_use]
+    pub fn with_clock(self, now: WallTime) -> Self {
+        let summary = match clock_error(now) {
+            Some(clock) if !self.quorum => format!("Unavailable: no quorum, because {clock}."),
+            Some(clock) if self.peers_online < self.peers => {
+                format!("{} Peers appear offline because {clock}.", self.summary)
+            }
+            Some(_) | None => return self,
+        };
+        Self { summary, ..self }
     }
 
     /// Adds known data loss to the assessment.
@@ -126,6 +155,30 @@ pub fn quorum_error(peers: &[Peer], has_leader: bool) -> Option<String> {
         needed => format!("start {needed} of {}", names(peers, is_offline_voter, "and")),
     };
     Some(format!("no quorum ({online} of {voters} voters reachable); {remedy}"))
+}
+
+/// Explains that a peer's clock is too far behind for a TLS handshake. Returns `None` if it is not.
+#[must_use]
+pub fn clock_error(now: WallTime) -> Option<String> {
+    (now < CERTIFICATES_VALID_FROM).then(|| {
+        let year = 1970 + now.as_unix_millis() / (365 * 86_400_000);
+        format!(
+            "this peer's clock says {year}, so it rejects the other peers' TLS certificates; set \
+             the clock and enable NTP"
+        )
+    })
+}
+
+/// Says how to accept writes again when only `writable` storage peers are online.
+fn write_remedy(peers: &[Peer], writable: u64) -> String {
+    let offline = names(peers, |peer| peer.capacity > 0 && !peer.is_online(), "or");
+    let start = if offline.is_empty() { offline } else { format!("start {offline}, or ") };
+    match writable {
+        0 => format!("{start}add a peer with capacity"),
+        _ => format!(
+            "{start}add a peer, or accept fewer replicas with `shoal cluster config --replicas {writable}`"
+        ),
+    }
 }
 
 /// Returns how many replicas the worst-off block can lose and stay readable.
@@ -183,7 +236,11 @@ fn count(peers: &[Peer], filter: impl Fn(&Peer) -> bool) -> u64 {
 /// Lists peers as "a, b or c".
 fn names(peers: &[Peer], filter: impl Fn(&Peer) -> bool, conjunction: &str) -> String {
     let selected = peers.iter().filter(|peer| filter(peer));
-    let mut names: Vec<String> = selected.map(|peer| peer.name.clone()).collect();
+    list(selected.map(|peer| peer.name.clone()).collect(), conjunction)
+}
+
+/// Lists names in order, and counts those that do not fit in a sentence.
+pub(super) fn list(mut names: Vec<String>, conjunction: &str) -> String {
     names.sort();
     if names.len() > NAMES_MAX {
         let others = names.split_off(NAMES_MAX - 1).len();
@@ -195,7 +252,7 @@ fn names(peers: &[Peer], filter: impl Fn(&Peer) -> bool, conjunction: &str) -> S
 
 #[cfg(test)]
 mod tests {
-    use super::{Health, HealthState, Peer, RepairStatus, ReplicaCount, quorum_error};
+    use super::{Health, HealthState, Peer, RepairStatus, ReplicaCount, WallTime, quorum_error};
 
     /// One letter per peer: `v` is a voter, `l` a learner; upper case is online.
     fn cluster(layout: &str) -> Vec<Peer> {
@@ -267,6 +324,26 @@ mod tests {
             "Data loss: at least 2 objects have lost blocks; run `shoal fsck`."
         );
         assert_eq!(assess(&cluster("Vvv"), 3).with_lost_objects(1).state, HealthState::Unavailable);
+    }
+
+    #[test]
+    fn a_missing_write_quorum_names_the_peer_and_the_alternatives() {
+        let summary = assess(&cluster("Vl"), 2).summary;
+        assert!(summary.contains("start a1, or add a peer"), "{summary}");
+        assert!(summary.contains("config --replicas 1"), "{summary}");
+    }
+
+    #[test]
+    fn a_clock_before_1975_is_blamed_for_offline_peers() {
+        let summary = |layout, seconds: u64| {
+            let now = WallTime::from_unix_millis(seconds * 1000);
+            assess(&cluster(layout), 3).with_clock(now).summary
+        };
+        let isolated = summary("Vvv", 60);
+        assert!(isolated.contains("clock says 1970") && !isolated.contains("start"), "{isolated}");
+        assert!(summary("VVv", 60).contains("clock says 1970"));
+        assert!(!summary("VVV", 60).contains("clock"));
+        assert!(!summary("Vvv", 157_766_400).contains("clock"));
     }
 
     #[test]

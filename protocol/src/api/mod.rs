@@ -3,6 +3,7 @@
 //! Fields are never renamed or removed, because clients of other versions read them.
 
 mod access;
+mod capacity;
 mod catalog;
 mod cluster;
 mod digest;
@@ -33,12 +34,13 @@ pub use crate::repair::{RepairStatus, ScrubProgress};
 pub use access::{
     CreateSession, CreateToken, CreateUser, Secret, Session, Token, Tokens, User, Users,
 };
+pub use capacity::{Capacity, CapacityState};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
 pub use file_attributes::{FileAttributes, InvalidAttribute};
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
-pub use health::{Health, HealthState, quorum_error};
+pub use health::{Health, HealthState, clock_error, quorum_error};
 pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
 pub use object::{
     Bucket, Buckets, Deleted, Listing, Object, ObjectOp, SetBucket, SetContent, Source,

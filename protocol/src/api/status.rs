@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Health, Peer, RepairStatus};
+use super::{Capacity, Health, Peer, RepairStatus};
 
 /// The cluster as the responding peer sees it. Returned by `GET status` and streamed by `GET events`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -31,6 +31,9 @@ pub struct Status {
     pub timeouts: crate::timeouts::TimeoutPreset,
     /// Overall health.
     pub health: Health,
+    /// Usable space; null if the cluster has too few storage peers for a write.
+    #[serde(default)]
+    pub capacity: Option<Capacity>,
     /// Repair and scrub progress, combined over the reachable peers.
     pub repair: RepairStatus,
     /// All members, sorted by name.
@@ -91,6 +94,8 @@ pub struct PeerStats {
     pub disk_free_bytes: Option<u64>,
     /// Size of that file system in bytes.
     pub disk_total_bytes: Option<u64>,
+    /// Bytes of blocks that the peer can still accept, within its capacity and its file system.
+    pub store_free_bytes: Option<u64>,
     /// Open file descriptors.
     pub open_files: Option<u64>,
     /// Soft limit on file descriptors; null if unlimited.

@@ -180,7 +180,7 @@ pub enum Refusal {
         versions: u64,
     },
     /// A bound of the bucket would be exceeded.
-    #[error("bucket {bucket} would exceed its quota of {limit} {}; remove objects or raise the quota", quota_unit(*quota))]
+    #[error("bucket {bucket} would exceed its quota of {limit} {}", quota_advice(*quota))]
     QuotaExceeded {
         /// Which.
         bucket: BucketName,
@@ -429,10 +429,16 @@ const fn bounded(what: Bounded) -> &'static str {
     }
 }
 
-const fn quota_unit(quota: Quota) -> &'static str {
+const fn quota_advice(quota: Quota) -> &'static str {
     match quota {
-        Quota::Bytes => "bytes",
-        Quota::Objects => "objects",
+        Quota::Bytes => {
+            "bytes, which also counts old versions, deleted objects in their grace period and \
+             unfinished multipart uploads; list a key's versions with `shoal versions` and free \
+             them with `shoal rm --version`, or raise the quota with `shoal bucket set --quota`"
+        }
+        Quota::Objects => {
+            "objects; remove objects, or raise the quota with `shoal bucket set --quota-objects`"
+        }
     }
 }
 

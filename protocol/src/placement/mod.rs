@@ -12,6 +12,7 @@
 //! Mirrokni, Thorup and Zadimoghaddam, "Consistent hashing with bounded loads", 2016.
 
 mod candidates;
+mod capacity;
 mod contest;
 mod evolve;
 mod movement;
@@ -21,6 +22,7 @@ mod share;
 mod table;
 mod tuning;
 
+pub(crate) use capacity::fit;
 pub use movement::{Move, Movement, moved};
 pub use partition::Partition;
 pub use table::Placement;

@@ -385,6 +385,7 @@ impl Fetch {
         if corrupt > 0 && missing + corrupt == known {
             return Fault::new(Kind::Corrupt, detail);
         }
+        let detail = detail + "; start any peers that `shoal cluster status` shows as offline";
         Fault { kind: Kind::Unavailable, detail, retry_after: Some(HOLDER_ROUND_PAUSE) }
     }
 }

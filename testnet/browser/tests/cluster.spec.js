@@ -24,6 +24,7 @@ threePeers(
     await expect(ui.uploads).toContainText(/[1-9]\d* of 20 files uploaded/);
     await ui.link("Cluster").click();
     await expect(ui.health).toContainText(/Healthy.*1 peer can fail/);
+    await expect(ui.region("Totals")).toContainText(/Free space.*usable with 3 replicas/s);
     await cluster.kill(victim);
     release();
 

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::api::{HealthState, Peer, PeerStatus, Status};
+use protocol::WallTime;
+use protocol::api::{HealthState, Peer, PeerStatus, Status, clock_error};
 use protocol::byte_count::format as bytes;
 use protocol::metadata::FeatureLevel;
 
 use super::Severity::{self, Failure, Unknown, Warning};
-use super::{Check, Finding, links, timeouts};
+use super::{Check, Finding, capacity, links, timeouts};
 use crate::client::status::Snapshot;
 use crate::output::status::name;
 
@@ -27,6 +28,7 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
         replication,
         zones,
         clock_skew,
+        capacity::check,
         disk_space,
         file_limits,
     ];
@@ -54,7 +56,9 @@ fn quorum(status: &Status) -> Vec<Finding> {
         }
         None => "No leader responds. Check the network and disks of the voters.".to_owned(),
     };
-    if !status.health.quorum {
+    if !status.health.quorum && has_unset_clock(status) {
+        check.report(Failure, format!("no quorum ({count})"), "Set this peer's clock first.");
+    } else if !status.health.quorum {
         let remedy = format!(
             "{remedy} Meanwhile, `shoald --stale-reads true` serves reads. If a majority is lost for good, see `shoald recover --help`."
         );
@@ -68,7 +72,7 @@ fn quorum(status: &Status) -> Vec<Finding> {
 fn reachability(status: &Status) -> Vec<Finding> {
     let mut check = Check::new("reachability");
     if let Some(offline) = names(status, |member| !member.reachable && !member.peer.drained) {
-        let remedy = "Start shoald there and check the network. If a peer is permanently lost, run `shoal cluster remove PEER`, which needs quorum.";
+        let remedy = "Start shoald there, and check the network and the clocks: a peer whose clock is unset cannot connect. If a peer is permanently lost, run `shoal cluster remove PEER`, which needs quorum.";
         check.report(Failure, format!("no response from {offline}"), remedy);
     }
     if let Some(drained) = names(status, |member| !member.reachable && member.peer.drained) {
@@ -97,7 +101,7 @@ fn replication(status: &Status) -> Vec<Finding> {
         check.report(
             Failure,
             "too few storage peers are online to accept writes",
-            "Start or add a peer with capacity.",
+            "Start the offline peers, add a peer with capacity, or lower the replication factor with `shoal cluster config --replicas N`.",
         );
     } else if storing < status.replicas {
         let message =
@@ -175,6 +179,10 @@ fn zones(status: &Status) -> Vec<Finding> {
 
 fn clock_skew(status: &Status) -> Vec<Finding> {
     let mut check = Check::new("clock-skew");
+    if has_unset_clock(status) {
+        let message = "this peer's clock is unset, so it rejects the other peers' TLS certificates";
+        check.report(Failure, message, "Set the clock and enable NTP.");
+    }
     let clocks = measure(&mut check, status, |member| {
         // Count only the skew that network delay cannot explain.
         let (offset, error) =
@@ -301,6 +309,11 @@ fn names(status: &Status, filter: impl Fn(&PeerStatus) -> bool) -> Option<String
         .map(|member| name(&member.peer))
         .collect();
     (!names.is_empty()).then(|| names.join(", "))
+}
+
+/// Older peers report no time.
+fn has_unset_clock(status: &Status) -> bool {
+    status.time_ms > 0 && clock_error(WallTime::from_unix_millis(status.time_ms)).is_some()
 }
 
 fn stores(peer: &Peer) -> bool {

@@ -1,5 +1,6 @@
 //! `shoal doctor`: queries every endpoint, runs the checks and prints the findings.
 
+mod capacity;
 mod checks;
 mod links;
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Each check against a healthy cluster with one defect.
 
-use protocol::api::{Health, HealthState, Link, Peer, PeerStats, PeerStatus, Status};
+use protocol::api::{Capacity, Health, HealthState, Link, Peer, PeerStats, PeerStatus, Status};
+use protocol::topology::ReplicaCount;
 
 use super::Severity::{self, Failure, Unknown, Warning};
 use super::{Finding, Snapshot, checks};
@@ -119,6 +120,29 @@ fn disk_space_and_file_limits() {
     finds(|s| stats(s).max_open_files = Some(1024), Warning, "limited to 1024");
     finds(|s| stats(s).open_files = Some(4000), Failure, "uses 4000");
     finds(|s| s.peers[1].stats = None, Unknown, "no data for b");
+}
+
+#[test]
+fn usable_space() {
+    /// Sets each peer's capacity and used space, in MiB.
+    fn resize(status: &mut Status, sizes: [(u64, u64); 3]) {
+        for (member, (capacity, used)) in status.peers.iter_mut().zip(sizes) {
+            (member.peer.capacity, member.peer.used) = (capacity << 20, used << 20);
+        }
+        status.capacity = Capacity::assess(&status.peers, ReplicaCount::new(3).unwrap());
+    }
+    assert!(problems(|s| resize(s, [(200, 10), (100, 10), (100, 10)])).is_empty());
+    finds(|s| resize(s, [(4000, 0), (100, 0), (30, 0)]), Warning, "limited by c");
+    finds(|s| resize(s, [(100, 90); 3]), Warning, "Usable space");
+    finds(|s| resize(s, [(4000, 50), (100, 50), (30, 30)]), Warning, "fewer replicas");
+    finds(|s| resize(s, [(4000, 99), (100, 99), (30, 30)]), Failure, "on b and c, so uploads fail");
+}
+
+#[test]
+fn an_unset_clock_is_blamed_instead_of_the_voters() {
+    let defect = |s: &mut Status| (s.time_ms, s.health.quorum) = (60_000, false);
+    finds(defect, Failure, "clock is unset");
+    assert!(!format!("{:?}", problems(defect)).contains("recover"));
 }
 
 #[test]

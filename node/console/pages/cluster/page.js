@@ -1,4 +1,4 @@
-// Cluster health and load. Only locks and invitations need quorum to load.
+// Cluster health and load. Only locks and invitations need a quorum, or stale reads, to load.
 
 import { getSettings, listInvites, listLocks } from "../../api/cluster.js";
 import { isAdmin } from "../../api/session.js";
@@ -25,7 +25,7 @@ import { repairCard, scrubCard } from "./maintenance.js";
 import { peerCard } from "./peers.js";
 import { settingsCard, versionsCard } from "./settings.js";
 
-/** @import { Health, Lock, Peer, Status } from "../../api/types.js" */
+/** @import { Capacity, Health, Lock, Peer, Status } from "../../api/types.js" */
 
 const HEALTH_TONES = { healthy: "good", degraded: "warn", unavailable: "bad" };
 
@@ -37,7 +37,7 @@ export function clusterPage(_params, signal) {
   const settings = new Resource(signal, getSettings);
   const hasQuorum = () => feed.latest?.health.quorum && !feed.disconnected;
   every(3000, signal, () => {
-    if (!hasQuorum()) return;
+    if (feed.disconnected) return;
     locks.poll();
     invites?.poll();
     settings.poll();
@@ -45,11 +45,11 @@ export function clusterPage(_params, signal) {
 
   /** @param {Status} status */
   function content(status) {
-    /** @type {(title: string, body: unknown) => unknown} */
-    const quorumCard = (title, body) =>
+    /** @type {(title: string, resource: { value: unknown, error: unknown }, body: unknown) => unknown} */
+    const quorumCard = (title, resource, body) =>
       card(
         title,
-        status.health.quorum
+        status.health.quorum || (resource.value && !resource.error)
           ? body
           : html`<p class="padded muted">Unavailable until quorum is restored.</p>`,
       );
@@ -65,11 +65,12 @@ export function clusterPage(_params, signal) {
       <div class="halves">
         ${repairCard(status)} ${scrubCard(status)} ${settingsCard(settings, status.health.quorum)}
         ${versionsCard(settings)}
-        ${quorumCard("Locks", [loaded(locks, "locks", lockTable), pager(locks)])}
+        ${quorumCard("Locks", locks, [loaded(locks, "locks", lockTable), pager(locks)])}
         ${
           invites &&
           quorumCard(
             "Invitations",
+            invites,
             loaded(invites, "invitations", (list) => inviteTable(list.invites, invites.reload)),
           )
         }
@@ -117,9 +118,8 @@ function sum(peers, valueOf) {
  * @param {Status} status
  * @param {Status[]} history
  */
-function totals({ health, peers, replicas }, history) {
+function totals({ health, capacity, peers, replicas }, history) {
   const used = sum(peers, (peer) => peer.used);
-  const capacity = sum(peers, (peer) => peer.capacity);
   const charts = [METRICS.clientRequests, METRICS.throughput].map((metric) =>
     chart(
       metric,
@@ -129,9 +129,21 @@ function totals({ health, peers, replicas }, history) {
   const voters = `${health.voters_online} of ${count(health.voters, "voter")}`;
   return html`<section class="totals" aria-label="Totals">
     ${figure("Peers online", `${health.peers_online} of ${health.peers}`, html`<small>${voters}</small> <small>Replication factor ${replicas}</small>`)}
-    ${figure("Storage used", bytes(used), html`<small>of ${bytes(capacity)}</small>${usageBar("Storage used", used, capacity)}`)}
-    ${charts}
+    ${capacity ? freeSpace(capacity) : figure("Storage used", bytes(used), nothing)} ${charts}
   </section>`;
+}
+
+/** @param {Capacity} capacity */
+function freeSpace({ state, replicas, usable_bytes, free_bytes, limited_by }) {
+  const limit = limited_by.length
+    ? html`<small>Limited by ${userText(limited_by.join(", "))}</small>`
+    : nothing;
+  return figure(
+    "Free space",
+    state === "full" ? "Full" : bytes(free_bytes),
+    html`<small>of ${bytes(usable_bytes)} usable with ${count(replicas, "replica")}</small>
+      ${limit}${usageBar("Usable space in use", usable_bytes - free_bytes, usable_bytes)}`,
+  );
 }
 
 /** @param {{ locks: Lock[] }} page */

@@ -16,7 +16,7 @@ use super::problem::{self, Failure};
 use super::session_store::SecretHash;
 use super::{Api, Services, session};
 use crate::access;
-use crate::api::monitor::quorum_error;
+use crate::api::monitor::outage_reason;
 use crate::env::Env;
 use crate::meta::Freshness;
 
@@ -154,11 +154,7 @@ pub(super) async fn guard(
     request: Request,
     next: Next,
 ) -> Result<Response, Failure> {
-    let attempts = match request.extensions().get::<super::stale::ReadLocally>() {
-        Some(_) => &[Freshness::Local],
-        None if request.method().is_safe() => &[Freshness::Latest],
-        None => LOCAL_FIRST,
-    };
+    let attempts = if request.method().is_safe() { &[Freshness::Latest] } else { LOCAL_FIRST };
     authenticate(&api, &services, attempts, request, next).await
 }
 
@@ -200,7 +196,7 @@ async fn authenticate(
     // The explanation names peers, so only known users get it.
     let fault = response.extensions().get::<Fault>().cloned();
     if let Some(fault) = fault.filter(|fault| fault.kind == Kind::Unavailable)
-        && let Some(reason) = quorum_error(&api.node).await
+        && let Some(reason) = outage_reason(&api.node, !is_read).await
         && let Ok(Some(_)) = credential.local_caller(api, services).await
     {
         // For a write, the original error says whether it may have been applied.

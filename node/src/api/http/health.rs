@@ -7,23 +7,23 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use prometheus_client::encoding::text::{encode, encode_registry};
+use protocol::api::clock_error;
 use protocol::metadata::{Source, query};
 use protocol::topology::Topology;
 use protocol::{Fault, Kind};
 
 use super::problem::Failure;
 use super::{Api, Services};
+use crate::env::Env;
 use crate::meta::Freshness;
 
-/// `GET /healthz`: the process answers.
+/// `GET /healthz`: the process serves HTTP.
 pub(super) async fn healthz() -> &'static str {
     "ok\n"
 }
 
-/// `GET /readyz`: requests will be served. The API starts only when the store has recovered; a peer that joined a moment
-/// ago is ready once it knows that it is a member, and with it who may ask what, and places blocks as the cluster does. One
-/// that has been out of touch with the majority of its cluster for longer than an election takes is not, until it is again.
-/// Answers at once, by what this peer knows.
+/// `GET /readyz`: this peer is a member, uses the committed topology and has recently reached a
+/// quorum. It waits for no other peer.
 pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, Failure> {
     if api.is_stopping() {
         return Err(Failure(Fault::new(Kind::Unavailable, "this peer is shutting down")));
@@ -38,15 +38,17 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
     if api.node.meta().corruption().is_some() {
         return unready("this peer's metadata is corrupt; restart it with --rejoin TICKET");
     }
-    let (is_member, agreed) = found?;
+    let (is_member, committed) = found?;
     if !is_member {
         return unready("this peer is still joining the cluster");
     }
-    if agreed.is_some_and(|epoch| epoch != api.node.peers().view().placement().topology().epoch()) {
+    if committed
+        .is_some_and(|epoch| epoch != api.node.peers().view().placement().topology().epoch())
+    {
         return unready("this peer has not applied the current topology yet");
     }
     if let Err(reason) = api.node.meta().in_touch() {
-        return unready(&reason.to_string());
+        return unready(&clock_error(api.node.env().wall()).unwrap_or_else(|| reason.to_string()));
     }
     Ok("ready\n")
 }

@@ -23,7 +23,7 @@ use crate::env::real::RealEnv;
 use crate::node::Node;
 
 pub(super) use members::cluster;
-pub(super) use quorum::quorum_error;
+pub(super) use quorum::outage_reason;
 pub(super) use requests::{RequestMetrics, RouteLabels, is_failure};
 
 /// Interval between samples, quorum checks and status events.

@@ -1,11 +1,12 @@
 //! Detects and logs the loss and return of quorum.
 
-use protocol::api;
-use tracing::{info, warn};
+use protocol::limits::DISK_RESERVE_BYTES_MAX;
+use protocol::{WallTime, api};
+use tracing::{error, info, warn};
 
 use super::{INTERVAL, LOCAL_TIMEOUT, cluster};
-use crate::env::Env;
 use crate::env::real::RealEnv;
+use crate::env::{Disk, Env};
 use crate::node::Node;
 
 /// Consecutive failed checks before a warning. One can fail just because this process was paused.
@@ -18,16 +19,43 @@ const FAILED_CHECKS_AT_STARTUP: u32 = 10;
 const LOST_MAJORITY: &str = "if another peer was recovered, restart this one with --rejoin TICKET; \
                              if a majority is lost for good, see `shoald recover --help`";
 
+/// Explains from local state why a request found the cluster unavailable, if the cause is known.
+pub(in crate::api) async fn outage_reason(node: &Node<RealEnv>, is_write: bool) -> Option<String> {
+    let reason = quorum_error(node).await;
+    if reason.is_none() && is_write && is_metadata_disk_full(node).await {
+        let reason = "the file system of this peer's data directory is full, so metadata changes \
+                      wait; free some space on it";
+        return Some(reason.to_owned());
+    }
+    reason
+}
+
+async fn is_metadata_disk_full(node: &Node<RealEnv>) -> bool {
+    let space = node.env().within(LOCAL_TIMEOUT, node.env().disk().metadata_space()).await;
+    matches!(space, Some(Ok(space)) if space.free_bytes < DISK_RESERVE_BYTES_MAX)
+}
+
 /// Explains why there is no quorum, from local state. Returns `None` if there is one.
-pub(in crate::api) async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
+async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
     let cluster = node.env().in_time(LOCAL_TIMEOUT, cluster(node)).await.ok()?;
     let reason = api::quorum_error(&cluster.peers, node.meta().in_touch().is_ok())?;
-    Some(format!("{reason}; {LOST_MAJORITY}"))
+    Some(with_remedy(&reason, node.env().wall()))
+}
+
+/// A wrong clock makes healthy voters look offline, and recovery would then do harm.
+fn with_remedy(reason: &str, now: WallTime) -> String {
+    match api::clock_error(now) {
+        Some(clock) => format!("no quorum: {clock}"),
+        None => format!("{reason}; {LOST_MAJORITY}"),
+    }
 }
 
 /// Logs each outage once, and its end.
 pub(super) async fn log_changes(node: Node<RealEnv>, is_stopping: impl Fn() -> bool) {
     let env = node.env();
+    if let Some(reason) = api::clock_error(env.wall()) {
+        error!("{reason}");
+    }
     let (mut failed, mut threshold) = (0_u32, FAILED_CHECKS_AT_STARTUP);
     while !is_stopping() {
         if node.meta().in_touch().is_ok() {
@@ -39,9 +67,21 @@ pub(super) async fn log_changes(node: Node<RealEnv>, is_stopping: impl Fn() -> b
             failed = failed.saturating_add(1);
             if failed == threshold {
                 let reason = quorum_error(&node).await;
-                warn!(reason, "quorum lost: reads and writes fail until it is restored");
+                warn!(reason, "quorum lost");
             }
         }
         env.sleep_until(env.now().after(INTERVAL)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{WallTime, with_remedy};
+
+    #[test]
+    fn recovery_is_not_suggested_to_a_peer_with_an_unset_clock() {
+        let error = |now_ms| with_remedy("no quorum", WallTime::from_unix_millis(now_ms));
+        assert!(error(60_000).contains("clock says 1970") && !error(60_000).contains("recover"));
+        assert!(error(1_800_000_000_000).contains("shoald recover"));
     }
 }

@@ -69,13 +69,15 @@ pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: 
 
 async fn measure(node: &Node<RealEnv>, old: Sample, new: Sample) -> PeerStats {
     let env = node.env();
-    let (process, space, queue) = tokio::join!(
+    let (process, space, database_space, queue) = tokio::join!(
         env.within(LOCAL_TIMEOUT, env.compute(ProcessUsage::read)),
         env.within(LOCAL_TIMEOUT, env.disk().space()),
+        env.within(LOCAL_TIMEOUT, env.disk().database_space()),
         env.in_time(LOCAL_TIMEOUT, node.queue()),
     );
     let (process, queue) = (process.unwrap_or_default(), queue.unwrap_or_default());
     let space = space.and_then(Result::ok);
+    let database_space = database_space.and_then(Result::ok).flatten();
     let window = new.at.since(old.at).max(INTERVAL);
     let rate = |count: u64| count as f64 / window.as_secs_f64();
     let byte_rate = |bytes: u64| {
@@ -103,6 +105,7 @@ async fn measure(node: &Node<RealEnv>, old: Sample, new: Sample) -> PeerStats {
         cache_hit_rate: (hits + misses > 0).then(|| hits as f64 / (hits + misses) as f64),
         disk_free_bytes: space.map(|space| space.free_bytes),
         disk_total_bytes: space.map(|space| space.total_bytes),
+        store_free_bytes: space.map(|space| node.usage().free_bytes(space, database_space)),
         open_files: process.open_files,
         max_open_files: process.max_open_files,
         memory_bytes: process.resident_bytes,

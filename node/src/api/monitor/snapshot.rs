@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use protocol::api::{Health, Peer, PeerStatus, RepairStatus, Status};
+use protocol::api::{Capacity, Health, Peer, PeerStatus, RepairStatus, Status};
 use protocol::metadata::{Source, query};
 use protocol::wire::{Class, Reply, Request};
 use protocol::{Fault, PeerId};
@@ -30,7 +30,10 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
     let has_leader = node.meta().in_touch().is_ok();
     // Several peers can know of the same loss, so their counts cannot be added.
     let lost = peers.iter().filter_map(|status| Some(status.stats.as_ref()?.lost_objects));
+    let capacity = Capacity::assess(&peers, topology.copies());
     let health = Health::assess(&cluster.peers, has_leader, topology.copies(), &repair)
+        .with_clock(node.env().wall())
+        .with_capacity(capacity.as_ref().unwrap_or(&Capacity::default()))
         .with_lost_objects(lost.fold(node.lost_objects(), u64::max));
     let read = |state: &dyn Source| Ok((query::level(state)?.0, query::gc_paused(state)?));
     let (feature_level, gc_paused) = node.meta().read(Freshness::Local, read).await?;
@@ -45,6 +48,7 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
         leader: cluster.leader.filter(|_| health.quorum),
         replicas: topology.replicas().get() as u64,
         health,
+        capacity,
         repair,
         peers,
     })

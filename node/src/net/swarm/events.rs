@@ -6,7 +6,7 @@ use std::sync::PoisonError;
 use std::time::Instant;
 
 use libp2p::swarm::dial_opts::DialOpts;
-use libp2p::swarm::{ConnectionId, DialError, SwarmEvent};
+use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, identify, kad, mdns, ping, request_response};
 use tracing::{debug, info, warn};
 
@@ -52,7 +52,8 @@ impl SwarmTask {
             SwarmEvent::OutgoingConnectionError { connection_id, peer_id, error } => {
                 self.on_dial_error(connection_id, peer_id, &error);
             }
-            SwarmEvent::IncomingConnectionError { error, .. } => {
+            SwarmEvent::IncomingConnectionError { error, send_back_addr, .. } => {
+                self.warn_if_certificate_rejected(&send_back_addr, &error);
                 self.parts.metrics.handshake_failed();
                 debug!(err = %error, "incoming connection failed");
             }
@@ -104,6 +105,17 @@ impl SwarmTask {
         self.parts.strangers.lock().unwrap_or_else(PoisonError::into_inner).forget(&peer);
         // The peer may already have disconnected.
         let _was_connected = self.swarm.disconnect_peer_id(peer);
+    }
+
+    /// A peer whose clock is unset rejects every certificate, and otherwise just appears offline.
+    fn warn_if_certificate_rejected(&mut self, address: &Multiaddr, error: &ListenError) {
+        // The sender is unauthenticated, so all share one log limit.
+        const ANY_PEER: protocol::PeerId = protocol::PeerId::from_public_key([0; 32]);
+        // libp2p's error wrappers expose the TLS alert only through `Debug`.
+        let is_rejected = format!("{error:?}").contains("AlertReceived(CertificateUnknown)");
+        if is_rejected && self.limiter.may_log(ANY_PEER, self.now()) {
+            warn!(%address, "a peer rejected this peer's TLS certificate; check that peer's clock");
+        }
     }
 
     fn on_dial_error(&mut self, dial: ConnectionId, peer: Option<PeerId>, error: &DialError) {

@@ -6,6 +6,7 @@
 
 mod adopt;
 mod copy;
+mod diagnosis;
 mod finish;
 mod lag;
 mod relay;
@@ -173,6 +174,9 @@ struct UploadTask<E: Env> {
     puts: FuturesUnordered<BoxFuture<Option<PutResult>>>,
     aborts: BTreeMap<(Cid, PeerId), AbortHandle>,
     touched: BTreeSet<PeerId>,
+    /// Peers that refused a block for lack of space.
+    full: BTreeSet<PeerId>,
+    replicas: ReplicaCount,
     spread: RelayPlan,
     blocks: u64,
     started: Instant,
@@ -211,6 +215,8 @@ impl<E: Env> UploadTask<E> {
             puts: FuturesUnordered::new(),
             aborts: BTreeMap::new(),
             touched: BTreeSet::new(),
+            full: BTreeSet::new(),
+            replicas,
             blocks: 0,
             durable_at: None,
             complete: false,
@@ -350,6 +356,9 @@ impl<E: Env> UploadTask<E> {
                     self.spread.stored(self.context.env.now(), cid, *peer);
                 }
             }
+            if let UploadInput::Failed { peer, kind: Kind::Full, .. } = &input {
+                self.full.insert(*peer);
+            }
             // The injected bug shows only when a response is duplicated.
             if self.context.bugs.has(Bug::CountTwice) && matches!(input, UploadInput::Stored { .. })
             {
@@ -385,7 +394,7 @@ impl<E: Env> UploadTask<E> {
                 // `ReplicaLag` decides, and never waits longer than the state machine would.
                 UploadOutput::Acknowledge => {}
                 UploadOutput::Complete => self.complete = true,
-                UploadOutput::FailedUpload { fault } => self.failed = Some(fault),
+                UploadOutput::FailedUpload { fault } => self.failed = Some(self.diagnose(fault)),
             }
         }
     }

@@ -1,0 +1,76 @@
+//! Explains a missed write quorum in terms of peers: which are full or offline, and what would help.
+
+use std::collections::BTreeSet;
+
+use protocol::topology::ReplicaCount;
+use protocol::{Fault, Kind, PeerId};
+
+use super::UploadTask;
+use crate::env::Env;
+use crate::peers::View;
+
+/// Peer names listed in one message.
+const NAMES_MAX: usize = 5;
+
+impl<E: Env> UploadTask<E> {
+    /// Rewrites the state machine's error if full or offline peers explain it.
+    pub(super) fn diagnose(&self, fault: Fault) -> Fault {
+        let view = self.context.peers.view();
+        let offline = self.touched.iter().copied().filter(|peer| !view.is_there(*peer)).collect();
+        let needed = requirement(self.replicas);
+        let detail = match (describe(&view, &self.full), describe(&view, &offline)) {
+            (Some(full), Some(offline)) if fault.kind == Kind::Full => format!(
+                "not enough space: {needed}, but {full} full and {offline} offline; start the \
+                 offline peers or add capacity"
+            ),
+            (Some(full), None) if fault.kind == Kind::Full => format!(
+                "not enough space: {needed}, but {full} full; add capacity, or delete objects and \
+                 wait for the grace period (`shoal cluster status` shows the usable space)"
+            ),
+            (_, Some(offline)) if fault.kind == Kind::Unavailable => format!(
+                "no write quorum: {needed}, but {offline} offline; start the offline peers{}; \
+                 nothing was acknowledged",
+                self.alternatives(&view)
+            ),
+            _ => return fault,
+        };
+        Fault { detail, ..fault }
+    }
+
+    /// Returns what else would help, if too few storage peers are online.
+    fn alternatives(&self, view: &View) -> String {
+        let peers = view.placement().topology().peers().iter();
+        let online = peers.filter(|peer| peer.capacity_bytes > 0 && view.is_there(peer.id)).count();
+        if online == 0 || online >= self.replicas.write_quorum() {
+            return String::new();
+        }
+        format!(
+            ", add a peer, or accept fewer replicas with `shoal upload --replicas {online}` or \
+             `shoal cluster config --replicas {online}`"
+        )
+    }
+}
+
+fn requirement(replicas: ReplicaCount) -> String {
+    match replicas.get() {
+        1 => "a write must reach 1 peer".to_owned(),
+        count => {
+            format!("with {count} replicas a write must reach {} peers", replicas.write_quorum())
+        }
+    }
+}
+
+/// Returns "peer a is" or "peers a, b are", or `None` for an empty set.
+fn describe(view: &View, peers: &BTreeSet<PeerId>) -> Option<String> {
+    let name = |peer: &PeerId| {
+        view.peers().get(peer).map_or_else(|| peer.to_string(), |info| info.name.to_string())
+    };
+    let mut names: Vec<String> = peers.iter().map(name).collect();
+    names.sort();
+    match names.as_slice() {
+        [] => None,
+        [name] => Some(format!("peer {name} is")),
+        names if names.len() <= NAMES_MAX => Some(format!("peers {} are", names.join(", "))),
+        names => Some(format!("{} peers are", names.len())),
+    }
+}
