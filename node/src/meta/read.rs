@@ -81,15 +81,7 @@ impl<E: Env> Meta<E> {
         query_fn: impl Fn(&dyn Source) -> Result<T, SourceError> + Send + 'static,
     ) -> Result<T, Fault> {
         if freshness != Freshness::Local {
-            let end = self.env().now().after(self.timeouts().scale(READ_PATIENCE));
-            tokio::select! {
-                biased; // a result beats a deadline that has just passed
-                caught_up = self.catch_up(freshness) => caught_up?,
-                reason = self.failure().wait() => return Err(failed(reason.detail)),
-                () = self.env().sleep_until(end) => {
-                    return Err(Fault::new(Kind::Unavailable, "timed out waiting for the leader"));
-                }
-            }
+            self.unless_stale(self.catch_up_in_time(freshness)).await?;
         }
         let outcome = self.env().disk().query(Home::Metadata, move |reader| {
             let state = Generation::current(reader)?;
@@ -97,6 +89,16 @@ impl<E: Env> Meta<E> {
             Ok(state.corruption().map_or(Ok(result), Err))
         });
         outcome.await.flatten().map_err(|error| self.read_failed(&error))?.map_err(failed)
+    }
+
+    async fn catch_up_in_time(&self, freshness: Freshness) -> Result<(), Fault> {
+        let end = self.env().now().after(self.timeouts().scale(READ_PATIENCE));
+        tokio::select! {
+            biased; // a result beats a deadline that has just passed
+            caught_up = self.catch_up(freshness) => caught_up,
+            reason = self.failure().wait() => Err(failed(reason.detail)),
+            () = self.env().sleep_until(end) => Err(leader_timeout()),
+        }
     }
 
     /// Returns the error of a failed read. Corruption is remembered, so that the peer stays unready.
@@ -203,7 +205,7 @@ impl<E: Env> Meta<E> {
                 | Answer::Outdated(_) => {}
             }
             if self.env().now() >= end {
-                return Err(Fault::new(Kind::Unavailable, "timed out waiting for the leader"));
+                return Err(leader_timeout());
             }
             let resume = self.env().now().after(pause);
             pause = (2 * pause).min(PAUSE_MAX);
@@ -282,6 +284,11 @@ impl<E: Env> Meta<E> {
             Err(_) => Answer::NotLeader(None),
         }
     }
+}
+
+fn leader_timeout() -> Fault {
+    let detail = "timed out waiting for the leader; check the quorum with `shoal cluster status`";
+    Fault::new(Kind::Unavailable, detail)
 }
 
 const _: fn() = || {

@@ -31,9 +31,13 @@ impl Daemon {
     }
 
     pub(crate) async fn add_peer(&self, name: &str) -> Self {
+        self.add_peer_with(name, &[]).await
+    }
+
+    pub(crate) async fn add_peer_with(&self, name: &str, extra_flags: &[&str]) -> Self {
         let invite = self.admin("POST /api/v1/cluster/invites").expect(201).await.json();
         let flags = ["--name", name, "--join", invite["ticket"].as_str().unwrap()];
-        Self { token: self.token.clone(), ..Self::spawn(&flags).await }
+        Self { token: self.token.clone(), ..Self::spawn(&[&flags, extra_flags].concat()).await }
     }
 
     async fn spawn(flags: &[&str]) -> Self {

@@ -16,6 +16,8 @@ mod s3;
 mod s3_client;
 mod s3_keys;
 mod sessions;
+mod space;
+mod stale_reads;
 mod timeouts;
 mod user_metadata;
 mod withdrawal;

@@ -150,7 +150,7 @@ pub fn router(api: Arc<Api>) -> Router {
 /// Returns the routes of the API and starts its monitoring tasks.
 pub fn router_with(api: Arc<Api>, options: RouterOptions) -> Router {
     let services = Arc::new(Services::start(&api, options.guest_rate));
-    native_routes(api, services, options)
+    stale::apply(native_routes(api, services), options)
 }
 
 /// Like [`router_with`], and also returns the router of the S3 API. Both share their request
@@ -164,10 +164,10 @@ pub fn routers_with_s3(
     let state = (Arc::clone(&api), Arc::clone(&services));
     let s3 = super::s3::router(&api.node, s3_domains)
         .layer(middleware::from_fn_with_state(state, observe::observe_s3));
-    (native_routes(api, services, options), s3)
+    (stale::apply(native_routes(api, services), options), stale::apply(s3, options))
 }
 
-fn native_routes(api: Arc<Api>, services: Arc<Services>, options: RouterOptions) -> Router {
+fn native_routes(api: Arc<Api>, services: Arc<Services>) -> Router {
     let guarded: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
         .routes(routes!(objects::owned))
         .routes(routes!(objects::list))
@@ -220,11 +220,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, options: RouterOptions)
         OpenApiRouter::new().routes(routes!(session::show, session::create, session::delete));
     let local = middleware::from_fn_with_state(Arc::clone(&api), auth::guard_local);
     let guard = middleware::from_fn_with_state(Arc::clone(&api), auth::guard);
-    let mut guarded = described(guarded).route_layer(guard);
-    if options.stale_reads {
-        let stale = middleware::from_fn_with_state(Arc::clone(&api), stale::allow);
-        guarded = guarded.route_layer(stale);
-    }
+    let guarded = described(guarded).route_layer(guard);
     let (routes, description) = guarded
         .merge(described(without_quorum).route_layer(local.clone()))
         .merge(described(session))

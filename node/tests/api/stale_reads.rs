@@ -1,0 +1,138 @@
+//! With `--stale-reads true`, a lone survivor serves every read.
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::daemon::{Daemon, Expect, eventually};
+use super::s3_client::S3;
+
+const STALE: &str = "x-shoal-stale";
+
+/// S3 reads, and the subresources of the bucket `box` and its object `a`.
+const S3_READS: [&str; 20] = [
+    "GET /",
+    "HEAD /box",
+    "GET /box",
+    "GET /box?list-type=2",
+    "GET /box?versions=",
+    "GET /box?uploads=",
+    "GET /box?location=",
+    "GET /box?versioning=",
+    "GET /box?acl=",
+    "GET /box?cors=",
+    "GET /box?lifecycle=",
+    "GET /box?tagging=",
+    "GET /box?object-lock=",
+    "HEAD /box/a",
+    "GET /box/a",
+    "GET /box/a?acl=",
+    "GET /box/a?attributes=",
+    "GET /box/a?tagging=",
+    "GET /box/a?retention=",
+    "GET /box/a?legal-hold=",
+];
+
+/// Returns a request for every GET route of the API description, so new routes are covered too.
+async fn native_reads(daemon: &Daemon, file: &str) -> Vec<String> {
+    let description = daemon.admin("GET /openapi.json").expect(200).await.json();
+    let paths = description["paths"].as_object().unwrap().iter();
+    // Readiness keeps reporting the lost quorum.
+    let paths = paths.filter(|(path, methods)| methods.get("get").is_some() && *path != "/readyz");
+    let lines = paths.map(|(path, _)| {
+        let values = [
+            ("{bucket}", "box"),
+            ("{name}", "box"),
+            ("{key}", "a"),
+            ("{cid}", file),
+            ("{path}", ""),
+        ];
+        let path = values
+            .iter()
+            .fold(path.replace('*', ""), |path, (name, value)| path.replace(name, value));
+        assert!(!path.contains('{'), "add a value for the parameter of {path}");
+        let query = if path.ends_with("/search") { "?q=a" } else { "" };
+        format!("GET {path}{query}")
+    });
+    lines.chain(["GET /".to_owned()]).collect()
+}
+
+#[tokio::test]
+async fn every_read_works_on_a_lone_survivor() {
+    let a0 = Daemon::start(&["--name", "a0", "--stale-reads", "true"]).await;
+    let others = [a0.add_peer("a1").await, a0.add_peer("a2").await];
+    eventually("three voters", async || {
+        let status = a0.admin("GET /api/v1/status").expect(200).await.json();
+        (status["health"]["failures_tolerated"] == 1).then_some(())
+    })
+    .await;
+    let file = a0
+        .admin("PUT /api/v1/objects/box/a?public=true")
+        .body("content")
+        .expect(201)
+        .await
+        .text("cid");
+    let s3 = S3::new(&a0, "admin").await;
+    s3.with("PUT /box/a?acl=", &[("x-amz-acl", "public-read")]).expect(200).await;
+    let id = s3.request("POST /box/parts?uploads=").expect(200).await.elements("UploadId").concat();
+    let lock = json!({ "op": "acquire", "owner": "test", "ttl_ms": 600_000 });
+    a0.admin("POST /api/v1/locks/box").json(&lock).expect(200).await;
+    let reader = a0.restricted("box").await;
+    let lines = native_reads(&a0, &file).await;
+    assert!(lines.len() > 30, "{lines:?}");
+    let list_parts = format!("GET /box/parts?uploadId={id}");
+
+    let read_all = async |is_stale: bool| {
+        let session = a0.sign_in(&a0.token).expect(200).await;
+        let mut requests = Vec::new();
+        for line in &lines {
+            requests.extend([
+                (format!("admin {line}"), a0.admin(line)),
+                (format!("session {line}"), a0.guest(line).header("cookie", session.cookie())),
+                (format!("restricted {line}"), a0.guest(line).bearer_auth(&reader.token)),
+                (format!("anonymous {line}"), a0.guest(line)),
+            ]);
+        }
+        for line in S3_READS.into_iter().chain([list_parts.as_str()]) {
+            let request = s3.with(line, &[("x-amz-object-attributes", "ETag")]);
+            let anonymous = s3.anonymous(line).header("origin", "https://example.net");
+            requests.extend([
+                (format!("S3 {line}"), request),
+                (format!("anonymous S3 {line}"), anonymous),
+            ]);
+        }
+        let mut statuses = Vec::new();
+        for (name, request) in requests {
+            let response = request.send().await.unwrap();
+            let (status, is_marked) = (response.status(), response.headers().contains_key(STALE));
+            assert!(!name.starts_with("admin") || status.is_success(), "{name}: {status}");
+            assert!(is_stale || !is_marked, "{name} is marked stale despite a quorum");
+            // Finishing the body frees the slot of a backup. The event stream has no end.
+            if !name.ends_with("/events") {
+                response.bytes().await.unwrap();
+            }
+            statuses.push((name, status));
+        }
+        statuses
+    };
+    let with_quorum = read_all(false).await;
+    others.iter().for_each(|peer| peer.signal(Signal::KILL));
+    for (stale, expected) in read_all(true).await.iter().zip(&with_quorum) {
+        assert_eq!(stale, expected);
+    }
+
+    for request in [
+        a0.admin("GET /api/v1/objects/box/a"),
+        a0.guest("GET /public/box/a"),
+        a0.guest(&format!("GET /ipfs/{file}")),
+        s3.request("GET /box/a"),
+        s3.anonymous("GET /box/a"),
+    ] {
+        let reply = request.expect(200).await;
+        assert_eq!((reply.body.as_str(), reply.header(STALE)), ("content", "true"));
+    }
+    a0.guest("GET /api/v1/buckets").bearer_auth("wrong").expect(401).await;
+    tokio::join!(
+        a0.admin("DELETE /api/v1/objects/box/a").expect(503),
+        s3.request("DELETE /box/a").expect(503),
+    );
+}
