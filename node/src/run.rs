@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures::future::{OptionFuture, join};
-use node::api::http::{self, Api, RouterOptions, ServerCertificate};
+use node::api::http::{self, Api, HealthSocket, RouterOptions, ServerCertificate};
 use node::config::{Config, S3Address, Settings};
 use node::disk::RealDisk;
 use node::env::Disk;
@@ -76,6 +76,12 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         .with_context(|| format!("cannot listen for HTTP on {} (set by --http)", settings.http))?;
     // The configured port may be 0, so read the actual one.
     let http = listener.local_addr().context("the HTTP listener has no address")?;
+    let health_socket = config.health_socket.as_deref().map(|path| {
+        HealthSocket::bind(path).with_context(|| {
+            format!("cannot listen on {} (set by --health-socket)", path.display())
+        })
+    });
+    let health_socket = health_socket.transpose()?;
     let set_aside = match &settings.join {
         Some(ticket) if config.rejoin => rejoin::prepare(data_dir.path(), ticket)?,
         Some(_) | None => None,
@@ -188,6 +194,9 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         stopping: AtomicBool::new(false),
         private_metrics: settings.private_metrics,
     });
+    if let Some(socket) = health_socket {
+        tokio::spawn(socket.serve(Arc::clone(&api)));
+    }
     let stop = CancellationToken::new();
     let mut router_options = RouterOptions::default();
     router_options.guest_rate = settings.guest_rate;

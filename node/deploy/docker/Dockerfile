@@ -22,8 +22,9 @@ USER 10001:10001
 ENV SHOAL_DATA_DIR=/var/lib/shoal \
     SHOAL_HTTP=0.0.0.0:4780 \
     SHOAL_S3=0.0.0.0:4781 \
+    SHOAL_HEALTH_SOCKET=/dev/shm/shoal-health.sock \
     SHOAL_PRINT_ADMIN_TOKEN=false
 VOLUME /var/lib/shoal
 EXPOSE 4779/tcp 4779/udp 4780/tcp 4781/tcp
-HEALTHCHECK --start-period=2m CMD ["curl", "--silent", "--fail", "http://127.0.0.1:4780/readyz"]
+HEALTHCHECK --start-period=2m CMD ["entrypoint", "health"]
 ENTRYPOINT ["entrypoint"]

@@ -8,6 +8,7 @@ rule_files:
 
 scrape_configs:
   - job_name: shoal
+    # For peers with TLS or private metrics, add the settings from ../prometheus/prometheus.yml.
     static_configs:
       - targets: ["a:4780", "b:4780", "c:4780"]
         labels:

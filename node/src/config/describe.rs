@@ -37,6 +37,9 @@ impl Config {
                 // Printing the derived size would detach the cache from `memory`.
                 "cache" if is_set("memory") && !is_set("cache") => None,
                 "blocks-dir" => self.blocks_dir.as_ref().map(|dir| quoted(&dir.to_string_lossy())),
+                "health-socket" => {
+                    self.health_socket.as_ref().map(|path| quoted(&path.to_string_lossy()))
+                }
                 name => value_of(&self.settings, name),
             };
             entry(setting.name, setting.help, value)

@@ -47,6 +47,8 @@ pub struct Config {
     pub memory: MemoryBudget,
     /// `blocks-dir`
     pub blocks_dir: Option<PathBuf>,
+    /// `health-socket`
+    pub health_socket: Option<PathBuf>,
     /// `--rejoin`, which exists only as a flag. Its ticket is in [`Settings::join`].
     pub rejoin: bool,
     /// `--reset-admin-token`, which exists only as a flag.
@@ -152,6 +154,7 @@ impl Config {
         if settings.cache_bytes > memory.total_bytes {
             reader.warn("memory", "the cache setting is larger, so the daemon will use more");
         }
+        let health_socket = reader.take("health-socket", value::path);
         let blocks_dir = reader.take("blocks-dir", value::path);
         let tls = reader.take("tls-cert", value::path).zip(reader.take("tls-key", value::path));
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
@@ -176,6 +179,7 @@ impl Config {
             snapshot_interval,
             memory,
             blocks_dir,
+            health_socket,
             rejoin: false,
             reset_admin_token: false,
             sources,

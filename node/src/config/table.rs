@@ -219,6 +219,11 @@ pub const SETTINGS: &[SettingInfo] = &[
         value_name: "MULTIADDR",
         help: "Up to four addresses at which other peers can reach this one, such as /dns4/office.example.net/tcp/4779 for a forwarded port. They are advertised ahead of the listening addresses. Default: none.",
     },
+    SettingInfo {
+        name: "health-socket",
+        value_name: "FILE",
+        help: "Also serve /readyz on a Unix socket at this path, without TLS or a token, for local health checks. Only the daemon's user can connect. Default: none.",
+    },
 ];
 
 /// The name and help of a setting in [`KEYS`].

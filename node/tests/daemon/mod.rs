@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 mod blocks_dir;
+mod container;
 mod damage;
 mod file_limit;
 mod memory;

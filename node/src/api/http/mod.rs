@@ -18,6 +18,7 @@ mod grants;
 mod guests;
 pub(super) mod headers;
 mod health;
+mod health_socket;
 mod locks;
 mod missing;
 mod objects;
@@ -66,6 +67,7 @@ use params::Params;
 use problem::Failure;
 use session_store::SessionStore;
 
+pub use health_socket::HealthSocket;
 pub use server::{ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
 
 /// Rows of one page of any listing, and as many unless asked for fewer.
