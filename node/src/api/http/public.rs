@@ -49,7 +49,7 @@ async fn find(api: &Api, bucket: &str, key: &str) -> Result<Entity, Failure> {
         }
         Some(_) | None => Ok(None),
     };
-    // A stale read could serve an object that is no longer published.
+    // The local state could still show an object that is no longer published.
     let object = api.node.meta().read(Freshness::Latest, read).await?.ok_or_else(not_found)?;
     let mut entity = Entity::object(&name, &object.content.ok_or_else(not_found)?, object.modified);
     // Shared caches may keep it but must revalidate, so unpublishing takes effect at once.

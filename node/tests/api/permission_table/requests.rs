@@ -284,6 +284,9 @@ impl Native<'_> {
                 send(operation).header("content-type", "application/json").body(name)
             }
             ("POST objects", "publish") => post(object, json!({ "op": "set", "public": true })),
+            ("POST objects", "unpublish") => {
+                post("{bucket}/{acl}", json!({ "op": "set", "public": false }))
+            }
             ("POST objects", "user metadata") => {
                 post(object, json!({ "op": "set", "metadata": { "a": "b" } }))
             }

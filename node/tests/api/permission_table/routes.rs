@@ -27,7 +27,8 @@ pub(super) async fn served(daemon: &Daemon) -> BTreeSet<String> {
     // Each method of `s3s::S3` takes the input type that is named after its operation.
     let backend = sources("s3").into_iter().find(|source| source.contains("impl S3 for")).unwrap();
     let words = backend.split(|c: char| !c.is_ascii_alphanumeric());
-    served.extend(words.filter_map(|word| word.strip_suffix("Input")).map(str::to_owned));
+    let operations = words.filter_map(|word| word.strip_suffix("Input"));
+    served.extend(operations.filter(|name| !name.is_empty()).map(str::to_owned));
     // The S3 listener answers this before it looks for an operation.
     served.insert("Preflight".to_owned());
     served
