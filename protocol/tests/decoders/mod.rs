@@ -79,7 +79,7 @@ const DECODERS: [Decoder; 35] = [
     Decoder {
         name: "s3_xml",
         valid: samples::s3_documents,
-        check: |input| s3::check_xml(input).is_ok(),
+        check: |input| s3::check_schema(input).is_ok(),
     },
     Decoder {
         name: "s3_form",

@@ -396,7 +396,10 @@ pub(super) fn catalog_answers() -> Vec<Vec<u8>> {
 }
 
 pub(super) fn s3_documents() -> Vec<Vec<u8>> {
-    vec![b"<?xml version='1.0'?><a b='>'><!-- c --><d/>e</a>".to_vec()]
+    vec![
+        b"<?xml version='1.0'?><a b='>'><!-- c --><d/>e</a>".to_vec(),
+        b"<Delete xmlns='x'><Object><Key>k</Key><Size>1</Size></Object><Quiet/></Delete>".to_vec(),
+    ]
 }
 
 pub(super) fn s3_forms() -> Vec<Vec<u8>> {

@@ -1,11 +1,14 @@
 //! Parsers of S3 requests and part lists: none panics, and accepted values survive a round trip.
 #![no_main]
 
-use protocol::metadata::s3::{EtagMatch, Form, Manifest, VersionId, check_xml};
+use protocol::metadata::s3::{EtagMatch, Form, Manifest, VersionId, check_schema, check_xml};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if check_xml(input).is_ok() {
         assert!(!input.starts_with(b"<![CDATA["));
+    }
+    if check_schema(input).is_ok() {
+        assert_eq!(check_xml(input), Ok(()));
     }
     if let Some(form) = Form::parse(input, "b") {
         assert!(form.fields.iter().all(|(name, value)| name != "file" && !value.contains("--b")));

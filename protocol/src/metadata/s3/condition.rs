@@ -19,7 +19,8 @@ impl EtagMatch {
     /// Parses a header value. Quotes are optional. Weak tags count only if `allow_weak` is set.
     #[must_use]
     pub fn parse(text: &str, allow_weak: bool) -> Self {
-        if text.trim() == "*" {
+        // Some clients quote the `*` of `If-None-Match`. As an ETag, it would allow any overwrite.
+        if text.trim() == "*" || (allow_weak && text.trim() == "\"*\"") {
             return Self::Any;
         }
         let tags = text.split(',').map(str::trim).filter_map(|tag| match tag.strip_prefix("W/") {

@@ -11,7 +11,7 @@ use crate::limits::SCAN_ROWS;
 use crate::metadata::apply::ApplyError;
 use crate::metadata::clock::{ClusterClock, cluster_clock};
 use crate::metadata::command::ObjectName;
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, Tags};
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::value::ObjectVersion;
 use crate::metadata::{keys as native_keys, table};
@@ -30,11 +30,11 @@ pub struct RuleFilter {
 }
 
 impl RuleFilter {
-    fn matches(&self, key: &ObjectKey, version: &ObjectVersion) -> bool {
+    fn matches(&self, key: &ObjectKey, tags: &Tags, size: u64) -> bool {
         key.as_str().starts_with(&self.prefix)
-            && self.tags.iter().all(|(name, value)| version.tags.as_map().get(name) == Some(value))
-            && self.larger_than.is_none_or(|size| version.size() > size)
-            && self.smaller_than.is_none_or(|size| version.size() < size)
+            && self.tags.iter().all(|(name, value)| tags.as_map().get(name) == Some(value))
+            && self.larger_than.is_none_or(|bound| size > bound)
+            && self.smaller_than.is_none_or(|bound| size < bound)
     }
 }
 
@@ -71,6 +71,29 @@ pub struct LifecycleRule {
 }
 
 impl LifecycleRule {
+    /// Returns when the rule expires a current version that was written at `modified`, if ever.
+    #[must_use]
+    pub fn expires_at(
+        &self,
+        key: &ObjectKey,
+        tags: &Tags,
+        size: u64,
+        modified: WallTime,
+    ) -> Option<WallTime> {
+        match self.expiration.filter(|_| self.enabled && self.filter.matches(key, tags, size))? {
+            Expiration::Days(days) => Some(deadline(modified, days)),
+            Expiration::Date(date) => Some(date),
+            Expiration::DeleteMarker => None,
+        }
+    }
+
+    /// Returns when the rule aborts a multipart upload that started at `initiated`, if ever.
+    #[must_use]
+    pub fn aborts_at(&self, key: &ObjectKey, initiated: WallTime) -> Option<WallTime> {
+        let applies = self.enabled && key.as_str().starts_with(&self.filter.prefix);
+        self.abort_days.filter(|_| applies).map(|days| deadline(initiated, days))
+    }
+
     /// Returns what is wrong with the rule, if anything.
     pub(in crate::metadata) fn defect(&self) -> Option<&'static str> {
         let RuleFilter { tags, larger_than, smaller_than, .. } = &self.filter;
@@ -94,9 +117,14 @@ impl LifecycleRule {
     }
 }
 
-/// Returns whether `days` have passed since `start`. Like S3, this rounds up to midnight UTC.
+/// Returns the time `days` after `start`. Like S3, this rounds up to midnight UTC.
+fn deadline(start: WallTime, days: u32) -> WallTime {
+    let day = start.as_unix_millis().div_ceil(DAY_MS) + u64::from(days);
+    WallTime::from_unix_millis(day.saturating_mul(DAY_MS))
+}
+
 fn has_passed(start: WallTime, days: u32, now: WallTime) -> bool {
-    now.as_unix_millis() / DAY_MS >= start.as_unix_millis().div_ceil(DAY_MS) + u64::from(days)
+    now >= deadline(start, days)
 }
 
 /// Returns whether `days` have also elapsed in cluster time since the time that `start` looks up.
@@ -196,7 +224,8 @@ impl LifecycleScan {
         now: WallTime,
     ) -> Result<Option<Expiry>, SourceError> {
         let ObjectName { bucket, key } = name;
-        let rules = rules.iter().filter(|rule| rule.filter.matches(key, version));
+        let rules =
+            rules.iter().filter(|rule| rule.filter.matches(key, &version.tags, version.size()));
         let number = version.version;
         if let Some(history) = self.history.as_mut().filter(|history| history.key == *key) {
             let successor = std::mem::replace(&mut history.successor, version.clone());

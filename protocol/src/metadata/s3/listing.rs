@@ -22,6 +22,14 @@ pub struct PageQuery {
 }
 
 impl PageQuery {
+    /// Moves a marker that lies within a common prefix to that prefix. S3 lists a common prefix
+    /// only if it sorts after the marker.
+    #[must_use]
+    pub fn with_folded_marker(&self) -> Self {
+        let key_marker = self.folded(&self.key_marker).unwrap_or(&self.key_marker).to_owned();
+        Self { key_marker, ..self.clone() }
+    }
+
     fn folded<'k>(&self, key: &'k str) -> Option<&'k str> {
         let rest = key.strip_prefix(&self.prefix).filter(|_| !self.delimiter.is_empty())?;
         key.get(..self.prefix.len() + rest.find(&self.delimiter)? + self.delimiter.len())

@@ -17,6 +17,7 @@ mod listing;
 mod multipart;
 pub mod query;
 mod refusal;
+mod schema;
 mod xml;
 
 pub use acl::is_public_read;
@@ -36,7 +37,8 @@ pub use lifecycle::{Expiration, LifecycleRule, LifecycleScan, RuleFilter};
 pub use listing::{Page, PageQuery};
 pub use multipart::{ListedPart, Manifest, Multipart, Part, PartSummary, select_parts};
 pub use refusal::S3Refusal;
-pub use xml::{XmlError, check_xml};
+pub use schema::{SchemaError, check_schema};
+pub use xml::{XmlError, check_xml, is_xml_char};
 
 pub(super) use acl::keeps_acl;
 pub(super) use multipart::Pending;

@@ -28,25 +28,65 @@ pub fn check_xml(mut rest: &[u8]) -> Result<(), XmlError> {
         return Err(XmlError::TooLarge);
     }
     let mut depth: usize = 0;
-    while let Some(open) = rest.iter().position(|byte| *byte == b'<') {
-        rest = match &rest[open + 1..] {
-            [b'!', b'-', b'-', comment @ ..] => after(comment, b"-->")?,
-            [b'!', ..] => return Err(XmlError::Declaration),
-            [b'?', instruction @ ..] => after(instruction, b"?>")?,
-            tag => {
-                let (inside, rest) = tag.split_at(tag_end(tag)?);
-                if inside.starts_with(b"/") {
-                    depth = depth.saturating_sub(1);
-                } else if depth == S3_XML_DEPTH_MAX {
-                    return Err(XmlError::TooDeep);
-                } else if !inside.ends_with(b"/") {
-                    depth += 1;
-                }
-                rest
-            }
-        };
+    while let Some(token) = next_token(&mut rest)? {
+        match token {
+            Token::Start { .. } if depth == S3_XML_DEPTH_MAX => return Err(XmlError::TooDeep),
+            Token::Start { is_empty, .. } => depth += usize::from(!is_empty),
+            Token::End(_) => depth = depth.saturating_sub(1),
+            Token::Text(_) => {}
+        }
     }
     Ok(())
+}
+
+/// Returns whether an XML 1.0 document can contain `character`.
+#[must_use]
+pub const fn is_xml_char(character: char) -> bool {
+    matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..)
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Token<'a> {
+    Start {
+        name: &'a [u8],
+        attributes: &'a [u8],
+        is_empty: bool,
+    },
+    End(&'a [u8]),
+    /// Text with its references unresolved. A comment splits it into two tokens.
+    Text(&'a [u8]),
+}
+
+/// Removes the next token from `rest`, skipping comments and processing instructions.
+pub(super) fn next_token<'a>(rest: &mut &'a [u8]) -> Result<Option<Token<'a>>, XmlError> {
+    loop {
+        match *rest {
+            [] => return Ok(None),
+            [b'<', b'!', b'-', b'-', comment @ ..] => *rest = after(comment, b"-->")?,
+            [b'<', b'!', ..] => return Err(XmlError::Declaration),
+            [b'<', b'?', instruction @ ..] => *rest = after(instruction, b"?>")?,
+            [b'<', tag @ ..] => {
+                let end = tag_end(tag)?;
+                *rest = &tag[end + 1..];
+                return Ok(Some(tag_token(&tag[..end])));
+            }
+            text => {
+                let end = text.iter().position(|byte| *byte == b'<').unwrap_or(text.len());
+                *rest = &text[end..];
+                return Ok(Some(Token::Text(&text[..end])));
+            }
+        }
+    }
+}
+
+/// Parses what is between `<` and `>`.
+fn tag_token(tag: &[u8]) -> Token<'_> {
+    if let Some(name) = tag.strip_prefix(b"/") {
+        return Token::End(name.trim_ascii_end());
+    }
+    let (tag, is_empty) = tag.strip_suffix(b"/").map_or((tag, false), |tag| (tag, true));
+    let end = tag.iter().position(u8::is_ascii_whitespace).unwrap_or(tag.len());
+    Token::Start { name: &tag[..end], attributes: &tag[end..], is_empty }
 }
 
 fn after<'a>(text: &'a [u8], end: &[u8]) -> Result<&'a [u8], XmlError> {
