@@ -8,17 +8,17 @@ use time::Duration;
 use super::daemon::{Daemon, Expect, eventually};
 use super::s3_client::S3;
 
-const ENABLE_VERSIONING: &str =
+pub(super) const ENABLE_VERSIONING: &str =
     "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 
-async fn start(flags: &[&str]) -> (Daemon, S3) {
+pub(super) async fn start(flags: &[&str]) -> (Daemon, S3) {
     let daemon = Daemon::start(flags).await;
     let s3 = S3::new(&daemon, "admin").await;
     s3.put("box", "").await;
     (daemon, s3)
 }
 
-async fn fails(request: RequestBuilder, status: u16, code: &str) {
+pub(super) async fn fails(request: RequestBuilder, status: u16, code: &str) {
     assert_eq!(request.expect(status).await.elements("Code"), [code]);
 }
 
@@ -28,18 +28,18 @@ fn text(seed: char, bytes: usize) -> String {
     lines.concat()
 }
 
-async fn start_upload(s3: &S3, name: &str) -> String {
+pub(super) async fn start_upload(s3: &S3, name: &str) -> String {
     let reply = s3.request(&format!("POST /{name}?uploads=")).expect(200).await;
     reply.elements("UploadId")[0].to_owned()
 }
 
 /// Uploads a part and returns its element for the list of parts.
-async fn part(s3: &S3, name: &str, id: &str, number: u32, body: &str) -> String {
+pub(super) async fn part(s3: &S3, name: &str, id: &str, number: u32, body: &str) -> String {
     let reply = s3.put(&format!("{name}?partNumber={number}&uploadId={id}"), body).await;
     format!("<Part><PartNumber>{number}</PartNumber><ETag>{}</ETag></Part>", reply.header("etag"))
 }
 
-fn complete(s3: &S3, name: &str, id: &str, parts: &str) -> RequestBuilder {
+pub(super) fn complete(s3: &S3, name: &str, id: &str, parts: &str) -> RequestBuilder {
     let body = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
     s3.request(&format!("POST /{name}?uploadId={id}")).body(body)
 }

@@ -8,6 +8,7 @@ use super::ops::{
     acl, bucket, complete, copy, cors, delete, lifecycle, list, lock, multipart, read, tagging,
     write,
 };
+use super::{details, scope};
 use crate::env::real::RealEnv;
 use crate::node::Node;
 
@@ -29,7 +30,14 @@ macro_rules! operations {
             $(async fn $method(&self, request: S3Request<$input>) -> S3Result<S3Response<$output>> {
                 let bucket = request.input.bucket.clone();
                 let (mut call, input) = Call::new(&self.node, &bucket, request).map_err(|error| error.0)?;
-                let result = $handler(&mut call, input).await;
+                let operation = scope::operation_of(stringify!($input));
+                let result = match scope::check(operation, &call.headers, &call.params) {
+                    Ok(()) => $handler(&mut call, input).await,
+                    Err(error) => Err(error),
+                };
+                if let Err(error) = &result {
+                    call.appendix.set(details::of(&error.0, &call));
+                }
                 call.respond(result)
             })*
         }

@@ -17,6 +17,8 @@ use super::auth::Caller;
 use super::error::{Error, Result, error};
 use super::fields::{self, Params};
 use super::intake::Backlog;
+use super::ops::read;
+use super::render::Appendix;
 use crate::env::real::RealEnv;
 use crate::meta::Freshness;
 use crate::node::Node;
@@ -34,6 +36,7 @@ pub(super) struct Call {
     pub(super) form: Option<Form>,
     /// Headers for the response, whether it is a success or an error.
     pub(super) reply: HeaderMap,
+    pub(super) appendix: Appendix,
     /// `None` for an anonymous request.
     caller: Option<Caller>,
     /// Authentication has already caught up for a `GET` or `HEAD`.
@@ -116,6 +119,7 @@ impl Call {
             backlog: extensions.remove(),
             form: extensions.remove(),
             reply: HeaderMap::new(),
+            appendix: extensions.remove().unwrap_or_default(),
             caller: extensions.remove(),
             freshness: if method.is_safe() { Freshness::Local } else { Freshness::Latest },
         };
@@ -211,19 +215,25 @@ impl Call {
                 found.attributes.public_read =
                     is_public_read(state, &opened.bucket.name, &key, found)?;
             }
-            let Err(denied) = opened.require(Access::Read) else { return Ok((found, opened)) };
+            let Err(denied) = opened.require(Access::Read) else {
+                let is_current = honour_acl && id.is_none();
+                let rules = is_current.then(|| s3_query::lifecycle(state, &opened.bucket.name));
+                return Ok((found, opened, rules.transpose()?.unwrap_or_default()));
+            };
             match found.filter(|found| !found.object.is_delete_marker()) {
                 Some(found) if honour_acl && found.attributes.public_read => {
-                    Ok((Some(found), opened))
+                    Ok((Some(found), opened, Vec::new()))
                 }
                 // A public listing shows which keys exist, but nothing of their history.
                 None if honour_acl && opened.config.public_read && id.is_none() => {
-                    Ok((None, opened))
+                    Ok((None, opened, Vec::new()))
                 }
                 Some(_) | None => Err(denied),
             }
         };
-        let (found, opened) = self.inspect(self.freshness, find).await?;
+        let (found, opened, rules) = self.inspect(self.freshness, find).await?;
+        self.reply
+            .extend(found.iter().flat_map(|found| read::status(found, &name.key, id, &rules)));
         if let Some(found) = &found
             && (id.is_some() || opened.config.versioning.is_configured())
         {

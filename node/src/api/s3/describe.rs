@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use axum::http::HeaderMap;
 use percent_encoding::percent_decode_str;
 use protocol::limits::{S3_HEADERS_BYTES_MAX, USER_METADATA_BYTES_MAX};
-use protocol::metadata::s3::{Attributes, NewObject, Retention, RetentionMode, UserMetadata};
+use protocol::metadata::s3::{
+    Attributes, NewObject, Retention, RetentionMode, UserMetadata, is_xml_char,
+};
 use protocol::metadata::{ContentType, Tags};
 use s3s::dto::{Metadata, Timestamp, TimestampFormat};
 
@@ -108,6 +110,13 @@ pub(super) const fn mode_name(mode: RetentionMode) -> &'static str {
 }
 
 fn retention(headers: &HeaderMap) -> Result<Option<Retention>> {
+    let mut names =
+        headers.keys().filter_map(|name| name.as_str().strip_prefix("x-amz-object-lock-"));
+    if let Some(name) =
+        names.find(|name| !["mode", "retain-until-date", "legal-hold"].contains(name))
+    {
+        return Err(error!(NotImplemented, "x-amz-object-lock-{name} is not supported"));
+    }
     let mode = header(headers, "x-amz-object-lock-mode")?;
     let until = header(headers, "x-amz-object-lock-retain-until-date")?;
     if mode.is_none() && until.is_none() {
@@ -117,7 +126,7 @@ fn retention(headers: &HeaderMap) -> Result<Option<Retention>> {
     let (Some(mode), Some(until)) = (mode.and_then(retention_mode), until) else {
         return Err(error!(InvalidArgument, "retention needs both a valid mode and a valid date"));
     };
-    Ok(Some(Retention { mode, until: fields::wall_time(until) }))
+    Ok(Some(Retention { mode, until: fields::wall_time(until, "the retention date")? }))
 }
 
 /// Parses tags in the form of a query string.
@@ -143,6 +152,9 @@ pub(super) fn tags(pairs: Vec<(String, String)>, limit: usize) -> Result<Tags> {
     }
     if tags.iter().any(|(name, value)| name.chars().count() > 128 || value.chars().count() > 256) {
         return Err(error!(InvalidTag, "a tag's key can have 128 characters, and its value 256"));
+    }
+    if !tags.iter().all(|(name, value)| name.chars().chain(value.chars()).all(is_xml_char)) {
+        return Err(error!(InvalidTag, "a tag contains a character that XML does not allow"));
     }
     Tags::new(tags).map_err(|reason| error!(InvalidTag, "{reason}"))
 }

@@ -1,7 +1,7 @@
 //! Translates Shoal's failures into S3 errors.
 
 use axum::http::StatusCode;
-use protocol::metadata::s3::S3Refusal;
+use protocol::metadata::s3::{S3Refusal, SchemaError};
 use protocol::metadata::{Bounded, Refusal, SourceError};
 use protocol::{Fault, Kind};
 use s3s::{S3Error, S3ErrorCode as Code};
@@ -28,6 +28,13 @@ impl Error {
         Self(error)
     }
 
+    /// Keeps the refusal as the error's source, for [`super::details`].
+    fn refused(code: Code, refusal: Refusal) -> Self {
+        let mut error = S3Error::with_message(code, refusal.to_string());
+        error.set_source(Box::new(refusal));
+        Self(error)
+    }
+
     pub(super) fn payload_mismatch() -> Self {
         let message = "the body does not match x-amz-content-sha256".to_owned();
         Self::custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message)
@@ -37,6 +44,15 @@ impl Error {
 impl From<SourceError> for Error {
     fn from(error: SourceError) -> Self {
         error!(InternalError, "{error}")
+    }
+}
+
+impl From<SchemaError> for Error {
+    fn from(error: SchemaError) -> Self {
+        match matches!(error, SchemaError::Unsupported(_)) {
+            true => error!(NotImplemented, "{error}"),
+            false => error!(MalformedXML, "{error}"),
+        }
     }
 }
 
@@ -78,7 +94,7 @@ impl From<S3Refusal> for Error {
             S3Refusal::InvalidPartOrder => Code::InvalidPartOrder,
             S3Refusal::PartTooSmall(_) => Code::EntityTooSmall,
         };
-        Self(S3Error::with_message(code, refusal.to_string()))
+        Self::refused(code, refusal.into())
     }
 }
 
@@ -102,6 +118,6 @@ impl From<Refusal> for Error {
             Refusal::UploadExpired { .. } => Code::ServiceUnavailable,
             _ => return Fault::from(refusal).into(),
         };
-        Self(S3Error::with_message(code, refusal.to_string()))
+        Self::refused(code, refusal)
     }
 }

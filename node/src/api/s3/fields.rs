@@ -1,20 +1,39 @@
 //! Converts single values between their S3 form and Shoal's.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::extract::Query;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use protocol::WallTime;
-use protocol::metadata::s3::{Condition, EtagMatch, S3Refusal, VersionId, VersionInfo};
+use protocol::metadata::s3::{Algorithm, Condition, EtagMatch, S3Refusal, VersionId, VersionInfo};
 use protocol::metadata::{BucketName, UserName};
 use s3s::dto::{Owner, Timestamp};
 use time::OffsetDateTime;
 
+use super::digest::{self, Hasher};
 use super::error::{Result, error};
 
 /// Prefixes of the headers that SDKs move into the query of a presigned URL, and that have an effect.
-const HOISTED: [&str; 5] =
-    ["x-amz-acl", "x-amz-meta-", "x-amz-object-lock-", "x-amz-tagging", "x-amz-bypass-"];
+const HOISTED: [&str; 10] = [
+    "x-amz-acl",
+    "x-amz-bucket-",
+    "x-amz-bypass-",
+    "x-amz-checksum-",
+    "x-amz-if-",
+    "x-amz-meta-",
+    "x-amz-metadata-directive",
+    "x-amz-mp-object-size",
+    "x-amz-object-lock-",
+    "x-amz-tagging",
+];
+
+/// The characters that are escaped in a URL-encoded key.
+pub(super) const URL_ESCAPED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
+
+/// The last millisecond of the year 9999 in Unix time. S3's date formats have four digits for the year.
+const TIME_MS_MAX: u64 = 253_402_300_799_999;
 
 /// The decoded parameters of a query string.
 #[derive(Clone, Debug, Default)]
@@ -34,12 +53,26 @@ impl Params {
     pub(super) fn hoist_into(&self, headers: &mut HeaderMap) -> Result<()> {
         for (name, value) in &self.0 {
             let name = name.to_ascii_lowercase();
-            if HOISTED.iter().any(|prefix| name.starts_with(prefix)) {
-                insert_header(headers, &name, value)?;
+            if !HOISTED.iter().any(|prefix| name.starts_with(prefix))
+                || is_placeholder(&name, value)
+            {
+                continue;
             }
+            if header(headers, &name)?.is_some_and(|earlier| earlier != value) {
+                return Err(error!(InvalidArgument, "{name} is given twice with different values"));
+            }
+            insert_header(headers, &name, value)?;
         }
         Ok(())
     }
+}
+
+/// Returns whether a parameter is the checksum of an empty body. SDKs add that to a presigned URL
+/// when they do not have the body.
+fn is_placeholder(name: &str, value: &str) -> bool {
+    let algorithm = Algorithm::ALL.into_iter().find(|each| digest::header_name(*each) == name);
+    let empty = algorithm.and_then(|algorithm| Hasher::digest(Some(algorithm), &[]).checksum);
+    empty.is_some_and(|checksum| digest::text_of(&checksum).1 == value)
 }
 
 pub(super) fn insert_header(headers: &mut HeaderMap, name: &str, value: &str) -> Result<()> {
@@ -55,6 +88,25 @@ pub(super) fn header<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'
     let Some(value) = headers.get(name).filter(|value| !value.is_empty()) else { return Ok(None) };
     let text = std::str::from_utf8(value.as_bytes());
     text.map(Some).map_err(|_| error!(InvalidArgument, "header {name} is not UTF-8"))
+}
+
+/// Returns the value of a Boolean header, which is false by default.
+pub(super) fn flag(headers: &HeaderMap, name: &str) -> Result<bool> {
+    let text = header(headers, name)?.unwrap_or("false").to_ascii_lowercase();
+    text.parse().map_err(|_| error!(InvalidArgument, "{name} must be true or false"))
+}
+
+/// Returns the value of a header that holds a size.
+pub(super) fn size(headers: &HeaderMap, name: &str) -> Result<Option<u64>> {
+    let size = header(headers, name)?.map(str::parse).transpose();
+    size.map_err(|_| error!(InvalidArgument, "{name} must be a number of bytes"))
+}
+
+/// Returns the value of a header that holds an HTTP date, in Unix seconds.
+pub(super) fn date_s(headers: &HeaderMap, name: &str) -> Result<Option<u64>> {
+    let time = header(headers, name)?.map(httpdate::parse_http_date).transpose();
+    let time = time.map_err(|_| error!(InvalidArgument, "{name} must be an HTTP date"))?;
+    Ok(time.map(|time| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()))
 }
 
 pub(super) fn bucket_name(text: &str) -> Result<BucketName> {
@@ -89,18 +141,36 @@ pub(super) fn condition(headers: &HeaderMap) -> Result<Condition> {
     Ok(Condition { if_match, if_none_match, ..Condition::default() })
 }
 
+/// Earlier releases stored dates after the year 9999. They become the last date that can be shown.
+fn system_time(time: WallTime) -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(time.as_unix_millis().min(TIME_MS_MAX))
+}
+
 pub(super) fn timestamp(time: WallTime) -> Timestamp {
-    (UNIX_EPOCH + Duration::from_millis(time.as_unix_millis())).into()
+    system_time(time).into()
 }
 
-/// Times before 1970 become zero.
-pub(super) fn wall_time(time: Timestamp) -> WallTime {
-    let millis = OffsetDateTime::from(time).unix_timestamp_nanos() / 1_000_000;
-    WallTime::from_unix_millis(u64::try_from(millis).unwrap_or(0))
+pub(super) fn http_date(time: WallTime) -> String {
+    httpdate::fmt_http_date(system_time(time))
 }
 
+/// Converts a date that will be stored.
+///
+/// Dates up to the Unix epoch are refused too. They are what some languages send for an unset date.
+pub(super) fn wall_time(time: Timestamp, name: &str) -> Result<WallTime> {
+    let millis = u64::try_from(OffsetDateTime::from(time).unix_timestamp_nanos() / 1_000_000);
+    match millis {
+        Ok(millis @ 1..=TIME_MS_MAX) => Ok(WallTime::from_unix_millis(millis)),
+        _ => Err(error!(
+            InvalidArgument,
+            "{name} must be after 1970-01-01 and before the year 10000, in UTC"
+        )),
+    }
+}
+
+/// Converts a date to compare with. Times before 1970 become zero.
 pub(super) fn seconds(time: Timestamp) -> u64 {
-    wall_time(time).as_unix_millis() / 1000
+    OffsetDateTime::from(time).unix_timestamp().try_into().unwrap_or(0)
 }
 
 pub(super) fn owner(user: &UserName) -> Owner {
@@ -121,4 +191,20 @@ pub(super) fn int(count: impl TryInto<i32>) -> i32 {
 pub(super) fn unsigned<S, U: TryFrom<S>>(number: Option<S>, name: &str) -> Result<Option<U>> {
     let converted = number.map(U::try_from).transpose();
     converted.map_err(|_| error!(InvalidArgument, "{name} must not be negative"))
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::WallTime;
+    use time::OffsetDateTime;
+
+    use super::{TIME_MS_MAX, http_date, timestamp};
+
+    #[test]
+    fn a_stored_date_after_the_year_9999_can_be_shown() {
+        for time in [TIME_MS_MAX + 1, u64::MAX].map(WallTime::from_unix_millis) {
+            assert_eq!(OffsetDateTime::from(timestamp(time)).year(), 9999);
+            assert_eq!(http_date(time), "Fri, 31 Dec 9999 23:59:59 GMT");
+        }
+    }
 }

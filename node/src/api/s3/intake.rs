@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use protocol::Fault;
 use protocol::limits::{S3_BUFFER_BYTES_MAX, S3_XML_BYTES_MAX};
-use protocol::metadata::s3::{Form, check_xml, hex};
+use protocol::metadata::s3::{Form, check_schema, hex};
 use sha2::{Digest as _, Sha256};
 
 use super::digest::{Declared, Hasher};
@@ -167,5 +167,5 @@ fn check_document(
         None => Declared::of(headers)?,
     };
     declared.verify(&Hasher::digest(declared.algorithm, bytes), &HeaderMap::new())?;
-    check_xml(bytes).map_err(|reason| error!(MalformedXML, "{reason}"))
+    Ok(check_schema(bytes)?)
 }

@@ -68,6 +68,7 @@ pub(in crate::api) fn router(node: &Node<RealEnv>, domains: &[String]) -> Router
     };
     Router::new()
         .fallback(serve)
+        .layer(axum::middleware::from_fn(super::render::finish))
         .layer(CatchPanicLayer::custom(|_| internal_error()))
         .with_state(Arc::new(listener))
 }

@@ -5,6 +5,7 @@ mod backend;
 mod call;
 mod cross_origin;
 mod describe;
+mod details;
 mod digest;
 mod error;
 mod fields;
@@ -13,6 +14,8 @@ mod intake;
 mod listener;
 mod ops;
 mod payload;
+mod render;
+mod scope;
 mod screen;
 
 use s3s::service::{S3Service, S3ServiceBuilder};

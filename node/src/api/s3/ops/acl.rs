@@ -29,15 +29,19 @@ fn grants(owner: &UserName, public_read: bool) -> Vec<Grant> {
 
 /// Returns whether a request asks for `public-read`. A document must equal one of the two ACLs.
 async fn is_public(call: &Call, policy: Option<AccessControlPolicy>) -> Result<bool> {
-    let listed = match (describe::canned_acl(&call.headers)?, policy) {
+    let policy = match (describe::canned_acl(&call.headers)?, policy) {
         (Some(public_read), None) => return Ok(public_read),
-        (None, Some(policy)) => policy.grants.unwrap_or_default(),
+        (None, Some(policy)) => policy,
         _ => return Err(error!(InvalidRequest, "send either x-amz-acl or an ACL document")),
     };
     let owner = call.open(Access::Write).await?.bucket.owner;
+    let named = policy.owner.and_then(|named| named.id).filter(|id| !id.is_empty());
+    if named.is_some_and(|id| id != owner.as_str()) {
+        return Err(error!(AccessDenied, "an ACL cannot change the owner, which is {owner}"));
+    }
+    let listed = policy.grants.unwrap_or_default();
     let identity = |grant: &Grant| {
-        let grantee =
-            grant.grantee.as_ref().map(|grantee| (grantee.id.clone(), grantee.uri.clone()));
+        let grantee = grant.grantee.clone().map(|grantee| (grantee.type_, grantee.id, grantee.uri));
         (grantee, grant.permission.clone())
     };
     let is_listed = |grant: &Grant| listed.iter().any(|each| identity(each) == identity(grant));

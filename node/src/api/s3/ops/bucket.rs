@@ -1,10 +1,11 @@
 //! Buckets and their versioning state.
 
 use protocol::api::S3_REGION;
-use protocol::metadata::s3::{BucketChange, S3Op, Versioning};
-use protocol::metadata::{Access, Label, Op, Refusal, Source};
+use protocol::metadata::s3::{BucketChange, S3Op, Versioning, query};
+use protocol::metadata::{Access, BucketName, Label, Op, Refusal, Source};
 use s3s::S3Request;
 use s3s::dto::*;
+use s3s::region::Region;
 
 use crate::api::s3::auth::Caller;
 use crate::api::s3::call::{Call, Opened, unsigned};
@@ -14,30 +15,65 @@ use crate::env::real::RealEnv;
 use crate::meta::Freshness;
 use crate::node::Node;
 
+/// The highest `max-buckets`, as in S3.
+const BUCKETS_PER_PAGE_MAX: usize = 10_000;
+
+/// Returns a bucket's location, or nothing if it is not a region. Clients sign requests for the
+/// location, and earlier releases stored any text.
+fn reported_location(location: &Label) -> &str {
+    let text = location.as_str();
+    if text == "EU" || text.parse::<Region>().is_ok() { text } else { "" }
+}
+
+fn region(location: &Label) -> &str {
+    match reported_location(location) {
+        "" => S3_REGION,
+        "EU" => "eu-west-1",
+        region => region,
+    }
+}
+
 pub(in crate::api::s3) async fn list(
     node: &Node<RealEnv>,
     request: S3Request<ListBucketsInput>,
 ) -> Result<ListBucketsOutput> {
     let S3Request { input, mut extensions, .. } = request;
     let principal = extensions.remove::<Caller>().ok_or_else(unsigned)?.principal;
-    if input.bucket_region.is_some() {
-        return Err(error!(NotImplemented, "buckets cannot be listed by region"));
-    }
     let owner = fields::owner(&principal.user().name);
-    let limit = fields::unsigned(input.max_buckets, "max-buckets")?.unwrap_or(usize::MAX);
+    let limit = fields::unsigned(input.max_buckets, "max-buckets")?;
+    if limit.is_some_and(|limit| !(1..=BUCKETS_PER_PAGE_MAX).contains(&limit)) {
+        return Err(error!(
+            InvalidArgument,
+            "max-buckets must be from 1 to {BUCKETS_PER_PAGE_MAX}"
+        ));
+    }
+    let limit = limit.unwrap_or(usize::MAX);
     let after = input.continuation_token.as_deref().filter(|token| !token.is_empty());
-    let after = after.map(fields::bucket_name).transpose()?;
-    let read = move |state: &dyn Source| principal.buckets(state, after.as_ref(), usize::MAX);
+    let after = after.map(BucketName::new).transpose();
+    let after = after.map_err(|_| error!(InvalidArgument, "the continuation token is invalid"))?;
+    let wanted = input.clone();
+    let read = move |state: &dyn Source| {
+        let mut found = Vec::new();
+        for (bucket, _) in principal.buckets(state, after.as_ref(), usize::MAX)? {
+            if bucket.name.as_str().starts_with(wanted.prefix.as_deref().unwrap_or_default()) {
+                let region = region(&query::config(state, &bucket.name)?.location).to_owned();
+                if wanted.bucket_region.as_ref().is_none_or(|wanted| *wanted == region) {
+                    found.push((bucket, region));
+                }
+            }
+        }
+        Ok(found)
+    };
     let mut found = node.meta().read(Freshness::Local, read).await?;
-    let prefix = input.prefix.as_deref().unwrap_or_default();
-    found.retain(|(bucket, _)| bucket.name.as_str().starts_with(prefix));
     let is_truncated = found.len() > limit;
     found.truncate(limit);
     let next = found.last().filter(|_| is_truncated).map(|(bucket, _)| bucket.name.to_string());
-    let buckets = found.into_iter().map(|(bucket, _)| Bucket {
+    // S3 reports regions only in response to a request with parameters.
+    let has_parameters = input != ListBucketsInput::default();
+    let buckets = found.into_iter().map(|(bucket, region)| Bucket {
         name: Some(bucket.name.into()),
         creation_date: Some(fields::timestamp(bucket.created)),
-        bucket_region: None,
+        bucket_region: has_parameters.then_some(region),
     });
     Ok(ListBucketsOutput {
         buckets: Some(buckets.collect()),
@@ -51,14 +87,18 @@ pub(in crate::api::s3) async fn create(
     call: &Call,
     input: CreateBucketInput,
 ) -> Result<CreateBucketOutput> {
-    let configuration = input.create_bucket_configuration.unwrap_or_default();
-    if configuration.bucket.is_some() || configuration.location.is_some() {
-        return Err(error!(NotImplemented, "directory buckets are not supported"));
-    }
-    let region = configuration.location_constraint.as_ref().map_or("", |region| region.as_str());
-    let location = Label::new(if region == S3_REGION { "" } else { region })
-        .map_err(|reason| error!(InvalidLocationConstraint, "{reason}"))?;
-    let object_lock = input.object_lock_enabled_for_bucket.unwrap_or(false);
+    let constraint = input.create_bucket_configuration.unwrap_or_default().location_constraint;
+    let constraint = constraint.as_ref().map_or("", |constraint| constraint.as_str());
+    let location = Label::new(if constraint == S3_REGION { "" } else { constraint }).ok();
+    let location =
+        location.filter(|label| reported_location(label) == label.as_str()).ok_or_else(|| {
+            error!(
+                InvalidLocationConstraint,
+                "a region has only lower-case letters, digits and dashes"
+            )
+        })?;
+    let wanted_region = (!constraint.is_empty()).then(|| region(&location).to_owned());
+    let object_lock = fields::flag(&call.headers, "x-amz-bucket-object-lock-enabled")?;
     let public_read = describe::canned_acl(&call.headers)?.unwrap_or(false);
     let op = S3Op::CreateBucket { name: call.bucket.clone(), object_lock, public_read, location };
     match call.propose(Op::S3(op), None).await? {
@@ -69,7 +109,10 @@ pub(in crate::api::s3) async fn create(
             let Ok(Opened { config, .. }) = call.open(Access::Write).await else {
                 return Err(refusal.into());
             };
-            if (object_lock && !config.object_lock) || public_read != config.public_read {
+            if (object_lock && !config.object_lock)
+                || public_read != config.public_read
+                || wanted_region.is_some_and(|wanted| wanted != region(&config.location))
+            {
                 return Err(error!(
                     BucketAlreadyOwnedByYou,
                     "the bucket exists with other settings"
@@ -91,15 +134,14 @@ pub(in crate::api::s3) async fn delete(
 
 pub(in crate::api::s3) async fn head(call: &Call, _: HeadBucketInput) -> Result<HeadBucketOutput> {
     let location = call.list(|_: &dyn Source, opened: Opened| Ok(opened.config.location)).await?;
-    let region = if location.as_str().is_empty() { S3_REGION } else { location.as_str() };
-    Ok(HeadBucketOutput { bucket_region: Some(region.to_owned()), ..Default::default() })
+    Ok(HeadBucketOutput { bucket_region: Some(region(&location).to_owned()), ..Default::default() })
 }
 
 pub(in crate::api::s3) async fn location(
     call: &Call,
     _: GetBucketLocationInput,
 ) -> Result<GetBucketLocationOutput> {
-    let location = String::from(call.open(Access::Read).await?.config.location);
+    let location = reported_location(&call.open(Access::Read).await?.config.location).to_owned();
     let location_constraint = (!location.is_empty()).then(|| location.into());
     Ok(GetBucketLocationOutput { location_constraint })
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use axum::http::HeaderMap;
 use futures::FutureExt as _;
+use percent_encoding::utf8_percent_encode;
 use protocol::Cid;
 use protocol::limits::S3_PARTS_MAX;
 use protocol::metadata::s3::{
@@ -15,7 +17,7 @@ use s3s::dto::{
     ETag,
 };
 
-use super::{multipart, write};
+use super::{expiry, multipart, write};
 use crate::api::s3::call::{Call, Opened};
 use crate::api::s3::digest::{self, Declared, Hasher, get_checksum, set_checksum};
 use crate::api::s3::error::{Result, error};
@@ -49,7 +51,7 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
     }
     let (name, id) = (call.name(&input.key)?, fields::upload_id(&input.upload_id)?);
     let md5 = md5_of_parts(&listed);
-    let failure = match commit(&call, input, (&name, id), &listed).await {
+    let failure = match commit(&call, (&name, id), &listed).await {
         Ok(output) => return Ok(output),
         Err(failure) => failure,
     };
@@ -70,7 +72,6 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
 
 async fn commit(
     call: &Call,
-    input: Input,
     (name, id): (&ObjectName, u64),
     listed: &[ListedPart],
 ) -> Result<Output> {
@@ -82,15 +83,15 @@ async fn commit(
     let (upload, stored) = call.read(Access::Write, read).await?;
     let parts = select_parts(&stored, listed)?;
     let total: u64 = parts.iter().map(|part| part.size).sum();
-    if input.mpu_object_size.is_some_and(|size| size != fields::long(total)) {
+    if fields::size(&call.headers, "x-amz-mp-object-size")?.is_some_and(|size| size != total) {
         return Err(error!(
             InvalidRequest,
             "the parts have {total} bytes, not x-amz-mp-object-size"
         ));
     }
-    let (checksum, checksum_type) = verified_checksum(&input, &upload, &parts)?.unzip();
+    let (checksum, checksum_type) = verified_checksum(&call.headers, &upload, &parts)?.unzip();
     let (mut object, condition) = (upload.object, fields::condition(&call.headers)?);
-    write::precheck(call, name, &object, &condition).await?;
+    let rules = write::precheck(call, name, &object, &condition).await?;
 
     let (staged, manifest) = Box::pin(assemble(call.node.objects(), &parts)).await?;
     let count = u32::try_from(parts.len()).unwrap_or(S3_PARTS_MAX);
@@ -101,12 +102,14 @@ async fn commit(
         assembly: Some(Assembly { upload_id: id, parts: count, manifest }),
         ..object.attributes
     };
-    let attributes = object.attributes.clone();
+    let (tags, attributes) = (object.tags.clone(), object.attributes.clone());
     let (root, size, upload) = (staged.root, staged.size, staged.owner());
     let origin = Origin::Multipart(id);
     let put = PutObject { name: name.clone(), root, size, upload, object, condition, origin };
     let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;
-    Ok(output(name, &attributes, &root, fields::reported_id(info)))
+    let expiration =
+        info.and_then(|info| expiry::of_object(&rules, &name.key, (&tags, size), info.modified));
+    Ok(Output { expiration, ..output(name, &attributes, &root, fields::reported_id(info)) })
 }
 
 fn listed_part(part: &CompletedPart) -> Result<ListedPart> {
@@ -114,6 +117,16 @@ fn listed_part(part: &CompletedPart) -> Result<ListedPart> {
     let (Some(number), Some(etag)) = (number, &part.e_tag) else {
         return Err(error!(MalformedXML, "each part needs a PartNumber and an ETag"));
     };
+    let checksums = [
+        &part.checksum_crc32,
+        &part.checksum_crc32c,
+        &part.checksum_crc64nvme,
+        &part.checksum_sha1,
+        &part.checksum_sha256,
+    ];
+    if checksums.into_iter().flatten().count() > 1 {
+        return Err(error!(InvalidRequest, "part {number} can have only one checksum"));
+    }
     let checksum = get_checksum!(part).map(digest::parse);
     Ok(ListedPart { number, etag: etag.value().to_owned(), checksum })
 }
@@ -129,12 +142,14 @@ fn md5_of_parts(listed: &[ListedPart]) -> Option<[u8; 16]> {
 
 /// Derives the object's checksum from those of its parts, and compares it with the client's.
 fn verified_checksum(
-    input: &Input,
+    headers: &HeaderMap,
     upload: &Multipart,
     parts: &[Part],
 ) -> Result<Option<(Checksum, ChecksumType)>> {
-    let declared = get_checksum!(input);
-    let requested = input.checksum_type.as_ref();
+    let declared = Algorithm::ALL.into_iter().find_map(|algorithm| {
+        Some((algorithm, fields::header(headers, digest::header_name(algorithm)).ok()??))
+    });
+    let requested = fields::header(headers, "x-amz-checksum-type")?;
     let (algorithm, kind) = match (upload.checksum, &declared) {
         (Some(checksum), _) => checksum,
         (None, Some((algorithm, _))) => {
@@ -142,13 +157,13 @@ fn verified_checksum(
         }
         (None, None) => return Ok(None),
     };
-    if requested.is_some_and(|requested| *requested != digest::type_name(kind)) {
+    if requested.is_some_and(|requested| requested != digest::type_name(kind).as_str()) {
         return Err(error!(BadDigest, "the upload was started with another checksum type"));
     }
     let actual = combine(algorithm, kind, parts)
         .ok_or_else(|| error!(InvalidRequest, "a part has no {} checksum", algorithm.name()))?;
     if let Some((algorithm, text)) = declared {
-        let digest = text.strip_suffix(&format!("-{}", parts.len())).unwrap_or(&text);
+        let digest = text.strip_suffix(&format!("-{}", parts.len())).unwrap_or(text);
         if digest::parse((algorithm, digest.to_owned())) != actual {
             return Err(error!(BadDigest, "the object does not match its {}", algorithm.name()));
         }
@@ -170,8 +185,9 @@ fn combine(algorithm: Algorithm, kind: ChecksumType, parts: &[Part]) -> Option<C
 }
 
 fn output(name: &ObjectName, attributes: &Attributes, root: &Cid, id: Option<String>) -> Output {
+    let key = utf8_percent_encode(name.key.as_str(), fields::URL_ESCAPED);
     let mut output = Output {
-        location: Some(format!("/{}/{}", name.bucket, name.key)),
+        location: Some(format!("/{}/{key}", name.bucket)),
         bucket: Some(name.bucket.to_string()),
         key: Some(name.key.to_string()),
         e_tag: Some(ETag::Strong(attributes.etag(root))),

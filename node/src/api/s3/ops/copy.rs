@@ -1,14 +1,14 @@
 //! Copies an object, or a range of one into a part.
 
 use protocol::metadata::s3::{
-    Attributes, ChecksumType, NewObject, Origin, PutObject, ReadCondition, ReadVerdict, S3Op,
-    S3Refusal, Version, VersionId, hex, query,
+    Attributes, ChecksumType, LifecycleRule, NewObject, Origin, PutObject, ReadCondition,
+    ReadVerdict, S3Op, S3Refusal, Version, VersionId, hex, query,
 };
 use protocol::metadata::{Access, Content, ObjectKey, ObjectName, Refusal, Source};
 use s3s::S3ErrorCode;
 use s3s::dto::*;
 
-use super::{multipart, write};
+use super::{expiry, multipart, write};
 use crate::api::s3::call::{Call, Opened, unsigned};
 use crate::api::s3::digest::{self, set_checksum};
 use crate::api::s3::error::{Result, error};
@@ -32,6 +32,8 @@ struct Resolved {
     version: Version,
     content: Content,
     reported_id: Option<String>,
+    /// The lifecycle rules of the target's bucket.
+    rules: Vec<LifecycleRule>,
 }
 
 impl CopyFrom {
@@ -74,9 +76,11 @@ impl CopyFrom {
             if condition.evaluate(&version) != ReadVerdict::Proceed {
                 return Err(S3Refusal::PreconditionFailed.into());
             }
-            let is_reported = query::config(state, &bucket)?.versioning.is_configured();
+            let is_reported =
+                id.is_some() || query::config(state, &bucket)?.versioning.is_configured();
             let reported_id = is_reported.then(|| version.id().to_string());
-            Ok(Resolved { version, content, reported_id })
+            let rules = query::lifecycle(state, &opened.bucket.name)?;
+            Ok(Resolved { version, content, reported_id, rules })
         })
         .await
     }
@@ -92,7 +96,7 @@ pub(in crate::api::s3) async fn object(
     let requested = describe::new_object(&call.headers, input.metadata)?;
     let changes_something = replaces(call, "x-amz-metadata-directive")?
         || replaces(call, "x-amz-tagging-directive")?
-        || input.checksum_algorithm.is_some()
+        || digest::requested_algorithm(&call.headers)?.is_some()
         || input.storage_class.is_some();
     if from.name == name && from.id.is_none() && !changes_something {
         return Err(error!(
@@ -123,7 +127,7 @@ async fn attempt(
     name: &ObjectName,
     mut object: NewObject,
 ) -> Result<CopyObjectOutput> {
-    let Resolved { version, content, reported_id } = from.resolve(call).await?;
+    let Resolved { version, content, reported_id, rules } = from.resolve(call).await?;
     let Content { mut root, size, content_type, mut upload } = content;
     let Attributes { md5, checksum, checksum_type, assembly, headers, metadata, .. } =
         version.attributes;
@@ -164,6 +168,7 @@ async fn attempt(
     set_checksum!(result, digest::object_checksum(&object.attributes));
     let (version, is_current) = (version.object.version, from.id.is_none());
     let origin = Origin::Copy { name: from.name.clone(), version, is_current };
+    let tags = object.tags.clone();
     let put = PutObject { name: name.clone(), root, size, upload, object, condition, origin };
     let info = call.commit(S3Op::Put(Box::new(put)), staged).await?;
     result.last_modified = info.map(|info| fields::timestamp(info.modified));
@@ -171,6 +176,8 @@ async fn attempt(
         copy_object_result: Some(result),
         copy_source_version_id: reported_id,
         version_id: fields::reported_id(info),
+        expiration: info
+            .and_then(|info| expiry::of_object(&rules, &name.key, (&tags, size), info.modified)),
         ..Default::default()
     })
 }

@@ -33,6 +33,9 @@ pub(in crate::api::s3) async fn set(
     input: PutBucketCorsInput,
 ) -> Result<PutBucketCorsOutput> {
     let rules = input.cors_configuration.cors_rules.into_iter().map(|rule| {
+        if rule.id.as_ref().is_some_and(|id| id.chars().count() > 255) {
+            return Err(error!(InvalidArgument, "the ID of a CORS rule can have 255 characters"));
+        }
         Ok(CorsRule {
             id: rule.id,
             origins: rule.allowed_origins,

@@ -18,8 +18,8 @@ pub(in crate::api::s3) async fn one(
     input: DeleteObjectInput,
 ) -> Result<DeleteObjectOutput> {
     let condition = Condition {
-        size: fields::unsigned(input.if_match_size, "x-amz-if-match-size")?,
-        modified_s: input.if_match_last_modified_time.map(fields::seconds),
+        size: fields::size(&call.headers, "x-amz-if-match-size")?,
+        modified_s: fields::date_s(&call.headers, "x-amz-if-match-last-modified-time")?,
         ..fields::condition(&call.headers)?
     };
     let info = delete(call, &input.key, input.version_id.as_deref(), condition).await?;
@@ -59,7 +59,8 @@ async fn listed(
     let ObjectIdentifier { key, version_id, e_tag, last_modified_time, size } = object;
     let result = async {
         let condition = Condition {
-            if_match: e_tag.map(|etag| EtagMatch::parse(etag.value(), false)),
+            if_match: e_tag
+                .map(|etag| EtagMatch::parse(etag.as_strong().unwrap_or_default(), false)),
             if_none_match: None,
             size: fields::unsigned(size, "Size")?,
             modified_s: last_modified_time.map(fields::seconds),
@@ -91,8 +92,7 @@ async fn delete(
     id: Option<&str>,
     condition: Condition,
 ) -> Result<Option<VersionInfo>> {
-    let bypass = fields::header(&call.headers, "x-amz-bypass-governance-retention")?
-        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let bypass = fields::flag(&call.headers, "x-amz-bypass-governance-retention")?;
     let (name, version) = (call.name(key)?, fields::version_id(id)?);
     call.commit(S3Op::Delete { name, version, condition, bypass }, None).await
 }

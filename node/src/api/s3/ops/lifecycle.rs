@@ -1,6 +1,6 @@
 //! A bucket's lifecycle rules.
 
-use protocol::limits::TAGS_MAX;
+use protocol::limits::{S3_RULES_MAX, TAGS_MAX};
 use protocol::metadata::s3::{self, BucketChange, Expiration, RuleFilter, query};
 use protocol::metadata::{Access, Source};
 use s3s::dto::*;
@@ -20,20 +20,49 @@ pub(in crate::api::s3) async fn get(
         return Err(error!(NoSuchLifecycleConfiguration, "the bucket has no lifecycle rules"));
     }
     let rules = Some(rules.into_iter().map(format_rule).collect());
-    Ok(GetBucketLifecycleConfigurationOutput { rules, ..Default::default() })
+    Ok(GetBucketLifecycleConfigurationOutput {
+        rules,
+        transition_default_minimum_object_size: Some(minimum_size()),
+    })
 }
 
 pub(in crate::api::s3) async fn set(
     call: &Call,
     input: PutBucketLifecycleConfigurationInput,
 ) -> Result<PutBucketLifecycleConfigurationOutput> {
-    let rules = input.lifecycle_configuration.unwrap_or_default().rules;
-    if rules.is_empty() {
-        return Err(error!(MalformedXML, "a lifecycle configuration needs at least one rule"));
+    if input.transition_default_minimum_object_size.is_some_and(|size| size != minimum_size()) {
+        return Err(error!(
+            NotImplemented,
+            "there is one storage class, so there are no transitions"
+        ));
     }
-    let rules = rules.into_iter().enumerate().map(|(index, rule)| parse_rule(index, rule));
-    call.configure(BucketChange::Lifecycle(rules.collect::<Result<_>>()?)).await?;
-    Ok(PutBucketLifecycleConfigurationOutput::default())
+    let rules = input.lifecycle_configuration.unwrap_or_default().rules;
+    if !(1..=S3_RULES_MAX).contains(&rules.len()) {
+        return Err(error!(
+            MalformedXML,
+            "a lifecycle configuration needs 1 to {S3_RULES_MAX} rules"
+        ));
+    }
+    let taken: Vec<String> = rules.iter().filter_map(|rule| rule.id.clone()).collect();
+    let mut free = (1..=2 * S3_RULES_MAX)
+        .map(|number| format!("unnamed-{number}"))
+        .filter(|id| !taken.contains(id));
+    let rules = rules.into_iter().map(|mut rule| {
+        let id = rule.id.take().filter(|id| !id.is_empty()).or_else(|| free.next());
+        parse_rule(id.unwrap_or_default(), rule)
+    });
+    let rules = rules.collect::<Result<_>>()?;
+    call.configure(BucketChange::Lifecycle(rules)).await?;
+    Ok(PutBucketLifecycleConfigurationOutput {
+        transition_default_minimum_object_size: Some(minimum_size()),
+    })
+}
+
+/// Returns S3's default for a setting that affects only transitions. Clients read it back.
+fn minimum_size() -> TransitionDefaultMinimumObjectSize {
+    TransitionDefaultMinimumObjectSize::from_static(
+        TransitionDefaultMinimumObjectSize::ALL_STORAGE_CLASSES_128K,
+    )
 }
 
 pub(in crate::api::s3) async fn clear(
@@ -44,13 +73,8 @@ pub(in crate::api::s3) async fn clear(
     Ok(DeleteBucketLifecycleOutput::default())
 }
 
-fn parse_rule(index: usize, rule: LifecycleRule) -> Result<s3::LifecycleRule> {
-    if rule.transitions.is_some() || rule.noncurrent_version_transitions.is_some() {
-        return Err(error!(
-            NotImplemented,
-            "there is one storage class, so there are no transitions"
-        ));
-    }
+/// The schema check has already refused transitions and actions without their number of days.
+fn parse_rule(id: String, rule: LifecycleRule) -> Result<s3::LifecycleRule> {
     let enabled = match rule.status.as_str() {
         ExpirationStatus::ENABLED => true,
         ExpirationStatus::DISABLED => false,
@@ -58,52 +82,81 @@ fn parse_rule(index: usize, rule: LifecycleRule) -> Result<s3::LifecycleRule> {
     };
     let has_bare_prefix = rule.prefix.is_some();
     let filter = match (rule.prefix, rule.filter) {
-        (Some(_), Some(_)) => return Err(error!(MalformedXML, "specify either Prefix or Filter")),
         (Some(prefix), None) => RuleFilter { prefix, ..RuleFilter::default() },
-        (None, filter) => parse_filter(filter.unwrap_or_default())?,
+        (None, Some(filter)) => parse_filter(filter)?,
+        _ => {
+            return Err(error!(
+                MalformedXML,
+                "a rule needs either Filter or Prefix; an empty Filter selects the whole bucket"
+            ));
+        }
     };
-    let LifecycleExpiration { days, date, expired_object_delete_marker } =
-        rule.expiration.unwrap_or_default();
-    let expiration = match (fields::unsigned(days, "Days")?, date, expired_object_delete_marker) {
-        (None, None, None | Some(false)) => None,
-        (Some(days), None, None | Some(false)) => Some(Expiration::Days(days)),
-        (None, Some(date), None | Some(false)) => Some(Expiration::Date(fields::wall_time(date))),
-        (None, None, Some(true)) => Some(Expiration::DeleteMarker),
-        _ => return Err(error!(MalformedXML, "an Expiration can have only one condition")),
-    };
-    let noncurrent = rule.noncurrent_version_expiration.unwrap_or_default();
-    if noncurrent.newer_noncurrent_versions.is_some() && noncurrent.noncurrent_days.is_none() {
-        return Err(error!(MalformedXML, "NewerNoncurrentVersions needs NoncurrentDays"));
+    let (noncurrent, abort) =
+        (rule.noncurrent_version_expiration, rule.abort_incomplete_multipart_upload);
+    if rule.expiration.is_none() && noncurrent.is_none() && abort.is_none() {
+        return Err(error!(InvalidRequest, "a rule needs at least one action"));
     }
-    let abort = rule.abort_incomplete_multipart_upload.unwrap_or_default();
+    let (noncurrent, abort) = (noncurrent.unwrap_or_default(), abort.unwrap_or_default());
     Ok(s3::LifecycleRule {
-        id: rule.id.filter(|id| !id.is_empty()).unwrap_or_else(|| format!("unnamed-{}", index + 1)),
+        id,
         enabled,
         filter,
         has_bare_prefix,
-        expiration,
+        expiration: rule.expiration.map_or(Ok(None), parse_expiration)?,
         noncurrent_days: fields::unsigned(noncurrent.noncurrent_days, "NoncurrentDays")?,
         noncurrent_kept: fields::unsigned(noncurrent.newer_noncurrent_versions, "a version count")?,
         abort_days: fields::unsigned(abort.days_after_initiation, "DaysAfterInitiation")?,
     })
 }
 
-fn parse_filter(mut filter: LifecycleRuleFilter) -> Result<RuleFilter> {
-    let all = match filter.and.take() {
-        Some(all) if filter == LifecycleRuleFilter::default() => all,
-        Some(_) => return Err(error!(MalformedXML, "And must be the only element of a Filter")),
-        None => LifecycleRuleAndOperator {
-            prefix: filter.prefix,
-            tags: filter.tag.map(|tag| vec![tag]),
-            object_size_greater_than: filter.object_size_greater_than,
-            object_size_less_than: filter.object_size_less_than,
-        },
-    };
+fn parse_expiration(expiration: LifecycleExpiration) -> Result<Option<Expiration>> {
+    let LifecycleExpiration { days, date, expired_object_delete_marker } = expiration;
+    let date = date.map(|date| fields::wall_time(date, "Date")).transpose()?;
+    match (fields::unsigned(days, "Days")?, date, expired_object_delete_marker) {
+        (None, None, Some(false)) => Ok(None),
+        (Some(days), None, None | Some(false)) => Ok(Some(Expiration::Days(days))),
+        (None, Some(date), None | Some(false)) => Ok(Some(Expiration::Date(date))),
+        (None, None, Some(true)) => Ok(Some(Expiration::DeleteMarker)),
+        _ => Err(error!(
+            MalformedXML,
+            "an Expiration needs exactly one of Days, Date and ExpiredObjectDeleteMarker"
+        )),
+    }
+}
+
+fn parse_filter(filter: LifecycleRuleFilter) -> Result<RuleFilter> {
+    let LifecycleRuleFilter { and, prefix, tag, object_size_greater_than, object_size_less_than } =
+        filter;
+    let sizes = object_size_greater_than.iter().chain(&object_size_less_than).count();
+    if and.iter().count() + prefix.iter().count() + tag.iter().count() + sizes > 1 {
+        return Err(error!(
+            MalformedXML,
+            "a Filter can have one element; combine conditions in And"
+        ));
+    }
+    if and == Some(LifecycleRuleAndOperator::default()) {
+        return Err(error!(MalformedXML, "And needs at least one condition"));
+    }
+    let tags = tag.map(|tag| vec![tag]);
+    let all = and.unwrap_or(LifecycleRuleAndOperator {
+        prefix,
+        tags,
+        object_size_greater_than,
+        object_size_less_than,
+    });
+    let larger_than = fields::unsigned(all.object_size_greater_than, "ObjectSizeGreaterThan")?;
+    let smaller_than = fields::unsigned(all.object_size_less_than, "ObjectSizeLessThan")?;
+    if larger_than.is_some() && smaller_than.is_some() && larger_than >= smaller_than {
+        return Err(error!(
+            InvalidRequest,
+            "ObjectSizeGreaterThan must be below ObjectSizeLessThan"
+        ));
+    }
     Ok(RuleFilter {
         prefix: all.prefix.unwrap_or_default(),
         tags: tagging::parse(Tagging { tag_set: all.tags.unwrap_or_default() }, TAGS_MAX)?.into(),
-        larger_than: fields::unsigned(all.object_size_greater_than, "ObjectSizeGreaterThan")?,
-        smaller_than: fields::unsigned(all.object_size_less_than, "ObjectSizeLessThan")?,
+        larger_than,
+        smaller_than,
     })
 }
 
@@ -117,6 +170,11 @@ fn format_rule(rule: s3::LifecycleRule) -> LifecycleRule {
         }
         formatted
     });
+    // This is the only valid form of a rule that does nothing, so a client can send it back.
+    let is_idle = rule.noncurrent_days.is_none() && rule.abort_days.is_none();
+    let idle =
+        LifecycleExpiration { expired_object_delete_marker: Some(false), ..Default::default() };
+    let expiration = expiration.or(is_idle.then_some(idle));
     let status = if rule.enabled { ExpirationStatus::ENABLED } else { ExpirationStatus::DISABLED };
     LifecycleRule {
         id: Some(rule.id),

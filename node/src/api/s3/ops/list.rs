@@ -2,20 +2,17 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::s3::{PageQuery, Version, query as s3_query};
 use protocol::metadata::{Access, ListQuery, Source, query};
 use s3s::dto::*;
+use s3s::xml::{SerResult, Serializer};
 
 use super::multipart;
 use crate::api::s3::call::{Call, Opened};
 use crate::api::s3::error::{Result, error};
 use crate::api::s3::{digest, fields};
-
-/// The characters that `encoding-type=url` escapes.
-const ESCAPED: &AsciiSet =
-    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
 
 /// The parameters that all listings share.
 struct Listing {
@@ -42,7 +39,7 @@ impl Listing {
 
     fn encode(&self, text: &str) -> String {
         match self.encoding {
-            Some(_) => utf8_percent_encode(text, ESCAPED).to_string(),
+            Some(_) => utf8_percent_encode(text, fields::URL_ESCAPED).to_string(),
             None => text.to_owned(),
         }
     }
@@ -61,7 +58,7 @@ impl Listing {
         call: &Call,
         with_owner: bool,
     ) -> Result<(Vec<Object>, Vec<CommonPrefix>, Option<String>)> {
-        let PageQuery { prefix, delimiter, key_marker, limit } = self.query.clone();
+        let PageQuery { prefix, delimiter, key_marker, limit } = self.query.with_folded_marker();
         let after = Some(key_marker).filter(|marker| !marker.is_empty());
         let wanted = ListQuery { prefix, delimiter: Some(delimiter), after, owner: None, limit };
         let read = move |state: &dyn Source, opened: Opened| {
@@ -151,36 +148,21 @@ pub(in crate::api::s3) async fn versions(
 ) -> Result<ListObjectVersionsOutput> {
     let listing = Listing::parse(call, input.key_marker.as_deref(), input.max_keys)?;
     let id = fields::version_id(input.version_id_marker.as_deref().filter(|id| !id.is_empty()))?;
-    let wanted = listing.query.clone();
+    if id.is_some() && listing.query.key_marker.is_empty() {
+        return Err(error!(InvalidArgument, "version-id-marker needs key-marker"));
+    }
+    let wanted = listing.query.with_folded_marker();
     let read = move |state: &dyn Source, opened: Opened| {
         Ok(s3_query::versions(state, &opened.bucket.name, &wanted, id)?)
     };
     let page = call.read(Access::Read, read).await?;
-    let (mut versions, mut markers) = (Vec::new(), Vec::new());
+    // Clients rely on the order of versions and delete markers, but `s3s` has a list for each.
+    let mut entries = Vec::new();
     for (key, (version, is_newest)) in &page.rows {
-        let (key, is_latest) = (Some(listing.encode(key.as_str())), Some(*is_newest));
-        let last_modified = Some(fields::timestamp(version.object.modified));
-        let owner = Some(fields::owner(&version.object.owner));
-        let version_id = Some(version.id().to_string());
-        let Some(etag) = version.etag() else {
-            markers.push(DeleteMarkerEntry { key, is_latest, last_modified, owner, version_id });
-            continue;
-        };
-        let class = ObjectVersionStorageClass::from_static(ObjectVersionStorageClass::STANDARD);
-        versions.push(ObjectVersion {
-            key,
-            is_latest,
-            last_modified,
-            owner,
-            version_id,
-            e_tag: Some(ETag::Strong(etag)),
-            size: Some(fields::long(version.object.size())),
-            storage_class: Some(class),
-            checksum_algorithm: algorithms(version),
-            checksum_type: digest::object_checksum_type(&version.attributes),
-            restore_status: None,
-        });
+        write_version(&mut entries, listing.encode(key.as_str()), version, *is_newest)
+            .map_err(|reason| error!(InternalError, "{reason}"))?;
     }
+    call.appendix.set(String::from_utf8_lossy(&entries).into_owned());
     let last = page.rows.last().filter(|(key, _)| page.next.as_deref() == Some(key.as_str()));
     Ok(ListObjectVersionsOutput {
         name: Some(input.bucket),
@@ -192,12 +174,37 @@ pub(in crate::api::s3) async fn versions(
         is_truncated: Some(page.next.is_some()),
         next_key_marker: page.next.as_deref().map(|next| listing.encode(next)),
         next_version_id_marker: last.map(|(_, (version, _))| version.id().to_string()),
-        versions: Some(versions),
-        delete_markers: Some(markers),
         common_prefixes: Some(listing.prefixes(&page.prefixes)),
         encoding_type: listing.encoding,
         ..Default::default()
     })
+}
+
+/// Appends a `Version` or `DeleteMarker` element to `xml`.
+fn write_version(xml: &mut Vec<u8>, key: String, version: &Version, is_newest: bool) -> SerResult {
+    let (key, is_latest) = (Some(key), Some(is_newest));
+    let last_modified = Some(fields::timestamp(version.object.modified));
+    let owner = Some(fields::owner(&version.object.owner));
+    let version_id = Some(version.id().to_string());
+    let Some(etag) = version.etag() else {
+        let marker = DeleteMarkerEntry { key, is_latest, last_modified, owner, version_id };
+        return Serializer::new(xml).content("DeleteMarker", &marker);
+    };
+    let class = ObjectVersionStorageClass::from_static(ObjectVersionStorageClass::STANDARD);
+    let entry = ObjectVersion {
+        key,
+        is_latest,
+        last_modified,
+        owner,
+        version_id,
+        e_tag: Some(ETag::Strong(etag)),
+        size: Some(fields::long(version.object.size())),
+        storage_class: Some(class),
+        checksum_algorithm: algorithms(version),
+        checksum_type: digest::object_checksum_type(&version.attributes),
+        restore_status: None,
+    };
+    Serializer::new(xml).content("Version", &entry)
 }
 
 pub(in crate::api::s3) async fn uploads(
@@ -207,7 +214,7 @@ pub(in crate::api::s3) async fn uploads(
     let listing = Listing::parse(call, input.key_marker.as_deref(), input.max_uploads)?;
     let id = input.upload_id_marker.as_deref().filter(|id| !id.is_empty()).map(str::parse);
     let id = id.transpose().map_err(|_| error!(InvalidArgument, "upload-id-marker is invalid"))?;
-    let wanted = listing.query.clone();
+    let wanted = listing.query.with_folded_marker();
     let read = move |state: &dyn Source, opened: Opened| {
         Ok(s3_query::uploads(state, &opened.bucket.name, &wanted, id)?)
     };

@@ -97,12 +97,13 @@ pub(in crate::api::s3) async fn set_retention(
     input: PutObjectRetentionInput,
 ) -> Result<PutObjectRetentionOutput> {
     let ObjectLockRetention { mode, retain_until_date } = input.retention.unwrap_or_default();
-    let retention = match (mode, retain_until_date.map(fields::wall_time)) {
+    let until = retain_until_date.map(|date| fields::wall_time(date, "RetainUntilDate"));
+    let retention = match (mode, until.transpose()?) {
         (None, None) => None,
         (mode, Some(until)) => Some(Retention { mode: parse_mode(mode)?, until }),
         (Some(_), None) => return Err(error!(MalformedXML, "RetainUntilDate is missing")),
     };
-    let bypass = input.bypass_governance_retention.unwrap_or(false);
+    let bypass = fields::flag(&call.headers, "x-amz-bypass-governance-retention")?;
     let change = VersionChange::Retention { retention, bypass };
     call.change_version(&input.key, input.version_id.as_deref(), change).await?;
     Ok(PutObjectRetentionOutput::default())

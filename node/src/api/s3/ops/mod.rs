@@ -6,6 +6,7 @@ pub(super) mod complete;
 pub(super) mod copy;
 pub(super) mod cors;
 pub(super) mod delete;
+mod expiry;
 pub(super) mod lifecycle;
 pub(super) mod list;
 pub(super) mod lock;

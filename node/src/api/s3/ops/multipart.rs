@@ -6,6 +6,7 @@ use protocol::metadata::s3::{self, Algorithm, Multipart, S3Op, S3Outcome, S3Refu
 use protocol::metadata::{Access, ObjectName, Op, Outcome, Source};
 use s3s::dto::*;
 
+use super::expiry;
 use crate::api::s3::call::Call;
 use crate::api::s3::digest::{self, Digests, set_checksum};
 use crate::api::s3::error::{Result, error};
@@ -17,20 +18,30 @@ pub(in crate::api::s3) async fn create(
     input: CreateMultipartUploadInput,
 ) -> Result<CreateMultipartUploadOutput> {
     let object = Box::new(describe::new_object(&call.headers, input.metadata)?);
-    let checksum = match (digest::requested_algorithm(&call.headers)?, &input.checksum_type) {
-        (Some(algorithm), kind) => Some((algorithm, checksum_type(algorithm, kind.as_ref())?)),
+    let kind = fields::header(&call.headers, "x-amz-checksum-type")?;
+    let checksum = match (digest::requested_algorithm(&call.headers)?, kind) {
+        (Some(algorithm), kind) => Some((algorithm, checksum_type(algorithm, kind)?)),
         (None, Some(_)) => {
             return Err(error!(InvalidRequest, "a checksum type needs an algorithm"));
         }
         (None, None) => None,
     };
-    let op = S3Op::CreateMultipart { name: call.name(&input.key)?, object, checksum };
+    let name = call.name(&input.key)?;
+    let op = S3Op::CreateMultipart { name: name.clone(), object, checksum };
     let Outcome::S3(S3Outcome::MultipartCreated(id)) = call.propose(Op::S3(op), None).await??
     else {
         return Err(error!(InternalError, "unexpected result type for a metadata command"));
     };
+    let read = move |state: &dyn Source, _| {
+        let upload = query::upload(state, &name, id)?.ok_or(S3Refusal::NoUpload)?;
+        Ok(expiry::of_upload(&query::lifecycle(state, &name.bucket)?, &name.key, upload.initiated))
+    };
+    // The upload exists now, so the client must get its id even if this read fails.
+    let (abort_date, abort_rule_id) = call.precheck(read).await.unwrap_or_default();
     let (checksum_algorithm, checksum_type) = checksum_names(checksum);
     Ok(CreateMultipartUploadOutput {
+        abort_date,
+        abort_rule_id,
         bucket: Some(input.bucket),
         key: Some(input.key),
         upload_id: Some(id.to_string()),
@@ -43,11 +54,12 @@ pub(in crate::api::s3) async fn create(
 /// Returns the requested type of checksum, or the algorithm's default.
 pub(super) fn checksum_type(
     algorithm: Algorithm,
-    requested: Option<&ChecksumType>,
+    requested: Option<&str>,
 ) -> Result<s3::ChecksumType> {
     let mut kinds = [s3::ChecksumType::Composite, s3::ChecksumType::FullObject].into_iter();
     let found = kinds.find(|kind| {
-        algorithm.supports(*kind) && requested.is_none_or(|name| *name == digest::type_name(*kind))
+        algorithm.supports(*kind)
+            && requested.is_none_or(|name| name == digest::type_name(*kind).as_str())
     });
     found.ok_or_else(|| error!(InvalidRequest, "{} has no such checksum type", algorithm.name()))
 }
@@ -136,9 +148,11 @@ pub(in crate::api::s3) async fn parts(
     let limit = limit.min(LIST_ROWS_MAX);
     let read = move |state: &dyn Source, _| {
         let upload = query::upload(state, &name, id)?.ok_or(S3Refusal::NoUpload)?;
-        Ok((upload, query::parts(state, id, after, limit + 1)?))
+        let rules = query::lifecycle(state, &name.bucket)?;
+        Ok((upload, query::parts(state, id, after, limit + 1)?, rules))
     };
-    let (upload, mut found) = call.read(Access::Read, read).await?;
+    let (upload, mut found, rules) = call.read(Access::Read, read).await?;
+    let (abort_date, abort_rule_id) = expiry::of_upload(&rules, &upload.key, upload.initiated);
     let is_truncated = found.len() > limit;
     found.truncate(limit);
     let parts = found.iter().map(|part| {
@@ -154,6 +168,8 @@ pub(in crate::api::s3) async fn parts(
     });
     let (checksum_algorithm, checksum_type) = checksum_names(upload.checksum);
     Ok(ListPartsOutput {
+        abort_date,
+        abort_rule_id,
         bucket: Some(input.bucket),
         key: Some(input.key),
         upload_id: Some(input.upload_id),

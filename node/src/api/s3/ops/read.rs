@@ -1,19 +1,26 @@
 //! Reads an object, a range or a part of it, or its attributes.
 
-use std::time::{Duration, UNIX_EPOCH};
-
-use protocol::Cid;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::s3::{ReadCondition, ReadVerdict, S3Refusal, Version};
+use axum::http::{HeaderName, HeaderValue, header};
+use protocol::limits::{LIST_ROWS_MAX, S3_PARTS_MAX};
+use protocol::metadata::s3::{
+    LifecycleRule, ReadCondition, ReadVerdict, S3Refusal, Version, VersionId,
+};
+use protocol::metadata::{ObjectKey, Tags};
+use protocol::{Cid, WallTime};
 use s3s::dto::*;
 
+use super::expiry;
 use crate::api::s3::call::Call;
 use crate::api::s3::digest::{self, set_checksum};
 use crate::api::s3::error::{Result, error};
 use crate::api::s3::{describe, fields, payload};
 use crate::objects::s3::manifest;
 
+/// What `GetObjectAttributes` can ask for.
+const ATTRIBUTES: [&str; 5] = ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"];
+
 /// What `GetObject` and `HeadObject` ask for.
+#[derive(Default)]
 struct Wanted {
     key: String,
     version_id: Option<String>,
@@ -76,9 +83,43 @@ pub(in crate::api::s3) async fn head(
     Ok(described!(HeadObjectOutput, version.attributes))
 }
 
+/// Returns the headers that say when a version expires under `rules`, or that describe a delete
+/// marker which was requested by `id`.
+pub(in crate::api::s3) fn status(
+    version: &Version,
+    key: &ObjectKey,
+    id: Option<VersionId>,
+    rules: &[LifecycleRule],
+) -> Vec<(HeaderName, HeaderValue)> {
+    let object = &version.object;
+    let mut headers = Vec::new();
+    if !object.is_delete_marker() {
+        let expiry = expiry::of_object(rules, key, (&object.tags, object.size()), object.modified);
+        headers.extend(expiry.map(|text| (HeaderName::from_static("x-amz-expiration"), text)));
+    } else if id.is_some() {
+        headers.push((header::LAST_MODIFIED, fields::http_date(object.modified)));
+        headers.push((header::ALLOW, "DELETE".to_owned()));
+    }
+    headers.into_iter().filter_map(|(name, text)| Some((name, text.try_into().ok()?))).collect()
+}
+
 /// Finds the version and the bytes to send, and sets the response headers.
 async fn select(call: &mut Call, wanted: Wanted) -> Result<(Version, Cid, std::ops::Range<u64>)> {
-    let (version, opened) = call.version(&wanted.key, wanted.version_id.as_deref(), true).await?;
+    if wanted.part_number.is_some_and(|number| !(1..=fields::int(S3_PARTS_MAX)).contains(&number)) {
+        return Err(error!(InvalidArgument, "partNumber must be from 1 to {S3_PARTS_MAX}"));
+    }
+    let wants_checksum = match fields::header(&call.headers, "x-amz-checksum-mode")? {
+        Some(mode) if mode.eq_ignore_ascii_case(ChecksumMode::ENABLED) => true,
+        Some(_) => return Err(error!(InvalidArgument, "x-amz-checksum-mode must be ENABLED")),
+        None => false,
+    };
+    let (mut version, opened) =
+        call.version(&wanted.key, wanted.version_id.as_deref(), true).await?;
+    if opened.principal.is_none() {
+        // `public-read` covers the content, but not the object's tags or lock.
+        version.object.tags = Tags::default();
+        (version.attributes.retention, version.attributes.legal_hold) = (None, false);
+    }
     let content = version.object.content.clone().ok_or(S3Refusal::DeleteMarker)?;
     let attributes = &version.attributes;
     let mut headers = vec![("content-type", content.content_type.to_string())];
@@ -129,9 +170,7 @@ async fn select(call: &mut Call, wanted: Wanted) -> Result<(Version, Cid, std::o
         headers.push(("content-range", value));
     }
     let range = range.unwrap_or(0..content.size);
-    if let Some((algorithm, text)) = checksum
-        && fields::header(&call.headers, "x-amz-checksum-mode")? == Some("ENABLED")
-    {
+    if let Some((algorithm, text)) = checksum.filter(|_| wants_checksum) {
         let kind = digest::type_name(attributes.checksum_type).as_str().to_owned();
         headers.extend([(digest::header_name(algorithm), text), ("x-amz-checksum-type", kind)]);
     }
@@ -156,7 +195,7 @@ fn check_conditions(
     headers: &[(&'static str, String)],
 ) -> Result<bool> {
     let etag = format!("\"{}\"", version.etag().unwrap_or_default());
-    let modified = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs(version.modified_s()));
+    let modified = fields::http_date(version.object.modified);
     call.set_header("etag", &etag)?;
     call.set_header("last-modified", &modified)?;
     let condition = ReadCondition {
@@ -189,6 +228,23 @@ pub(in crate::api::s3) async fn attributes(
     let (version, _) = call.version(&input.key, input.version_id.as_deref(), false).await?;
     let names = input.object_attributes.iter().flat_map(|names| names.as_str().split(','));
     let names: Vec<&str> = names.map(str::trim).collect();
+    if let Some(name) = names.iter().find(|name| !ATTRIBUTES.contains(name)) {
+        return Err(error!(
+            InvalidArgument,
+            "{name:?} is not one of the attributes {ATTRIBUTES:?}"
+        ));
+    }
+    // RFC 9110 says to ignore a condition with an invalid date.
+    let since = |name| {
+        let seconds = fields::date_s(&call.headers, name).ok().flatten()?;
+        Some(fields::timestamp(WallTime::from_unix_millis(seconds.saturating_mul(1000))))
+    };
+    let wanted = Wanted {
+        modified_since: since("if-modified-since"),
+        unmodified_since: since("if-unmodified-since"),
+        ..Wanted::default()
+    };
+    check_conditions(call, &wanted, &version, &[])?;
     let attributes = &version.attributes;
     let mut output = GetObjectAttributesOutput {
         last_modified: Some(fields::timestamp(version.object.modified)),
@@ -208,8 +264,9 @@ pub(in crate::api::s3) async fn attributes(
     if let Some(assembly) = attributes.assembly.filter(|_| names.contains(&"ObjectParts")) {
         let after: usize = fields::unsigned(input.part_number_marker, "the marker")?.unwrap_or(0);
         let limit = fields::unsigned(input.max_parts, "max-parts")?.unwrap_or(LIST_ROWS_MAX);
+        let limit = limit.min(LIST_ROWS_MAX);
         let all = manifest(call.node.objects(), assembly.manifest).await?.0;
-        let page = all.iter().enumerate().skip(after).take(limit.min(LIST_ROWS_MAX));
+        let page = all.iter().enumerate().skip(after).take(limit);
         let parts = page.map(|(index, part)| {
             let (part_number, size) = (Some(fields::int(index + 1)), Some(fields::long(part.size)));
             let mut listed = ObjectPart { part_number, size, ..Default::default() };

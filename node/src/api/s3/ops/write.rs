@@ -2,14 +2,13 @@
 
 use axum::http::HeaderMap;
 use protocol::metadata::s3::{
-    Attributes, Condition, NewObject, Origin, PutObject, S3Op, S3Refusal, VersionInfo, check_xml,
-    query,
+    Condition, LifecycleRule, NewObject, Origin, PutObject, S3Op, S3Refusal, check_schema, query,
 };
 use protocol::metadata::{ObjectName, Source};
 use s3s::dto::*;
 use s3s::xml;
 
-use super::tagging;
+use super::{expiry, tagging};
 use crate::api::s3::call::{Call, Opened};
 use crate::api::s3::digest::{self, set_checksum};
 use crate::api::s3::error::{Result, error};
@@ -19,15 +18,7 @@ use crate::api::s3::{describe, fields, screen};
 pub(in crate::api::s3) async fn put(call: &Call, input: PutObjectInput) -> Result<PutObjectOutput> {
     let object = describe::new_object(&call.headers, input.metadata)?;
     let payload = Payload::of_request(call, input.body, input.content_length)?;
-    let (attributes, etag, info) = store(call, call.name(&input.key)?, object, payload).await?;
-    let mut output = PutObjectOutput {
-        e_tag: Some(ETag::Strong(etag)),
-        version_id: fields::reported_id(info),
-        checksum_type: digest::object_checksum_type(&attributes),
-        ..Default::default()
-    };
-    set_checksum!(output, digest::object_checksum(&attributes));
-    Ok(output)
+    store(call, call.name(&input.key)?, object, payload).await
 }
 
 pub(in crate::api::s3) async fn post(
@@ -48,7 +39,7 @@ pub(in crate::api::s3) async fn post(
     }
     let mut object = describe::new_object(&call.headers, None)?;
     if let Some(document) = form.fields.get("tagging") {
-        check_xml(document.as_bytes()).map_err(|reason| error!(MalformedXML, "{reason}"))?;
+        check_schema(document.as_bytes())?;
         let parsed =
             xml::Deserialize::deserialize(&mut xml::Deserializer::new(document.as_bytes()));
         let parsed: Tagging = parsed.map_err(|reason| error!(MalformedXML, "tagging: {reason}"))?;
@@ -56,40 +47,55 @@ pub(in crate::api::s3) async fn post(
     }
     let name = call.name(&input.key.replace("${filename}", &form.filename))?;
     let payload = Payload::of_request(call, input.body, input.content_length)?;
-    let (_, etag, info) = store(call, name, object, payload).await?;
-    call.set_header("etag", &format!("\"{etag}\""))?;
-    if let Some(id) = fields::reported_id(info) {
-        call.set_header("x-amz-version-id", &id)?;
+    let PutObjectOutput { e_tag, version_id, expiration, .. } =
+        store(call, name, object, payload).await?;
+    let quoted = e_tag.as_ref().map(|etag| format!("\"{}\"", etag.value()));
+    for (name, value) in
+        [("etag", quoted), ("x-amz-version-id", version_id), ("x-amz-expiration", expiration)]
+    {
+        if let Some(value) = value {
+            call.set_header(name, &value)?;
+        }
     }
-    Ok(PostObjectOutput { e_tag: Some(ETag::Strong(etag)), ..Default::default() })
+    Ok(PostObjectOutput { e_tag, ..Default::default() })
 }
 
-/// Stores and commits an object. Returns its attributes, ETag and version.
+/// Stores and commits an object.
 async fn store(
     call: &Call,
     name: ObjectName,
     mut object: NewObject,
     payload: Payload,
-) -> Result<(Attributes, String, Option<VersionInfo>)> {
+) -> Result<PutObjectOutput> {
     let condition = fields::condition(&call.headers)?;
-    precheck(call, &name, &object, &condition).await?;
+    let rules = precheck(call, &name, &object, &condition).await?;
     let (staged, digests) = payload.stage(call).await?;
     (object.attributes.md5, object.attributes.checksum) = (Some(digests.md5), digests.checksum);
-    let attributes = object.attributes.clone();
+    let (key, tags, attributes) =
+        (name.key.clone(), object.tags.clone(), object.attributes.clone());
     let (root, size, upload) = (staged.root, staged.size, staged.owner());
     let put = PutObject { name, root, size, upload, object, condition, origin: Origin::Body };
     let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;
-    let etag = attributes.etag(&root);
-    Ok((attributes, etag, info))
+    let mut output = PutObjectOutput {
+        e_tag: Some(ETag::Strong(attributes.etag(&root))),
+        version_id: fields::reported_id(info),
+        checksum_type: digest::object_checksum_type(&attributes),
+        expiration: info
+            .and_then(|info| expiry::of_object(&rules, &key, (&tags, size), info.modified)),
+        ..Default::default()
+    };
+    set_checksum!(output, digest::object_checksum(&attributes));
+    Ok(output)
 }
 
-/// Rejects a write that would fail to commit, before any data is stored.
+/// Rejects a write that would fail to commit, before any data is stored. Returns the bucket's
+/// lifecycle rules, which the response needs.
 pub(super) async fn precheck(
     call: &Call,
     name: &ObjectName,
     object: &NewObject,
     condition: &Condition,
-) -> Result<()> {
+) -> Result<Vec<LifecycleRule>> {
     let (name, condition) = (name.clone(), condition.clone());
     let needs_lock = object.attributes.legal_hold || object.attributes.retention.is_some();
     call.precheck(move |state: &dyn Source, opened: Opened| {
@@ -99,7 +105,7 @@ pub(super) async fn precheck(
         if condition != Condition::default() {
             condition.check(&name, query::current(state, &name)?.as_ref())?;
         }
-        Ok(())
+        Ok(query::lifecycle(state, &name.bucket)?)
     })
     .await
 }

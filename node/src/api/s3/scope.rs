@@ -1,0 +1,138 @@
+//! Rejects parameters and headers that narrow a request but that its operation would not apply.
+//!
+//! Without this, a misspelt `versionId` would address the current version, and an empty
+//! `If-Match` would make a write unconditional.
+
+use axum::http::HeaderMap;
+
+use super::error::{Result, error};
+use super::fields::Params;
+
+/// Parameters that any request may have, besides `x-*`. Most belong to version 2 signatures.
+const COMMON: [&str; 6] =
+    ["AWSAccessKeyId", "Expires", "Signature", "content-type", "content-md5", "encoding-type"];
+
+/// Subresources of an object that `s3s` does not know, and routes to `GetObject`.
+const UNKNOWN_SUBRESOURCES: [&str; 2] = ["annotation", "part"];
+
+/// Headers with an integer value. `s3s` ignores whatever follows the digits.
+const INTEGERS: [&str; 4] =
+    ["x-amz-if-match-size", "x-amz-mp-object-size", "x-amz-max-parts", "x-amz-part-number-marker"];
+
+/// Returns the name of the operation that takes the `s3s` type with this name.
+pub(super) fn operation_of(input_type: &str) -> &str {
+    input_type.trim_end_matches("Input")
+}
+
+/// Returns the parameters that select what `operation` acts on.
+fn parameters(operation: &str) -> &'static [&'static str] {
+    match operation {
+        "GetObject" | "HeadObject" => &["versionId", "partNumber"],
+        "DeleteObject" | "GetObjectAttributes" => &["versionId"],
+        "DeleteObjects" => &["delete"],
+        "ListObjects" => &["prefix", "delimiter", "marker"],
+        "ListObjectsV2" => &["prefix", "delimiter", "start-after", "continuation-token"],
+        "ListObjectVersions" => &["prefix", "delimiter", "key-marker", "version-id-marker"],
+        "ListMultipartUploads" => &["prefix", "delimiter", "key-marker", "upload-id-marker"],
+        "CreateMultipartUpload" => &["uploads"],
+        "UploadPart" | "UploadPartCopy" => &["uploadId", "partNumber"],
+        "AbortMultipartUpload" | "CompleteMultipartUpload" => &["uploadId"],
+        "GetObjectTagging" | "PutObjectTagging" | "DeleteObjectTagging" => {
+            &["tagging", "versionId"]
+        }
+        "GetObjectAcl" | "PutObjectAcl" => &["acl", "versionId"],
+        "GetObjectRetention" | "PutObjectRetention" => &["retention", "versionId"],
+        "GetObjectLegalHold" | "PutObjectLegalHold" => &["legal-hold", "versionId"],
+        "PutBucketAcl" => &["acl"],
+        "PutBucketCors" | "DeleteBucketCors" => &["cors"],
+        "PutBucketLifecycleConfiguration" | "DeleteBucketLifecycle" => &["lifecycle"],
+        "PutBucketTagging" | "DeleteBucketTagging" => &["tagging"],
+        "PutBucketVersioning" => &["versioning"],
+        "PutObjectLockConfiguration" => &["object-lock"],
+        _ => &[],
+    }
+}
+
+/// Checks a request for `operation`. `headers` includes those from a presigned query.
+pub(super) fn check(operation: &str, headers: &HeaderMap, params: &Params) -> Result<()> {
+    // Only a form's fields count, and its policy covers them.
+    if operation == "PostObject" {
+        return Ok(());
+    }
+    let is_read = ["Get", "Head", "List"].iter().any(|verb| operation.starts_with(verb));
+    for (name, value) in &params.0 {
+        check_parameter(operation, is_read, name, value)?;
+    }
+    for (name, value) in headers {
+        let (name, value) = (name.as_str(), value.to_str().unwrap_or("?"));
+        if INTEGERS.contains(&name) && value.parse::<u64>().is_err() {
+            return Err(error!(InvalidArgument, "{name} must be a non-negative integer"));
+        }
+        if !is_read {
+            check_write_header(operation, name, value)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_parameter(operation: &str, is_read: bool, name: &str, value: &str) -> Result<()> {
+    let known = parameters(operation);
+    if known.contains(&name) || COMMON.contains(&name) {
+        return Ok(());
+    }
+    if let Some(meant) = known.iter().find(|each| letters(each).eq(letters(name))) {
+        return Err(error!(InvalidArgument, "unknown parameter {name:?}; use {meant:?}"));
+    }
+    // Links to objects often carry parameters of their own, so a read ignores those.
+    let is_ignored = match is_read {
+        true => !(value.is_empty() && UNKNOWN_SUBRESOURCES.contains(&name)),
+        false => name.starts_with("x-") || name.starts_with("X-"),
+    };
+    if is_ignored {
+        return Ok(());
+    }
+    Err(error!(NotImplemented, "{operation} does not support the {name:?} parameter"))
+}
+
+/// Returns a name without its case and punctuation.
+fn letters(name: &str) -> impl Iterator<Item = u8> {
+    name.bytes().filter(u8::is_ascii_alphanumeric).map(|byte| byte.to_ascii_lowercase())
+}
+
+fn check_write_header(operation: &str, name: &str, value: &str) -> Result<()> {
+    let is_selector = ["if-match", "if-none-match", "x-amz-if-", "x-amz-copy-"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix));
+    if is_selector && value.is_empty() {
+        return Err(error!(InvalidArgument, "{name} must not be empty"));
+    }
+    let is_applied = match name {
+        "x-amz-if-match-size" | "x-amz-if-match-last-modified-time" => operation == "DeleteObject",
+        "x-amz-copy-source"
+        | "x-amz-copy-source-if-match"
+        | "x-amz-copy-source-if-none-match"
+        | "x-amz-copy-source-if-modified-since"
+        | "x-amz-copy-source-if-unmodified-since" => {
+            ["CopyObject", "UploadPartCopy"].contains(&operation)
+        }
+        "x-amz-copy-source-range" => operation == "UploadPartCopy",
+        "x-amz-version-id" => !operation.starts_with("Delete"),
+        // The fragment would replace the whole object.
+        "content-range" => operation != "PutObject" || is_whole(value),
+        "x-amz-bucket-namespace" => value == "global",
+        _ => !is_selector || !name.starts_with("x-amz-"),
+    };
+    if is_applied {
+        return Ok(());
+    }
+    Err(error!(NotImplemented, "{operation} does not support the header {name}: {value}"))
+}
+
+/// Returns whether a `Content-Range` covers the complete content.
+fn is_whole(range: &str) -> bool {
+    let Some((last, size)) = range.strip_prefix("bytes 0-").and_then(|rest| rest.split_once('/'))
+    else {
+        return false;
+    };
+    last.parse::<u64>().is_ok_and(|last| last.checked_add(1).is_some_and(|n| size.parse() == Ok(n)))
+}
