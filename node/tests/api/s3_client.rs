@@ -123,7 +123,7 @@ impl S3 {
         (date, scope)
     }
 
-    fn sign(&self, scope: &str, text: &str) -> String {
+    pub(crate) fn sign(&self, scope: &str, text: &str) -> String {
         let key = format!("AWS4{}", self.secret_key).into_bytes();
         hex(&scope.split('/').chain([text]).fold(key, |key, text| hmac(&key, text)))
     }

@@ -17,6 +17,7 @@ mod permissions;
 mod queue;
 mod quota;
 mod range;
+pub mod s3;
 mod s3_key;
 mod search;
 mod settings;

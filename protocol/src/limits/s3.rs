@@ -30,7 +30,7 @@ pub const S3_XML_BYTES_MAX: usize = 4 << 20;
 /// Deepest nesting of elements in an XML request body. S3's own documents need six levels.
 pub const S3_XML_DEPTH_MAX: usize = 16;
 
-/// Most that one request may hold in memory: a browser upload, or one `aws-chunked` chunk.
+/// No longer enforced, because browser uploads and `aws-chunked` chunks are streamed.
 pub const S3_BUFFER_BYTES_MAX: usize = 64 << 20;
 
 /// Total size of a browser upload's fields, which precede the file.

@@ -3,7 +3,9 @@
 //! The smoke for every run; `testnet/fuzz` has the same checks for a coverage-guided fuzzer. A new
 //! decoder gets a check here, valid bytes in `samples`, a line in `DECODERS` and a target there.
 
+pub(crate) mod s3_request;
 mod samples;
+mod values;
 
 use bytes::Bytes;
 use core::fmt::Debug;
@@ -47,7 +49,7 @@ struct Decoder {
     check: fn(&[u8]) -> bool,
 }
 
-const DECODERS: [Decoder; 35] = [
+const DECODERS: &[Decoder] = &[
     Decoder { name: "frame_header", valid: samples::headers, check: check_header },
     Decoder { name: "message", valid: samples::heads, check: check_message },
     Decoder { name: "cid_bytes", valid: samples::cids, check: check_cid_bytes },
@@ -81,11 +83,7 @@ const DECODERS: [Decoder; 35] = [
         valid: samples::s3_documents,
         check: |input| s3::check_schema(input).is_ok(),
     },
-    Decoder {
-        name: "s3_form",
-        valid: samples::s3_forms,
-        check: |input| s3::Form::parse(input, "b").is_some(),
-    },
+    Decoder { name: "s3_form", valid: samples::s3_forms, check: s3_request::check_form },
     Decoder { name: "ticket", valid: samples::tickets, check: check_ticket },
     Decoder { name: "join_request", valid: samples::join_requests, check: check_join_request },
     Decoder { name: "welcome", valid: samples::welcomes, check: check_welcome },
@@ -107,6 +105,18 @@ const DECODERS: [Decoder; 35] = [
         valid: samples::catalog_answers,
         check: check_catalog_answer,
     },
+    Decoder { name: "s3_head", valid: samples::s3_heads, check: s3_request::check_head },
+    Decoder { name: "s3_chunks", valid: samples::s3_chunks, check: s3_request::check_chunks },
+    Decoder { name: "s3_policy", valid: samples::s3_policies, check: s3_request::check_policy },
+    Decoder { name: "s3_date", valid: samples::s3_dates, check: s3_request::check_date },
+    Decoder {
+        name: "s3_references",
+        valid: samples::s3_references,
+        check: s3_request::check_references,
+    },
+    Decoder { name: "query", valid: samples::queries, check: values::check_query },
+    Decoder { name: "setting", valid: samples::settings, check: values::check_setting },
+    Decoder { name: "stored", valid: samples::scrub_positions, check: values::check_stored },
 ];
 
 fn check_summary(input: &[u8]) -> bool {
@@ -401,7 +411,7 @@ fn input(prng: &mut Prng, valid: &[Vec<u8>]) -> Vec<u8> {
 
 #[test]
 fn no_input_makes_a_decoder_panic_or_accept_what_it_cannot_repeat() {
-    for (seed, decoder) in (1..).zip(&DECODERS) {
+    for (seed, decoder) in (1..).zip(DECODERS) {
         let mut prng = Prng::new(seed);
         let valid = (decoder.valid)();
         for input in &valid {

@@ -408,3 +408,45 @@ pub(super) fn s3_forms() -> Vec<Vec<u8>> {
         format!("{head}\"key\"\r\n\r\nk\r\n{head}\"file\"; filename=\"f\"\r\n\r\ndata\r\n--b--");
     vec![form.into_bytes()]
 }
+
+fn texts(texts: &[&str]) -> Vec<Vec<u8>> {
+    texts.iter().map(|text| text.as_bytes().to_vec()).collect()
+}
+
+pub(super) fn s3_heads() -> Vec<Vec<u8>> {
+    texts(&[
+        super::s3_request::CHUNKED_PUT,
+        "GET /a%20b?acl&Expires=2000000000&AWSAccessKeyId=K&Signature=c2ln\nhost: box.localhost",
+        "POST /box\ncontent-type: multipart/form-data; boundary=b\nx-amz-meta-a: 1",
+    ])
+}
+
+pub(super) fn s3_chunks() -> Vec<Vec<u8>> {
+    texts(&["\x052\r\nab\r\n3\r\ncde\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n"])
+}
+
+pub(super) fn s3_policies() -> Vec<Vec<u8>> {
+    texts(&[r#"{"expiration":"2030-01-01T00:00:00.000Z","conditions":[{"bucket":"box"},
+        ["starts-with","$key",""],["content-length-range",1,"9"]]}"#])
+}
+
+pub(super) fn s3_dates() -> Vec<Vec<u8>> {
+    texts(&["20130524T000000Z", "9999-12-31T23:59:59-01:00", "Sunday, 06-Nov-94 08:49:37 GMT"])
+}
+
+pub(super) fn s3_references() -> Vec<Vec<u8>> {
+    texts(&["<Key>&#1;&amp;&#60;&#x1F41F;</Key>"])
+}
+
+pub(super) fn queries() -> Vec<Vec<u8>> {
+    texts(&["oslo hol* -\"two words\" type:image"])
+}
+
+pub(super) fn settings() -> Vec<Vec<u8>> {
+    texts(&["1.5 TiB", "500GB", "QmbFMke1KXqnYyBBWxB74N4c5SBnJMVAiMNRcGu6x1AwQH"])
+}
+
+pub(super) fn scrub_positions() -> Vec<Vec<u8>> {
+    let settings = repair::ScrubSettings::default();
+    vec![repair::Scrub::new(protocol::Instant::ZERO, settings).encode().to_vec()]
+}

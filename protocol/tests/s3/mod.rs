@@ -7,5 +7,6 @@ mod lock;
 mod metadata;
 mod moves;
 mod multipart;
+mod request;
 pub(crate) mod store;
 mod versions;

@@ -164,7 +164,7 @@ pub fn routers_with_s3(
 ) -> (Router, Router) {
     let services = Arc::new(Services::start(&api, options.guest_rate));
     let state = (Arc::clone(&api), Arc::clone(&services));
-    let s3 = super::s3::router(&api.node, s3_domains)
+    let s3 = super::s3::router(&api.node, &services, s3_domains)
         .layer(middleware::from_fn_with_state(state, observe::observe_s3));
     (stale::apply(native_routes(api, services), options), stale::apply(s3, options))
 }

@@ -1,26 +1,21 @@
-//! Authentication. `s3s` verifies a signature with the secret that it gets from here. The request
-//! then carries a [`Caller`] extension.
-
-use std::time::{Duration, UNIX_EPOCH};
+//! Authentication. A request whose signature verifies carries a [`Caller`] extension.
 
 use async_trait::async_trait;
-use axum::http::{HeaderMap, header};
 use protocol::Fault;
+use protocol::api::s3::{ChunkSigner, Head, Signature};
 use protocol::metadata::query::{self, S3Key};
 use protocol::metadata::{Actor, FeatureLevel, Principal, S3AccessKey, Source};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
-use s3s::{S3Error, S3Result, s3_error};
+use s3s::{S3Result, s3_error};
 
-use super::fields::Params;
+use super::error::{Error, Result, error};
+use super::handoff::Received;
 use super::{OperationName, call, screen};
 use crate::env::Env;
 use crate::env::real::RealEnv;
 use crate::meta::Freshness;
 use crate::node::Node;
-
-/// How far the date of a signed request may be from this peer's clock.
-const CLOCK_SKEW_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// Lookups that need no quorum, unless the key is too new for this peer to know it.
 const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
@@ -46,102 +41,101 @@ impl Caller {
     }
 }
 
-pub(super) struct Authenticator {
+/// Verifies a signature. Reads then catch up with all revocations. Writes are checked again when
+/// they commit.
+pub(super) async fn authenticate(
+    node: &Node<RealEnv>,
+    head: &Head,
+    signature: &Signature,
+) -> Result<(Caller, Option<ChunkSigner>)> {
+    let found = find(node, signature.access_key(), LOCAL_FIRST).await;
+    if found.is_err() {
+        check_level(node, Freshness::Local).await?;
+    }
+    let (mut key, mut principal) = found?;
+    let signer = signature.verify(head, &key.secret_key.expose())?;
+    if is_read(head) {
+        (key, principal) = find(node, signature.access_key(), &[Freshness::Latest]).await?;
+    }
+    Ok((Caller { principal, token: key.token }, signer))
+}
+
+pub(super) fn is_read(head: &Head) -> bool {
+    ["GET", "HEAD"].contains(&head.method.as_str())
+}
+
+/// Looks a valid key up with each freshness in turn, until one finds it.
+async fn find(
+    node: &Node<RealEnv>,
+    access_key: &str,
+    attempts: &[Freshness],
+) -> Result<(S3Key, Principal)> {
+    let unknown = || {
+        error!(
+            InvalidAccessKeyId,
+            "the access key is mistyped, expired, revoked or belongs to another cluster"
+        )
+    };
+    let access_key = S3AccessKey::parse(access_key).ok_or_else(unknown)?;
+    for freshness in attempts {
+        let read = move |state: &dyn Source| {
+            let Some(key) = query::s3_key(state, access_key)? else { return Ok(None) };
+            let principal = Principal::of(state, key.user.clone())?;
+            Ok(Some((key, principal)))
+        };
+        let found = node.meta().read(*freshness, read).await.map_err(unavailable)?;
+        if let Some((key, principal)) = found {
+            let is_expired = key.expires.is_some_and(|at| node.env().wall() >= at);
+            return if is_expired { Err(unknown()) } else { Ok((key, principal)) };
+        }
+    }
+    Err(unknown())
+}
+
+/// Explains why nothing works in a cluster that has not been upgraded.
+async fn check_level(node: &Node<RealEnv>, freshness: Freshness) -> Result<()> {
+    let level =
+        node.meta().read(freshness, |state| query::level(state)).await.map_err(unavailable)?;
+    level.require(FeatureLevel::ACCESS_CONTROL).map_err(|fault| error!(NotImplemented, "{fault}"))
+}
+
+fn unavailable(fault: Fault) -> Error {
+    error!(ServiceUnavailable, "cannot authenticate the request: {}", fault.detail)
+}
+
+/// Screens a request once `s3s` has selected its operation.
+pub(super) struct Gate {
     pub(super) node: Node<RealEnv>,
 }
 
-impl Authenticator {
-    /// Looks a valid key up with each freshness in turn, until one finds it.
-    async fn find(&self, access_key: &str, attempts: &[Freshness]) -> S3Result<(S3Key, Principal)> {
-        let unknown = || {
-            s3_error!(
-                InvalidAccessKeyId,
-                "the access key is mistyped, expired, revoked or belongs to another cluster"
-            )
-        };
-        let access_key = S3AccessKey::parse(access_key).ok_or_else(unknown)?;
-        for freshness in attempts {
-            let read = move |state: &dyn Source| {
-                let Some(key) = query::s3_key(state, access_key)? else { return Ok(None) };
-                let principal = Principal::of(state, key.user.clone())?;
-                Ok(Some((key, principal)))
-            };
-            let found = self.node.meta().read(*freshness, read).await.map_err(unavailable)?;
-            if let Some((key, principal)) = found {
-                let is_expired = key.expires.is_some_and(|at| self.node.env().wall() >= at);
-                return if is_expired { Err(unknown()) } else { Ok((key, principal)) };
-            }
+impl Gate {
+    async fn admit(&self, context: &mut S3AccessContext<'_>) -> Result<()> {
+        let operation = context.s3_op().name().to_owned();
+        let extensions = context.extensions_mut();
+        if let Some(name) = extensions.get::<OperationName>() {
+            name.set(&operation);
         }
-        Err(unknown())
-    }
-
-    /// Explains why nothing works in a cluster that has not been upgraded.
-    async fn check_level(&self, freshness: Freshness) -> S3Result<()> {
-        let level = self
-            .node
-            .meta()
-            .read(freshness, |state| query::level(state))
-            .await
-            .map_err(unavailable)?;
-        level
-            .require(FeatureLevel::ACCESS_CONTROL)
-            .map_err(|fault| s3_error!(NotImplemented, "{fault}"))
-    }
-
-    /// `s3s` limits the clock skew of version 4 signatures only.
-    fn check_v2_date(&self, headers: &HeaderMap) -> S3Result<()> {
-        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        if !text(header::AUTHORIZATION.as_str()).is_some_and(|value| value.starts_with("AWS ")) {
+        let received = extensions.get::<Received>().ok_or_else(Received::missing)?;
+        screen::check_request(&operation, &received.headers, &received.params)?;
+        if extensions.get::<Caller>().is_some() {
             return Ok(());
         }
-        let date = text("x-amz-date").or_else(|| text("date")).unwrap_or_default();
-        let date = httpdate::parse_http_date(&date.replace("+0000", "GMT")).map_err(|_| {
-            s3_error!(AccessDenied, "a valid Date or x-amz-date header is required")
-        })?;
-        let signed = date.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = Duration::from_millis(self.node.env().wall().as_unix_millis());
-        if signed.abs_diff(now) > CLOCK_SKEW_MAX {
-            return Err(s3_error!(
-                RequestTimeTooSkewed,
-                "the request's date differs from the peer's clock by more than 15 minutes"
-            ));
-        }
-        Ok(())
-    }
-}
-
-fn unavailable(fault: Fault) -> S3Error {
-    s3_error!(ServiceUnavailable, "cannot authenticate the request: {}", fault.detail)
-}
-
-#[async_trait]
-impl S3Auth for Authenticator {
-    async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        let found = self.find(access_key, LOCAL_FIRST).await;
-        if found.is_err() {
-            self.check_level(Freshness::Local).await?;
-        }
-        Ok(found?.0.secret_key.expose().into())
+        check_level(&self.node, Freshness::Latest).await?;
+        if ANONYMOUS.contains(&operation.as_str()) { Ok(()) } else { Err(call::unsigned()) }
     }
 }
 
 #[async_trait]
-impl S3Access for Authenticator {
-    /// Reads first catch up with all revocations. Writes are checked again when they commit.
+impl S3Access for Gate {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
-        if let Some(operation) = context.extensions_mut().get::<OperationName>().cloned() {
-            operation.set(context.s3_op().name());
-        }
-        let (operation, params) = (context.s3_op().name(), Params::of(context.uri()));
-        screen::check_request(operation, context.headers(), &params).map_err(|error| error.0)?;
-        let Some(credentials) = context.credentials() else {
-            self.check_level(Freshness::Latest).await?;
-            return if ANONYMOUS.contains(&operation) { Ok(()) } else { Err(call::unsigned().0) };
-        };
-        self.check_v2_date(context.headers())?;
-        let attempts = if context.method().is_safe() { &[Freshness::Latest] } else { LOCAL_FIRST };
-        let (key, principal) = self.find(&credentials.access_key, attempts).await?;
-        context.extensions_mut().insert(Caller { principal, token: key.token });
-        Ok(())
+        self.admit(context).await.map_err(|error| error.0)
+    }
+}
+
+/// `s3s` calls [`S3Access`] only if it also has a source of secrets. It never sees a signature.
+#[async_trait]
+impl S3Auth for Gate {
+    async fn get_secret_key(&self, _: &str) -> S3Result<SecretKey> {
+        Err(s3_error!(AccessDenied, "the request has a second signature"))
     }
 }

@@ -1,7 +1,5 @@
 //! One request on a bucket: who sent it, and its checked access to the metadata.
 
-use std::sync::Arc;
-
 use axum::http::{HeaderMap, HeaderValue};
 use protocol::metadata::s3::{
     BucketChange, BucketConfig, Form, S3Op, S3Outcome, S3Refusal, Version, VersionChange,
@@ -11,12 +9,12 @@ use protocol::metadata::{
     Access, Actor, Bucket, BucketName, Need, ObjectKey, ObjectName, Op, Outcome, Principal,
     Refusal, Source, query,
 };
-use s3s::{S3Request, S3Response, S3Result, TrailingHeaders};
+use s3s::{S3Request, S3Response, S3Result};
 
 use super::auth::Caller;
 use super::error::{Error, Result, error};
 use super::fields::{self, Params};
-use super::intake::Backlog;
+use super::handoff::{Received, TrailerSlot};
 use super::ops::read;
 use super::render::Appendix;
 use crate::env::real::RealEnv;
@@ -31,8 +29,7 @@ pub(super) struct Call {
     /// The request headers, including those that a presigned URL carries in its query.
     pub(super) headers: HeaderMap,
     pub(super) params: Params,
-    pub(super) trailers: Option<TrailingHeaders>,
-    pub(super) backlog: Option<Arc<Backlog>>,
+    pub(super) trailers: TrailerSlot,
     pub(super) form: Option<Form>,
     /// Headers for the response, whether it is a success or an error.
     pub(super) reply: HeaderMap,
@@ -106,17 +103,16 @@ impl Call {
         bucket: &str,
         request: S3Request<I>,
     ) -> Result<(Self, I)> {
-        let S3Request { input, method, uri, mut headers, mut extensions, trailing_headers, .. } =
-            request;
-        let params = Params::of(&uri);
+        let S3Request { input, method, mut extensions, .. } = request;
+        let Received { mut headers, params, trailers } =
+            extensions.remove().ok_or_else(Received::missing)?;
         params.hoist_into(&mut headers)?;
         let call = Self {
             node: node.clone(),
             bucket: fields::bucket_name(bucket)?,
             headers,
             params,
-            trailers: trailing_headers,
-            backlog: extensions.remove(),
+            trailers,
             form: extensions.remove(),
             reply: HeaderMap::new(),
             appendix: extensions.remove().unwrap_or_default(),

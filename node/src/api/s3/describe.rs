@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::http::HeaderMap;
-use percent_encoding::percent_decode_str;
+use protocol::api::s3::parse_query;
 use protocol::limits::{S3_HEADERS_BYTES_MAX, USER_METADATA_BYTES_MAX};
 use protocol::metadata::s3::{
     Attributes, NewObject, Retention, RetentionMode, UserMetadata, is_xml_char,
@@ -131,16 +131,9 @@ fn retention(headers: &HeaderMap) -> Result<Option<Retention>> {
 
 /// Parses tags in the form of a query string.
 fn query_tags(text: &str) -> Result<Tags> {
-    let decode = |text: &str| {
-        let spaced = text.replace('+', " ");
-        let decoded = percent_decode_str(&spaced).decode_utf8().map(String::from);
-        decoded.map_err(|_| error!(InvalidTag, "x-amz-tagging is not percent-encoded UTF-8"))
-    };
-    let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        Ok((decode(name)?, decode(value)?))
-    });
-    tags(pairs.collect::<Result<_>>()?, OBJECT_TAGS_MAX)
+    let pairs = parse_query(text)
+        .ok_or_else(|| error!(InvalidTag, "x-amz-tagging is not percent-encoded UTF-8"))?;
+    tags(pairs, OBJECT_TAGS_MAX)
 }
 
 /// Validates up to `limit` tags.

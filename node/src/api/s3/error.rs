@@ -1,10 +1,13 @@
 //! Translates Shoal's failures into S3 errors.
 
-use axum::http::StatusCode;
+use std::iter::successors;
+
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use protocol::api::s3::Rejection;
 use protocol::metadata::s3::{S3Refusal, SchemaError};
 use protocol::metadata::{Bounded, Refusal, SourceError};
 use protocol::{Fault, Kind};
-use s3s::{S3Error, S3ErrorCode as Code};
+use s3s::{S3Error, S3ErrorCode as Code, StdError};
 
 /// An S3 error that `?` can convert Shoal's failures into.
 #[derive(Debug)]
@@ -35,9 +38,32 @@ impl Error {
         Self(error)
     }
 
-    pub(super) fn payload_mismatch() -> Self {
-        let message = "the body does not match x-amz-content-sha256".to_owned();
-        Self::custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message)
+    /// Translates the failure of a request body. The layers in between wrap the decoder's verdict.
+    pub(super) fn of_body(cause: StdError) -> Self {
+        let outermost: &(dyn std::error::Error + 'static) = cause.as_ref();
+        let mut chain = successors(Some(outermost), |cause| cause.source());
+        match chain.find_map(|cause| cause.downcast_ref::<Rejection>()) {
+            Some(rejection) => rejection.clone().into(),
+            None => error!(IncompleteBody, "{cause}"),
+        }
+    }
+
+    /// Uses 429 like public links, so that anonymous clients cannot trigger alerts on server errors.
+    pub(super) fn too_many_guests() -> Self {
+        let mut error = error!(SlowDown, "too many anonymous requests; retry later or sign them");
+        error.0.set_status_code(StatusCode::TOO_MANY_REQUESTS);
+        let retry = (header::RETRY_AFTER, HeaderValue::from_static("1"));
+        error.0.set_headers(HeaderMap::from_iter([retry]));
+        error
+    }
+}
+
+impl From<Rejection> for Error {
+    fn from(Rejection { code, message, .. }: Rejection) -> Self {
+        match Code::from_bytes(code.as_bytes()).filter(|code| code.status_code().is_some()) {
+            Some(code) => Self(S3Error::with_message(code, message)),
+            None => Self::custom(code, StatusCode::BAD_REQUEST, message),
+        }
     }
 }
 
@@ -120,4 +146,51 @@ impl From<Refusal> for Error {
         };
         Self::refused(code, refusal)
     }
+}
+
+/// The body of an error response. Both fields are escaped for XML.
+pub(super) struct ErrorDocument {
+    pub(super) code: String,
+    pub(super) message: String,
+}
+
+impl ErrorDocument {
+    /// Reads a document that `s3s` wrote, and supplies the message if it has none.
+    pub(super) fn parse(text: &str) -> Self {
+        let element = |tag: &str| text.split_once(tag)?.1.split('<').next();
+        let code = element("<Code>").unwrap_or("InternalError");
+        let message = element("<Message>").filter(|message| !message.is_empty());
+        let message = message.unwrap_or_else(|| default_message(code));
+        Self { code: code.to_owned(), message: message.to_owned() }
+    }
+
+    pub(super) fn render(&self, request_id: Option<&str>) -> String {
+        let Self { code, message } = self;
+        let id = request_id.map(|id| format!("<RequestId>{id}</RequestId>")).unwrap_or_default();
+        format!(
+            "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\
+             <Error><Code>{code}</Code><Message>{message}</Message>{id}</Error>"
+        )
+    }
+}
+
+/// Explains the errors that `s3s` raises without a message.
+fn default_message(code: &str) -> &'static str {
+    match code {
+        "InvalidBucketName" => "S3 reserves this bucket name; choose another",
+        "KeyTooLongError" => "a key can have at most 1024 bytes",
+        "MalformedXML" => {
+            "the XML body is missing or not well-formed, or an element is missing, repeated, \
+             misplaced or has an invalid value"
+        }
+        "MissingRequestBodyError" => "this operation needs an XML body",
+        "InternalError" => "internal error; see the peer's log",
+        _ => "the request is not valid for this operation",
+    }
+}
+
+/// Returns the body of an S3 error response.
+pub(in crate::api) fn error_document(code: &'static str, message: &str) -> String {
+    let message = message.replace('&', "&amp;").replace('<', "&lt;");
+    ErrorDocument { code: code.to_owned(), message }.render(None)
 }

@@ -2,8 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use axum::extract::Query;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use protocol::WallTime;
 use protocol::metadata::s3::{Algorithm, Condition, EtagMatch, S3Refusal, VersionId, VersionInfo};
@@ -40,11 +39,6 @@ const TIME_MS_MAX: u64 = 253_402_300_799_999;
 pub(super) struct Params(pub(super) Vec<(String, String)>);
 
 impl Params {
-    /// `s3s` rejects a query that cannot be parsed.
-    pub(super) fn of(uri: &Uri) -> Self {
-        Query::try_from_uri(uri).map(|Query(pairs)| Self(pairs)).unwrap_or_default()
-    }
-
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(each, _)| each == name).map(|(_, value)| value.as_str())
     }

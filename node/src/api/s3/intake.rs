@@ -1,27 +1,25 @@
-//! Prepares a request body for `s3s`, and bounds what `s3s` holds in memory.
-//!
-//! Object data is streamed. XML documents and browser uploads are read and checked first.
+//! Reads the body of an authenticated request. Object data is streamed. An XML document is read and
+//! checked first, within a memory budget that all requests share.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use axum::body::{Body, HttpBody as _};
-use axum::http::request::Parts;
-use axum::http::{HeaderMap, Method, header as names};
+use axum::body::Body;
+use axum::http::HeaderMap;
 use bytes::Bytes;
-use futures::{Stream, StreamExt as _};
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::Fault;
-use protocol::limits::{S3_BUFFER_BYTES_MAX, S3_XML_BYTES_MAX};
-use protocol::metadata::s3::{Form, check_schema, hex};
-use sha2::{Digest as _, Sha256};
+use protocol::api::s3::{BodyDecoder, Head, expand_references};
+use protocol::limits::S3_XML_BYTES_MAX;
+use protocol::metadata::s3::check_schema;
+use s3s::StdError;
 
 use super::digest::{Declared, Hasher};
 use super::error::{Error, Result, error};
-use super::fields::{Params, header};
-use crate::api::http::body;
-use crate::env::real::RealEnv;
+use super::fields::insert_header;
+use super::handoff::{Received, TrailerSlot};
 
-/// What all requests together may hold in memory, before the larger ones are refused.
+/// The XML that all requests together may hold in memory, before the larger ones are refused.
 const TOTAL_BYTES_MAX: usize = 256 << 20;
 
 /// What a request may hold regardless of the others.
@@ -30,142 +28,105 @@ const GUARANTEED_BYTES: usize = 256 << 10;
 /// The subresources of an object that take an XML body.
 const OBJECT_DOCUMENTS: [&str; 4] = ["acl", "tagging", "retention", "legal-hold"];
 
-/// The bytes of one request that were received but not yet passed on.
-#[derive(Debug)]
-pub(super) struct Backlog {
-    own: AtomicUsize,
-    total: Arc<AtomicUsize>,
+/// A body as it arrives. It fails if the client stalls, and is drained if it is dropped early.
+pub(super) type Pieces = BoxStream<'static, std::result::Result<Bytes, Fault>>;
+
+/// A decoded body. It ends without an error only if the decoder has verified all of it.
+type Content = BoxStream<'static, std::result::Result<Bytes, StdError>>;
+
+/// One request's share of the memory budget. It is released on drop.
+pub(super) struct Reservation<'a> {
+    own: usize,
+    total: &'a AtomicUsize,
 }
 
-impl Backlog {
-    pub(super) fn new(total: &Arc<AtomicUsize>) -> Arc<Self> {
-        Arc::new(Self { own: AtomicUsize::new(0), total: Arc::clone(total) })
+impl<'a> Reservation<'a> {
+    pub(super) const fn new(total: &'a AtomicUsize) -> Self {
+        Self { own: 0, total }
     }
 
-    fn add(&self, bytes: usize) -> Result<()> {
-        self.total.fetch_add(bytes, Ordering::Relaxed);
-        self.own.fetch_add(bytes, Ordering::Relaxed);
-        self.check()
-    }
-
-    pub(super) fn check(&self) -> Result<()> {
-        let own = self.own.load(Ordering::Relaxed);
-        if own > S3_BUFFER_BYTES_MAX {
-            return Err(error!(EntityTooLarge, "a form or a single chunk can have at most 64 MiB"));
+    fn grow(&mut self, bytes: usize) -> Result<()> {
+        self.own += bytes;
+        let total = self.total.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        if self.own > S3_XML_BYTES_MAX {
+            return Err(error!(MaxMessageLengthExceeded, "an XML body can have at most 4 MiB"));
         }
-        if own > GUARANTEED_BYTES && self.total.load(Ordering::Relaxed) > TOTAL_BYTES_MAX {
+        if self.own > GUARANTEED_BYTES && total > TOTAL_BYTES_MAX {
             return Err(error!(SlowDown, "this peer is buffering too many requests; retry later"));
         }
         Ok(())
     }
-
-    pub(super) fn clear(&self) {
-        self.total.fetch_sub(self.own.swap(0, Ordering::Relaxed), Ordering::Relaxed);
-    }
 }
 
-impl Drop for Backlog {
+impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        self.clear();
+        self.total.fetch_sub(self.own, Ordering::Relaxed);
     }
 }
 
-/// Returns the body to pass to `s3s`. `has_key` tells whether the request addresses an object.
+/// Returns the body to pass to `s3s`, and its length if that is known.
 pub(super) async fn prepare(
-    env: &RealEnv,
-    request: &mut Parts,
-    (params, has_key): (&Params, bool),
-    body: Body,
-    backlog: &Arc<Backlog>,
-) -> Result<s3s::Body> {
-    if body.is_end_stream() {
-        return Ok(s3s::Body::empty());
+    head: &Head,
+    received: &Received,
+    (pieces, decoder): (Pieces, BodyDecoder),
+    reservation: &mut Reservation<'_>,
+) -> Result<(s3s::Body, Option<u64>)> {
+    let (is_put, length) = (head.method == "PUT", decoder.length());
+    let is_document = OBJECT_DOCUMENTS.iter().any(|name| head.param(name).is_some());
+    if is_put && !head.key.is_empty() && !is_document {
+        return Ok((streamed(pieces, decoder, received.trailers.clone()), length));
     }
-    // Fails if the client stalls, and is drained if the request is rejected.
-    let pieces = body::pieces(env.clone(), body);
-    let headers = &request.headers;
-    let is_document = OBJECT_DOCUMENTS.iter().any(|name| params.get(name).is_some());
-    let is_data = request.method == Method::PUT && has_key && !is_document;
-    let payload_hash = header(headers, "x-amz-content-sha256")?.unwrap_or_default();
-    if is_data && payload_hash.starts_with("STREAMING-") {
-        // `s3s` collects each chunk before it passes any of it on.
-        let backlog = Arc::clone(backlog);
-        request.extensions.insert(Arc::clone(&backlog));
-        let counted = pieces.map(move |piece| -> std::result::Result<Bytes, s3s::StdError> {
-            let bytes = piece?;
-            backlog.add(bytes.len()).map_err(|error| error.0)?;
-            Ok(bytes)
-        });
-        return Ok(s3s::Body::http_body_unsync(Body::from_stream(counted)));
-    }
-    let is_presigned = !headers.contains_key(names::AUTHORIZATION);
-    if is_data && (is_presigned || headers.contains_key(names::CONTENT_LENGTH)) {
-        return Ok(s3s::Body::http_body_unsync(Body::from_stream(pieces)));
-    }
-
-    let boundary = form_boundary(headers).filter(|_| request.method == Method::POST);
-    let limit = if boundary.is_some() { S3_BUFFER_BYTES_MAX } else { S3_XML_BYTES_MAX };
-    let Some(bytes) = collect(pieces, limit, backlog).await? else {
-        return Err(match (is_data, boundary) {
-            (true, _) => error!(MissingContentLength, "a body over 4 MiB needs Content-Length"),
-            (_, Some(_)) => error!(EntityTooLarge, "a form can have at most 64 MiB"),
-            (_, None) => error!(MaxMessageLengthExceeded, "an XML body can have at most 4 MiB"),
-        });
-    };
-    if let Some(boundary) = boundary {
-        let form = Form::parse(&bytes, boundary).ok_or_else(|| {
-            error!(MalformedPOSTRequest, "the form is malformed, repeats a field or has no file")
-        })?;
-        request.extensions.insert(form);
-    } else if !is_data {
-        check_document(headers, params, payload_hash, &bytes)?;
-    }
-    request.headers.entry(names::CONTENT_LENGTH).or_insert(bytes.len().into());
-    Ok(bytes.into())
-}
-
-/// Returns `None` if the body has more than `limit` bytes.
-async fn collect(
-    mut pieces: impl Stream<Item = std::result::Result<Bytes, Fault>> + Unpin,
-    limit: usize,
-    backlog: &Backlog,
-) -> Result<Option<Bytes>> {
-    let mut bytes = Vec::new();
-    while let Some(piece) = pieces.next().await {
-        let piece = piece.map_err(|fault| error!(IncompleteBody, "{fault}"))?;
-        if bytes.len() + piece.len() > limit {
-            return Ok(None);
-        }
-        backlog.add(piece.len())?;
+    let (mut content, mut bytes) = (decode(pieces, decoder, received.trailers.clone()), Vec::new());
+    while let Some(piece) = content.try_next().await.map_err(Error::of_body)? {
+        reservation.grow(piece.len())?;
         bytes.extend_from_slice(&piece);
     }
-    Ok(Some(bytes.into()))
-}
-
-/// Returns the boundary of a `multipart/form-data` body. It is empty, and so matches nothing, unless
-/// it is the only parameter.
-fn form_boundary(headers: &HeaderMap) -> Option<&str> {
-    let value = headers.get(names::CONTENT_TYPE)?.to_str().ok()?;
-    let (media_type, parameter) = value.split_once(';')?;
-    let boundary = parameter.trim().strip_prefix("boundary=").filter(|text| !text.contains(';'));
-    let is_form = media_type.trim().eq_ignore_ascii_case("multipart/form-data");
-    is_form.then(|| boundary.unwrap_or_default().trim_matches('"'))
-}
-
-fn check_document(
-    headers: &HeaderMap,
-    params: &Params,
-    payload_hash: &str,
-    bytes: &[u8],
-) -> Result<()> {
-    if payload_hash.len() == 64 && !hex(&Sha256::digest(bytes)).eq_ignore_ascii_case(payload_hash) {
-        return Err(Error::payload_mismatch());
+    if is_put || !bytes.is_empty() {
+        // On completion of a multipart upload, the checksum headers describe the object.
+        let declared = match head.param("uploadId") {
+            Some(_) => Declared::md5_of(&received.headers)?,
+            None => Declared::of(&received.headers)?,
+        };
+        let trailers = received.trailers.get().cloned().unwrap_or_default();
+        declared.verify(&Hasher::digest(declared.algorithm, &bytes), &trailers)?;
     }
-    // On completion of a multipart upload, the checksum headers describe the object.
-    let declared = match params.get("uploadId") {
-        Some(_) => Declared::md5_of(headers)?,
-        None => Declared::of(headers)?,
-    };
-    declared.verify(&Hasher::digest(declared.algorithm, bytes), &HeaderMap::new())?;
-    Ok(check_schema(bytes)?)
+    let document = expand_references(&bytes);
+    check_schema(&document)?;
+    let length = document.len() as u64;
+    Ok((document.into(), Some(length)))
+}
+
+/// Returns a body that is decoded and verified as an operation reads it.
+pub(super) fn streamed(pieces: Pieces, decoder: BodyDecoder, trailers: TrailerSlot) -> s3s::Body {
+    s3s::Body::http_body_unsync(Body::from_stream(decode(pieces, decoder, trailers)))
+}
+
+fn decode(pieces: Pieces, decoder: BodyDecoder, trailers: TrailerSlot) -> Content {
+    let reader = Reader { pieces, input: Bytes::new(), decoder, trailers };
+    stream::try_unfold(reader, Reader::next).boxed()
+}
+
+struct Reader {
+    pieces: Pieces,
+    input: Bytes,
+    decoder: BodyDecoder,
+    trailers: TrailerSlot,
+}
+
+impl Reader {
+    async fn next(mut self) -> std::result::Result<Option<(Bytes, Self)>, StdError> {
+        loop {
+            if let Some(content) = self.decoder.decode(&mut self.input)? {
+                return Ok(Some((content, self)));
+            }
+            let Some(piece) = self.pieces.try_next().await? else { break };
+            self.input = piece;
+        }
+        let mut trailers = HeaderMap::new();
+        for (name, value) in self.decoder.finish()? {
+            insert_header(&mut trailers, &name, &value).map_err(|_| "a trailer is not a header")?;
+        }
+        self.trailers.get_or_init(|| trailers);
+        Ok(None)
+    }
 }

@@ -1,6 +1,6 @@
-//! Connects the S3 service to the HTTP server, and handles what depends on the connection.
+//! Takes a request from the HTTP server through parsing and authentication to its operation.
 
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use axum::Router;
@@ -8,25 +8,28 @@ use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
-use percent_encoding::percent_decode_str;
-use protocol::api::S3_REGION;
-use protocol::metadata::BucketName;
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _};
+use protocol::api::s3::{BodyDecoder, Domains, FormReader, Head, Signature};
 use protocol::{Fault, Kind};
-use s3s::region::Region;
 use s3s::service::S3Service;
-use time::format_description::well_known::{Rfc2822, Rfc3339};
-use time::{OffsetDateTime, UtcOffset};
+use tokio::sync::OwnedSemaphorePermit;
 use tower_http::catch_panic::CatchPanicLayer;
+use tracing::warn;
 
-use super::cross_origin;
-use super::error::{Result, error};
-use super::fields::Params;
-use super::host::Domains;
-use super::intake::{self, Backlog};
-use crate::api::http::body;
+use super::error::{Error, ErrorDocument, Result, error, error_document};
+use super::handoff::{self, Received};
+use super::intake::{self, Reservation};
+use super::{auth, cross_origin, form, render};
+use crate::api::http::{Services, body};
+use crate::env::Env;
 use crate::env::real::RealEnv;
 use crate::node::Node;
+
+/// The shortest time between two warnings about signatures, so that clients cannot flood the log.
+const WARNING_INTERVAL_S: u64 = 10;
 
 /// A request extension that receives the name of the S3 operation, for the request metrics.
 #[derive(Clone, Debug, Default)]
@@ -47,30 +50,62 @@ impl OperationName {
 #[derive(Clone, Debug)]
 pub(in crate::api) struct RequestId(pub(in crate::api) String);
 
-/// The longest lifetime of a presigned URL, as in S3: one week.
-const PRESIGNED_SECONDS_MAX: u32 = 7 * 86_400;
-
 struct Listener {
     node: Node<RealEnv>,
+    /// Anonymous reads share its limits with public links.
+    services: Arc<Services>,
     service: S3Service,
     domains: Domains,
-    /// The sum of all requests' backlogs.
-    buffered: Arc<AtomicUsize>,
+    /// The bytes of XML that all requests hold.
+    buffered: AtomicUsize,
+    /// The uptime from which a wrong signature may be logged again.
+    next_warning_s: AtomicU64,
 }
 
-/// Returns a router that serves every request as an S3 request.
-pub(in crate::api) fn router(node: &Node<RealEnv>, domains: &[String]) -> Router {
-    let listener = Listener {
+/// What a request's response needs, whether it is a success or an error.
+#[derive(Default)]
+struct Exchange {
+    cors: HeaderMap,
+    /// The download slot of an anonymous read.
+    guest_slot: Option<OwnedSemaphorePermit>,
+}
+
+/// A response extension with the download slot of an anonymous read.
+#[derive(Clone)]
+struct GuestSlot(Arc<OwnedSemaphorePermit>);
+
+/// Returns a router that serves every request as an S3 request. Subdomains of `domains` and of
+/// `localhost` name buckets.
+pub(in crate::api) fn router(
+    node: &Node<RealEnv>,
+    services: &Arc<Services>,
+    domains: &[String],
+) -> Router {
+    let listener = Arc::new(Listener {
         node: node.clone(),
-        service: super::service(node, domains),
+        services: Arc::clone(services),
+        service: super::service(node),
         domains: Domains::new(domains),
-        buffered: Arc::default(),
-    };
+        buffered: AtomicUsize::new(0),
+        next_warning_s: AtomicU64::new(0),
+    });
     Router::new()
         .fallback(serve)
-        .layer(axum::middleware::from_fn(super::render::finish))
+        .layer(middleware::from_fn(render::finish))
+        .layer(middleware::from_fn_with_state(Arc::clone(&listener), pace))
         .layer(CatchPanicLayer::custom(|_| internal_error()))
-        .with_state(Arc::new(listener))
+        .with_state(listener)
+}
+
+/// Slows an anonymous read to the guest rate. It splits the body, so it follows any rewriting.
+async fn pace(State(listener): State<Arc<Listener>>, request: Request, next: Next) -> Response {
+    let mut response = next.run(request).await;
+    match response.extensions_mut().remove().and_then(|GuestSlot(slot)| Arc::into_inner(slot)) {
+        Some(slot) => {
+            response.map(|body| listener.services.guests.pace(listener.node.env(), body, slot))
+        }
+        None => response,
+    }
 }
 
 async fn serve(State(listener): State<Arc<Listener>>, request: Request) -> Response {
@@ -78,18 +113,19 @@ async fn serve(State(listener): State<Arc<Listener>>, request: Request) -> Respo
     let is_empty = request.body().is_end_stream();
     let id = request.extensions().get::<RequestId>().cloned();
     let operation = request.extensions().get::<OperationName>().cloned().unwrap_or_default();
-    let mut cors = HeaderMap::new();
-    let mut response = if has_invalid_region(request.headers()) {
-        drop(body::pieces(listener.node.env().clone(), request.into_body()));
-        wrong_region()
-    } else {
-        let response = match Box::pin(listener.handle(request, &mut cors)).await {
-            Ok(response) => Ok(response),
-            Err(error) => error.0.to_http_response(),
-        };
-        response.map_or_else(|_| internal_error(), |response| amend(response, operation.get(), id))
+    let mut exchange = Exchange::default();
+    let response = Box::pin(listener.handle(request, &mut exchange)).await;
+    let mut response = match response.or_else(|error| error.0.to_http_response()) {
+        Ok(response) if response.status().as_u16() >= 400 => {
+            listener.amend_error(response, id, exchange.guest_slot.take().is_some())
+        }
+        Ok(response) => amend(response, operation.get()),
+        Err(_) => internal_error(),
     };
-    response.headers_mut().extend(cors);
+    if let Some(slot) = exchange.guest_slot {
+        response.extensions_mut().insert(GuestSlot(Arc::new(slot)));
+    }
+    response.headers_mut().extend(exchange.cors);
     response.headers_mut().insert(header::VARY, HeaderValue::from_static("Origin"));
     // In these cases the client may get no `100 Continue`. botocore then misreads the next response
     // on the connection, and the server could take the next request for this one's body.
@@ -100,121 +136,135 @@ async fn serve(State(listener): State<Arc<Listener>>, request: Request) -> Respo
 }
 
 impl Listener {
-    async fn handle(&self, request: Request, cors: &mut HeaderMap) -> Result<s3s::HttpResponse> {
-        let (mut request, body) = request.into_parts();
-        let (params, (bucket, has_key)) = (Params::of(&request.uri), self.target(&request));
-        let backlog = Backlog::new(&self.buffered);
-        let body =
-            intake::prepare(self.node.env(), &mut request, (&params, has_key), body, &backlog)
-                .await;
-        *cors = cross_origin::response_headers(&self.node, bucket, &request).await?;
-        if request.method == Method::OPTIONS {
+    async fn handle(&self, request: Request, exchange: &mut Exchange) -> Result<s3s::HttpResponse> {
+        let (env, (mut parts, body)) = (self.node.env(), request.into_parts());
+        let pieces = body::pieces(env.clone(), body).boxed();
+        let head = self.parse(&parts)?;
+        let signature = Signature::of_request(&head, env.wall());
+        if auth::is_read(&head) && matches!(signature, Ok(None)) {
+            let slot = self.services.guests.admit(env).await;
+            exchange.guest_slot = Some(slot.map_err(|_| Error::too_many_guests())?);
+        }
+        exchange.cors =
+            cross_origin::response_headers(&self.node, head.bucket.clone(), &parts).await?;
+        if parts.method == Method::OPTIONS {
             return Ok(s3s::HttpResponse::default());
         }
-        if let Some(seconds) = params.get("X-Amz-Expires")
-            && !seconds.parse().is_ok_and(|seconds: u32| seconds <= PRESIGNED_SECONDS_MAX)
-        {
-            return Err(error!(
-                AccessDenied,
-                "X-Amz-Expires must be from 1 to {PRESIGNED_SECONDS_MAX}"
-            ));
+        if let Some(reader) = FormReader::of_request(&head)? {
+            return Box::pin(form::post(&self.node, (parts, &head), reader, pieces)).await;
         }
-        if let Some(date) = missing_amz_date(&request.headers) {
-            request.headers.insert("x-amz-date", date);
-        }
-        let response = self.service.call(s3s::HttpRequest::from_parts(request, body?)).await;
+        let (received, mut reservation) = (Received::of(&head)?, Reservation::new(&self.buffered));
+        let (body, length) = match signature? {
+            Some(signature) => {
+                let (caller, signer) = auth::authenticate(&self.node, &head, &signature).await?;
+                parts.extensions.insert(caller);
+                let body = (pieces, BodyDecoder::of_request(&head, signer)?);
+                intake::prepare(&head, &received, body, &mut reservation).await?
+            }
+            // No anonymous operation takes a body, so none is buffered.
+            None => (s3s::Body::empty(), None),
+        };
+        parts.extensions.insert(received);
+        let response = self.service.call(handoff::request(parts, &head, body, length)?).await;
         response.map_err(|cause| error!(InternalError, "{cause:?}"))
     }
 
-    /// Returns the bucket that a request addresses, and whether it names a key.
-    fn target(&self, request: &Parts) -> (Option<BucketName>, bool) {
-        let host = request.headers.get(header::HOST).and_then(|host| host.to_str().ok());
-        let hosted = host.and_then(|host| self.domains.bucket(host));
-        let path = percent_decode_str(request.uri.path()).decode_utf8_lossy();
-        let path = path.strip_prefix('/').unwrap_or(&path);
-        let (bucket, key) = match &hosted {
-            Some(bucket) => (bucket.as_str(), path),
-            None => path.split_once('/').unwrap_or((path, "")),
-        };
-        (BucketName::new(bucket).ok(), !key.is_empty())
+    fn parse(&self, parts: &Parts) -> Result<Head> {
+        let target = parts.uri.path_and_query().map_or("", |target| target.as_str());
+        let headers = parts.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let head = Head::parse(parts.method.as_str(), target, headers, &self.domains)?;
+        if let Some(authority) = parts.uri.authority()
+            && !head
+                .header("host")
+                .is_some_and(|host| host.eq_ignore_ascii_case(authority.as_str()))
+        {
+            return Err(error!(InvalidURI, "the host in the URL differs from the Host header"));
+        }
+        Ok(head)
     }
-}
 
-/// A version 4 signature can take its time from `Date`, but `s3s` reads only `x-amz-date`.
-fn missing_amz_date(headers: &HeaderMap) -> Option<HeaderValue> {
-    let is_v4 = headers.get(header::AUTHORIZATION)?.as_bytes().starts_with(b"AWS4-");
-    if !is_v4 || headers.contains_key("x-amz-date") {
-        return None;
-    }
-    let date = OffsetDateTime::parse(headers.get(header::DATE)?.to_str().ok()?, &Rfc2822).ok()?;
-    let text =
-        date.checked_to_offset(UtcOffset::UTC)?.format(&Rfc3339).ok()?.replace(['-', ':'], "");
-    HeaderValue::try_from(text).ok()
-}
-
-/// Sets what the output types of `s3s` cannot express.
-fn amend(
-    mut response: s3s::HttpResponse,
-    operation: Option<&str>,
-    id: Option<RequestId>,
-) -> Response {
-    let status = response.status();
-    let document = |response: &s3s::HttpResponse| {
-        String::from_utf8_lossy(&response.body().bytes().unwrap_or_default()).into_owned()
-    };
-    if status.is_client_error() || status.is_server_error() {
-        let text = document(&response);
-        let id = id.map(|id| format!("<RequestId>{}</RequestId>", id.0)).unwrap_or_default();
-        *response.body_mut() = text.replace("</Error>", &format!("{id}</Error>")).into();
+    /// Gives an error its message and request id, and records it for the log.
+    fn amend_error(
+        &self,
+        mut response: s3s::HttpResponse,
+        id: Option<RequestId>,
+        is_guest: bool,
+    ) -> Response {
+        let mut document = ErrorDocument::parse(&text_of(&response));
+        if document.code == "SignatureDoesNotMatch" && self.may_warn() {
+            warn!(err = %document.message, "rejected an S3 request with a wrong signature");
+        }
+        let detail = format!("{}: {}", document.code, document.message);
+        let status = response.status();
+        let kind = if status.is_server_error() { Kind::Internal } else { Kind::Invalid };
+        response.extensions_mut().insert(Fault::new(kind, detail));
+        // Server errors can name peers and paths.
+        if is_guest && status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED {
+            document.message = "the cluster cannot serve this request now; retry later".to_owned();
+        }
+        *response.body_mut() = document.render(id.as_ref().map(|id| id.0.as_str())).into();
         let headers = response.headers_mut();
         headers.remove(header::CONTENT_LENGTH);
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/xml"));
-        if status.is_server_error() {
-            // For the request log.
-            response.extensions_mut().insert(Fault::new(Kind::Internal, text));
-        }
-    } else if status == StatusCode::NOT_MODIFIED {
+        response.map(Body::new)
+    }
+
+    fn may_warn(&self) -> bool {
+        let now_s = self.node.env().now().as_nanos() / 1_000_000_000;
+        let next_s = self.next_warning_s.load(Ordering::Relaxed);
+        let later_s = now_s + WARNING_INTERVAL_S;
+        now_s >= next_s && self.next_warning_s.swap(later_s, Ordering::Relaxed) == next_s
+    }
+}
+
+fn text_of(response: &s3s::HttpResponse) -> String {
+    String::from_utf8_lossy(&response.body().bytes().unwrap_or_default()).into_owned()
+}
+
+/// Sets what the output types of `s3s` cannot express.
+fn amend(mut response: s3s::HttpResponse, operation: Option<&str>) -> Response {
+    if response.status() == StatusCode::NOT_MODIFIED {
         *response.body_mut() = s3s::Body::empty();
     } else if response.headers().contains_key(header::CONTENT_RANGE) {
         *response.status_mut() = StatusCode::PARTIAL_CONTENT;
     } else if operation == Some("GetObjectAttributes") {
         // This is the only ETag that S3 does not quote.
-        let text =
-            document(&response).replace("<ETag>\"", "<ETag>").replace("\"</ETag>", "</ETag>");
+        let text = text_of(&response).replace("<ETag>\"", "<ETag>").replace("\"</ETag>", "</ETag>");
         *response.body_mut() = text.into();
+    } else if operation == Some("CompleteMultipartUpload") && response.body().bytes().is_none() {
+        return response.map(|body| Body::from_stream(body.map_ok(without_second_declaration)));
     }
     response.map(Body::new)
 }
 
-/// Returns whether a request is signed for a region name that `s3s` rejects, such as s3cmd's
-/// default, `US`.
-fn has_invalid_region(headers: &HeaderMap) -> bool {
-    let authorization = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let scope = authorization.and_then(|value| value.split_once("Credential="));
-    let region = scope.and_then(|(_, scope)| scope.split('/').nth(2));
-    region.is_some_and(|region| !region.is_empty() && region.parse::<Region>().is_err())
-}
-
-/// Clients sign again for the region in this response.
-fn wrong_region() -> Response {
-    let document = format!(
-        "<Error><Code>AuthorizationHeaderMalformed</Code><Message>the region may contain only \
-         lower-case letters, digits and dashes</Message><Region>{S3_REGION}</Region></Error>"
-    );
-    xml(StatusCode::BAD_REQUEST, document)
+/// A slow completion sends its XML declaration early. `s3s` repeats it before an error, which makes
+/// the document unreadable.
+fn without_second_declaration(mut frame: Bytes) -> Bytes {
+    let start = frame.windows(9).position(|window| window == b"?><Error>");
+    frame.split_off(start.map_or(0, |start| start + 2))
 }
 
 fn internal_error() -> Response {
     let document = error_document("InternalError", "internal error; see the peer's log");
-    xml(StatusCode::INTERNAL_SERVER_ERROR, document)
+    (StatusCode::INTERNAL_SERVER_ERROR, [(header::CONTENT_TYPE, "application/xml")], document)
+        .into_response()
 }
 
-fn xml(status: StatusCode, document: String) -> Response {
-    (status, [(header::CONTENT_TYPE, "application/xml")], document).into_response()
-}
+#[cfg(test)]
+mod tests {
+    use axum::body::{Body, to_bytes};
+    use bytes::Bytes;
 
-/// Returns the body of an S3 error response.
-pub(in crate::api) fn error_document(code: &'static str, message: &str) -> String {
-    let message = message.replace('&', "&amp;").replace('<', "&lt;");
-    format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>")
+    use super::{amend, error, text_of};
+
+    #[tokio::test]
+    async fn a_slow_completion_that_fails_has_one_xml_declaration() {
+        let failure = text_of(&error!(InvalidPart, "late").0.to_http_response().unwrap());
+        let frames = ["<?xml version=\"1.0\"?>".to_owned(), " ".to_owned(), failure];
+        let frames = frames.map(|text| Ok::<_, std::io::Error>(Bytes::from(text)));
+        let body = s3s::Body::http_body_unsync(Body::from_stream(futures::stream::iter(frames)));
+        let response = amend(s3s::HttpResponse::new(body), Some("CompleteMultipartUpload"));
+        let document = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        assert!(document.starts_with(b"<?xml version=\"1.0\"?> <Error><Code>InvalidPart<"));
+    }
 }

@@ -1,4 +1,7 @@
-//! The S3 API. The `s3s` crate parses requests and verifies their signatures.
+//! The S3 API.
+//!
+//! `protocol::api::s3` parses and authenticates a request. The `s3s` crate then gets an unsigned,
+//! canonical copy, from which it selects the operation and deserializes its input.
 
 mod auth;
 mod backend;
@@ -9,7 +12,8 @@ mod details;
 mod digest;
 mod error;
 mod fields;
-mod host;
+mod form;
+mod handoff;
 mod intake;
 mod listener;
 mod ops;
@@ -22,17 +26,15 @@ use s3s::service::{S3Service, S3ServiceBuilder};
 
 use crate::env::real::RealEnv;
 use crate::node::Node;
-use auth::Authenticator;
+use auth::Gate;
 use backend::Backend;
-use host::Domains;
 
-pub(super) use listener::{OperationName, RequestId, error_document, router};
+pub(super) use error::error_document;
+pub(super) use listener::{OperationName, RequestId, router};
 
-/// Returns the S3 service. Subdomains of `domains` and of `localhost` name buckets.
-fn service(node: &Node<RealEnv>, domains: &[String]) -> S3Service {
+fn service(node: &Node<RealEnv>) -> S3Service {
     let mut builder = S3ServiceBuilder::new(Backend { node: node.clone() });
-    builder.set_host(Domains::new(domains));
-    builder.set_auth(Authenticator { node: node.clone() });
-    builder.set_access(Authenticator { node: node.clone() });
+    builder.set_auth(Gate { node: node.clone() });
+    builder.set_access(Gate { node: node.clone() });
     builder.build()
 }

@@ -1,7 +1,5 @@
 //! Stores the bytes of an object or a part. A body that fails verification is never committed.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -10,13 +8,12 @@ use protocol::limits::S3_PUT_BYTES_MAX;
 use protocol::metadata::s3::Algorithm;
 use protocol::{Cid, Fault, Kind};
 use s3s::dto::StreamingBlob;
-use s3s::{StdError, TrailingHeaders};
 use tokio::sync::oneshot;
 
 use super::call::Call;
 use super::digest::{Declared, Digests, Hasher};
 use super::error::{Error, Result, error};
-use super::intake::Backlog;
+use super::handoff::TrailerSlot;
 use crate::env::Env;
 use crate::env::real::RealEnv;
 use crate::objects::Root;
@@ -26,7 +23,7 @@ use crate::objects::s3::{self, Staged};
 pub(super) struct Payload {
     pieces: BoxStream<'static, Result<Bytes>>,
     length: Option<u64>,
-    trailers: Option<TrailingHeaders>,
+    trailers: TrailerSlot,
     pub(super) declared: Declared,
 }
 
@@ -37,17 +34,9 @@ impl Payload {
         body: Option<StreamingBlob>,
         length: Option<i64>,
     ) -> Result<Self> {
-        // The signature library does not notice an `aws-chunked` body that ends between chunks.
-        let decoded = super::fields::header(&call.headers, "x-amz-decoded-content-length")?;
-        let length = decoded.and_then(|text| text.parse().ok()).or(length);
         let length: Option<u64> = super::fields::unsigned(length, "Content-Length")?;
         check_size(length.unwrap_or(0))?;
-        let backlog = call.backlog.clone();
-        let pieces = stream::iter(body).flatten().map(move |piece| {
-            let bytes = piece.map_err(|cause| body_error(&cause, backlog.as_ref()))?;
-            backlog.iter().for_each(|backlog| backlog.clear());
-            Ok(bytes)
-        });
+        let pieces = stream::iter(body).flatten().map_err(Error::of_body);
         let (trailers, declared) = (call.trailers.clone(), Declared::of(&call.headers)?);
         Ok(Self { pieces: pieces.boxed(), length, trailers, declared })
     }
@@ -64,7 +53,7 @@ impl Payload {
         let pieces = content(call, root, range).await?.map_err(Error::from).boxed();
         let mut declared = Declared::default();
         declared.algorithm = algorithm;
-        Ok(Self { pieces, length: Some(length), trailers: None, declared })
+        Ok(Self { pieces, length: Some(length), trailers: TrailerSlot::default(), declared })
     }
 
     /// Stores the bytes on a write quorum and verifies them.
@@ -132,7 +121,7 @@ impl Reader {
                 ));
             }
             let digests = self.hasher.finish();
-            let trailers = self.payload.trailers.and_then(|trailers| trailers.take());
+            let trailers = self.payload.trailers.get().cloned();
             self.payload.declared.verify(&digests, &trailers.unwrap_or_default())?;
             return Ok(Progress::End(digests));
         };
@@ -153,18 +142,4 @@ fn check_size(bytes: u64) -> Result<()> {
         return Err(error!(EntityTooLarge, "one request can store at most 5 GiB; use more parts"));
     }
     Ok(())
-}
-
-/// `s3s` does not export its stream errors, so they are told apart by their text.
-fn body_error(cause: &StdError, backlog: Option<&Arc<Backlog>>) -> Error {
-    let text = cause.to_string();
-    if let Some(Err(error)) = backlog.map(|backlog| backlog.check()) {
-        error
-    } else if text.ends_with("Sha256Mismatch") {
-        Error::payload_mismatch()
-    } else if text.ends_with("SignatureMismatch") {
-        error!(SignatureDoesNotMatch, "the signature of a chunk or of the trailer is wrong")
-    } else {
-        error!(IncompleteBody, "the body is incomplete or malformed: {text}")
-    }
 }

@@ -1,11 +1,9 @@
 //! Rejects requests that ask for something which would otherwise be ignored.
 
-use std::collections::BTreeSet;
-
 use axum::http::HeaderMap;
 
 use super::error::{Result, error};
-use super::fields::{Params, header};
+use super::fields::Params;
 
 /// Prefixes of the headers of features that do not exist.
 const UNSUPPORTED: [&str; 10] = [
@@ -49,12 +47,6 @@ const PARAMETERS: [&str; 11] = [
 
 /// Checks the headers and parameters of a request for `operation`.
 pub(super) fn check_request(operation: &str, headers: &HeaderMap, params: &Params) -> Result<()> {
-    let authorization = header(headers, "authorization")?.unwrap_or_default();
-    if params.get("Signature").is_some() || authorization.starts_with("AWS ") {
-        check_v2_query(params)?;
-    } else {
-        check_v4_headers(headers, authorization, params)?;
-    }
     for (name, value) in headers {
         check_field(operation, name.as_str(), value.as_bytes())?;
     }
@@ -89,40 +81,4 @@ pub(super) fn check_field(operation: &str, name: &str, value: &[u8]) -> Result<(
         return Ok(());
     }
     Err(error!(NotImplemented, "{name} is not supported, or not with this value or operation"))
-}
-
-/// Rejects parameters that have an effect but that a version 2 signature does not cover.
-fn check_v2_query(params: &Params) -> Result<()> {
-    let mut seen = BTreeSet::new();
-    for (name, _) in &params.0 {
-        if !seen.insert(name)
-            || ["retention", "legal-hold"].contains(&name.as_str())
-            || name.to_ascii_lowercase().starts_with("x-amz-")
-        {
-            return Err(error!(AccessDenied, "the {name:?} parameter needs Signature Version 4"));
-        }
-    }
-    Ok(())
-}
-
-/// Requires that a version 4 signature covers every `x-amz-` header. Otherwise the holder of a
-/// presigned upload URL could add `x-amz-copy-source` or `x-amz-acl`.
-fn check_v4_headers(headers: &HeaderMap, authorization: &str, params: &Params) -> Result<()> {
-    let signed = match params.get("X-Amz-Signature") {
-        Some(_) => params.get("X-Amz-SignedHeaders"),
-        None => {
-            authorization.split_once("SignedHeaders=").and_then(|(_, rest)| rest.split(',').next())
-        }
-    };
-    let Some(signed) = signed else { return Ok(()) };
-    // These two are part of every signature.
-    let is_signed = |name: &str| {
-        ["x-amz-content-sha256", "x-amz-date"].contains(&name)
-            || signed.split(';').any(|each| each.trim().eq_ignore_ascii_case(name))
-    };
-    let mut names = headers.keys().map(|name| name.as_str());
-    match names.find(|name| name.starts_with("x-amz-") && !is_signed(name)) {
-        Some(name) => Err(error!(AccessDenied, "the signature does not cover header {name}")),
-        None => Ok(()),
-    }
 }

@@ -10,7 +10,6 @@ mod command;
 mod condition;
 mod config;
 mod cors;
-mod form;
 pub(super) mod keys;
 mod lifecycle;
 mod listing;
@@ -32,13 +31,14 @@ pub use command::{
 pub use condition::{Condition, EtagMatch, ReadCondition, ReadVerdict};
 pub use config::{BucketConfig, DefaultRetention, Period, Versioning};
 pub use cors::CorsRule;
-pub use form::Form;
 pub use lifecycle::{Expiration, LifecycleRule, LifecycleScan, RuleFilter};
 pub use listing::{Page, PageQuery};
 pub use multipart::{ListedPart, Manifest, Multipart, Part, PartSummary, select_parts};
 pub use refusal::S3Refusal;
 pub use schema::{SchemaError, check_schema};
 pub use xml::{XmlError, check_xml, is_xml_char};
+
+pub use crate::api::s3::Form;
 
 pub(super) use acl::keeps_acl;
 pub(super) use multipart::Pending;

@@ -45,7 +45,7 @@ pub(in crate::api::s3) async fn post(
         let parsed: Tagging = parsed.map_err(|reason| error!(MalformedXML, "tagging: {reason}"))?;
         object.tags = tagging::parse(parsed, describe::OBJECT_TAGS_MAX)?;
     }
-    let name = call.name(&input.key.replace("${filename}", &form.filename))?;
+    let name = call.name(&input.key)?;
     let payload = Payload::of_request(call, input.body, input.content_length)?;
     let PutObjectOutput { e_tag, version_id, expiration, .. } =
         store(call, name, object, payload).await?;

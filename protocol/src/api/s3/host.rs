@@ -1,17 +1,16 @@
 //! Virtual-host addressing. A host name outside the configured domains uses path-style addressing,
 //! so a peer works under any name.
 
-use s3s::S3Result;
-use s3s::host::{S3Host, VirtualHost};
-
 /// Domains whose subdomains name buckets, longest first.
-pub(super) struct Domains(Vec<String>);
+#[derive(Clone, Debug)]
+pub struct Domains(Vec<String>);
 
 impl Domains {
     /// `domains` are in lower case. `localhost` is always included.
-    pub(super) fn new(domains: &[String]) -> Self {
+    #[must_use]
+    pub fn new(domains: &[String]) -> Self {
         let mut domains = [domains, &["localhost".to_owned()]].concat();
-        domains.sort_by_key(|domain| std::cmp::Reverse(domain.len()));
+        domains.sort_by_key(|domain| core::cmp::Reverse(domain.len()));
         Self(domains)
     }
 
@@ -20,15 +19,6 @@ impl Domains {
         let mut prefixes = self.0.iter().filter_map(|domain| name.strip_suffix(domain.as_str()));
         let prefix = prefixes.find(|rest| rest.is_empty() || rest.ends_with('.'))?;
         prefix.strip_suffix('.').map(str::to_owned)
-    }
-}
-
-impl S3Host for Domains {
-    fn parse_host_header<'a>(&'a self, host: &'a str) -> S3Result<VirtualHost<'a>> {
-        Ok(match self.bucket(host) {
-            Some(bucket) => VirtualHost::new(host).with_bucket(bucket),
-            None => VirtualHost::new(host),
-        })
     }
 }
 

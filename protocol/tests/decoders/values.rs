@@ -1,0 +1,55 @@
+//! Checks of search queries, settings and small stored values, shared with the fuzz targets. Each
+//! returns whether its input was accepted.
+
+use protocol::catalog::Kept;
+use protocol::cid::VersionedCid;
+use protocol::metadata::{Outcome, Refusal};
+use protocol::repair::{Scrub, ScrubSettings};
+use protocol::search::{Query, Wish};
+use protocol::timeouts::TimeoutPreset;
+use protocol::{Instant, PeerId, address, byte_count};
+
+/// The part of a query that is sent to other clusters has no condition that the query lacks.
+pub(crate) fn check_query(input: &[u8]) -> bool {
+    let Ok(query) = Query::parse(&String::from_utf8_lossy(input)) else { return false };
+    drop(Wish::of(&query, |text| text.split(' ').map(str::to_owned).collect()));
+    if let Some(Ok(remote)) = query.for_others().map(|text| Query::parse(&text)) {
+        assert!(remote.clauses.iter().all(|clause| query.clauses.contains(clause)));
+    }
+    true
+}
+
+/// Sizes, presets, addresses and CIDs of either version, as flags and URLs give them.
+pub(crate) fn check_setting(input: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(input).into_owned();
+    let addresses = [text.clone()];
+    assert!(address::for_ticket(&[(PeerId::from_public_key([1; 32]), &addresses)]).len() <= 1);
+    let size = byte_count::parse(&text);
+    if let Some(size) = size {
+        assert_eq!(byte_count::parse(&size.to_string()), Some(size));
+    }
+    let cid = text.parse::<VersionedCid>().ok();
+    if let Some(cid) = cid {
+        assert_eq!(cid.to_string().parse().ok(), Some(cid));
+    }
+    size.is_some() || cid.is_some() || text.parse::<TimeoutPreset>().is_ok()
+}
+
+/// The scrub position, a row of the catalog registry, and the two halves of a command's result.
+pub(crate) fn check_stored(input: &[u8]) -> bool {
+    let resume = |bytes: &[u8]| Scrub::resume(Instant::ZERO, ScrubSettings::default(), bytes);
+    let position = resume(input).encode();
+    assert_eq!(resume(&position).encode(), position);
+    if let Ok(row) = Kept::decode(input)
+        && let Ok(bytes) = row.encode()
+    {
+        assert_eq!(Kept::decode(&bytes), Ok(row));
+    }
+    if let Ok(outcome) = Outcome::decode(input) {
+        assert_eq!(Outcome::decode(&outcome.encode().expect("within the bound")), Ok(outcome));
+    }
+    if let Ok(refusal) = Refusal::decode(input) {
+        assert_eq!(Refusal::decode(&refusal.encode().expect("within the bound")), Ok(refusal));
+    }
+    position == input
+}
