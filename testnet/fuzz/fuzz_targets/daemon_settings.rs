@@ -1,0 +1,16 @@
+//! Values of `shoald`'s settings: an accepted duration can be printed and read again.
+#![no_main]
+#![allow(dead_code, reason = "only the parsers of the included module are used")]
+
+#[path = "../../../node/src/config/value.rs"]
+mod value;
+
+libfuzzer_sys::fuzz_target!(|text: &str| {
+    let input = toml::Value::String(text.to_owned());
+    if let Ok(duration) = value::duration(&input) {
+        let printed = toml::Value::String(value::format_duration(duration));
+        assert_eq!(value::duration(&printed), Ok(duration));
+    }
+    drop((value::bytes(&input), value::number(&input), value::boolean(&input)));
+    drop((value::texts(&input), value::shown(&input)));
+});
