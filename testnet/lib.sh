@@ -69,6 +69,14 @@ need_prometheus() {
     as_root service prometheus stop >/dev/null
 }
 
+need_nginx() {
+    if have nginx || have /usr/sbin/nginx; then return; fi
+    install_packages nginx
+    # The tests start their own nginx, on loopback. The packaged service would listen on every interface.
+    as_root update-rc.d nginx disable
+    as_root service nginx stop >/dev/null
+}
+
 # Sets boto3_python to an interpreter that has boto3. Debian installs it only for its own.
 need_boto3() {
     for boto3_python in python3 /usr/bin/python3; do

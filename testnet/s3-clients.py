@@ -1,6 +1,7 @@
 """Round-trips files through real S3 clients and a local cluster, killing a peer during uploads.
 
-Needs rclone, restic, aws and s3cmd on PATH, and the boto3 module.
+Each client runs against a peer directly, and then over HTTPS through nginx as the manual configures it.
+Needs rclone, restic, aws, s3cmd, nginx and openssl, and the boto3 module.
 """
 
 import argparse
@@ -14,13 +15,16 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import boto3
+import s3_proxy
 from botocore.config import Config
-from botocore.exceptions import ClientError
+from botocore.exceptions import BotoCoreError, ClientError
 
 MIB = 1 << 20
 COMMAND_TIMEOUT_S = 900
@@ -75,7 +79,7 @@ def error_code(request):
 
 
 class Cluster:
-    """A `testnet` cluster. S3 clients use `endpoint`, which belongs to a peer that stays up."""
+    """A `testnet` cluster. S3 clients use `endpoint`: the proxy, or a peer that stays up."""
 
     def __init__(self, binaries, directory, peers):
         self.binaries, self.directory = binaries, directory
@@ -83,6 +87,7 @@ class Cluster:
         self.state = json.loads((directory / "testnet.json").read_text())["clusters"][0]
         self.nodes = self.state["nodes"]
         self.gateway, self.victim, self.is_victim_up = self.nodes[0], None, False
+        self.proxy: str | None = None
 
     def testnet(self, command, *arguments):
         run(self.binaries / "testnet", command, "--dir", self.directory, *arguments)
@@ -99,7 +104,15 @@ class Cluster:
 
     @property
     def endpoint(self):
-        return self.gateway["s3"]
+        return self.proxy or self.gateway["s3"]
+
+    def bucket(self, name: str) -> str:
+        """Returns a bucket name that the other route does not use."""
+        return f"{name}-proxied" if self.proxy else name
+
+    def proxied_peers(self) -> list[str]:
+        """Returns the S3 addresses of two peers that are up."""
+        return [node["s3"].removeprefix("http://") for node in self.nodes if node is not self.victim][:2]
 
     def prepare_failure(self):
         """Restarts the previous victim, and makes the leader the next one."""
@@ -145,23 +158,25 @@ def rclone_command(cluster):
 
 
 def check_rclone(cluster, tree, _):
-    rclone = rclone_command(cluster)
-    rclone("mkdir", ":s3:rclone")
-    cluster.upload("rclone", lambda: rclone("copy", "--transfers=16", tree, ":s3:rclone"))
-    rclone("check", tree, ":s3:rclone")
-    rclone("check", "--download", tree, ":s3:rclone")
-    rclone("moveto", ":s3:rclone/large.bin", ":s3:rclone/moved.bin")
-    rclone("purge", ":s3:rclone")
+    rclone, bucket = rclone_command(cluster), cluster.bucket("rclone")
+    remote = f":s3:{bucket}"
+    rclone("mkdir", remote)
+    cluster.upload(bucket, lambda: rclone("copy", "--transfers=16", tree, remote))
+    rclone("check", tree, remote)
+    rclone("check", "--download", tree, remote)
+    rclone("moveto", f"{remote}/large.bin", f"{remote}/moved.bin")
+    rclone("purge", remote)
 
 
 def check_restic(cluster, tree, work):
     def restic(*arguments):
-        return run("restic", "--no-cache", "--repo", f"s3:{cluster.endpoint}/restic", *arguments)
+        return run("restic", "--no-cache", "--repo", f"s3:{cluster.endpoint}/{bucket}", *arguments)
 
+    bucket = cluster.bucket("restic")
     source = work / "source"
     shutil.copytree(tree, source)
     restic("init")
-    cluster.upload("restic", lambda: restic("backup", "--pack-size", 4, source))
+    cluster.upload(bucket, lambda: restic("backup", "--pack-size", 4, source))
     (source / "large.bin").write_bytes(b"replaced")
     restic("backup", source)
     restic("forget", "--keep-last", 1, "--prune")
@@ -172,31 +187,38 @@ def check_restic(cluster, tree, work):
 
 def check_aws(cluster, tree, work):
     def aws(*arguments):
-        return run("aws", "--endpoint-url", cluster.endpoint, "s3", *arguments)
+        options = ["--endpoint-url", cluster.endpoint, "--ca-bundle", os.environ["SSL_CERT_FILE"]]
+        return run("aws", *options, "s3", *arguments)
 
-    aws("mb", "s3://aws")
-    cluster.upload("aws", lambda: aws("sync", tree, "s3://aws/tree"))
-    assert aws("sync", "--dryrun", tree, "s3://aws/tree") == "", "a second sync has work to do"
-    aws("sync", "s3://aws/tree", work / "copy")
+    bucket = cluster.bucket("aws")
+    remote = f"s3://{bucket}"
+    aws("mb", remote)
+    cluster.upload(bucket, lambda: aws("sync", tree, f"{remote}/tree"))
+    assert aws("sync", "--dryrun", tree, f"{remote}/tree") == "", "a second sync has work to do"
+    aws("sync", f"{remote}/tree", work / "copy")
     assert_same(tree, work / "copy")
-    cluster.shoal("download", "-r", "aws/tree", "-o", work / "native")
+    cluster.shoal("download", "-r", f"{bucket}/tree", "-o", work / "native")
     assert_same(tree, work / "native")
-    aws("rb", "--force", "s3://aws")
+    aws("rb", "--force", remote)
 
 
 def check_s3cmd(cluster, tree, work):
     def s3cmd(*arguments):
-        host = cluster.endpoint.removeprefix("http://")
+        host = cluster.endpoint.partition("://")[2]
         keys = [f"--{name}={cluster.state[name]}" for name in ("access_key", "secret_key")]
-        options = ["--no-ssl", f"--host={host}", f"--host-bucket={host}", "--multipart-chunk-size-mb=5"]
+        tls = f"--ca-certs={os.environ['SSL_CERT_FILE']}" if cluster.proxy else "--no-ssl"
+        options = [tls, f"--host={host}", f"--host-bucket={host}", "--multipart-chunk-size-mb=5"]
         return run("s3cmd", *options, *keys, *arguments)
 
-    s3cmd("mb", "s3://s3cmd")
-    cluster.upload("s3cmd", lambda: s3cmd("sync", f"{tree}/", "s3://s3cmd/"))
+    bucket = cluster.bucket("s3cmd")
+    remote = f"s3://{bucket}"
+    s3cmd("mb", remote)
+    cluster.upload(bucket, lambda: s3cmd("sync", f"{tree}/", f"{remote}/"))
     (work / "copy").mkdir()
-    s3cmd("sync", "s3://s3cmd/", f"{work}/copy/")
+    s3cmd("sync", f"{remote}/", f"{work}/copy/")
     assert_same(tree, work / "copy")
-    s3cmd("rb", "--recursive", "--force", "s3://s3cmd")
+    assert "large.bin" in s3cmd("--signature-v2", "ls", f"{remote}/")
+    s3cmd("rb", "--recursive", "--force", remote)
 
 
 def check_boto3(cluster, tree, work):
@@ -204,30 +226,63 @@ def check_boto3(cluster, tree, work):
         return boto3.client(
             "s3",
             endpoint_url=cluster.endpoint,
+            verify=os.environ["SSL_CERT_FILE"],
             region_name="eu-north-1",
             aws_access_key_id=cluster.state[f"{prefix}access_key"],
             aws_secret_access_key=secret or cluster.state[f"{prefix}secret_key"],
             config=Config(signature_version="s3v4"),
         )
 
-    s3 = client()
-    s3.create_bucket(Bucket="boto")
-    cluster.upload("boto", lambda: [s3.upload_file(str(p), "boto", k) for k, p in files(tree).items()])
-    for page in s3.get_paginator("list_objects_v2").paginate(Bucket="boto", MaxKeys=17):
+    s3, bucket = client(), cluster.bucket("boto")
+    s3.create_bucket(Bucket=bucket)
+    cluster.upload(bucket, lambda: [s3.upload_file(str(p), bucket, k) for k, p in files(tree).items()])
+    for page in s3.get_paginator("list_objects_v2").paginate(Bucket=bucket, MaxKeys=17):
         for entry in page["Contents"]:
             path = work / "copy" / entry["Key"]
             path.parent.mkdir(parents=True, exist_ok=True)
-            s3.download_file("boto", entry["Key"], str(path))
+            s3.download_file(bucket, entry["Key"], str(path))
     assert_same(tree, work / "copy")
 
-    large = {"Bucket": "boto", "Key": "large.bin"}
+    large = {"Bucket": bucket, "Key": "large.bin"}
     with urllib.request.urlopen(s3.generate_presigned_url("get_object", large), timeout=60) as response:
         assert response.read() == (tree / "large.bin").read_bytes()
     assert error_code(lambda: client(secret="wrong").get_object(**large)) == "SignatureDoesNotMatch"
     assert error_code(lambda: client("alt_").get_object(**large)) in ("AccessDenied", "NoSuchBucket")
-    cluster.shoal("grant", "boto", "--user", "s3-alt", "--read")
+    cluster.shoal("grant", bucket, "--user", "s3-alt", "--read")
     assert error_code(lambda: client("alt_").head_object(**large)) is None
     assert error_code(lambda: client("alt_").delete_object(**large)) == "AccessDenied"
+    check_unusual_requests(s3, bucket)
+
+
+def check_unusual_requests(s3: Any, bucket: str) -> None:
+    """Sends what a proxy's defaults would alter or refuse, and a browser upload."""
+    metadata = {"under_score": "a", "dotted.name": "b", "long": "c" * 8000}
+    disposition = 'attachment; filename="größe\u202fAM.html"'
+    for key in ["double//slash", "/leading", "dot/./dot/../segments"]:
+        name = {"Bucket": bucket, "Key": key}
+        s3.put_object(**name, Body=b"<p>" * 999, ContentType="text/html", Metadata=metadata)
+        assert s3.head_object(**name)["Metadata"] == metadata
+        assert s3.list_objects_v2(Bucket=bucket, Prefix=key)["Contents"][0]["Key"] == key
+    name = {"Bucket": bucket, "Key": "page"}
+    etag = s3.put_object(**name, Body=b"<p>" * 999, ContentType="text/html", ContentDisposition=disposition)["ETag"]
+    request = urllib.request.Request(s3.generate_presigned_url("get_object", name), headers={"Accept-Encoding": "gzip"})
+    with urllib.request.urlopen(request, timeout=60) as response:
+        assert (response.headers["ETag"], response.read()) == (etag, b"<p>" * 999)
+        assert response.headers["Content-Disposition"].encode("latin-1").decode() == disposition
+
+    form = s3.generate_presigned_post(bucket, "form/${filename}", Conditions=[["content-length-range", 1, 4]])
+    start = "--edge\r\nContent-Disposition: form-data; name="
+    fields = "".join(f'{start}"{field}"\r\n\r\n{value}\r\n' for field, value in form["fields"].items())
+    for content, status in [("data", 204), ("too long", 400), ("", 400)]:
+        body = f'{fields}{start}"file"; filename="a.txt"\r\n\r\n{content}\r\n--edge--\r\n'.encode()
+        request = urllib.request.Request(form["url"], body, {"Content-Type": "multipart/form-data; boundary=edge"})
+        try:
+            with urllib.request.urlopen(request, timeout=60) as response:
+                actual = response.status
+        except urllib.error.HTTPError as error:
+            actual = error.code
+        assert actual == status, f"a form with {content!r} got {actual}"
+    assert s3.get_object(Bucket=bucket, Key="form/a.txt")["Body"].read() == b"data"
 
 
 def check_preserve(cluster, _, work):
@@ -263,6 +318,25 @@ CHECKS = {
 }
 
 
+def run_checks(cluster: Cluster, scratch: Path, names: list[str], full: bool) -> list[str]:
+    """Runs the checks on the cluster's current route, and returns those that failed."""
+    failed = []
+    for name in names:
+        start, label = time.monotonic(), f"{name} through nginx" if cluster.proxy else name
+        if not cluster.proxy and (not cluster.victim or (full and name != "preserve")):
+            cluster.prepare_failure()
+        work = scratch / cluster.bucket(name)
+        is_large = full and not cluster.proxy
+        make_tree(work / "tree", *((FULL_FILES.get(name, 300), 40) if is_large else (30, 9)))
+        try:
+            CHECKS[name](cluster, work / "tree", work)
+            print(f"{label}: ok ({time.monotonic() - start:.0f} s)", flush=True)
+        except (AssertionError, BotoCoreError, ClientError, OSError, subprocess.TimeoutExpired) as error:
+            print(f"{label}: FAILED: {error}", flush=True)
+            failed.append(label)
+    return failed
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binaries", type=Path, help="directory with shoal, shoald and testnet")
@@ -277,6 +351,8 @@ def main():
         path = os.environ["PATH"]
         os.environ.clear()
         os.environ.update(PATH=path, HOME=str(scratch), LC_ALL="C.UTF-8", AWS_EC2_METADATA_DISABLED="true")
+        certificate = s3_proxy.create_certificate(scratch)
+        os.environ.update(SSL_CERT_FILE=str(certificate))
         cluster = Cluster(arguments.binaries.resolve(), scratch / "net", 5 if arguments.full else 3)
         try:
             os.environ.update(
@@ -284,18 +360,10 @@ def main():
                 AWS_SECRET_ACCESS_KEY=cluster.state["secret_key"],
                 RESTIC_PASSWORD="test",
             )
-            for name in arguments.only or CHECKS:
-                start = time.monotonic()
-                if not cluster.victim or (arguments.full and name != "preserve"):
-                    cluster.prepare_failure()
-                work = scratch / name
-                make_tree(work / "tree", *((FULL_FILES.get(name, 300), 40) if arguments.full else (30, 9)))
-                try:
-                    CHECKS[name](cluster, work / "tree", work)
-                    print(f"{name}: ok ({time.monotonic() - start:.0f} s)", flush=True)
-                except (AssertionError, ClientError, OSError, subprocess.TimeoutExpired) as error:
-                    print(f"{name}: FAILED: {error}", flush=True)
-                    failed.append(name)
+            names = arguments.only or list(CHECKS)
+            failed += run_checks(cluster, scratch, names, arguments.full)
+            with s3_proxy.nginx(scratch / "nginx", cluster.proxied_peers(), certificate) as cluster.proxy:
+                failed += run_checks(cluster, scratch, [name for name in names if name != "preserve"], arguments.full)
         finally:
             cluster.testnet("down")
     return 1 if failed else 0
