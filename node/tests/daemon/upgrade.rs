@@ -1,13 +1,16 @@
-//! Data directories of other builds, and automatic snapshots.
+//! Data directories of other builds, and restoring from automatic snapshots.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 
 use super::process::{Daemon, shoald};
 
-/// Returns the shell commands that install the directory written by version 0.1.
-fn released_directory() -> String {
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/format-1");
+/// Returns the shell commands that install a directory that a released build wrote.
+fn released_directory(format: u32) -> String {
+    let fixture =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/format-{format}"));
     format!(
         "cp -r '{}' data && printf %032d 1 >data/key && echo fixture >data/admin-token",
         fixture.display()
@@ -27,10 +30,10 @@ fn assert_has_the_fixture(daemon: &Daemon) {
 }
 
 #[test]
-fn a_directory_of_the_released_build_opens_and_upgrades() {
+fn a_directory_of_format_1_opens_and_upgrades() {
     let dir = tempfile::tempdir().unwrap();
     let format = || fs::read_to_string(dir.path().join("data/format")).unwrap();
-    let daemon = Daemon::start(dir.path(), &released_directory(), &[]);
+    let daemon = Daemon::start(dir.path(), &released_directory(1), &[]);
     assert_has_the_fixture(&daemon);
     assert_eq!(format(), "1\n");
     let pause = "{\"paused\": true}";
@@ -42,6 +45,89 @@ fn a_directory_of_the_released_build_opens_and_upgrades() {
     daemon.wait_until("the new format", || format() == "3\n");
     drop(daemon);
     assert_has_the_fixture(&Daemon::start(dir.path(), "true", &[]));
+}
+
+/// Sends an anonymous S3 request and returns the response.
+fn s3_get(daemon: &Daemon, target: &str) -> String {
+    let output = daemon.output();
+    let address = output.split_whitespace().find_map(|word| word.strip_prefix("s3=")).unwrap();
+    let (mut stream, mut response) = (TcpStream::connect(address).unwrap(), String::new());
+    write!(stream, "GET {target} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")
+        .unwrap();
+    stream.read_to_string(&mut response).unwrap();
+    response
+}
+
+fn assert_has_the_s3_fixture(daemon: &Daemon) {
+    assert_has_the_fixture(daemon);
+    let locked = "/api/v1/objects/vault/ledger?version=15";
+    assert!(daemon.retry(&format!("GET {locked}"), "").ends_with("\r\n\r\nlocked"));
+    assert_eq!(daemon.request(daemon.connect(), &format!("DELETE {locked}"), "").0, 403);
+    assert!(daemon.retry("GET /api/v1/grants?user=ann", "").contains("\"docs\""));
+    let whole = s3_get(daemon, "/plain/parts");
+    assert!(whole.contains("\"30dcfd3901d1c613b7fb532281748544-2\""));
+    assert!(whole.ends_with(&format!("\r\n\r\n{}tail", "a".repeat(5 << 20))));
+    let part = s3_get(daemon, "/plain/parts?partNumber=2");
+    assert!(part.ends_with("\r\n\r\ntail"), "{part}");
+}
+
+#[test]
+fn a_directory_of_format_2_opens_and_upgrades() {
+    let dir = tempfile::tempdir().unwrap();
+    let format = || fs::read_to_string(dir.path().join("data/format")).unwrap();
+    let flags = ["--s3", "127.0.0.1:0"];
+    let daemon = Daemon::start(dir.path(), &released_directory(2), &flags);
+    assert_has_the_s3_fixture(&daemon);
+    assert_eq!(format(), "2\n");
+    daemon.retry("POST /api/v1/cluster/upgrade", "");
+    daemon.wait_until("the new format", || format() == "3\n");
+    drop(daemon);
+    assert_has_the_s3_fixture(&Daemon::start(dir.path(), "true", &flags));
+}
+
+#[test]
+fn an_index_rebuild_keeps_the_part_list_of_a_format_2_object() {
+    let dir = tempfile::tempdir().unwrap();
+    let setup = format!("{} && rm data/index/CURRENT", released_directory(2));
+    let daemon = Daemon::start(dir.path(), &setup, &["--s3", "127.0.0.1:0"]);
+    daemon.wait_for("block references restored");
+    assert_has_the_s3_fixture(&daemon);
+}
+
+#[test]
+fn resumed_collection_keeps_blocks_that_only_the_lost_history_referenced() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = ["--grace", "1s", "--snapshot-interval", "1s"];
+    let daemon = Daemon::start(dir.path(), "true", &flags);
+    let (kept, extra) = ("kept ".repeat(100), "extra ".repeat(100));
+    daemon.retry("PUT /api/v1/objects/docs/kept", &kept);
+    let backup = dir.path().join("metadata.backup");
+    daemon.wait_until("a snapshot with the object", || {
+        let entries = fs::read_dir(dir.path().join("data/snapshots")).into_iter().flatten();
+        let paths = entries.map(|entry| entry.unwrap().path());
+        let bytes = paths.filter(|path| path.extension().unwrap() == "backup").flat_map(fs::read);
+        let found = bytes.into_iter().find(|bytes| bytes.windows(4).any(|key| key == b"kept"));
+        found.is_some_and(|bytes| fs::write(&backup, bytes).is_ok())
+    });
+    // The same bytes get a second upload, and the first is purged and released.
+    daemon.retry("PUT /api/v1/objects/docs/again", &kept);
+    daemon.retry("PUT /api/v1/objects/docs/extra", &extra);
+    daemon.retry("DELETE /api/v1/objects/docs/kept", "");
+    daemon.retry("PUT /api/v1/objects/docs/sentinel", "sentinel");
+    daemon.retry("DELETE /api/v1/objects/docs/sentinel", "");
+    daemon.wait_until("the purge", || daemon.metric("shoal_collect_blocks_total") == 1);
+    drop(daemon);
+
+    let mut recover = shoald(dir.path(), "true");
+    recover.args(["recover", "--data-dir=data", "--yes", "--from"]).arg(backup);
+    assert!(recover.output().unwrap().status.success());
+    let daemon = Daemon::start(dir.path(), "true", &flags);
+    daemon.retry("PUT /api/v1/cluster/gc", "{\"paused\": false}");
+    daemon.wait_until("the collection", || daemon.metric("shoal_collect_blocks_total") > 0);
+    assert_eq!(daemon.metric("shoal_collect_bytes_total"), extra.len() as u64);
+    drop(daemon);
+    let daemon = Daemon::start(dir.path(), "true", &flags);
+    assert!(daemon.retry("GET /api/v1/objects/docs/kept", "").ends_with(&kept));
 }
 
 #[test]
@@ -73,7 +159,7 @@ fn automatic_snapshots_rotate_and_restore_a_cluster() {
         paths.sort();
         paths
     };
-    let daemon = Daemon::start(dir.path(), &released_directory(), &["--snapshot-interval", "1s"]);
+    let daemon = Daemon::start(dir.path(), &released_directory(1), &["--snapshot-interval", "1s"]);
     daemon.wait_until("a snapshot", || !snapshots().is_empty());
     let first = snapshots().remove(0);
     daemon.wait_until("the rotation", || {
