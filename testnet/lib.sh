@@ -85,6 +85,18 @@ need_boto3() {
     install_packages python3-boto3
 }
 
+# Sets ruff to a pinned version, because its default rules change between releases.
+need_ruff() {
+    local version=0.16.9 venv
+    venv=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/ruff-$version
+    ruff=$venv/bin/ruff
+    [ ! -x "$ruff" ] || return 0
+    python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
+    say "Installing ruff into $venv"
+    python3 -m venv "$venv"
+    "$venv/bin/pip" install --quiet --disable-pip-version-check "ruff==$version"
+}
+
 need_cargo() {
     have cargo || fail "Rust 1.95 or later is required; install it from https://rustup.rs"
 }
