@@ -53,3 +53,31 @@ impl UploadConfig {
         Bugs::injected().with(Bug::CountTwice, self.counts_duplicates)
     }
 }
+
+/// Earlier names in [`crate::limits`].
+pub(crate) mod limits {
+    pub use crate::limits::BLOCK_PATH_LENGTH_MAX as WAY_BLOCKS_MAX;
+    pub use crate::limits::BLOCK_PATHS_MAX as WAYS_MAX;
+    pub use crate::limits::CATALOG_BAN as CATALOG_CUT_OFF;
+    pub use crate::limits::CATALOG_CLOCK_SKEW_MAX as CATALOG_CLOCKS_APART;
+    pub use crate::limits::CATALOG_FORWARD_INTERVAL as CATALOG_TELL_PAUSE;
+    pub use crate::limits::CATALOG_NEW_FORWARD_INTERVAL as CATALOG_NEW_TOLD_PAUSE;
+    pub use crate::limits::CATALOG_PULL_PENALTIES_MAX as CATALOG_WAITS_MAX;
+    pub use crate::limits::CATALOG_PULL_PENALTY as CATALOG_NEW_WAITS;
+    pub use crate::limits::CATALOG_RESIDENCY_MIN as CATALOG_PLACE_KEPT;
+    pub use crate::limits::HEADS_PER_RESPONSE_MAX as CATALOG_CLUSTERS_TOLD_MAX;
+    pub use crate::limits::JOIN_REQUEST_BYTES_MAX as GUEST_QUESTION_BYTES_MAX;
+    pub use crate::limits::JOIN_RESPONSE_BYTES_MAX as GUEST_ANSWER_BYTES_MAX;
+    pub use crate::limits::NON_MEMBER_REQUEST_TIMEOUT as GUEST_PATIENCE;
+    pub use crate::limits::OVERLAY_REQUEST_BYTES_MAX as OVERLAY_QUESTION_BYTES_MAX;
+    pub use crate::limits::OVERLAY_RESPONSE_BYTES_MAX as OVERLAY_ANSWER_BYTES_MAX;
+    pub use crate::limits::PROVIDER_LOOKUP_TIMEOUT as PROVIDER_PATIENCE;
+    pub use crate::limits::REMOTE_SEARCH_TIMEOUT as ROUTE_PATIENCE;
+    pub use crate::limits::REPAIRS_IN_FLIGHT_MAX as REPAIRS_UNDER_WAY_MAX;
+    pub use crate::limits::ROUTE_TOP_HITS as ROUTE_PLACES;
+    pub use crate::limits::SEARCH_HIGHLIGHTS_MAX as SEARCH_MARKS_MAX;
+    pub use crate::limits::WORK_REQUESTS_MAX as WORK_ASKS_MAX;
+    pub use crate::limits::WORK_STOLEN_MAX as WORK_TAKEN_MAX;
+    pub use crate::limits::WORK_WAITER_GRANTS_MAX as WORK_ANSWERS_MAX;
+    pub use crate::limits::WORK_WAITER_LINGER as WORK_FADE;
+}

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Fault, Kind};
 use crate::format::{FormatError, decode, encode};
 use crate::limits::{
-    ADDRESS_BYTES_MAX, CLUSTER_PEERS_MAX, GUEST_ANSWER_BYTES_MAX, GUEST_QUESTION_BYTES_MAX,
+    ADDRESS_BYTES_MAX, CLUSTER_PEERS_MAX, JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX,
     NAME_BYTES_MAX, PEER_ADDRESSES_MAX, TICKET_ADDRESSES_MAX,
 };
 use crate::metadata::FeatureLevel;
@@ -227,7 +227,7 @@ impl JoinRequest {
         let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
         let unfit = |what: &str| Fault::new(Kind::Invalid, format!("the join request has {what}"));
         let bytes: RequestBytes =
-            decode("the join request", bytes, GUEST_QUESTION_BYTES_MAX).map_err(invalid)?;
+            decode("the join request", bytes, JOIN_REQUEST_BYTES_MAX).map_err(invalid)?;
         let zone = Zone::new(&bytes.zone).ok_or_else(|| unfit("an invalid zone"))?;
         if bytes.name.len() > NAME_BYTES_MAX {
             return Err(unfit("a name that is too long"));
@@ -274,7 +274,7 @@ pub fn encode_answer(answer: &Result<Welcome, Fault>) -> Bytes {
 /// The error that it contains, or [`Kind::Invalid`] if it is malformed.
 pub fn decode_answer(bytes: &[u8]) -> Result<Welcome, Fault> {
     let unfit = || Fault::new(Kind::Invalid, "cannot decode the join response");
-    match decode("the join response", bytes, GUEST_ANSWER_BYTES_MAX).map_err(|_| unfit())? {
+    match decode("the join response", bytes, JOIN_RESPONSE_BYTES_MAX).map_err(|_| unfit())? {
         AnswerBytes::Welcome(WelcomeBytes { cluster_name, peers }) => {
             if cluster_name.len() > NAME_BYTES_MAX || peers.len() > CLUSTER_PEERS_MAX {
                 return Err(unfit());

@@ -11,8 +11,8 @@ use super::{
 };
 use crate::format::{Blob, encode};
 use crate::limits::{
-    CATALOG_CONTACTS_MAX, CATALOG_HEAD_BYTES_MAX, CATALOG_TAGS_BYTES_MAX, OVERLAY_IDS_MAX,
-    SEARCH_HITS_MAX, SEARCH_QUERY_BYTES_MAX, WAY_BLOCKS_MAX,
+    BLOCK_PATH_LENGTH_MAX, CATALOG_CONTACTS_MAX, CATALOG_HEAD_BYTES_MAX, CATALOG_TAGS_BYTES_MAX,
+    OVERLAY_IDS_MAX, SEARCH_HITS_MAX, SEARCH_QUERY_BYTES_MAX,
 };
 use crate::metadata::{BucketName, ContentType, DisplayName, ObjectKey, Tags};
 use crate::{Cid, ClusterId, Codec, PeerId, Prng, WallTime};
@@ -167,7 +167,9 @@ fn questions_ask_for_a_bounded_number_of_things() {
     let root = Cid::of(Codec::Raw, b"root");
     let block = |count: usize| Question::Block { root, path: vec![root; count] };
     assert!(
-        passes(&block(0)) && passes(&block(WAY_BLOCKS_MAX)) && !passes(&block(WAY_BLOCKS_MAX + 1))
+        passes(&block(0))
+            && passes(&block(BLOCK_PATH_LENGTH_MAX))
+            && !passes(&block(BLOCK_PATH_LENGTH_MAX + 1))
     );
     let changes = |has| Question::Changes { cluster, after: 7, has };
     assert!(passes(&changes(None)) && passes(&changes(Some(Tally { count: 3, sum: u64::MAX }))));

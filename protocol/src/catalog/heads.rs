@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::head::SEQUENCE_BITS;
 use super::{BookLimits, CatalogError, Differs, EntryId, Head, Items, Pulling};
-use crate::limits::{CATALOG_CLUSTERS_TOLD_MAX, HEADS_COMPARED_BYTES_MAX};
+use crate::limits::{HEADS_COMPARED_BYTES_MAX, HEADS_PER_RESPONSE_MAX};
 use crate::{ClusterId, Prng};
 
 /// A head's epoch and sequence packed into one number, and its issue time.
@@ -70,7 +70,7 @@ impl Heads {
         let missed = differs.missing.iter().map(named).filter(is_later);
         let mut missed: Vec<ClusterId> = missed.map(|(cluster, _)| cluster).collect();
         prng.shuffle(&mut missed);
-        missed.truncate(CATALOG_CLUSTERS_TOLD_MAX - 1);
+        missed.truncate(HEADS_PER_RESPONSE_MAX - 1);
         missed
     }
 
@@ -79,7 +79,7 @@ impl Heads {
     #[must_use]
     pub fn only(&self) -> Option<Vec<ClusterId>> {
         let allowed = &self.limits.allowed;
-        let some = || allowed.iter().copied().take(CATALOG_CLUSTERS_TOLD_MAX - 1).collect();
+        let some = || allowed.iter().copied().take(HEADS_PER_RESPONSE_MAX - 1).collect();
         (!allowed.is_empty()).then(some)
     }
 

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::{CatalogError, EntryId, Left, SignedEntry, Standing, Tally};
 use crate::format::{Blob, blob, decode, encode};
 use crate::limits::{
-    CATALOG_CLUSTERS_TOLD_MAX, CATALOG_RUNS_MAX, OVERLAY_ANSWER_BYTES_MAX, OVERLAY_IDS_MAX,
-    OVERLAY_QUESTION_BYTES_MAX, SEARCH_HITS_MAX, SEARCH_QUERY_BYTES_MAX, WAY_BLOCKS_MAX,
+    BLOCK_PATH_LENGTH_MAX, CATALOG_RUNS_MAX, HEADS_PER_RESPONSE_MAX, OVERLAY_IDS_MAX,
+    OVERLAY_REQUEST_BYTES_MAX, OVERLAY_RESPONSE_BYTES_MAX, SEARCH_HITS_MAX, SEARCH_QUERY_BYTES_MAX,
 };
 use crate::{Cid, ClusterId};
 
@@ -48,7 +48,7 @@ pub enum Question {
     },
     /// Requests the latest heads of specific clusters.
     HeadsOf {
-        /// Fewer than [`CATALOG_CLUSTERS_TOLD_MAX`], because the responder adds its own head.
+        /// Fewer than [`HEADS_PER_RESPONSE_MAX`], because the responder adds its own head.
         clusters: Vec<ClusterId>,
     },
     /// Requests the changes to the responder's catalog since the requester's last complete pull.
@@ -78,7 +78,7 @@ pub enum Question {
 /// The response to a [`Question`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// Signed heads: at most [`CATALOG_CLUSTERS_TOLD_MAX`].
+    /// Signed heads: at most [`HEADS_PER_RESPONSE_MAX`].
     Heads(Vec<Blob>),
     /// One round of catalog reconciliation.
     Reconcile {
@@ -147,7 +147,7 @@ impl Question {
     /// # Errors
     /// [`CatalogError::Format`] if it is too long.
     pub fn encode(&self) -> Result<Bytes, CatalogError> {
-        Ok(encode("a catalog request", self, OVERLAY_QUESTION_BYTES_MAX)?)
+        Ok(encode("a catalog request", self, OVERLAY_REQUEST_BYTES_MAX)?)
     }
 
     /// Decodes a request.
@@ -155,11 +155,11 @@ impl Question {
     /// # Errors
     /// [`CatalogError::Format`] if it is malformed or exceeds a protocol limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
-        let question = decode("a catalog request", bytes, OVERLAY_QUESTION_BYTES_MAX)?;
+        let question = decode("a catalog request", bytes, OVERLAY_REQUEST_BYTES_MAX)?;
         let asks_too_much = match &question {
             Self::Entries { ids, .. } => ids.is_empty() || ids.len() > OVERLAY_IDS_MAX,
-            Self::Block { path, .. } => path.len() > WAY_BLOCKS_MAX,
-            Self::HeadsOf { clusters } => clusters.len() >= CATALOG_CLUSTERS_TOLD_MAX,
+            Self::Block { path, .. } => path.len() > BLOCK_PATH_LENGTH_MAX,
+            Self::HeadsOf { clusters } => clusters.len() >= HEADS_PER_RESPONSE_MAX,
             Self::Search { query, limit, .. } => {
                 let limit = usize::try_from(*limit).unwrap_or(usize::MAX);
                 query.len() > SEARCH_QUERY_BYTES_MAX || !(1..=SEARCH_HITS_MAX).contains(&limit)
@@ -184,7 +184,7 @@ impl Answer {
     /// # Errors
     /// [`CatalogError::Format`] if it is too long.
     pub fn encode(&self) -> Result<Bytes, CatalogError> {
-        Ok(encode("a response", self, OVERLAY_ANSWER_BYTES_MAX)?)
+        Ok(encode("a response", self, OVERLAY_RESPONSE_BYTES_MAX)?)
     }
 
     /// Decodes a response.
@@ -192,9 +192,9 @@ impl Answer {
     /// # Errors
     /// [`CatalogError::Format`] if it is malformed or exceeds a protocol limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
-        let answer = decode("a response", bytes, OVERLAY_ANSWER_BYTES_MAX)?;
+        let answer = decode("a response", bytes, OVERLAY_RESPONSE_BYTES_MAX)?;
         let tells_too_much = match &answer {
-            Self::Heads(heads) => heads.len() > CATALOG_CLUSTERS_TOLD_MAX,
+            Self::Heads(heads) => heads.len() > HEADS_PER_RESPONSE_MAX,
             Self::Entries(entries) => entries.len() > OVERLAY_IDS_MAX,
             Self::Changes { entries, left, .. } => {
                 let runs = if let Left::Runs { runs, .. } = left { runs.len() } else { 0 };

@@ -7,7 +7,8 @@ use core::time::Duration;
 
 use crate::WallTime;
 use crate::limits::{
-    CATALOG_CLOCKS_APART, CATALOG_REFRESH, CATALOG_REFRESH_MAX, HEAD_BUDGET_BYTES, HEAD_COST_BYTES,
+    CATALOG_CLOCK_SKEW_MAX, CATALOG_REFRESH, CATALOG_REFRESH_MAX, HEAD_BUDGET_BYTES,
+    HEAD_COST_BYTES,
 };
 
 /// Returns the interval between a cluster's heads, given the number of known clusters including
@@ -36,7 +37,7 @@ pub(super) fn silent_after(clusters: usize) -> Duration {
 #[must_use]
 pub fn next_issued(issued: WallTime, wall: WallTime, tells: bool) -> WallTime {
     let next = issued.after_millis(1);
-    if next.since(wall) > CATALOG_CLOCKS_APART {
+    if next.since(wall) > CATALOG_CLOCK_SKEW_MAX {
         // Remote peers rejected a head that far in the future, so it need not be exceeded.
         wall
     } else if !tells && wall.since(issued) <= 2 * CATALOG_REFRESH_MAX {
@@ -55,7 +56,7 @@ mod tests {
     use super::{next_issued, refresh_period, silent_after};
     use crate::WallTime;
     use crate::limits::{
-        CATALOG_CLOCKS_APART, CATALOG_REFRESH, CATALOG_REFRESH_MAX, HEAD_BUDGET_BYTES,
+        CATALOG_CLOCK_SKEW_MAX, CATALOG_REFRESH, CATALOG_REFRESH_MAX, HEAD_BUDGET_BYTES,
         HEAD_COST_BYTES,
     };
 
@@ -71,8 +72,8 @@ mod tests {
         // The gossiping member uses its own clock, unless that is behind.
         assert_eq!(next_issued(issued, after(issued, hour), true), after(issued, hour));
         assert_eq!(
-            next_issued(after(issued, CATALOG_CLOCKS_APART / 2), issued, true),
-            after(next, CATALOG_CLOCKS_APART / 2)
+            next_issued(after(issued, CATALOG_CLOCK_SKEW_MAX / 2), issued, true),
+            after(next, CATALOG_CLOCK_SKEW_MAX / 2)
         );
         // A member that only responds must not make the next gossiped head look stale.
         assert_eq!(next_issued(issued, after(issued, hour), false), next);
@@ -81,7 +82,7 @@ mod tests {
         assert_eq!(next_issued(issued, after(issued, days), false), after(issued, days));
         // A time too far in the future is ignored.
         for tells in [false, true] {
-            let ahead = after(issued, 2 * CATALOG_CLOCKS_APART);
+            let ahead = after(issued, 2 * CATALOG_CLOCK_SKEW_MAX);
             assert_eq!(next_issued(ahead, issued, tells), issued);
         }
     }

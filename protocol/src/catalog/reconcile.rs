@@ -11,7 +11,7 @@ use bytes::Bytes;
 use negentropy::{Id, Negentropy, NegentropyStorageVector};
 
 use super::{CatalogError, EntryId};
-use crate::limits::{OVERLAY_QUESTION_BYTES_MAX, RECONCILE_ANSWER_BYTES_MAX, RECONCILE_ROUNDS_MAX};
+use crate::limits::{OVERLAY_REQUEST_BYTES_MAX, RECONCILE_ANSWER_BYTES_MAX, RECONCILE_ROUNDS_MAX};
 
 /// Allowance for the message envelope and for the library exceeding its size limit.
 const MARGIN_BYTES: usize = 1 << 10;
@@ -92,7 +92,7 @@ impl Pulling {
     }
 
     fn side(items: &Items) -> Result<Negentropy<'_, NegentropyStorageVector>, CatalogError> {
-        let limit = (OVERLAY_QUESTION_BYTES_MAX - MARGIN_BYTES) as u64;
+        let limit = (OVERLAY_REQUEST_BYTES_MAX - MARGIN_BYTES) as u64;
         Negentropy::borrowed(&items.0, limit).map_err(failed)
     }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::{Head, Standing};
 use crate::limits::{
-    CATALOG_HEAD_PAUSE, CATALOG_NEW_BURST, CATALOG_NEW_TOLD_PAUSE, CATALOG_TELL_PAUSE,
+    CATALOG_FORWARD_INTERVAL, CATALOG_HEAD_PAUSE, CATALOG_NEW_BURST, CATALOG_NEW_FORWARD_INTERVAL,
 };
 use crate::{ClusterId, Instant, WallTime};
 
@@ -67,7 +67,7 @@ pub(super) struct Relay {
 
 impl Relay {
     pub(super) const fn new(clusters_max: usize) -> Self {
-        let new = Allowance::new(CATALOG_NEW_BURST, CATALOG_NEW_TOLD_PAUSE);
+        let new = Allowance::new(CATALOG_NEW_BURST, CATALOG_NEW_FORWARD_INTERVAL);
         Self { clusters_max, unkept: BTreeMap::new(), new }
     }
 
@@ -114,8 +114,8 @@ impl Relay {
     /// budget of the same size. A cluster that has been quiet is therefore forwarded at once.
     pub(super) fn may_tell(&mut self, now: Instant, told: Instant, clusters: usize) -> bool {
         let pause = now.since(told);
-        let part = CATALOG_NEW_TOLD_PAUSE * u32::try_from(clusters).unwrap_or(u32::MAX);
-        pause >= CATALOG_TELL_PAUSE && (self.new.take(now) || pause >= part)
+        let part = CATALOG_NEW_FORWARD_INTERVAL * u32::try_from(clusters).unwrap_or(u32::MAX);
+        pause >= CATALOG_FORWARD_INTERVAL && (self.new.take(now) || pause >= part)
     }
 
     /// Removes the expired clusters.

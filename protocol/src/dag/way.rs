@@ -10,10 +10,10 @@ use bytes::Bytes;
 use super::error::{DagError, malformed};
 use super::pb::Node;
 use crate::cid::{Cid, Codec};
-use crate::limits::{DAG_DEPTH_MAX, READ_LINKS_MAX, WAYS_MAX};
+use crate::limits::{BLOCK_PATHS_MAX, DAG_DEPTH_MAX, READ_LINKS_MAX};
 
 /// The known paths below one root. Uses about 100 bytes per node and per unrequested leaf, up to
-/// [`WAYS_MAX`] in total.
+/// [`BLOCK_PATHS_MAX`] in total.
 #[derive(Clone, Debug)]
 pub struct Ways {
     root: Cid,
@@ -39,7 +39,7 @@ impl Ways {
             return Ok(());
         }
         let links = Node::decode(bytes, READ_LINKS_MAX)?.links;
-        if self.nodes.len() + self.leaves.len() + links.len() > WAYS_MAX {
+        if self.nodes.len() + self.leaves.len() + links.len() > BLOCK_PATHS_MAX {
             return Err(malformed("too many pending blocks"));
         }
         // A repeated node may be read once for all its occurrences, or once for each.
@@ -96,7 +96,7 @@ mod tests {
     use super::Ways;
     use crate::cid::{Cid, Codec};
     use crate::dag::pb::{Link, Node};
-    use crate::limits::{DAG_DEPTH_MAX, READ_LINKS_MAX, WAYS_MAX};
+    use crate::limits::{BLOCK_PATHS_MAX, DAG_DEPTH_MAX, READ_LINKS_MAX};
 
     fn node(links: &[Cid]) -> (Cid, Bytes) {
         let link = |cid: &Cid| Link { cid: *cid, name: Bytes::new(), dag_bytes: 1 };
@@ -158,7 +158,7 @@ mod tests {
             }
             learnt += READ_LINKS_MAX;
         }
-        assert!(learnt <= WAYS_MAX && learnt + READ_LINKS_MAX > WAYS_MAX);
+        assert!(learnt <= BLOCK_PATHS_MAX && learnt + READ_LINKS_MAX > BLOCK_PATHS_MAX);
     }
 
     #[test]

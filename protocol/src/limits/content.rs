@@ -25,13 +25,13 @@ pub const READ_LINKS_AHEAD_MAX: usize = 8 * READ_LINKS_MAX;
 
 /// Longest path from a public root to a block that a remote cluster requests, through nested
 /// directories and one file. The server reads each block to verify the next link.
-pub const WAY_BLOCKS_MAX: usize = 64;
-const _: () = assert!(WAY_BLOCKS_MAX >= 2 * DAG_DEPTH_MAX);
+pub const BLOCK_PATH_LENGTH_MAX: usize = 64;
+const _: () = assert!(BLOCK_PATH_LENGTH_MAX >= 2 * DAG_DEPTH_MAX);
 
 /// Blocks whose path from the root is cached (about 26 MiB). This covers the interior nodes of a
 /// 256 TiB file and the leaves currently being read.
-pub const WAYS_MAX: usize = 1 << 18;
-const _: () = assert!(WAYS_MAX >= 2 * READ_LINKS_AHEAD_MAX);
+pub const BLOCK_PATHS_MAX: usize = 1 << 18;
+const _: () = assert!(BLOCK_PATHS_MAX >= 2 * READ_LINKS_AHEAD_MAX);
 
 /// Prefetch distance for interior nodes, in file bytes. At four windows, a node's leaves are known
 /// before the window reaches them.

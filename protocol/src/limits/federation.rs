@@ -44,24 +44,24 @@ const _: () = assert!(
 );
 
 /// Largest request from a remote cluster: a reconciliation message or 1,024 IDs.
-pub const OVERLAY_QUESTION_BYTES_MAX: usize = 64 << 10;
+pub const OVERLAY_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// Largest response to a remote cluster: one block and its framing.
-pub const OVERLAY_ANSWER_BYTES_MAX: usize = BLOCK_BYTES_MAX as usize + (16 << 10);
+pub const OVERLAY_RESPONSE_BYTES_MAX: usize = BLOCK_BYTES_MAX as usize + (16 << 10);
 
 /// Entries per request.
 pub const OVERLAY_IDS_MAX: usize = 1_024;
-const _: () = assert!(OVERLAY_IDS_MAX * 33 + 256 <= OVERLAY_QUESTION_BYTES_MAX);
+const _: () = assert!(OVERLAY_IDS_MAX * 33 + 256 <= OVERLAY_REQUEST_BYTES_MAX);
 
 /// Entry bytes per response: a quarter of the largest response, to avoid blocking a slow link.
 pub const OVERLAY_ENTRIES_BYTES_MAX: usize = 512 << 10;
 const _: () =
-    assert!(OVERLAY_ENTRIES_BYTES_MAX + CATALOG_ENTRY_BYTES_MAX <= OVERLAY_ANSWER_BYTES_MAX);
+    assert!(OVERLAY_ENTRIES_BYTES_MAX + CATALOG_ENTRY_BYTES_MAX <= OVERLAY_RESPONSE_BYTES_MAX);
 
 /// Heads per response, at most 512 KiB. The requester learns the rest through gossip.
-pub const CATALOG_CLUSTERS_TOLD_MAX: usize = 256;
+pub const HEADS_PER_RESPONSE_MAX: usize = 256;
 const _: () =
-    assert!(CATALOG_CLUSTERS_TOLD_MAX * CATALOG_HEAD_BYTES_MAX <= OVERLAY_ANSWER_BYTES_MAX);
+    assert!(HEADS_PER_RESPONSE_MAX * CATALOG_HEAD_BYTES_MAX <= OVERLAY_RESPONSE_BYTES_MAX);
 
 /// Runs of surviving entries per response. At 2 to 10 bytes each they take about 200 KiB.
 pub const CATALOG_RUNS_MAX: usize = 1 << 16;
@@ -99,7 +99,7 @@ pub const HEAD_COST_BYTES: u64 = 4_300;
 pub const HEAD_BUDGET_BYTES: u64 = 1_500;
 
 /// Minimum interval between forwarded heads that announce a change in one cluster.
-pub const CATALOG_TELL_PAUSE: Duration = Duration::from_millis(500);
+pub const CATALOG_FORWARD_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Burst size and refill interval of the rate limit on previously unknown clusters.
 pub const CATALOG_NEW_BURST: u32 = 500;
@@ -109,13 +109,13 @@ pub const CATALOG_NEW_PAUSE: Duration = Duration::from_millis(200);
 /// Average interval between forwarded heads, across all new clusters that were never used locally.
 /// The same rate is allowed again if a few clusters exhaust it. This caps traffic at 170 kB/s
 /// however many clusters an attacker creates.
-pub const CATALOG_NEW_TOLD_PAUSE: Duration = Duration::from_millis(50);
+pub const CATALOG_NEW_FORWARD_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Scheduling penalty for a catalog with no entries stored yet.
-pub const CATALOG_NEW_WAITS: Duration = Duration::from_secs(60);
+pub const CATALOG_PULL_PENALTY: Duration = Duration::from_secs(60);
 
-/// Each failed pull adds [`CATALOG_NEW_WAITS`] again, up to this many times.
-pub const CATALOG_WAITS_MAX: u32 = 8;
+/// Each failed pull adds [`CATALOG_PULL_PENALTY`] again, up to this many times.
+pub const CATALOG_PULL_PENALTIES_MAX: u32 = 8;
 
 /// Concurrent pulls of catalogs whose last pull yielded nothing. Half of all slots, so that
 /// unresponsive clusters cannot block the rest.
@@ -148,7 +148,7 @@ pub const CATALOG_KEPT: Duration = Duration::from_secs(24 * 3600);
 pub const CATALOG_TRIAL: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Minimum time that an admitted cluster stays in the registry.
-pub const CATALOG_PLACE_KEPT: Duration = Duration::from_secs(3600);
+pub const CATALOG_RESIDENCY_MIN: Duration = Duration::from_secs(3600);
 
 /// Unused catalogs that displaced others share one eighth of the quota. An attacker who creates
 /// many clusters can evict no more than that per [`CATALOG_TRIAL`]. If they hold a larger share of
@@ -185,7 +185,7 @@ pub const PROVIDER_SEARCHES_MAX: usize = 32;
 
 /// How long a read waits for the first provider. Most lookups take under a second, but offline
 /// peers can stretch one to a minute, which is too long to wait for "not found".
-pub const PROVIDER_PATIENCE: Duration = Duration::from_secs(5);
+pub const PROVIDER_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Provider records stored per peer, at about 300 bytes each.
 pub const PROVIDER_RECORDS_MAX: usize = 65_536;
@@ -196,7 +196,7 @@ pub const PROVIDER_RECORDS_OF_PEER_MAX: usize = PROVIDER_RECORDS_MAX / 8;
 pub const PROVIDER_RECORDS_OF_NAME_MAX: usize = 20;
 
 /// How far ahead a remote cluster's clock may be.
-pub const CATALOG_CLOCKS_APART: Duration = Duration::from_secs(600);
+pub const CATALOG_CLOCK_SKEW_MAX: Duration = Duration::from_secs(600);
 
 /// Retry delay for an unreachable cluster after gossip shows that it is alive.
 pub const CATALOG_RETRY_HEARD: Duration = Duration::from_secs(5);
@@ -210,4 +210,4 @@ pub const CATALOG_RETRY_MAX: Duration = Duration::from_secs(120);
 /// an old build may cause a few.
 pub const CATALOG_FAULTS_MAX: u32 = 3;
 /// See [`CATALOG_FAULTS_MAX`].
-pub const CATALOG_CUT_OFF: Duration = Duration::from_secs(3600);
+pub const CATALOG_BAN: Duration = Duration::from_secs(3600);

@@ -18,6 +18,8 @@ mod transfer;
 mod wire;
 mod work;
 
+#[doc(hidden)]
+pub use crate::compat::limits::*;
 pub use content::*;
 pub use disk::*;
 pub use federation::*;

@@ -73,8 +73,8 @@ pub const REPAIR_SURVEYED_MAX: usize = REPAIR_ROWS_MAX / 2;
 
 /// Repair jobs that a coordinator keeps in the work queue: enough small blocks to fill the batches
 /// of several peers. Other repairs wait in plan order.
-pub const REPAIRS_UNDER_WAY_MAX: usize = 1 << 11;
-const _: () = assert!(REPAIRS_UNDER_WAY_MAX < WORK_JOBS_MAX / 2);
+pub const REPAIRS_IN_FLIGHT_MAX: usize = 1 << 11;
+const _: () = assert!(REPAIRS_IN_FLIGHT_MAX < WORK_JOBS_MAX / 2);
 
 /// Blocks shorter than this are repaired in batches. The store keeps them in its index, and their
 /// cost is dominated by requests and syncs.

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::OVERLAY_ANSWER_BYTES_MAX;
+use super::OVERLAY_RESPONSE_BYTES_MAX;
 
 /// Longest query string.
 pub const SEARCH_QUERY_BYTES_MAX: usize = 1_024;
@@ -14,7 +14,7 @@ pub const SEARCH_CLAUSES_MAX: usize = 16;
 pub const SEARCH_HITS_MAX: usize = 100;
 
 /// Highlights per hit. Only a crafted name matches more often.
-pub const SEARCH_MARKS_MAX: usize = 64;
+pub const SEARCH_HIGHLIGHTS_MAX: usize = 64;
 
 /// Hits reachable across all pages. Ranking holds up to this many in memory.
 pub const SEARCH_DEPTH_MAX: usize = 10_000;
@@ -38,11 +38,11 @@ pub const SUMMARY_WORDS_MAX: usize = 64;
 pub const SUMMARY_WORD_BYTES_MAX: usize = 16;
 
 /// Number of top results that query routing tries to fill, since users mostly look at those.
-pub const ROUTE_PLACES: usize = 10;
+pub const ROUTE_TOP_HITS: usize = 10;
 
 /// Summary bytes per response, the same as for entries.
 pub const SUMMARY_PART_BYTES: usize = 512 << 10;
-const _: () = assert!(SUMMARY_PART_BYTES + 64 <= OVERLAY_ANSWER_BYTES_MAX);
+const _: () = assert!(SUMMARY_PART_BYTES + 64 <= OVERLAY_RESPONSE_BYTES_MAX);
 
 /// A changing catalog's summary is refetched after this delay, or after its size divided by
 /// [`SUMMARY_RATE_BYTES`] per second: about an hour for a million names. A query routed to that
@@ -61,4 +61,4 @@ pub const SUMMARIES_BYTES_MAX: usize = 256 << 20;
 pub const SEARCH_CLUSTERS_MAX: usize = 100;
 
 /// Timeout for a remote search. It is short because a user is waiting.
-pub const ROUTE_PATIENCE: Duration = Duration::from_secs(1);
+pub const REMOTE_SEARCH_TIMEOUT: Duration = Duration::from_secs(1);

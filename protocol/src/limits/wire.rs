@@ -56,15 +56,15 @@ const _: () = assert!(
 );
 
 /// Largest join request from a non-member: a ticket and the peer's description.
-pub const GUEST_QUESTION_BYTES_MAX: usize = 16 << 10;
+pub const JOIN_REQUEST_BYTES_MAX: usize = 16 << 10;
 
 /// Largest join response: 100 bytes for each member of the largest cluster.
-pub const GUEST_ANSWER_BYTES_MAX: usize = 1 << 20;
-const _: () = assert!(GUEST_ANSWER_BYTES_MAX >= 100 * CLUSTER_PEERS_MAX);
+pub const JOIN_RESPONSE_BYTES_MAX: usize = 1 << 20;
+const _: () = assert!(JOIN_RESPONSE_BYTES_MAX >= 100 * CLUSTER_PEERS_MAX);
 
 /// Timeout for a non-member's request, including connection setup. The server keeps the request for
 /// the same time.
-pub const GUEST_PATIENCE: Duration = Duration::from_secs(10);
+pub const NON_MEMBER_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Owners listed per response. Callers only check for any owner or for their own, so a widely
 /// shared block does not need a complete list.

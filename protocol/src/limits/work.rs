@@ -10,7 +10,7 @@ pub const WORK_JOBS_MAX: usize = 1 << 16;
 
 /// Stolen jobs held by one peer, started or not. Two grants, so that the next can arrive while the
 /// first is processed.
-pub const WORK_TAKEN_MAX: usize = 2 * WORK_GRANT_JOBS_MAX;
+pub const WORK_STOLEN_MAX: usize = 2 * WORK_GRANT_JOBS_MAX;
 
 /// Jobs per grant. The first thief gets half the backlog of the largest upload, so work spreads in
 /// few hops. Fewer fit when jobs carry a holder or payload.
@@ -91,11 +91,11 @@ pub const WORK_WAIT: Duration = Duration::from_secs(20);
 
 /// Grants per idle registration, tracked in a 32-bit mask. This covers the batches of work that
 /// arrive at upstream peers at about the same time.
-pub const WORK_ANSWERS_MAX: u32 = 32;
+pub const WORK_WAITER_GRANTS_MAX: u32 = 32;
 
 /// How long an idle peer keeps receiving shares after its first grant, so that simultaneous batches
 /// are spread over the same peers. An estimate: ten 25 ms hops within a continent.
-pub const WORK_FADE: Duration = Duration::from_millis(250);
+pub const WORK_WAITER_LINGER: Duration = Duration::from_millis(250);
 
 /// Delay before repeating a work hint that a peer did not act on.
 pub const WORK_HINT: Duration = Duration::from_millis(200);
@@ -104,4 +104,4 @@ pub const WORK_HINT: Duration = Duration::from_millis(200);
 pub const WORK_SEEK_PEERS_MAX: u8 = 8;
 
 /// Outstanding steal requests per peer.
-pub const WORK_ASKS_MAX: usize = 256;
+pub const WORK_REQUESTS_MAX: usize = 256;

@@ -2,7 +2,7 @@
 //!
 //! A difference is repaired only after it has lasted for [`REPAIR_SETTLE`], because most are writes
 //! in flight. At most [`REPAIR_ROWS_MAX`] repairs wait; the least urgent are dropped and found
-//! again by a later survey. The plan also tracks up to [`REPAIRS_UNDER_WAY_MAX`] started repairs,
+//! again by a later survey. The plan also tracks up to [`REPAIRS_IN_FLIGHT_MAX`] started repairs,
 //! so that none starts twice and obsolete ones are cancelled.
 //!
 //! A target can start another repair only while it uses fewer slots than remain free. One slow
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use super::findings::Repair;
 use super::row::{Row, RowKey};
 use crate::limits::{
-    REPAIR_ROWS_MAX, REPAIR_SETTLE, REPAIR_SURVEYED_MAX, REPAIRS_UNDER_WAY_MAX, REPLICAS_MAX,
+    REPAIR_ROWS_MAX, REPAIR_SETTLE, REPAIR_SURVEYED_MAX, REPAIRS_IN_FLIGHT_MAX, REPLICAS_MAX,
 };
 use crate::placement::Partition;
 use crate::{Cid, Codec, Instant, OwnerId, PeerId};
@@ -216,7 +216,7 @@ impl Plan {
     /// Returns the oldest repair per replica count, for each target that can use another slot.
     fn eldest(&self) -> Vec<Rank> {
         let taken = &self.under_way_to;
-        let free = REPAIRS_UNDER_WAY_MAX.saturating_sub(self.under_way.len());
+        let free = REPAIRS_IN_FLIGHT_MAX.saturating_sub(self.under_way.len());
         let has_place = |target: &PeerId| taken.get(target).copied().unwrap_or_default() < free;
         let cid = Cid::from_digest(Codec::Raw, [0; 32]);
         let least = RepairId::first(RowKey { cid, owner: OWNER_FIRST });

@@ -5,7 +5,7 @@ use core::time::Duration;
 use proptest::prelude::*;
 
 use super::{Plan, Repair, Updated};
-use crate::limits::{REPAIR_ROWS_MAX, REPAIR_SETTLE, REPAIR_SURVEYED_MAX, REPAIRS_UNDER_WAY_MAX};
+use crate::limits::{REPAIR_ROWS_MAX, REPAIR_SETTLE, REPAIR_SURVEYED_MAX, REPAIRS_IN_FLIGHT_MAX};
 use crate::repair::Row;
 use crate::repair::testing::{owner, peer, row, secs};
 use crate::{Instant, Prng};
@@ -161,12 +161,12 @@ fn one_peer_that_is_slow_leaves_places_to_what_others_lack() {
     let mut plan = Plan::new(Duration::ZERO, 10_000);
     let mut lacks = |target| {
         let of_one = |_| Repair { target: peer(target), ..repair(&mut prng, 2) };
-        (0..2 * REPAIRS_UNDER_WAY_MAX).map(of_one).collect::<Vec<_>>()
+        (0..2 * REPAIRS_IN_FLIGHT_MAX).map(of_one).collect::<Vec<_>>()
     };
     // Repairs for the first target never finish.
     plan.update(secs(1), |_| false, lacks(2));
     let slow = core::iter::from_fn(|| plan.take(secs(1))).count();
-    assert_eq!(slow, REPAIRS_UNDER_WAY_MAX / 2);
+    assert_eq!(slow, REPAIRS_IN_FLIGHT_MAX / 2);
     assert_eq!(plan.next_deadline(), None, "nothing may begin, whenever it is");
     let quick = lacks(3);
     plan.update(secs(2), |_| false, quick.clone());

@@ -1,7 +1,7 @@
 //! Chooses the few remote clusters that are expected to supply a query's top hits.
 
 use super::Estimate;
-use crate::limits::ROUTE_PLACES;
+use crate::limits::ROUTE_TOP_HITS;
 
 /// Returns how many clusters to query at most, out of `clusters` candidates.
 // These limits are estimates. `testnet sim --scenario federation` measures the resulting recall.
@@ -30,7 +30,7 @@ pub fn route(estimates: &[Estimate], at_most: usize) -> Vec<usize> {
     let mut best: Vec<f32> =
         estimates.iter().flat_map(|estimate| &estimate.best).copied().collect();
     best.sort_unstable_by(|a, b| b.total_cmp(a));
-    best.truncate(ROUTE_PLACES);
+    best.truncate(ROUTE_TOP_HITS);
     let Some(last) = best.last().copied() else { return Vec::new() };
     // The top positions that any hit tying with the last one can fill.
     let mut open = best.iter().filter(|score| **score == last).count();

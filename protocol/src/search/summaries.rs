@@ -231,7 +231,7 @@ mod tests {
     use core::time::Duration;
 
     use super::{DOUBTED_FOR, DOUBTS_MAX, KEPT_FOR, MEMORY_TIMES, QUICK, Summaries};
-    use crate::limits::ROUTE_PATIENCE;
+    use crate::limits::REMOTE_SEARCH_TIMEOUT;
     use crate::search::{Outline, Summary};
     use crate::{ClusterId, Instant};
 
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn nobody_holds_up_searches_for_more_than_a_hundredth_of_the_time() {
-        for answers_after in [QUICK * 2, ROUTE_PATIENCE * 19 / 20, ROUTE_PATIENCE] {
+        for answers_after in [QUICK * 2, REMOTE_SEARCH_TIMEOUT * 19 / 20, REMOTE_SEARCH_TIMEOUT] {
             let (slow, quick) = (cluster(1), cluster(2));
             let mut summaries = Summaries::default();
             let mut now = Instant::from_millis(60_000);
@@ -280,7 +280,7 @@ mod tests {
         let mut summaries = Summaries::default();
         let now = Instant::from_millis(60_000);
         assert!(summaries.keep(cluster(1), summary(1), now));
-        summaries.waited(cluster(1), ROUTE_PATIENCE, now);
+        summaries.waited(cluster(1), REMOTE_SEARCH_TIMEOUT, now);
         summaries.judge(cluster(1), 0, false, now);
         assert!(summaries.keep(cluster(1), summary(2), now));
         assert!(summaries.is_late(cluster(1), now));

@@ -10,8 +10,8 @@ use super::{
 };
 use crate::format::FormatError;
 use crate::limits::{
-    JOB_MOVES_BYTES_MAX, WORK_ANSWERS_MAX, WORK_REASON_BYTES_MAX, WORK_REPORT_JOBS_MAX,
-    WORK_SEEK_PEERS_MAX,
+    JOB_MOVES_BYTES_MAX, WORK_REASON_BYTES_MAX, WORK_REPORT_JOBS_MAX, WORK_SEEK_PEERS_MAX,
+    WORK_WAITER_GRANTS_MAX,
 };
 use crate::{Cid, Codec};
 
@@ -85,7 +85,7 @@ fn what_is_beyond_a_bound_or_of_another_version_is_refused() {
     let reason = "x".repeat(WORK_REASON_BYTES_MAX + 1);
     let failed = Done { lease, outcome: Outcome::Failed { reason } };
     let beyond = [
-        grant(WORK_ANSWERS_MAX, lent(1)),
+        grant(WORK_WAITER_GRANTS_MAX, lent(1)),
         grant(0, long_lease),
         grant(0, huge),
         Message::Seek { ask: 1, thief: id(3), more: WORK_SEEK_PEERS_MAX },

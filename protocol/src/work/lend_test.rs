@@ -11,8 +11,8 @@ use super::{
     Subject,
 };
 use crate::limits::{
-    JOB_MOVES_BYTES_MAX, WORK_ANSWERS_MAX, WORK_ASKS_MAX, WORK_FADE, WORK_GRANT_JOBS_MAX,
-    WORK_LEASE,
+    JOB_MOVES_BYTES_MAX, WORK_GRANT_JOBS_MAX, WORK_LEASE, WORK_REQUESTS_MAX,
+    WORK_WAITER_GRANTS_MAX, WORK_WAITER_LINGER,
 };
 use crate::{Cid, Codec, Instant, PeerId, Prng};
 
@@ -83,7 +83,11 @@ fn piles_that_come_within_a_moment_are_all_shared_with_whoever_waited() {
     let mut desk = Desk::new();
     desk.step(Input::Peers { peers: vec![id(2), id(3)] });
     desk.hear(2, Message::Wait { ask: 9 });
-    for (number, pause) in [(Some(0), WORK_FADE / 2), (Some(1), WORK_FADE), (None, WORK_FADE)] {
+    for (number, pause) in [
+        (Some(0), WORK_WAITER_LINGER / 2),
+        (Some(1), WORK_WAITER_LINGER),
+        (None, WORK_WAITER_LINGER),
+    ] {
         (0..40).for_each(|tag| drop(desk.step(enqueue(tag, replicate(1)))));
         let given = granted(&desk.wait(Duration::from_millis(5)));
         assert_eq!(given.as_ref().map(|(_, number, _)| *number), number);
@@ -147,7 +151,7 @@ fn what_comes_for_a_question_of_before_a_restart_goes_back_at_once() {
 #[test]
 fn whoever_takes_job_after_job_still_gets_what_it_waits_for() {
     let (mut desk, waits) = waiting();
-    for number in 0..8 * WORK_ASKS_MAX as u64 {
+    for number in 0..8 * WORK_REQUESTS_MAX as u64 {
         let load = Load { jobs: 1, bytes: 300, bytes_per_s: 1 };
         let told = desk.hear(2, Message::Load { ask: 0, load });
         let [Message::Steal { ask }] = sent(told)[..] else { panic!("{number}: it comes for it") };
@@ -368,7 +372,7 @@ fn a_new_share_is_compared_as_soon_as_the_first() {
 fn answers_are_counted_on_when_a_question_arrives_again() {
     let mut waiters = Waiters::default();
     waiters.insert(Instant::ZERO, id(2), 9);
-    for answers in 0..WORK_ANSWERS_MAX {
+    for answers in 0..WORK_WAITER_GRANTS_MAX {
         let taken = waiters.take(Instant::ZERO);
         assert_eq!(taken.iter().map(|waiter| waiter.answers).collect::<Vec<_>>(), [answers]);
         waiters.put_back_served(Instant::ZERO, taken[0]);

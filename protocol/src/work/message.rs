@@ -14,8 +14,8 @@ use crate::PeerId;
 use crate::format::FormatError;
 use crate::format::{decode, encode};
 use crate::limits::{
-    FRAME_BODY_BYTES_MAX, WORK_ANSWERS_MAX, WORK_GRANT_JOBS_MAX, WORK_LEASE, WORK_REASON_BYTES_MAX,
-    WORK_REPORT_JOBS_MAX, WORK_SEEK_PEERS_MAX,
+    FRAME_BODY_BYTES_MAX, WORK_GRANT_JOBS_MAX, WORK_LEASE, WORK_REASON_BYTES_MAX,
+    WORK_REPORT_JOBS_MAX, WORK_SEEK_PEERS_MAX, WORK_WAITER_GRANTS_MAX,
 };
 
 /// Identifies a lease by its job and fencing token.
@@ -80,7 +80,7 @@ pub enum Message {
     Grant {
         /// The id of the request.
         ask: u64,
-        /// Sequence number among the grants for this request, from 0; below [`WORK_ANSWERS_MAX`].
+        /// Sequence number among the grants for this request, from 0; below [`WORK_WAITER_GRANTS_MAX`].
         number: u32,
         /// At most [`WORK_GRANT_JOBS_MAX`].
         jobs: Vec<Lent>,
@@ -153,7 +153,7 @@ impl Message {
                 let is_valid = |lent: &Lent| {
                     lent.job.is_valid() && lease_max(lent.lease_ms.into()) <= WORK_LEASE
                 };
-                *number < WORK_ANSWERS_MAX
+                *number < WORK_WAITER_GRANTS_MAX
                     && jobs.len() <= WORK_GRANT_JOBS_MAX
                     && jobs.iter().all(is_valid)
             }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use super::interface::{Output, Policy};
 use super::load::Load;
 use super::message::Message;
-use crate::limits::{CLUSTER_PEERS_MAX, WORK_ASKS_MAX, WORK_SEEK_PEERS_MAX, WORK_WAIT};
+use crate::limits::{CLUSTER_PEERS_MAX, WORK_REQUESTS_MAX, WORK_SEEK_PEERS_MAX, WORK_WAIT};
 use crate::{Instant, PeerId, Prng};
 
 /// Maximum number of times the backoff doubles.
@@ -193,7 +193,7 @@ impl Thief {
         let is_again =
             |ask: &Ask| purpose == Purpose::Compare && ask.purpose == purpose && ask.peer == peer;
         self.asks.retain(|_, ask| ask.until > now && !is_again(ask));
-        while self.asks.len() >= WORK_ASKS_MAX {
+        while self.asks.len() >= WORK_REQUESTS_MAX {
             let first = self.asks.iter().min_by_key(|(_, ask)| (ask.purpose, ask.until));
             let Some(name) = first.map(|(name, _)| *name) else { break };
             self.asks.remove(&name);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::job::{JobId, Priority};
 use super::message::{Done, LeaseName, Lent, Message, Outcome};
-use crate::limits::{WORK_LEASE, WORK_REPORT_JOBS_MAX, WORK_TAKEN_MAX};
+use crate::limits::{WORK_LEASE, WORK_REPORT_JOBS_MAX, WORK_STOLEN_MAX};
 use crate::{Instant, PeerId};
 
 /// How long an outcome waits to be batched with others. A crash during this time repeats the job.
@@ -48,7 +48,7 @@ impl Taken {
     pub(super) fn accept(&mut self, now: Instant, lent: Lent) -> bool {
         let id = lent.job.id;
         let lease = LeaseName { job: id, token: lent.token };
-        if self.loans.len() >= WORK_TAKEN_MAX || self.loans.contains_key(&id) {
+        if self.loans.len() >= WORK_STOLEN_MAX || self.loans.contains_key(&id) {
             self.end(now, lease, Outcome::Returned);
             return false;
         }

@@ -14,7 +14,7 @@
 
 use std::collections::VecDeque;
 
-use crate::limits::{WORK_ANSWERS_MAX, WORK_FADE, WORK_WAIT, WORK_WAITERS_MAX};
+use crate::limits::{WORK_WAIT, WORK_WAITER_GRANTS_MAX, WORK_WAITER_LINGER, WORK_WAITERS_MAX};
 use crate::{Instant, PeerId};
 
 /// An idle peer that requested future work.
@@ -63,18 +63,18 @@ impl Waiters {
         self.0.push_back(waiter);
     }
 
-    /// Reinserts a waiter that received a grant. It expires within [`WORK_FADE`].
+    /// Reinserts a waiter that received a grant. It expires within [`WORK_WAITER_LINGER`].
     pub(super) fn put_back_served(&mut self, now: Instant, waiter: Waiter) {
         let answers = waiter.answers + 1;
-        if answers < WORK_ANSWERS_MAX {
-            let until = waiter.until.min(now.after(WORK_FADE));
+        if answers < WORK_WAITER_GRANTS_MAX {
+            let until = waiter.until.min(now.after(WORK_WAITER_LINGER));
             self.0.push_back(Waiter { answers, until, ..waiter });
         }
     }
 
-    /// Makes all waiters expire within [`WORK_FADE`].
+    /// Makes all waiters expire within [`WORK_WAITER_LINGER`].
     pub(super) fn fade(&mut self, now: Instant) {
-        let end = now.after(WORK_FADE);
+        let end = now.after(WORK_WAITER_LINGER);
         self.0.iter_mut().for_each(|waiter| waiter.until = waiter.until.min(end));
     }
 

@@ -17,8 +17,8 @@ use super::page::{Known, Page};
 use super::relay::{Allowance, Latest, Relay};
 use super::{CatalogError, Head, Heads, Kept, Standing};
 use crate::limits::{
-    CATALOG_CLOCKS_APART, CATALOG_NEW_BURST, CATALOG_NEW_PAUSE, CATALOG_PLACE_KEPT,
-    CATALOG_TELL_PAUSE, CATALOG_TRIAL_SHARE,
+    CATALOG_CLOCK_SKEW_MAX, CATALOG_FORWARD_INTERVAL, CATALOG_NEW_BURST, CATALOG_NEW_PAUSE,
+    CATALOG_RESIDENCY_MIN, CATALOG_TRIAL_SHARE,
 };
 use crate::{ClusterId, Instant, WallTime};
 
@@ -132,7 +132,7 @@ impl Book {
         };
         let cluster = head.cluster();
         // A timestamp from the future would make every later head look stale.
-        let is_ahead = head.issued.since(wall) > CATALOG_CLOCKS_APART;
+        let is_ahead = head.issued.since(wall) > CATALOG_CLOCK_SKEW_MAX;
         if is_ahead || head.has_expired(wall) {
             return Heard::Old;
         }
@@ -172,7 +172,7 @@ impl Book {
         }
         let may_tell = match page.is_newcomer(now, wall) {
             true => self.relay.may_tell(now, page.told, clusters),
-            false => now.since(page.told) >= CATALOG_TELL_PAUSE,
+            false => now.since(page.told) >= CATALOG_FORWARD_INTERVAL,
         };
         if !may_tell {
             return Heard::Soon;
@@ -209,7 +209,7 @@ impl Book {
         // filling every slot.
         let least = least.filter(|(_, page)| !page.is_of_use(now)).or_else(|| {
             let newcomers = || idle().filter(|(_, page)| page.is_newcomer(now, wall));
-            let had_time = |page: &Page| now.since(page.met) >= CATALOG_PLACE_KEPT;
+            let had_time = |page: &Page| now.since(page.met) >= CATALOG_RESIDENCY_MIN;
             // Evict the latest, so that clusters that preceded a flood stay.
             let last =
                 newcomers().filter(|(_, page)| had_time(page)).max_by_key(|(_, page)| page.met);

@@ -8,9 +8,9 @@ use crate::catalog::page::Page;
 use crate::catalog::room::{Holding, give_way};
 use crate::catalog::{PublicKey, Standing};
 use crate::limits::{
-    CATALOG_CHANGE_PAUSE, CATALOG_CHANGES_FREE, CATALOG_CUT_OFF, CATALOG_FAULTS_MAX,
-    CATALOG_GROWTH, CATALOG_NEW_WAITS, CATALOG_RETRY, CATALOG_SLOW, CATALOG_SLOW_ENTRY,
-    CATALOG_UNPROVEN_MAX, CATALOG_UNUSED_MAX, CATALOG_WAITS_MAX, SUMMARY_CROWDED_PAUSE,
+    CATALOG_BAN, CATALOG_CHANGE_PAUSE, CATALOG_CHANGES_FREE, CATALOG_FAULTS_MAX, CATALOG_GROWTH,
+    CATALOG_PULL_PENALTIES_MAX, CATALOG_PULL_PENALTY, CATALOG_RETRY, CATALOG_SLOW,
+    CATALOG_SLOW_ENTRY, CATALOG_UNPROVEN_MAX, CATALOG_UNUSED_MAX, SUMMARY_CROWDED_PAUSE,
     SUMMARY_PART_BYTES, SUMMARY_PAUSE, SUMMARY_RATE_BYTES,
 };
 use crate::{ClusterId, Instant, WallTime};
@@ -76,8 +76,9 @@ impl Book {
         // Prefer stored catalogs, then new ones, then those that failed. The penalty is bounded, so
         // none starves.
         let turn = |page: &Page| {
-            let waits = u32::from(page.held == 0) + page.failures_counted().min(CATALOG_WAITS_MAX);
-            page.next.after(CATALOG_NEW_WAITS * waits)
+            let waits =
+                u32::from(page.held == 0) + page.failures_counted().min(CATALOG_PULL_PENALTIES_MAX);
+            page.next.after(CATALOG_PULL_PENALTY * waits)
         };
         due.min_by_key(|(_, page)| turn(page)).map(|(cluster, _)| cluster)
     }
@@ -224,7 +225,7 @@ impl Book {
                 page.failures = page.failures.saturating_add(1);
                 page.put_off(now);
                 if page.faults >= CATALOG_FAULTS_MAX {
-                    page.cut_off_until = Some(now.after(CATALOG_CUT_OFF));
+                    page.cut_off_until = Some(now.after(CATALOG_BAN));
                     page.faults = 0;
                 }
             }

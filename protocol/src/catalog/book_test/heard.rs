@@ -10,8 +10,8 @@ use super::super::pace::silent_after;
 use super::super::{Book, BookLimits, ClusterKey, Head, Heard, Reach, Standing};
 use super::{at, hear, id, known, limits, pull, said, whole};
 use crate::limits::{
-    CATALOG_CLOCKS_APART, CATALOG_EXPIRY, CATALOG_HEAD_PAUSE, CATALOG_KEPT, CATALOG_NEW_BURST,
-    CATALOG_NEW_TOLD_PAUSE, CATALOG_PLACE_KEPT, CATALOG_TRIAL,
+    CATALOG_CLOCK_SKEW_MAX, CATALOG_EXPIRY, CATALOG_HEAD_PAUSE, CATALOG_KEPT, CATALOG_NEW_BURST,
+    CATALOG_NEW_FORWARD_INTERVAL, CATALOG_RESIDENCY_MIN, CATALOG_TRIAL,
 };
 use crate::{Instant, WallTime};
 
@@ -95,7 +95,7 @@ fn what_this_peer_asked_for_is_passed_on_once_everybody_is_told() {
 #[test]
 fn a_clock_that_is_ahead_is_not_believed() {
     let mut book = Book::new(limits());
-    let ahead = CATALOG_CLOCKS_APART.as_secs() + 2;
+    let ahead = CATALOG_CLOCK_SKEW_MAX.as_secs() + 2;
     let head_of = |seconds: u64| Head { issued: at(seconds).1, ..head(1, 1) };
     assert_eq!(hear(&mut book, 1, &head_of(ahead), 1), Heard::Old);
     assert_eq!(hear(&mut book, 1, &head_of(ahead - 1), 1), Heard::New(id(1)));
@@ -162,7 +162,7 @@ fn clusters_that_took_all_places_and_are_not_used_keep_nobody_out_for_long() {
         pull(&mut book, seed.into(), whole(1, 3));
     }
     book.used(at(9).1, id(1));
-    let later = CATALOG_PLACE_KEPT.as_secs() + 9;
+    let later = CATALOG_RESIDENCY_MIN.as_secs() + 9;
     assert_eq!(hear(&mut book, later - 8, &head(9, 1), 9), Heard::Old, "they have their time");
     assert_eq!(hear(&mut book, later, &head(9, 1), 9), Heard::New(id(9)));
     let known = |book: &Book, seed| {
@@ -226,7 +226,7 @@ fn new_clusters_have_others_pass_on_no_more_than_some_and_do_not_silence_each_ot
             told[usize::from(seed)] += u128::from(is_told);
         }
     }
-    let allowed = u128::from(last) * 1_000 / CATALOG_NEW_TOLD_PAUSE.as_millis();
+    let allowed = u128::from(last) * 1_000 / CATALOG_NEW_FORWARD_INTERVAL.as_millis();
     let of_new: u128 = told[2..].iter().sum();
     assert!((allowed..=2 * allowed).contains(&of_new), "{of_new}");
     assert_eq!(told[1], last.into(), "one that people here use is no newcomer");

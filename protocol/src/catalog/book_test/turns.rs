@@ -4,8 +4,8 @@ use super::super::catalog_test::head;
 use super::super::{Book, BookLimits, Head, Pull, Pulled, Reach, Standing};
 use super::{at, hear, id, known, limits, pull, pull_many, whole};
 use crate::limits::{
-    CATALOG_CHANGE_PAUSE, CATALOG_CHANGES_FREE, CATALOG_CUT_OFF, CATALOG_FAULTS_MAX,
-    CATALOG_NEW_WAITS, CATALOG_RETRY, CATALOG_RETRY_HEARD, CATALOG_SLOW, CATALOG_UNPROVEN_MAX,
+    CATALOG_BAN, CATALOG_CHANGE_PAUSE, CATALOG_CHANGES_FREE, CATALOG_FAULTS_MAX,
+    CATALOG_PULL_PENALTY, CATALOG_RETRY, CATALOG_RETRY_HEARD, CATALOG_SLOW, CATALOG_UNPROVEN_MAX,
     CATALOG_UNUSED_MAX,
 };
 use crate::{ClusterId, WallTime};
@@ -84,8 +84,8 @@ fn who_lies_is_cut_off_for_a_while() {
     assert_eq!(known(&book, second, 1).reach, Reach::CutOff);
     hear(&mut book, second + 600, &head(1, 6), 1);
     assert_eq!(pull(&mut book, second + 600, whole(6, 1)), None);
-    let after = second + CATALOG_CUT_OFF.as_secs();
-    assert_eq!(book.next_deadline(), Some(at(second).0.after(CATALOG_CUT_OFF)));
+    let after = second + CATALOG_BAN.as_secs();
+    assert_eq!(book.next_deadline(), Some(at(second).0.after(CATALOG_BAN)));
     assert_eq!(pull(&mut book, after, whole(6, 1)), Some(id(1)));
 }
 
@@ -94,7 +94,7 @@ fn a_catalog_that_nothing_is_known_of_waits_longer_and_not_for_ever() {
     let mut book = Book::new(limits());
     hear(&mut book, 0, &head(1, 1), 1);
     pull(&mut book, 0, whole(1, 3));
-    let waits = CATALOG_NEW_WAITS.as_secs();
+    let waits = CATALOG_PULL_PENALTY.as_secs();
     hear(&mut book, 10, &head(2, 1), 2);
     hear(&mut book, 20, &head(1, 2), 1);
     assert_eq!(pull(&mut book, 20, whole(2, 3)), Some(id(1)));

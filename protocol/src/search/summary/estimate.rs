@@ -10,7 +10,7 @@ use super::super::relevance::{ALIKE_SCORE, NAME_BOOST, PART_SCORE, PREFIX_SCORE}
 use super::super::wish::{How, Part, Place, Subword, Wish};
 use super::Summary;
 use super::field::{Field, kept};
-use crate::limits::ROUTE_PLACES;
+use crate::limits::ROUTE_TOP_HITS;
 
 /// BM25's term frequency saturation, as in the index.
 const K1: f32 = 1.2;
@@ -32,7 +32,7 @@ pub struct Statistics {
 pub struct Estimate {
     /// Number of matching names.
     pub found: u32,
-    /// Up to [`ROUTE_PLACES`] top scores, best first.
+    /// Up to [`ROUTE_TOP_HITS`] top scores, best first.
     pub best: Vec<f32>,
 }
 
@@ -98,9 +98,9 @@ impl Summary {
         }
         fits.retain(|score| *score > UNFIT);
         let found = u32::try_from(fits.len()).unwrap_or(u32::MAX);
-        if fits.len() > ROUTE_PLACES {
-            fits.select_nth_unstable_by(ROUTE_PLACES, |a, b| b.total_cmp(a));
-            fits.truncate(ROUTE_PLACES);
+        if fits.len() > ROUTE_TOP_HITS {
+            fits.select_nth_unstable_by(ROUTE_TOP_HITS, |a, b| b.total_cmp(a));
+            fits.truncate(ROUTE_TOP_HITS);
         }
         fits.sort_unstable_by(|a, b| b.total_cmp(a));
         Estimate { found, best: fits }
