@@ -81,3 +81,12 @@ pub(crate) mod limits {
     pub use crate::limits::WORK_WAITER_GRANTS_MAX as WORK_ANSWERS_MAX;
     pub use crate::limits::WORK_WAITER_LINGER as WORK_FADE;
 }
+
+/// Earlier names in [`crate::work`].
+pub(crate) mod work {
+    pub use crate::work::Affinity as Suits;
+    pub use crate::work::AffinityFn as Fit;
+    pub use crate::work::LeaseId as LeaseName;
+    pub use crate::work::LeasedJob as Lent;
+    pub use crate::work::StealAmount as Share;
+}

@@ -3,7 +3,7 @@
 use super::desired::Desired;
 use super::findings::Repair;
 use crate::placement::Partition;
-use crate::work::{JobKind, JobSpec, Moved, Priority, Subject, Suits};
+use crate::work::{Affinity, BlockCopy, JobKind, JobSpec, Priority, Subject};
 use crate::{Cid, OwnerId, PeerId};
 
 /// The arguments of a job that copies a block to a peer.
@@ -46,7 +46,7 @@ impl Restore {
         if !matches!(spec.kind, JobKind::Repair | JobKind::Rebalance | JobKind::Scrub) {
             return None;
         }
-        let Moved { cid, owner, target, sources } = spec.moved()?;
+        let BlockCopy { cid, owner, target, sources } = spec.moved()?;
         Some((cid, Self { owner, target, sources }))
     }
 
@@ -63,9 +63,9 @@ impl Restore {
     /// Returns whether `peer` should run the job. A source or the target moves the bytes once; any
     /// other peer would move them twice.
     #[must_use]
-    pub fn suits(&self, peer: PeerId) -> Suits {
+    pub fn suits(&self, peer: PeerId) -> Affinity {
         let takes_part = self.target == peer || self.sources.contains(&peer);
-        if takes_part { Suits::Well } else { Suits::Not }
+        if takes_part { Affinity::Well } else { Affinity::Not }
     }
 }
 
@@ -75,7 +75,7 @@ mod tests {
     use crate::limits::REPLICAS_MAX;
     use crate::placement::Partition;
     use crate::repair::testing::{desired, placement};
-    use crate::work::{JobKind, JobSpec, Priority, SOURCES_MAX, Subject, Suits};
+    use crate::work::{Affinity, JobKind, JobSpec, Priority, SOURCES_MAX, Subject};
     use crate::{Cid, Codec, OwnerId, PeerId};
 
     fn peer(byte: u8) -> PeerId {
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn only_those_do_it_who_have_the_block_or_get_it() {
         let restore = restore(2);
-        assert_eq!([1, 10, 11].map(|byte| restore.suits(peer(byte))), [Suits::Well; 3]);
-        assert_eq!(restore.suits(peer(2)), Suits::Not);
+        assert_eq!([1, 10, 11].map(|byte| restore.suits(peer(byte))), [Affinity::Well; 3]);
+        assert_eq!(restore.suits(peer(2)), Affinity::Not);
     }
 }

@@ -6,7 +6,7 @@
 use core::time::Duration;
 
 use crate::timeouts::TimeoutPreset;
-use crate::work::{JobKind, JobSpec, Moved, Priority, Subject};
+use crate::work::{BlockCopy, JobKind, JobSpec, Priority, Subject};
 use crate::{Cid, OwnerId, PeerId};
 
 /// Decides which blocks of an upload are forwarded between replicas.
@@ -78,7 +78,7 @@ impl Bring {
     /// Decodes a job built by [`Self::job`]. Returns `None` for any other job.
     #[must_use]
     pub fn of(spec: &JobSpec) -> Option<(Cid, Self)> {
-        let Moved { cid, owner, target, sources } = spec.moved()?;
+        let BlockCopy { cid, owner, target, sources } = spec.moved()?;
         let is_one = spec.kind == JobKind::Replicate && sources.is_empty();
         is_one.then_some((cid, Self { owner, target }))
     }

@@ -1,7 +1,7 @@
 //! Tests for starting small copy jobs in batches.
 
-use super::testing::{Desk, enqueue, id, spec};
-use super::{Job, JobKind, JobSpec, LeaseName, Outcome, Output, Priority};
+use super::testing::{Harness, enqueue, id, spec};
+use super::{Job, JobKind, JobSpec, LeaseId, Outcome, Output, Priority};
 use crate::OwnerId;
 use crate::limits::{REPAIR_BATCH_BLOCKS_MAX, REPAIR_BATCH_BYTES_MAX, REPAIR_SMALL_BLOCK_BYTES};
 
@@ -10,28 +10,28 @@ fn copy(target: u8, priority: Priority, bytes: u64) -> JobSpec {
     JobSpec { payload, ..spec(JobKind::Repair, priority, bytes) }
 }
 
-fn started(out: Vec<Output>) -> Vec<(Job, LeaseName)> {
+fn started(out: Vec<Output>) -> Vec<(Job, LeaseId)> {
     let runs = out.into_iter().filter_map(|output| {
         let Output::Run { job, token } = output else { return None };
-        let lease = LeaseName { job: job.id, token };
+        let lease = LeaseId { job: job.id, token };
         Some((job, lease))
     });
     runs.collect()
 }
 
 /// Queues `specs` behind a job that occupies the only slot, then returns what starts after it.
-fn first_batch(desk: &mut Desk, specs: Vec<JobSpec>) -> Vec<(Job, LeaseName)> {
-    let blocker = started(desk.step(enqueue(0, copy(2, Priority::Normal, 1))));
+fn first_batch(harness: &mut Harness, specs: Vec<JobSpec>) -> Vec<(Job, LeaseId)> {
+    let blocker = started(harness.step(enqueue(0, copy(2, Priority::Normal, 1))));
     for spec in specs {
-        desk.step(enqueue(0, spec));
+        harness.step(enqueue(0, spec));
     }
-    started(desk.finish(blocker[0].1, Outcome::Done))
+    started(harness.finish(blocker[0].1, Outcome::Done))
 }
 
-fn batching() -> Desk {
-    let mut desk = Desk::new();
-    desk.queue.enable_batches();
-    desk
+fn batching() -> Harness {
+    let mut harness = Harness::new();
+    harness.queue.enable_batches();
+    harness
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn a_batch_is_bounded_by_blocks_and_bytes() {
 
 #[test]
 fn jobs_start_alone_until_batches_are_enabled() {
-    assert_eq!(first_batch(&mut Desk::new(), vec![copy(2, Priority::Normal, 100); 9]).len(), 1);
+    assert_eq!(first_batch(&mut Harness::new(), vec![copy(2, Priority::Normal, 100); 9]).len(), 1);
 }
 
 #[test]
@@ -63,15 +63,15 @@ fn a_batch_has_one_target_and_the_highest_priority() {
 
 #[test]
 fn jobs_of_a_batch_end_separately_and_the_last_frees_the_slot() {
-    let mut desk = batching();
+    let mut harness = batching();
     let specs = vec![copy(2, Priority::Normal, 100); REPAIR_BATCH_BLOCKS_MAX + 3];
-    let mut batch = first_batch(&mut desk, specs);
+    let mut batch = first_batch(&mut harness, specs);
     let (_, failing) = batch.pop().unwrap();
     for (job, lease) in batch {
-        assert_eq!(desk.queue.slot_of(job.id), desk.queue.slot_of(failing.job));
-        assert!(started(desk.finish(lease, Outcome::Done)).is_empty());
+        assert_eq!(harness.queue.slot_of(job.id), harness.queue.slot_of(failing.job));
+        assert!(started(harness.finish(lease, Outcome::Done)).is_empty());
     }
-    assert_eq!(started(desk.fail(failing)).len(), 3);
-    let summary = desk.queue.summary();
+    assert_eq!(started(harness.fail(failing)).len(), 3);
+    let summary = harness.queue.summary();
     assert_eq!((summary.pausing, summary.running, summary.ready), (1, 3, 0));
 }

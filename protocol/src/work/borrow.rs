@@ -3,9 +3,9 @@
 //! Jobs are accepted only in response to an open request.
 
 use super::interface::Output;
-use super::message::{LeaseName, Lent, Outcome};
+use super::message::{LeaseId, LeasedJob, Outcome};
 use super::queue::Queue;
-use super::steal::Answer;
+use super::steal::GrantId;
 use crate::fault_injection::Bug;
 use crate::{Instant, PeerId};
 
@@ -14,8 +14,8 @@ impl Queue {
         &mut self,
         now: Instant,
         from: PeerId,
-        answer: Answer,
-        jobs: Vec<Lent>,
+        answer: GrantId,
+        jobs: Vec<LeasedJob>,
     ) -> bool {
         let is_answer = self.thief.granted(now, from, answer, jobs.is_empty());
         if !is_answer && !self.bugs.has(Bug::DuplicateGrantAccepted) {
@@ -30,7 +30,7 @@ impl Queue {
                 continue;
             }
             if self.running.contains_key(&id) {
-                let lease = LeaseName { job: id, token: lent.token };
+                let lease = LeaseId { job: id, token: lent.token };
                 self.taken.end(now, lease, Outcome::Returned);
                 continue;
             }
@@ -45,18 +45,18 @@ impl Queue {
     /// Returns the jobs of a grant that matches no open request, for example after a restart.
     /// Otherwise they would be stuck until their leases expire. Jobs already held under the same
     /// lease came from a duplicate of this grant and are kept.
-    fn decline(&mut self, now: Instant, jobs: &[Lent]) {
+    fn decline(&mut self, now: Instant, jobs: &[LeasedJob]) {
         for lent in jobs {
             let id = lent.job.id;
             let is_held = self.taken.get(id).is_some_and(|loan| loan.lent.token == lent.token);
             if id.origin != self.own && !is_held {
-                self.taken.end(now, LeaseName { job: id, token: lent.token }, Outcome::Returned);
+                self.taken.end(now, LeaseId { job: id, token: lent.token }, Outcome::Returned);
             }
         }
     }
 
     /// Drops a stolen job after its origin reports that the lease has ended.
-    pub(super) fn lose(&mut self, from: PeerId, lease: LeaseName, out: &mut Vec<Output>) {
+    pub(super) fn lose(&mut self, from: PeerId, lease: LeaseId, out: &mut Vec<Output>) {
         let id = lease.job;
         let is_held = self.taken.get(id).is_some_and(|loan| loan.lent.token == lease.token);
         if id.origin != from || !is_held {

@@ -2,7 +2,7 @@
 //!
 //! Peers also collect on their own. This module only encodes the job.
 
-use super::{JobKind, JobSpec, Priority, Subject, Suits};
+use super::{Affinity, JobKind, JobSpec, Priority, Subject};
 use crate::PeerId;
 
 /// A garbage collection job for the given peer's blocks.
@@ -35,8 +35,8 @@ impl Collect {
 
     /// Returns whether `peer` can run the job.
     #[must_use]
-    pub fn suits(self, peer: PeerId) -> Suits {
-        if self.0 == peer { Suits::Well } else { Suits::Not }
+    pub fn suits(self, peer: PeerId) -> Affinity {
+        if self.0 == peer { Affinity::Well } else { Affinity::Not }
     }
 }
 
@@ -44,15 +44,18 @@ impl Collect {
 mod tests {
     use super::Collect;
     use crate::PeerId;
-    use crate::work::{JobKind, JobSpec, Suits};
+    use crate::work::{Affinity, JobKind, JobSpec};
 
     #[test]
-    fn a_job_says_who_is_to_look_and_suits_nobody_else() {
+    fn job_round_trips_and_suits_only_its_peer() {
         let [one, other] = [1, 2].map(|byte| PeerId::from_public_key([byte; 32]));
         let job = Collect(one).job();
         assert!(job.is_valid() && job.holder == Some(one));
         assert_eq!(Collect::of(&job), Some(Collect(one)));
-        assert_eq!([one, other].map(|peer| Collect(one).suits(peer)), [Suits::Well, Suits::Not]);
+        assert_eq!(
+            [one, other].map(|peer| Collect(one).suits(peer)),
+            [Affinity::Well, Affinity::Not]
+        );
         let short = JobSpec { payload: vec![1; 31], ..job.clone() };
         let repair = JobSpec { kind: JobKind::Repair, ..job };
         assert!([short, repair].iter().all(|job| Collect::of(job).is_none()));

@@ -13,7 +13,7 @@ use crate::{Instant, Prng};
 
 /// Delay from a share to the first comparison. Each later one doubles the time since the share. An
 /// estimate of how long all shares of a burst take to arrive.
-const FIRST: Duration = Duration::from_millis(200);
+const FIRST_DELAY: Duration = Duration::from_millis(200);
 
 /// The schedule of load comparisons.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,18 +27,18 @@ impl Comparisons {
     /// Restarts the schedule after this peer receives a share.
     pub(super) fn begin(&mut self, now: Instant, prng: &mut Prng) {
         self.made = 0;
-        let first = now.after(prng.about(FIRST));
+        let first = now.after(prng.about(FIRST_DELAY));
         self.next = Some(self.next.map_or(first, |next| next.min(first)));
     }
 
-    /// Returns whether a comparison is due, and if so schedules the next, up to `most` in total.
-    pub(super) fn is_due(&mut self, now: Instant, most: u32, prng: &mut Prng) -> bool {
+    /// Returns whether a comparison is due, and if so schedules the next, up to `max_comparisons` in total.
+    pub(super) fn is_due(&mut self, now: Instant, max_comparisons: u32, prng: &mut Prng) -> bool {
         if self.next.is_none_or(|next| next > now) {
             return false;
         }
-        let pause = FIRST * 2u32.saturating_pow(self.made);
+        let pause = FIRST_DELAY * 2u32.saturating_pow(self.made);
         self.made += 1;
-        self.next = (self.made < most).then(|| now.after(prng.about(pause)));
+        self.next = (self.made < max_comparisons).then(|| now.after(prng.about(pause)));
         true
     }
 
@@ -49,6 +49,6 @@ impl Comparisons {
 
 /// Returns whether `one` exceeds `other` by more than half. Below that, balancing is not worth a
 /// message.
-pub(super) const fn is_richer(one: u64, other: u64) -> bool {
+pub(super) const fn has_more_work(one: u64, other: u64) -> bool {
     one / 3 > other / 2
 }

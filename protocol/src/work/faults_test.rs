@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use super::testing::{Stored, enqueue, id, replicate};
 use super::{
-    Change, Input, JobId, JobSpec, LeaseName, Message, Outcome, Output, Policy, Queue, Suits,
+    Affinity, Change, Input, JobId, JobSpec, LeaseId, Message, Outcome, Output, Policy, Queue,
 };
 use crate::fault_injection::{Bug, inject};
 use crate::limits::WORK_LEASE;
@@ -15,7 +15,7 @@ use crate::{Instant, PeerId, Prng};
 
 const SEEDS: u64 = 2_000;
 /// Faults and new jobs stop at this time.
-const STORM: Duration = Duration::from_secs(60);
+const FAULT_PERIOD: Duration = Duration::from_secs(60);
 /// All jobs must be done by this time, which allows for lease expiry and retry backoff.
 const END: Duration = Duration::from_secs(1_200);
 
@@ -28,8 +28,8 @@ enum Event {
     },
     Finish {
         peer: usize,
-        life: u32,
-        lease: LeaseName,
+        incarnation: u32,
+        lease: LeaseId,
     },
     Tick {
         peer: usize,
@@ -42,7 +42,7 @@ enum Event {
         peer: usize,
     },
     /// Tells every peer the current membership.
-    Notice,
+    Membership,
 }
 
 /// The latest lease that a job's origin issued.
@@ -51,13 +51,13 @@ struct LiveLease {
     token: u64,
     /// The earliest expiry if the holder does not renew it.
     until: Option<Instant>,
-    life: u32,
+    incarnation: u32,
 }
 
 struct Peer {
     queue: Option<Queue>,
     /// Incremented on each start, so that jobs of an earlier incarnation never finish.
-    life: u32,
+    incarnation: u32,
     stored: Stored,
     /// Changes written but not synced. A crash keeps a random prefix.
     unsynced: Vec<Change>,
@@ -76,7 +76,7 @@ struct World {
     effects: BTreeSet<JobId>,
     leases: BTreeMap<JobId, LiveLease>,
     /// The peer and incarnation that started each lease. A lease may start only once.
-    begun: BTreeMap<LeaseName, (usize, u32)>,
+    started_lease: BTreeMap<LeaseId, (usize, u32)>,
     violations: Vec<String>,
     stolen: u64,
 }
@@ -91,7 +91,7 @@ impl World {
         let count = 2 + prng.index(5).unwrap();
         let peer = || Peer {
             queue: None,
-            life: 0,
+            incarnation: 0,
             stored: Stored::default(),
             unsynced: Vec::new(),
             is_gone: false,
@@ -104,7 +104,7 @@ impl World {
             accepted: BTreeSet::new(),
             effects: BTreeSet::new(),
             leases: BTreeMap::new(),
-            begun: BTreeMap::new(),
+            started_lease: BTreeMap::new(),
             violations: Vec::new(),
             stolen: 0,
             prng,
@@ -123,8 +123,8 @@ impl World {
         world
     }
 
-    fn is_stormy(&self) -> bool {
-        self.now < Instant::ZERO.after(STORM)
+    fn faults_active(&self) -> bool {
+        self.now < Instant::ZERO.after(FAULT_PERIOD)
     }
 
     fn later(&mut self, delay: Duration, event: Event) {
@@ -139,15 +139,15 @@ impl World {
         if state.is_gone || state.queue.is_some() {
             return;
         }
-        state.life += 1;
+        state.incarnation += 1;
         let policy = Policy { slots: 2, ..Policy::default() };
         let queue = Queue::new(own, policy, prng, state.stored.numbers, state.stored.rows());
         state.queue = Some(queue);
-        self.tell_peers(peer);
+        self.send_membership(peer);
     }
 
     /// Sends `peer` the list of peers that have not failed permanently.
-    fn tell_peers(&mut self, peer: usize) {
+    fn send_membership(&mut self, peer: usize) {
         let others = (0..self.peers.len()).filter(|other| *other != peer);
         let left = others.filter(|other| !self.peers[*other].is_gone);
         let peers = left.map(|other| id(other.try_into().unwrap())).collect();
@@ -172,7 +172,7 @@ impl World {
             state.is_gone = true;
             self.accepted.retain(|job| job.origin != own);
             let delay = Duration::from_millis(self.prng.below(60_000));
-            self.later(delay, Event::Notice);
+            self.later(delay, Event::Membership);
             for other in 0..self.peers.len() {
                 if self.prng.chance(1, 2) {
                     self.input(other, Input::Gone { peer: own });
@@ -196,7 +196,7 @@ impl World {
         }
         let Some(queue) = self.peers[peer].queue.as_mut() else { return };
         let mut out = Vec::new();
-        queue.handle(self.now, input, &|_, _| Suits::Enough, &mut out);
+        queue.handle(self.now, input, &|_, _| Affinity::Enough, &mut out);
         if let Some(at) = queue.next_deadline() {
             let delay = at.since(self.now);
             self.later(delay, Event::Tick { peer });
@@ -233,7 +233,7 @@ impl World {
         self.outputs(peer, &ended, out);
     }
 
-    fn outputs(&mut self, peer: usize, ended: &[LeaseName], out: Vec<Output>) {
+    fn outputs(&mut self, peer: usize, ended: &[LeaseId], out: Vec<Output>) {
         let own = id(peer.try_into().unwrap());
         for output in out {
             match output {
@@ -241,7 +241,8 @@ impl World {
                     if let Change::Remove(job) = &change
                         && !ended.iter().any(|lease| lease.job == *job)
                     {
-                        self.violations.push(format!("{job:?} left its queue without a word"));
+                        self.violations
+                            .push(format!("{job:?} was removed without a reported outcome"));
                     }
                     if let Change::Remove(job) = &change
                         && self.leases.contains_key(job)
@@ -267,7 +268,7 @@ impl World {
                     {
                         self.violations.push(format!("{job:?} is not for {peer}"));
                     }
-                    self.run(peer, own, LeaseName { job: job.id, token });
+                    self.run(peer, own, LeaseId { job: job.id, token });
                 }
                 Output::Send { to, message } => self.send(peer, own, to, message),
                 Output::Died { job, .. } => self.violations.push(format!("{job:?} died")),
@@ -276,33 +277,33 @@ impl World {
         }
     }
 
-    fn run(&mut self, peer: usize, own: PeerId, lease: LeaseName) {
-        let life = self.peers[peer].life;
+    fn run(&mut self, peer: usize, own: PeerId, lease: LeaseId) {
+        let incarnation = self.peers[peer].incarnation;
         if lease.job.origin == own {
             self.lease(peer, lease, None);
         }
-        let begun = self.begun.insert(lease, (peer, life));
-        if begun.is_some() {
-            self.violations.push(format!("{lease:?} began twice: {begun:?} and {peer}"));
+        let started_lease = self.started_lease.insert(lease, (peer, incarnation));
+        if started_lease.is_some() {
+            self.violations.push(format!("{lease:?} began twice: {started_lease:?} and {peer}"));
         }
         let delay = Duration::from_millis(50 + self.prng.below(2_000));
-        self.later(delay, Event::Finish { peer, life, lease });
+        self.later(delay, Event::Finish { peer, incarnation, lease });
     }
 
     /// Records a new lease. The previous one must have ended, and the token must be higher.
-    fn lease(&mut self, peer: usize, lease: LeaseName, until: Option<Instant>) {
+    fn lease(&mut self, peer: usize, lease: LeaseId, until: Option<Instant>) {
         if let Some(before) = self.leases.get(&lease.job) {
             let is_live = before.until.is_none_or(|until| until > self.now);
-            let is_same = before.life == self.peers[peer].life;
+            let is_same = before.incarnation == self.peers[peer].incarnation;
             if is_live && is_same {
-                self.violations.push(format!("{lease:?} beside the live {before:?}"));
+                self.violations.push(format!("{lease:?} overlaps the live lease {before:?}"));
             }
             if before.token >= lease.token {
                 self.violations.push(format!("{lease:?} is not above {before:?}"));
             }
         }
-        let life = self.peers[peer].life;
-        self.leases.insert(lease.job, LiveLease { token: lease.token, until, life });
+        let incarnation = self.peers[peer].incarnation;
+        self.leases.insert(lease.job, LiveLease { token: lease.token, until, incarnation });
     }
 
     fn send(&mut self, from: usize, own: PeerId, to: PeerId, message: Message) {
@@ -311,11 +312,11 @@ impl World {
         if let Message::Grant { jobs, .. } = &message {
             for lent in jobs.iter().filter(|lent| lent.job.id.origin == own) {
                 self.stolen += 1;
-                let lease = LeaseName { job: lent.job.id, token: lent.token };
+                let lease = LeaseId { job: lent.job.id, token: lent.token };
                 self.lease(from, lease, Some(self.now.after(WORK_LEASE)));
             }
         }
-        let copies = if !self.is_stormy() {
+        let copies = if !self.faults_active() {
             1
         } else if self.prng.chance(1, 8) {
             0
@@ -323,7 +324,7 @@ impl World {
             1 + u64::from(self.prng.chance(1, 8))
         };
         for _ in 0..copies {
-            let late = self.is_stormy() && self.prng.chance(1, 20);
+            let late = self.faults_active() && self.prng.chance(1, 20);
             let delay = self.prng.below(if late { 45_000 } else { 100 });
             let message = message.clone();
             let event = Event::Message { from, to: index_of(to), message };
@@ -331,15 +332,15 @@ impl World {
         }
     }
 
-    fn finish(&mut self, peer: usize, life: u32, lease: LeaseName) {
-        if self.peers[peer].queue.is_none() || self.peers[peer].life != life {
+    fn finish(&mut self, peer: usize, incarnation: u32, lease: LeaseId) {
+        if self.peers[peer].queue.is_none() || self.peers[peer].incarnation != incarnation {
             return;
         }
-        let fails = self.is_stormy() && self.prng.chance(1, 10);
+        let fails = self.faults_active() && self.prng.chance(1, 10);
         if !fails {
             self.effects.insert(lease.job);
         }
-        let reason = "it was stormy".to_owned();
+        let reason = "injected failure".to_owned();
         let outcome = if fails { Outcome::Failed { reason } } else { Outcome::Done };
         self.input(peer, Input::Finished { lease, outcome });
     }
@@ -356,7 +357,7 @@ impl World {
                     let from = id(from.try_into().unwrap());
                     self.input(to, Input::Message { from, message });
                 }
-                Event::Finish { peer, life, lease } => self.finish(peer, life, lease),
+                Event::Finish { peer, incarnation, lease } => self.finish(peer, incarnation, lease),
                 Event::Tick { peer } => {
                     let due = self.peers[peer].queue.as_ref().and_then(Queue::next_deadline);
                     if due.is_some_and(|due| due <= self.now) {
@@ -375,7 +376,9 @@ impl World {
                 }
                 Event::Crash { peer } => self.crash(peer),
                 Event::Start { peer } => self.start(peer),
-                Event::Notice => (0..self.peers.len()).for_each(|peer| self.tell_peers(peer)),
+                Event::Membership => {
+                    (0..self.peers.len()).for_each(|peer| self.send_membership(peer))
+                }
             }
         }
         for job in &self.accepted {
@@ -401,7 +404,7 @@ fn outcome(seed: u64, bug: Option<Bug>) -> World {
 }
 
 #[test]
-fn each_job_is_done_once_in_effect_whoever_crashes() {
+fn every_accepted_job_completes_despite_crashes() {
     let (mut stolen, mut jobs) = (0, 0);
     for seed in 1..=SEEDS {
         let world = outcome(seed, None);
@@ -413,16 +416,16 @@ fn each_job_is_done_once_in_effect_whoever_crashes() {
     assert!(stolen > SEEDS * 5 && jobs as u64 > 30 * SEEDS, "{stolen} of {jobs} moved");
 }
 
-fn is_found(bug: Bug) -> bool {
+fn is_detected(bug: Bug) -> bool {
     // A panic also counts as detection, because the job table rejects a reused number.
     let is_clean = |seed| outcome(seed, Some(bug)).violations.is_empty();
     (1..=300).any(|seed| !std::panic::catch_unwind(|| is_clean(seed)).unwrap_or(false))
 }
 
 #[test]
-fn injected_bugs_are_found() {
-    assert!(is_found(Bug::JobLeaseUnchecked));
-    assert!(is_found(Bug::JobDroppedOnSteal));
-    assert!(is_found(Bug::DuplicateGrantAccepted));
-    assert!(is_found(Bug::JobNumbersReused));
+fn detects_injected_bugs() {
+    assert!(is_detected(Bug::JobLeaseUnchecked));
+    assert!(is_detected(Bug::JobDroppedOnSteal));
+    assert!(is_detected(Bug::DuplicateGrantAccepted));
+    assert!(is_detected(Bug::JobNumbersReused));
 }

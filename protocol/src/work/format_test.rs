@@ -3,10 +3,10 @@
 //! `golden.txt` has one line for each kind of message and row. Only add lines: changing one changes
 //! the format, which needs a new version and an entry in `docs/design-decisions.md`.
 
-use super::testing::{Desk, id, lent};
+use super::testing::{Harness, id, lent};
 use super::{
-    Done, Job, JobKind, JobSpec, LeaseName, Lent, Load, Message, Outcome, Priority, Row, RowState,
-    Subject,
+    Done, Job, JobKind, JobSpec, LeaseId, LeasedJob, Load, Message, Outcome, Priority, Row,
+    RowState, Subject,
 };
 use crate::format::FormatError;
 use crate::limits::{
@@ -17,7 +17,7 @@ use crate::{Cid, Codec};
 
 fn messages() -> Vec<(&'static str, Message)> {
     let load = Load { jobs: 300, bytes: 301, bytes_per_s: 302 };
-    let lease = LeaseName { job: lent(300).job.id, token: 301 };
+    let lease = LeaseId { job: lent(300).job.id, token: 301 };
     let failed = Outcome::Failed { reason: "no such luck".to_owned() };
     let refused = Outcome::Refused { reason: "no room".to_owned() };
     let ends = [Outcome::Done, failed, Outcome::Returned];
@@ -55,7 +55,7 @@ fn rows() -> Vec<Row> {
 }
 
 #[test]
-fn golden_bytes_are_as_they_were() {
+fn encodings_match_golden_vectors() {
     use core::fmt::Write as _;
     let mut found = String::new();
     let mut line = |kind: &str, name: &str, bytes: &[u8]| {
@@ -76,10 +76,10 @@ fn golden_bytes_are_as_they_were() {
 }
 
 #[test]
-fn what_is_beyond_a_bound_or_of_another_version_is_refused() {
-    let lease = LeaseName { job: lent(1).job.id, token: 1 };
+fn rejects_oversized_fields_and_unknown_versions() {
+    let lease = LeaseId { job: lent(1).job.id, token: 1 };
     let grant = |number, lent| Message::Grant { ask: 1, number, jobs: vec![lent], reach: 1 };
-    let long_lease = Lent { lease_ms: 30_001, ..lent(1) };
+    let long_lease = LeasedJob { lease_ms: 30_001, ..lent(1) };
     let mut huge = lent(1);
     huge.job.spec.bytes = JOB_MOVES_BYTES_MAX + 1;
     let reason = "x".repeat(WORK_REASON_BYTES_MAX + 1);
@@ -92,11 +92,11 @@ fn what_is_beyond_a_bound_or_of_another_version_is_refused() {
         Message::Report { done: vec![failed], held: Vec::new() },
         Message::Lost { leases: vec![lease; WORK_REPORT_JOBS_MAX + 1] },
     ];
-    let mut desk = Desk::new();
+    let mut harness = Harness::new();
     for message in beyond {
         let decoded = Message::decode(&message.encode().unwrap());
         assert!(matches!(decoded, Err(FormatError::Malformed { .. })), "{message:?}");
-        assert_eq!(desk.hear(2, message), []);
+        assert_eq!(harness.deliver(2, message), []);
     }
     let mut later = Message::Steal { ask: 1 }.encode().unwrap().to_vec();
     later[0] = 2;

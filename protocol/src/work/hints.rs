@@ -12,60 +12,60 @@ use crate::{Instant, PeerId};
 
 /// Progress of the hint for one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Told {
+enum HintState {
     /// Jobs are waiting and no hint is scheduled.
-    Nothing,
+    Unscheduled,
     /// The first hint is due at this time.
-    Soon(Instant),
+    Scheduled(Instant),
     /// A hint was sent, and is repeated at this time.
-    Already(Instant),
+    Sent(Instant),
 }
 
 /// The peers that have reserved jobs waiting here.
 #[derive(Debug, Default)]
-pub(super) struct Hints(BTreeMap<PeerId, Told>);
+pub(super) struct Hints(BTreeMap<PeerId, HintState>);
 
 impl Hints {
     /// Records that a job is waiting for `peer`.
     pub(super) fn work_for(&mut self, peer: PeerId) {
-        self.0.entry(peer).or_insert(Told::Nothing);
+        self.0.entry(peer).or_insert(HintState::Unscheduled);
     }
 
     /// Records that `peer` requested its jobs, so later jobs need a new hint.
-    pub(super) fn came(&mut self, peer: PeerId) {
+    pub(super) fn fetched(&mut self, peer: PeerId) {
         self.0.remove(&peer);
     }
 
     /// Records that a hint was sent, and schedules its repetition.
-    pub(super) fn told(&mut self, now: Instant, peer: PeerId) {
-        self.0.insert(peer, Told::Already(now.after(WORK_HINT)));
+    pub(super) fn sent(&mut self, now: Instant, peer: PeerId) {
+        self.0.insert(peer, HintState::Sent(now.after(WORK_HINT)));
     }
 
-    /// Schedules new hints after `gather`, then removes and returns the peers whose hint is due. A
+    /// Schedules new hints after `delay`, then removes and returns the peers whose hint is due. A
     /// peer stays tracked only if the caller then records a hint as sent.
-    pub(super) fn due(&mut self, now: Instant, gather: Duration) -> Vec<PeerId> {
-        for told in self.0.values_mut() {
-            if *told == Told::Nothing {
-                *told = Told::Soon(now.after(gather));
+    pub(super) fn due(&mut self, now: Instant, delay: Duration) -> Vec<PeerId> {
+        for state in self.0.values_mut() {
+            if *state == HintState::Unscheduled {
+                *state = HintState::Scheduled(now.after(delay));
             }
         }
-        let is_due = |told: &Told| told.at().is_some_and(|at| at <= now);
+        let is_due = |state: &HintState| state.at().is_some_and(|at| at <= now);
         let due: Vec<PeerId> =
-            self.0.iter().filter(|(_, told)| is_due(told)).map(|(peer, _)| *peer).collect();
-        self.0.retain(|_, told| !is_due(told));
+            self.0.iter().filter(|(_, state)| is_due(state)).map(|(peer, _)| *peer).collect();
+        self.0.retain(|_, state| !is_due(state));
         due
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.0.values().filter_map(|told| told.at()).min()
+        self.0.values().filter_map(|state| state.at()).min()
     }
 }
 
-impl Told {
+impl HintState {
     const fn at(self) -> Option<Instant> {
         match self {
-            Self::Nothing => None,
-            Self::Soon(at) | Self::Already(at) => Some(at),
+            Self::Unscheduled => None,
+            Self::Scheduled(at) | Self::Sent(at) => Some(at),
         }
     }
 }

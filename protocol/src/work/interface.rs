@@ -3,12 +3,12 @@
 use core::time::Duration;
 
 use super::job::{Job, JobId, JobSpec, Row};
-use super::message::{LeaseName, Message, Outcome};
+use super::message::{LeaseId, Message, Outcome};
 use crate::{Fault, PeerId, WallTime};
 
 /// How well a peer is placed to run a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Suits {
+pub enum Affinity {
     /// The peer has the block or part of the partition, so less data has to move.
     Well,
     /// The peer can run the job.
@@ -18,11 +18,11 @@ pub enum Suits {
 }
 
 /// Rates a peer for a job, based on placement. Called for each ready job when a peer requests work.
-pub type Fit<'a> = &'a dyn Fn(PeerId, &JobSpec) -> Suits;
+pub type AffinityFn<'a> = &'a dyn Fn(PeerId, &JobSpec) -> Affinity;
 
 /// How much of the waiting work a thief gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Share {
+pub enum StealAmount {
     /// One job.
     One,
     /// Half of the waiting bytes.
@@ -42,7 +42,7 @@ pub struct Policy {
     /// peer helps when many are idle; a third adds little but messages.
     pub asked: u8,
     /// How much a thief gets.
-    pub share: Share,
+    pub share: StealAmount,
     /// Consecutive backoff pauses after which an idle peer stops searching and registers as a
     /// waiter. There is one pause before each search and one after the last. 0 disables waiting.
     ///
@@ -67,7 +67,7 @@ impl Default for Policy {
             slots: 1,
             background_slots: 1,
             asked: 2,
-            share: Share::Half,
+            share: StealAmount::Half,
             wait_after: 3,
             comparisons: 4,
             pause: Duration::from_millis(125),
@@ -94,7 +94,7 @@ pub enum Input {
     /// A job started by [`Output::Run`] finished or was interrupted.
     Finished {
         /// The job id and token from [`Output::Run`].
-        lease: LeaseName,
+        lease: LeaseId,
         outcome: Outcome,
     },
     /// Removes one of this peer's jobs, in any state. A running job may still take effect.
@@ -166,7 +166,7 @@ pub enum Output {
     },
     /// A running job lost its lease. Stopping it is optional, but [`Input::Finished`] must still be
     /// reported.
-    Abandon { lease: LeaseName },
+    Abandon { lease: LeaseId },
     /// A job completed, here or on a thief, and left the queue.
     Done { job: JobId },
     /// A job failed permanently.

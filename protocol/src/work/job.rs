@@ -26,7 +26,7 @@ pub(crate) const SOURCES_MAX: usize =
 
 /// Fixed cost of a job, in bytes, so that jobs that move no data still count as load. An estimate:
 /// a few requests take about as long as sending 16 KiB.
-const WEIGHT_OF_ANY: u64 = 16 << 10;
+const JOB_OVERHEAD_BYTES: u64 = 16 << 10;
 
 /// Identifies a job in the cluster. Numbers only increase, so an id is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -151,7 +151,7 @@ pub struct JobSpec {
 }
 
 /// The decoded arguments of a job that copies a block.
-pub(crate) struct Moved {
+pub(crate) struct BlockCopy {
     pub(crate) cid: Cid,
     /// The owner of the reference to add at the target.
     pub(crate) owner: OwnerId,
@@ -177,7 +177,7 @@ impl Job {
     /// Returns the job's estimated cost, in bytes.
     #[must_use]
     pub const fn weight(&self) -> u64 {
-        self.spec.bytes.saturating_add(WEIGHT_OF_ANY)
+        self.spec.bytes.saturating_add(JOB_OVERHEAD_BYTES)
     }
 
     /// Returns whether all fields are within their limits.
@@ -200,13 +200,18 @@ impl JobSpec {
     }
 
     /// Decodes the subject and a [`Self::payload`]. Returns `None` if the job copies no block.
-    pub(crate) fn moved(&self) -> Option<Moved> {
+    pub(crate) fn moved(&self) -> Option<BlockCopy> {
         let Subject::Block(cid) = self.subject else { return None };
         let (owner, peers) = self.payload.split_first_chunk::<OWNER_BYTES>()?;
         let (peers, rest) = peers.as_chunks::<PEER_BYTES>();
         let mut peers = peers.iter().map(|key| PeerId::from_public_key(*key));
         let target = peers.next().filter(|_| rest.is_empty())?;
-        Some(Moved { cid, owner: OwnerId::from_bytes(*owner), target, sources: peers.collect() })
+        Some(BlockCopy {
+            cid,
+            owner: OwnerId::from_bytes(*owner),
+            target,
+            sources: peers.collect(),
+        })
     }
 
     /// Returns whether the job copies a small block and may run in a batch.
@@ -283,7 +288,7 @@ impl Row {
 }
 
 /// Truncates a failure reason to [`WORK_REASON_BYTES_MAX`], at a character boundary.
-pub(super) fn clipped(mut reason: String) -> String {
+pub(super) fn truncate_reason(mut reason: String) -> String {
     let mut end = reason.len().min(WORK_REASON_BYTES_MAX);
     while !reason.is_char_boundary(end) {
         end -= 1;

@@ -4,14 +4,14 @@
 //! of the difference. This peer's own jobs leave under a new lease. Stolen jobs keep their lease,
 //! or return to their origin. Running jobs never move.
 
-use super::compare::is_richer;
-use super::interface::{Change, Fit, Output, Suits};
+use super::compare::has_more_work;
+use super::interface::{Affinity, AffinityFn, Change, Output};
 use super::job::{Job, JobId};
-use super::ledger::State;
-use super::message::{Done, LeaseName, Lent, Message};
+use super::message::{Done, LeaseId, LeasedJob, Message};
 use super::queue::Queue;
-use super::ready::Part;
-use super::steal::{Answer, Purpose};
+use super::ready::Fraction;
+use super::steal::{GrantId, RequestKind};
+use super::table::State;
 use super::waiters::Waiter;
 use crate::fault_injection::Bug;
 use crate::limits::{
@@ -26,7 +26,7 @@ pub(super) const SHARE_JOBS_MIN: u64 = 8;
 
 /// Work to divide among waiters.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pile {
+pub(super) struct Surplus {
     /// Number of peers that it is meant for, including this one.
     pub reach: u64,
     /// Number of jobs that may move.
@@ -36,23 +36,29 @@ pub(super) struct Pile {
 }
 
 /// Returns the total estimated cost of `jobs`, in bytes.
-pub(super) fn weight_of(jobs: &[Lent]) -> u64 {
+pub(super) fn weight_of(jobs: &[LeasedJob]) -> u64 {
     jobs.iter().map(|lent| lent.job.weight()).fold(0, u64::saturating_add)
 }
 
 impl Queue {
-    /// Divides `pile` equally among the next `reach` peers in id order.
+    /// Divides `surplus` equally among the next `reach` peers in id order.
     ///
     /// Each waiter, farthest first, gets the shares of all remaining peers from itself onwards, and
     /// distributes them in turn. The reach is reduced until a share averages [`SHARE_JOBS_MIN`]
     /// jobs. Other ready jobs do not count, because they were shared when they arrived.
-    pub(super) fn serve(&mut self, now: Instant, pile: Pile, fit: Fit<'_>, out: &mut Vec<Output>) {
+    pub(super) fn serve(
+        &mut self,
+        now: Instant,
+        surplus: Surplus,
+        fit: AffinityFn<'_>,
+        out: &mut Vec<Output>,
+    ) {
         if self.ready.is_empty() {
             return;
         }
-        let enough_for = pile.jobs / SHARE_JOBS_MIN + 1;
-        let mut bytes = pile.bytes;
-        let mut reach = pile.reach.min(self.thief.count()).min(enough_for);
+        let enough_for = surplus.jobs / SHARE_JOBS_MIN + 1;
+        let mut bytes = surplus.bytes;
+        let mut reach = surplus.reach.min(self.thief.count()).min(enough_for);
         let waiters = self.waiters.take(now).into_iter();
         let mut waiters: Vec<(u64, Waiter)> = waiters
             .filter_map(|waiter| Some((self.thief.distance(waiter.peer)?, waiter)))
@@ -64,12 +70,12 @@ impl Queue {
                 continue;
             }
             let behind = reach - distance;
-            let quota = Part { numerator: behind, denominator: reach }.of(bytes);
-            let part = Part { numerator: quota, denominator: self.ready.bytes() };
+            let quota = Fraction { numerator: behind, denominator: reach }.of(bytes);
+            let part = Fraction { numerator: quota, denominator: self.ready.bytes() };
             let jobs = self.lend(now, waiter.peer, part, fit, out);
             if !jobs.is_empty() {
                 bytes = bytes.saturating_sub(weight_of(&jobs));
-                let answer = Answer { ask: waiter.ask, number: waiter.answers };
+                let answer = GrantId { ask: waiter.ask, number: waiter.answers };
                 self.grant(waiter.peer, answer, jobs, behind, out);
                 self.waiters.put_back_served(now, waiter);
                 reach = distance;
@@ -84,17 +90,17 @@ impl Queue {
         &mut self,
         now: Instant,
         (to, ask): (PeerId, u64),
-        part: Part,
-        fit: Fit<'_>,
+        part: Fraction,
+        fit: AffinityFn<'_>,
         out: &mut Vec<Output>,
     ) -> bool {
-        self.hints.came(to);
+        self.hints.fetched(to);
         let jobs = self.lend(now, to, part, fit, out);
         if jobs.is_empty() {
             return false;
         }
-        self.grant(to, Answer { ask, number: 0 }, jobs, 1, out);
-        if self.ready.for_alone(to).next().is_some() {
+        self.grant(to, GrantId { ask, number: 0 }, jobs, 1, out);
+        if self.ready.reserved_for(to).next().is_some() {
             self.hints.work_for(to);
         }
         true
@@ -103,48 +109,50 @@ impl Queue {
     /// Sends this peer's load to a random peer, if there is enough work to split.
     pub(super) fn compare(&mut self, now: Instant, out: &mut Vec<Output>) {
         if self.ready.len() > 1
-            && let Some(peer) = self.thief.anybody()
+            && let Some(peer) = self.thief.random_peer()
         {
             self.compare_with(now, peer, out);
         }
     }
 
     fn compare_with(&mut self, now: Instant, peer: PeerId, out: &mut Vec<Output>) {
-        let ask = self.thief.ask(now, Some(peer), Purpose::Compare);
+        let ask = self.thief.ask(now, Some(peer), RequestKind::Compare);
         let message = Message::Compare { ask, bytes: self.ready.bytes() };
         out.push(Output::Send { to: peer, message });
     }
 
     /// Handles another peer's load. If this peer has much more, it grants half of the difference.
     /// If it has much less, it responds with its own load.
-    pub(super) fn compared(
+    pub(super) fn on_compare(
         &mut self,
         now: Instant,
         with: PeerId,
-        (ask, theirs): (u64, u64),
-        fit: Fit<'_>,
+        (ask, their_bytes): (u64, u64),
+        fit: AffinityFn<'_>,
         out: &mut Vec<Output>,
     ) {
         let own = self.ready.bytes();
-        if is_richer(own, theirs) {
-            let half = (own - theirs) / 2;
+        if has_more_work(own, their_bytes) {
+            let half = (own - their_bytes) / 2;
             // Moving an average job for a smaller difference would reverse the imbalance, and the
             // job would come back.
             if half >= own / (self.ready.len() as u64).max(1) {
-                self.give(now, (with, ask), Part { numerator: half, denominator: own }, fit, out);
+                self.give(
+                    now,
+                    (with, ask),
+                    Fraction { numerator: half, denominator: own },
+                    fit,
+                    out,
+                );
             }
-        } else if is_richer(theirs, own) && self.policy.comparisons > 0 {
+        } else if has_more_work(their_bytes, own) && self.policy.comparisons > 0 {
             self.compare_with(now, with, out);
         }
     }
 
     pub(super) fn job(&self, id: JobId) -> Option<&Job> {
         let of_others = || self.taken.get(id).map(|loan| &loan.lent.job);
-        if id.origin == self.own {
-            self.ledger.get(id).map(|entry| &entry.job)
-        } else {
-            of_others()
-        }
+        if id.origin == self.own { self.table.get(id).map(|entry| &entry.job) } else { of_others() }
     }
 
     /// Removes about `part` of the ready work and returns the jobs to grant to `to`.
@@ -152,17 +160,17 @@ impl Queue {
         &mut self,
         now: Instant,
         to: PeerId,
-        part: Part,
-        fit: Fit<'_>,
+        part: Fraction,
+        fit: AffinityFn<'_>,
         out: &mut Vec<Output>,
-    ) -> Vec<Lent> {
+    ) -> Vec<LeasedJob> {
         let suits = |id: JobId| match self.job(id) {
             // The job is reserved for this peer.
-            Some(job) if job.spec.holder == Some(self.own) => Suits::Not,
+            Some(job) if job.spec.holder == Some(self.own) => Affinity::Not,
             Some(job) => fit(to, &job.spec),
-            None => Suits::Not,
+            None => Affinity::Not,
         };
-        let mut chosen: Vec<JobId> = self.ready.for_alone(to).map(|(id, _)| id).collect();
+        let mut chosen: Vec<JobId> = self.ready.reserved_for(to).map(|(id, _)| id).collect();
         chosen.truncate(WORK_GRANT_JOBS_MAX);
         if chosen.is_empty() {
             chosen = self.ready.choose(self.policy.share, part, suits);
@@ -177,18 +185,18 @@ impl Queue {
             let Some(rest) = room.checked_sub(bytes) else { break };
             room = rest;
             if id.origin == self.own {
-                let token = *token.get_or_insert_with(|| self.draw(out));
-                let Some(entry) = self.ledger.get(id) else { continue };
+                let token = *token.get_or_insert_with(|| self.allocate_number(out));
+                let Some(entry) = self.table.get(id) else { continue };
                 let job = entry.job.clone();
                 self.ready.remove(&job);
                 let lease_ms = u32::try_from(WORK_LEASE.as_millis()).unwrap_or(u32::MAX);
                 if self.bugs.has(Bug::JobDroppedOnSteal) {
-                    self.ledger.remove(id);
+                    self.table.remove(id);
                     out.push(Output::Store(Change::Remove(id)));
                 } else {
-                    self.ledger.set(id, State::Granted { token, to, until: now.after(WORK_LEASE) });
+                    self.table.set(id, State::Granted { token, to, until: now.after(WORK_LEASE) });
                 }
-                lent.push(Lent { job, token, lease_ms });
+                lent.push(LeasedJob { job, token, lease_ms });
             } else if id.origin == to {
                 // An idle origin takes its own jobs back instead of waiting for a slow thief.
                 if let Some(loan) = self.taken.give_back(now, id) {
@@ -205,37 +213,37 @@ impl Queue {
     pub(super) fn grant(
         &mut self,
         to: PeerId,
-        answer: Answer,
-        jobs: Vec<Lent>,
+        answer: GrantId,
+        jobs: Vec<LeasedJob>,
         reach: u64,
         out: &mut Vec<Output>,
     ) {
         let reach = u32::try_from(reach).unwrap_or(u32::MAX);
         self.moves.gave(to, &jobs);
-        let Answer { ask, number } = answer;
+        let GrantId { ask, number } = answer;
         out.push(Output::Send { to, message: Message::Grant { ask, number, jobs, reach } });
     }
 
-    pub(super) fn reported(
+    pub(super) fn on_report(
         &mut self,
         now: Instant,
         from: PeerId,
         done: Vec<Done>,
-        held: Vec<LeaseName>,
+        held: Vec<LeaseId>,
         out: &mut Vec<Output>,
     ) {
         let mut lost = Vec::new();
         for done in done {
             // A report counts only for jobs that originate here.
             if done.lease.job.origin == self.own {
-                self.conclude(now, done, out);
+                self.apply_outcome(now, done, out);
             }
         }
         for lease in held {
             let until = now.after(WORK_LEASE);
             let is_lent = |state: &State| matches!(state, State::Granted { token, .. } if *token == lease.token);
-            if self.ledger.get(lease.job).is_some_and(|entry| is_lent(&entry.state)) {
-                self.ledger.set(lease.job, State::Granted { token: lease.token, to: from, until });
+            if self.table.get(lease.job).is_some_and(|entry| is_lent(&entry.state)) {
+                self.table.set(lease.job, State::Granted { token: lease.token, to: from, until });
             } else {
                 lost.push(lease);
             }

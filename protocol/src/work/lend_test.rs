@@ -4,11 +4,12 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use super::testing::{Desk, begun, enqueue, granted, id, lent, replicate, with_one_lent};
+use super::testing::{
+    Harness, enqueue, granted, id, lent, replicate, started_lease, with_one_lent,
+};
 use super::waiters::Waiters;
 use super::{
-    Done, Input, JobSpec, LeaseName, Load, Message, Outcome, Output, Policy, Priority, Queue,
-    Subject,
+    Done, Input, JobSpec, LeaseId, Load, Message, Outcome, Output, Policy, Priority, Queue, Subject,
 };
 use crate::limits::{
     JOB_MOVES_BYTES_MAX, WORK_GRANT_JOBS_MAX, WORK_LEASE, WORK_REQUESTS_MAX,
@@ -19,148 +20,153 @@ use crate::{Cid, Codec, Instant, PeerId, Prng};
 // ---- Leases --------------------------------------------------------------------------------
 
 /// Returns a report that `lease` completed.
-fn done(lease: LeaseName) -> Message {
+fn done(lease: LeaseId) -> Message {
     Message::Report { done: vec![Done { lease, outcome: Outcome::Done }], held: Vec::new() }
 }
 
 #[test]
-fn what_ran_or_was_lent_before_a_crash_is_done_again_under_higher_tokens() {
-    let (mut desk, lease) = with_one_lent();
-    let rows = desk.stored.rows.clone();
+fn restart_reruns_leased_jobs_with_higher_tokens() {
+    let (mut harness, lease) = with_one_lent();
+    let rows = harness.stored.rows.clone();
 
-    desk.restart();
-    let first = begun(&desk.wait(Duration::ZERO)).expect("what ran begins again");
+    harness.restart();
+    let first = started_lease(&harness.wait(Duration::ZERO)).expect("the interrupted job restarts");
     // A report from the lease holder before the crash is ignored.
-    desk.hear(2, done(lease));
-    assert_eq!(desk.stored.rows, rows);
-    let second = begun(&desk.finish(first, Outcome::Done)).expect("so does what was lent");
+    harness.deliver(2, done(lease));
+    assert_eq!(harness.stored.rows, rows);
+    let second =
+        started_lease(&harness.finish(first, Outcome::Done)).expect("the leased job restarts");
 
     assert_eq!(second.job, lease.job);
     assert!(first.token > lease.token && second.token > lease.token);
-    desk.hear(2, done(lease));
-    desk.finish(lease, Outcome::Done);
-    assert_eq!(desk.stored.rows.len(), 1);
-    desk.finish(second, Outcome::Done);
-    assert!(desk.stored.rows.is_empty());
+    harness.deliver(2, done(lease));
+    harness.finish(lease, Outcome::Done);
+    assert_eq!(harness.stored.rows.len(), 1);
+    harness.finish(second, Outcome::Done);
+    assert!(harness.stored.rows.is_empty());
 }
 
 #[test]
-fn a_word_under_an_old_token_changes_nothing() {
-    let (mut desk, lease) = with_one_lent();
-    let running = LeaseName { job: *desk.stored.rows.keys().next().unwrap(), token: 1 };
+fn ignores_outcome_with_stale_token() {
+    let (mut harness, lease) = with_one_lent();
+    let running = LeaseId { job: *harness.stored.rows.keys().next().unwrap(), token: 1 };
     // The lease expires and the job runs here.
-    desk.wait(WORK_LEASE);
-    let again = begun(&desk.finish(running, Outcome::Done)).expect("it is next");
+    harness.wait(WORK_LEASE);
+    let again =
+        started_lease(&harness.finish(running, Outcome::Done)).expect("the next job starts");
     assert!(again.job == lease.job && again.token > lease.token);
-    let rows = desk.stored.rows.clone();
+    let rows = harness.stored.rows.clone();
 
     for outcome in [Outcome::Done, Outcome::Returned, Outcome::Failed { reason: String::new() }] {
         let done = vec![Done { lease, outcome: outcome.clone() }];
-        assert_eq!(desk.hear(2, Message::Report { done, held: Vec::new() }), []);
-        assert_eq!(desk.finish(lease, outcome), []);
-        assert_eq!(desk.stored.rows, rows);
+        assert_eq!(harness.deliver(2, Message::Report { done, held: Vec::new() }), []);
+        assert_eq!(harness.finish(lease, outcome), []);
+        assert_eq!(harness.stored.rows, rows);
     }
-    desk.finish(again, Outcome::Done);
-    assert!(desk.stored.rows.is_empty());
+    harness.finish(again, Outcome::Done);
+    assert!(harness.stored.rows.is_empty());
 }
 
 #[test]
-fn a_renewed_lease_goes_on() {
-    let (mut desk, lease) = with_one_lent();
+fn renewal_extends_a_lease() {
+    let (mut harness, lease) = with_one_lent();
     let half = WORK_LEASE / 2;
-    desk.wait(half);
-    assert_eq!(desk.hear(2, Message::Report { done: Vec::new(), held: vec![lease] }), []);
-    desk.wait(half);
-    assert_eq!(desk.queue.summary().granted, 1);
-    desk.wait(half);
-    assert_eq!(desk.queue.summary().granted, 0);
+    harness.wait(half);
+    assert_eq!(harness.deliver(2, Message::Report { done: Vec::new(), held: vec![lease] }), []);
+    harness.wait(half);
+    assert_eq!(harness.queue.summary().granted, 1);
+    harness.wait(half);
+    assert_eq!(harness.queue.summary().granted, 0);
 }
 
 // ---- Waiting for work ----------------------------------------------------------------------
 
 #[test]
-fn piles_that_come_within_a_moment_are_all_shared_with_whoever_waited() {
-    let mut desk = Desk::new();
-    desk.step(Input::Peers { peers: vec![id(2), id(3)] });
-    desk.hear(2, Message::Wait { ask: 9 });
+fn waiter_gets_a_share_of_each_closely_spaced_burst() {
+    let mut harness = Harness::new();
+    harness.step(Input::Peers { peers: vec![id(2), id(3)] });
+    harness.deliver(2, Message::Wait { ask: 9 });
     for (number, pause) in [
         (Some(0), WORK_WAITER_LINGER / 2),
         (Some(1), WORK_WAITER_LINGER),
         (None, WORK_WAITER_LINGER),
     ] {
-        (0..40).for_each(|tag| drop(desk.step(enqueue(tag, replicate(1)))));
-        let given = granted(&desk.wait(Duration::from_millis(5)));
+        (0..40).for_each(|tag| drop(harness.step(enqueue(tag, replicate(1)))));
+        let given = granted(&harness.wait(Duration::from_millis(5)));
         assert_eq!(given.as_ref().map(|(_, number, _)| *number), number);
         assert!(given.is_none_or(|(ask, _, jobs)| ask == 9 && jobs.len() > 8));
-        desk.now = desk.now.after(pause);
+        harness.now = harness.now.after(pause);
     }
 }
 
 /// Returns a queue that has searched until it registered as a waiter at peer 2, and the id of that
 /// request.
-fn waiting() -> (Desk, u64) {
-    let mut desk = Desk::new();
-    desk.step(Input::Peers { peers: vec![id(2)] });
+fn waiting() -> (Harness, u64) {
+    let mut harness = Harness::new();
+    harness.step(Input::Peers { peers: vec![id(2)] });
     let ask = (0..20).find_map(|_| {
-        let pause = desk.queue.next_deadline().unwrap().since(desk.now);
-        desk.wait(pause).iter().find_map(|output| {
+        let pause = harness.queue.next_deadline().unwrap().since(harness.now);
+        harness.wait(pause).iter().find_map(|output| {
             let Output::Send { message: Message::Wait { ask }, .. } = output else { return None };
             Some(*ask)
         })
     });
-    (desk, ask.expect("it waits after a few searches"))
+    (harness, ask.expect("the peer waits after a few searches"))
 }
 
 #[test]
-fn each_answer_counts_once() {
-    let (mut desk, ask) = waiting();
+fn accepts_each_grant_number_once() {
+    let (mut harness, ask) = waiting();
     let grant = |number, job| Message::Grant { ask, number, jobs: vec![lent(job)], reach: 1 };
     for (number, job, taken) in [(1, 1, 1), (0, 2, 2), (1, 3, 2), (0, 4, 2), (31, 5, 3)] {
-        desk.hear(2, grant(number, job));
-        assert_eq!(desk.queue.summary().taken, taken, "{number}");
+        harness.deliver(2, grant(number, job));
+        assert_eq!(harness.queue.summary().taken, taken, "{number}");
     }
     // A grant from a different peer is rejected too.
-    desk.hear(3, grant(2, 6));
-    assert_eq!(desk.queue.summary().taken, 3);
+    harness.deliver(3, grant(2, 6));
+    assert_eq!(harness.queue.summary().taken, 3);
 }
 
 #[test]
-fn what_comes_for_a_question_of_before_a_restart_goes_back_at_once() {
-    let (mut desk, ask) = waiting();
+fn returns_jobs_granted_for_an_unknown_request() {
+    let (mut harness, ask) = waiting();
     let grant = Message::Grant { ask, number: 0, jobs: vec![lent(1), lent(2)], reach: 1 };
-    let held = begun(&desk.hear(2, grant.clone())).expect("it begins at once");
+    let held = started_lease(&harness.deliver(2, grant.clone())).expect("the job starts at once");
     // A duplicate grant changes nothing.
-    desk.hear(2, grant);
-    assert_eq!(desk.queue.summary().taken, 2);
+    harness.deliver(2, grant);
+    assert_eq!(harness.queue.summary().taken, 2);
     let late = Message::Grant { ask: ask ^ 1, number: 0, jobs: vec![lent(3)], reach: 1 };
-    desk.hear(2, late);
+    harness.deliver(2, late);
 
-    let reports = sent(desk.finish(held, Outcome::Done));
-    let reports = reports.into_iter().chain(sent(desk.wait(Duration::from_secs(2))));
+    let reports = sent(harness.finish(held, Outcome::Done));
+    let reports = reports.into_iter().chain(sent(harness.wait(Duration::from_secs(2))));
     let ends: Vec<Done> = reports
         .flat_map(|message| {
             let Message::Report { done, .. } = message else { panic!("{message:?}") };
             done
         })
         .collect();
-    let returned = LeaseName { job: lent(3).job.id, token: lent(3).token };
+    let returned = LeaseId { job: lent(3).job.id, token: lent(3).token };
     let expected = [(returned, Outcome::Returned), (held, Outcome::Done)];
     assert_eq!(ends, expected.map(|(lease, outcome)| Done { lease, outcome }));
 }
 
 #[test]
-fn whoever_takes_job_after_job_still_gets_what_it_waits_for() {
-    let (mut desk, waits) = waiting();
+fn wait_request_survives_many_steal_requests() {
+    let (mut harness, waits) = waiting();
     for number in 0..8 * WORK_REQUESTS_MAX as u64 {
         let load = Load { jobs: 1, bytes: 300, bytes_per_s: 1 };
-        let told = desk.hear(2, Message::Load { ask: 0, load });
-        let [Message::Steal { ask }] = sent(told)[..] else { panic!("{number}: it comes for it") };
+        let told = harness.deliver(2, Message::Load { ask: 0, load });
+        let [Message::Steal { ask }] = sent(told)[..] else {
+            panic!("{number}: expected a steal request")
+        };
         let jobs = vec![lent(number)];
-        let lease = begun(&desk.hear(2, Message::Grant { ask, number: 0, jobs, reach: 1 }));
-        desk.finish(lease.expect("it begins at once"), Outcome::Done);
+        let lease =
+            started_lease(&harness.deliver(2, Message::Grant { ask, number: 0, jobs, reach: 1 }));
+        harness.finish(lease.expect("the job starts at once"), Outcome::Done);
     }
     let grant = Message::Grant { ask: waits, number: 0, jobs: vec![lent(10_000)], reach: 1 };
-    assert!(begun(&desk.hear(2, grant)).is_some(), "the question is still open");
+    assert!(started_lease(&harness.deliver(2, grant)).is_some(), "the wait request is still open");
 }
 
 fn sent(out: Vec<Output>) -> Vec<Message> {
@@ -172,13 +178,14 @@ fn sent(out: Vec<Output>) -> Vec<Message> {
 }
 
 #[test]
-fn a_peer_that_waits_searches_no_more() {
-    let mut desk = Desk::new();
+fn waiter_stops_searching() {
+    let mut harness = Harness::new();
     let mut rounds =
-        vec![sent(desk.step(Input::Peers { peers: vec![id(2), id(3), id(4), id(5)] }))];
+        vec![sent(harness.step(Input::Peers { peers: vec![id(2), id(3), id(4), id(5)] }))];
     for _ in 0..8 {
-        let pause = desk.queue.next_deadline().expect("it goes on").since(desk.now);
-        rounds.push(sent(desk.wait(pause)));
+        let pause =
+            harness.queue.next_deadline().expect("a deadline is pending").since(harness.now);
+        rounds.push(sent(harness.wait(pause)));
     }
     let is_search = |sent: &[Message]| matches!(sent, [Message::Seek { .. }]);
     let searches = rounds.iter().take_while(|sent| is_search(sent)).count();
@@ -191,35 +198,35 @@ fn a_peer_that_waits_searches_no_more() {
 }
 
 #[test]
-fn a_question_goes_on_until_somebody_has_something() {
+fn search_is_forwarded_until_a_peer_has_work() {
     let thief = id(2);
     let seek = |more| Message::Seek { ask: 9, thief, more };
-    let mut desk = Desk::new();
-    desk.step(Input::Peers { peers: vec![thief, id(3), id(4)] });
+    let mut harness = Harness::new();
+    harness.step(Input::Peers { peers: vec![thief, id(3), id(4)] });
     // An idle peer forwards the search while hops remain, but never to the thief.
     let mut reached = BTreeSet::new();
     for _ in 0..40 {
-        let out = desk.hear(4, seek(2));
+        let out = harness.deliver(4, seek(2));
         let [Output::Send { to, message }] = &out[..] else { panic!("{out:?}") };
         assert_eq!(*message, seek(1));
         reached.insert(*to);
     }
     assert_eq!(reached, BTreeSet::from([id(3), id(4)]));
-    assert_eq!(desk.hear(4, seek(0)), []);
+    assert_eq!(harness.deliver(4, seek(0)), []);
     // A peer with work responds directly to the thief.
-    desk.begin();
-    desk.step(enqueue(1, replicate(1)));
-    let stranger = Message::Seek { ask: 9, thief: id(7), more: 2 };
-    assert_eq!(desk.hear(4, stranger), [], "nobody knows that peer");
-    let out = desk.hear(4, seek(0));
+    harness.begin();
+    harness.step(enqueue(1, replicate(1)));
+    let unknown_thief = Message::Seek { ask: 9, thief: id(7), more: 2 };
+    assert_eq!(harness.deliver(4, unknown_thief), [], "the thief is unknown");
+    let out = harness.deliver(4, seek(0));
     assert_eq!(granted(&out).map(|(ask, number, jobs)| (ask, number, jobs.len())), Some((9, 0, 1)));
     assert!(out.iter().all(|o| !matches!(o, Output::Send { to, .. } if *to != thief)), "{out:?}");
 }
 
 #[test]
-fn a_search_is_answered_once_by_anybody_who_is_known() {
-    let mut desk = Desk::new();
-    let out = desk.step(Input::Peers { peers: vec![id(2), id(3), id(4)] });
+fn search_accepts_one_grant_from_any_known_peer() {
+    let mut harness = Harness::new();
+    let out = harness.step(Input::Peers { peers: vec![id(2), id(3), id(4)] });
     let Some(Output::Send { message: Message::Seek { ask, thief, .. }, .. }) = out.last() else {
         panic!("{out:?}")
     };
@@ -227,16 +234,16 @@ fn a_search_is_answered_once_by_anybody_who_is_known() {
     let ask = *ask;
     let grant = |job| Message::Grant { ask, number: 0, jobs: vec![lent(job)], reach: 1 };
     for (from, job, taken) in [(9, 1, 0), (4, 2, 1), (4, 3, 1), (3, 4, 1)] {
-        desk.hear(from, grant(job));
-        assert_eq!(desk.queue.summary().taken, taken, "{from}");
+        harness.deliver(from, grant(job));
+        assert_eq!(harness.queue.summary().taken, taken, "{from}");
     }
 }
 
 #[test]
-fn what_is_given_is_of_all_priorities_and_of_few_queues() {
+fn grant_spans_priorities_and_few_origins() {
     // Given eight jobs from each of four origins, half of them urgent.
-    let mut desk = Desk::new();
-    let out = desk.step(Input::Peers { peers: vec![id(2)] });
+    let mut harness = Harness::new();
+    let out = harness.step(Input::Peers { peers: vec![id(2)] });
     let Some(Output::Send { message: Message::Seek { ask, .. }, .. }) = out.last() else {
         panic!("{out:?}")
     };
@@ -249,11 +256,11 @@ fn what_is_given_is_of_all_priorities_and_of_few_queues() {
         lent
     });
     let grant = Message::Grant { ask: *ask, number: 0, jobs: jobs.collect(), reach: 1 };
-    assert!(begun(&desk.hear(2, grant)).is_some());
+    assert!(started_lease(&harness.deliver(2, grant)).is_some());
 
-    let out = desk.hear(2, Message::Steal { ask: 9 });
+    let out = harness.deliver(2, Message::Steal { ask: 9 });
 
-    let (_, _, given) = granted(&out).expect("there is enough");
+    let (_, _, given) = granted(&out).expect("jobs are granted");
     let urgent = given.iter().filter(|lent| lent.job.spec.priority == Priority::Urgent).count();
     // One of the urgent jobs is running.
     assert!((15..=16).contains(&given.len()) && (7..=8).contains(&urgent), "{urgent} of {given:?}");
@@ -262,13 +269,13 @@ fn what_is_given_is_of_all_priorities_and_of_few_queues() {
 }
 
 #[test]
-fn whoever_has_half_more_gives_half_of_the_difference() {
+fn comparison_grants_half_the_difference() {
     let mib = |count: u64| count << 20;
     for (theirs, given) in [(0, 6), (4, 4), (6, 3), (9, 0), (12, 0), (17, 0)] {
-        let mut desk = Desk::new();
-        desk.begin();
-        (0..12).for_each(|tag| drop(desk.step(enqueue(tag, replicate(mib(1))))));
-        let out = desk.hear(2, Message::Compare { ask: 9, bytes: mib(theirs) });
+        let mut harness = Harness::new();
+        harness.begin();
+        (0..12).for_each(|tag| drop(harness.step(enqueue(tag, replicate(mib(1))))));
+        let out = harness.deliver(2, Message::Compare { ask: 9, bytes: mib(theirs) });
         let jobs = granted(&out).map_or(0, |(ask, number, jobs)| {
             assert_eq!((ask, number), (9, 0));
             jobs.len()
@@ -278,67 +285,70 @@ fn whoever_has_half_more_gives_half_of_the_difference() {
     }
     // The less loaded peer responds with its own load, unless comparisons are disabled.
     for (comparisons, answers) in [(1, 1), (0, 0)] {
-        let mut desk = Desk::new();
+        let mut harness = Harness::new();
         let policy = Policy { comparisons, ..Policy::default() };
-        desk.queue = Queue::new(id(1), policy, Prng::new(1), 0, []);
-        let out = sent(desk.hear(2, Message::Compare { ask: 9, bytes: mib(1) }));
+        harness.queue = Queue::new(id(1), policy, Prng::new(1), 0, []);
+        let out = sent(harness.deliver(2, Message::Compare { ask: 9, bytes: mib(1) }));
         assert_eq!(out.len(), answers, "{out:?}");
         assert!(out.iter().all(|message| matches!(message, Message::Compare { bytes: 0, .. })));
     }
 }
 
 #[test]
-fn nothing_moves_that_would_come_back() {
+fn comparison_never_reverses_the_imbalance() {
     for (sizes, theirs) in [(&[1, 1][..], 1), (&[100, 100], 130), (&[1], 0)] {
-        let mut desk = Desk::new();
-        desk.begin();
+        let mut harness = Harness::new();
+        harness.begin();
         for (tag, size) in (0..).zip(sizes) {
-            desk.step(enqueue(tag, replicate(size << 20)));
+            harness.step(enqueue(tag, replicate(size << 20)));
         }
-        let out = desk.hear(2, Message::Compare { ask: 9, bytes: theirs << 20 });
-        assert_eq!(out, [], "{sizes:?} beside {theirs}");
+        let out = harness.deliver(2, Message::Compare { ask: 9, bytes: theirs << 20 });
+        assert_eq!(out, [], "{sizes:?} against {theirs}");
     }
 }
 
 #[test]
-fn whoever_says_again_that_it_has_more_is_asked_again_under_one_question() {
-    let mut desk = Desk::new();
-    desk.step(Input::Peers { peers: vec![id(2), id(3)] });
-    let mut asked =
-        |peer| match sent(desk.hear(peer, Message::Compare { ask: 9, bytes: u64::MAX }))[..] {
-            [Message::Compare { ask, .. }] => ask,
-            ref other => panic!("{other:?}"),
-        };
-    let asks = [(3, asked(3), 1), (2, asked(2), 1), (2, asked(2), 2)];
-    for (number, (peer, ask, taken)) in (1..).zip(asks) {
-        desk.hear(peer, Message::Grant { ask, number: 0, jobs: vec![lent(number)], reach: 1 });
-        assert_eq!(desk.queue.summary().taken, taken, "{number}");
+fn keeps_one_open_comparison_per_peer() {
+    let mut harness = Harness::new();
+    harness.step(Input::Peers { peers: vec![id(2), id(3)] });
+    let mut asked = |peer| match sent(
+        harness.deliver(peer, Message::Compare { ask: 9, bytes: u64::MAX }),
+    )[..]
+    {
+        [Message::Compare { ask, .. }] => ask,
+        ref other => panic!("{other:?}"),
+    };
+    let requests = [(3, asked(3), 1), (2, asked(2), 1), (2, asked(2), 2)];
+    for (number, (peer, ask, taken)) in (1..).zip(requests) {
+        harness
+            .deliver(peer, Message::Grant { ask, number: 0, jobs: vec![lent(number)], reach: 1 });
+        assert_eq!(harness.queue.summary().taken, taken, "{number}");
     }
 }
 
 #[test]
-fn whoever_did_work_of_its_own_looks_for_more_soon() {
-    let (mut desk, _) = waiting();
-    desk.wait(Duration::from_secs(10));
-    let own = begun(&desk.step(enqueue(1, replicate(1)))).expect("it has time");
-    desk.finish(own, Outcome::Done);
-    let pause = desk.queue.next_deadline().expect("it goes on").since(desk.now);
+fn local_job_resets_search_backoff() {
+    let (mut harness, _) = waiting();
+    harness.wait(Duration::from_secs(10));
+    let own = started_lease(&harness.step(enqueue(1, replicate(1)))).expect("a slot is free");
+    harness.finish(own, Outcome::Done);
+    let pause = harness.queue.next_deadline().expect("a deadline is pending").since(harness.now);
     assert!(pause < Duration::from_secs(1), "{pause:?}");
-    assert!(matches!(sent(desk.wait(pause))[..], [Message::Seek { .. }]));
+    assert!(matches!(sent(harness.wait(pause))[..], [Message::Seek { .. }]));
 }
 
 #[test]
-fn whoever_got_a_share_compares_a_few_times_ever_later() {
+fn share_triggers_comparisons_at_growing_intervals() {
     for (jobs, expected) in [(7, 0), (8, 4)] {
-        let (mut desk, ask) = waiting();
+        let (mut harness, ask) = waiting();
         let jobs = (0..jobs).map(lent).collect();
-        desk.hear(2, Message::Grant { ask, number: 0, jobs, reach: 1 });
-        let begin = desk.now;
+        harness.deliver(2, Message::Grant { ask, number: 0, jobs, reach: 1 });
+        let begin = harness.now;
         let mut times = Vec::new();
-        while desk.now.since(begin) < Duration::from_secs(10) {
-            let out = sent(desk.wait(Duration::from_millis(10)));
+        while harness.now.since(begin) < Duration::from_secs(10) {
+            let out = sent(harness.wait(Duration::from_millis(10)));
             let compares = out.iter().any(|message| matches!(message, Message::Compare { .. }));
-            times.extend(compares.then(|| desk.now.since(begin).as_millis()));
+            times.extend(compares.then(|| harness.now.since(begin).as_millis()));
         }
         assert_eq!(times.len(), expected, "{times:?}");
         assert!(times.windows(2).all(|pair| pair[1] > pair[0]), "{times:?}");
@@ -348,28 +358,29 @@ fn whoever_got_a_share_compares_a_few_times_ever_later() {
 }
 
 #[test]
-fn a_new_share_is_compared_as_soon_as_the_first() {
-    let (mut desk, ask) = waiting();
+fn new_share_restarts_the_comparison_schedule() {
+    let (mut harness, ask) = waiting();
     let grant = |number| Message::Grant {
         ask,
         number,
         jobs: (0..8).map(|job| lent(u64::from(8 * number) + job)).collect(),
         reach: 1,
     };
-    desk.hear(2, grant(0));
+    harness.deliver(2, grant(0));
     let is_compare = |message: &Message| matches!(message, Message::Compare { .. });
     let mut made = 0;
     while made < 3 {
-        made += sent(desk.wait(Duration::from_millis(10))).iter().filter(|m| is_compare(m)).count();
+        made +=
+            sent(harness.wait(Duration::from_millis(10))).iter().filter(|m| is_compare(m)).count();
     }
     // Without a new share, the fourth comparison would be at least 0.4 s away.
-    desk.hear(2, grant(1));
-    let out = sent(desk.wait(Duration::from_millis(310)));
+    harness.deliver(2, grant(1));
+    let out = sent(harness.wait(Duration::from_millis(310)));
     assert!(out.iter().any(is_compare), "{out:?}");
 }
 
 #[test]
-fn answers_are_counted_on_when_a_question_arrives_again() {
+fn duplicate_wait_request_keeps_the_grant_count() {
     let mut waiters = Waiters::default();
     waiters.insert(Instant::ZERO, id(2), 9);
     for answers in 0..WORK_WAITER_GRANTS_MAX {
@@ -381,13 +392,17 @@ fn answers_are_counted_on_when_a_question_arrives_again() {
 }
 
 #[test]
-fn a_job_for_its_holder_waits_for_it_and_is_done_by_others_once_it_is_gone() {
-    let mut desk = Desk::new();
-    desk.step(Input::Peers { peers: vec![id(2), id(3)] });
+fn reserved_job_waits_for_its_holder_until_it_leaves() {
+    let mut harness = Harness::new();
+    harness.step(Input::Peers { peers: vec![id(2), id(3)] });
     let spec = JobSpec { holder: Some(id(2)), ..replicate(1) };
-    assert_eq!(begun(&desk.step(enqueue(1, spec))), None, "the peer itself has time");
+    assert_eq!(
+        started_lease(&harness.step(enqueue(1, spec))),
+        None,
+        "a free local slot must not take a reserved job"
+    );
     // Only the holder gets a hint, after the coalescing delay.
-    let told = desk.wait(Duration::from_millis(5));
+    let told = harness.wait(Duration::from_millis(5));
     let is_hint = |output: &Output| matches!(output, Output::Send { to, message: Message::Load { load, .. } } if *to == id(2) && load.jobs == 1);
     assert_eq!(told.iter().filter(|output| is_hint(output)).count(), 1, "{told:?}");
     let jobs = |out: &[Output]| {
@@ -398,78 +413,82 @@ fn a_job_for_its_holder_waits_for_it_and_is_done_by_others_once_it_is_gone() {
             Some(jobs.len())
         })
     };
-    assert_eq!(jobs(&desk.hear(3, Message::Steal { ask: 1 })), Some(0));
-    assert_eq!(jobs(&desk.hear(2, Message::Steal { ask: 1 })), Some(1));
+    assert_eq!(jobs(&harness.deliver(3, Message::Steal { ask: 1 })), Some(0));
+    assert_eq!(jobs(&harness.deliver(2, Message::Steal { ask: 1 })), Some(1));
     // The holder goes offline, which ends its lease.
-    desk.step(Input::Gone { peer: id(2) });
-    assert_eq!(jobs(&desk.hear(3, Message::Steal { ask: 2 })), Some(0), "it may come back");
-    assert!(begun(&desk.step(Input::Peers { peers: vec![id(3)] })).is_some());
+    harness.step(Input::Gone { peer: id(2) });
+    assert_eq!(
+        jobs(&harness.deliver(3, Message::Steal { ask: 2 })),
+        Some(0),
+        "the holder may still return"
+    );
+    assert!(started_lease(&harness.step(Input::Peers { peers: vec![id(3)] })).is_some());
 }
 
 #[test]
 fn the_largest_grant_fits_a_frame() {
     for holder in [None, Some(id(2))] {
-        let mut desk = Desk::new();
-        desk.step(Input::Peers { peers: vec![id(2)] });
+        let mut harness = Harness::new();
+        harness.step(Input::Peers { peers: vec![id(2)] });
         let subject = |tag: u64| Subject::Block(Cid::of(Codec::Raw, &tag.to_be_bytes()));
         let payload = vec![7; if holder.is_some() { 48 } else { 0 }];
         let bytes = JOB_MOVES_BYTES_MAX;
         let spec = JobSpec { holder, payload, bytes, ..replicate(1) };
         for tag in 0..3 * WORK_GRANT_JOBS_MAX as u64 {
             let spec = JobSpec { subject: subject(tag), ..spec.clone() };
-            desk.step(enqueue(u64::MAX - tag, spec));
+            harness.step(enqueue(u64::MAX - tag, spec));
         }
-        let out = desk.hear(2, Message::Steal { ask: u64::MAX });
+        let out = harness.deliver(2, Message::Steal { ask: u64::MAX });
         let grant = out.iter().find_map(|output| {
             let Output::Send { message: message @ Message::Grant { jobs, .. }, .. } = output else {
                 return None;
             };
-            Some((jobs.len(), message.encode().expect("it fits").len()))
+            Some((jobs.len(), message.encode().expect("the grant fits").len()))
         });
-        let (jobs, bytes) = grant.expect("an answer");
+        let (jobs, bytes) = grant.expect("a grant is sent");
         assert!(jobs > WORK_GRANT_JOBS_MAX / 2, "{jobs} jobs in {bytes} bytes");
     }
 }
 
 #[test]
-fn whoever_waits_searches_anew_when_there_is_another_peer() {
-    let mut desk = Desk::new();
+fn new_peer_restarts_the_search() {
+    let mut harness = Harness::new();
     let asked = |out: &[Output], peer: u8| {
         out.iter().any(|output| matches!(output, Output::Send { to, .. } if *to == id(peer)))
     };
-    desk.step(Input::Peers { peers: vec![id(2)] });
-    (0..100).for_each(|_| drop(desk.wait(Duration::from_millis(100))));
+    harness.step(Input::Peers { peers: vec![id(2)] });
+    (0..100).for_each(|_| drop(harness.wait(Duration::from_millis(100))));
     // An unchanged or smaller peer list does not restart it.
-    assert!(!asked(&desk.step(Input::Peers { peers: vec![id(2)] }), 2));
-    assert!(!asked(&desk.step(Input::Peers { peers: vec![] }), 2));
-    assert!(asked(&desk.step(Input::Peers { peers: vec![id(3)] }), 3));
+    assert!(!asked(&harness.step(Input::Peers { peers: vec![id(2)] }), 2));
+    assert!(!asked(&harness.step(Input::Peers { peers: vec![] }), 2));
+    assert!(asked(&harness.step(Input::Peers { peers: vec![id(3)] }), 3));
 }
 
 #[test]
-fn whoever_is_told_of_work_comes_for_it_when_it_has_time() {
-    let mut desk = Desk::new();
-    desk.step(Input::Peers { peers: vec![id(2), id(3)] });
-    let lease = desk.begin();
+fn follows_a_hint_once_a_slot_is_free() {
+    let mut harness = Harness::new();
+    harness.step(Input::Peers { peers: vec![id(2), id(3)] });
+    let lease = harness.begin();
     let load = Load { jobs: 1, bytes: 1, bytes_per_s: 0 };
     let steals = |out: &[Output]| {
         out.iter().any(|output| matches!(output, Output::Send { to, message: Message::Steal { .. } } if *to == id(2)))
     };
-    assert!(!steals(&desk.hear(2, Message::Load { ask: 0, load })), "it is busy");
-    assert!(!steals(&desk.hear(9, Message::Load { ask: 0, load })), "nobody knows that peer");
-    assert!(steals(&desk.finish(lease, Outcome::Done)));
+    assert!(!steals(&harness.deliver(2, Message::Load { ask: 0, load })), "no slot is free");
+    assert!(!steals(&harness.deliver(9, Message::Load { ask: 0, load })), "the thief is unknown");
+    assert!(steals(&harness.finish(lease, Outcome::Done)));
 }
 
 #[test]
-fn the_last_job_of_a_queue_is_reported_at_once_and_others_wait_for_more() {
-    let mut desk = Desk::new();
-    desk.step(Input::Peers { peers: vec![id(2)] });
+fn reports_are_batched_until_the_last_job_of_an_origin() {
+    let mut harness = Harness::new();
+    harness.step(Input::Peers { peers: vec![id(2)] });
     let load = Load { jobs: 2, bytes: 2, bytes_per_s: 0 };
-    let ask = desk.hear(2, Message::Load { ask: 0, load }).iter().find_map(|output| {
+    let ask = harness.deliver(2, Message::Load { ask: 0, load }).iter().find_map(|output| {
         let Output::Send { message: Message::Steal { ask }, .. } = output else { return None };
         Some(*ask)
     });
     let jobs = vec![lent(1), lent(2)];
-    let first = desk.hear(2, Message::Grant { ask: ask.unwrap(), number: 0, jobs, reach: 1 });
+    let first = harness.deliver(2, Message::Grant { ask: ask.unwrap(), number: 0, jobs, reach: 1 });
     let moment = Duration::from_millis(2);
     let reports = |out: &[Output]| {
         let is_report = |output: &&Output| {
@@ -478,8 +497,8 @@ fn the_last_job_of_a_queue_is_reported_at_once_and_others_wait_for_more() {
         out.iter().filter(is_report).count()
     };
 
-    let next = desk.finish(begun(&first).expect("it is idle"), Outcome::Done);
-    assert_eq!(reports(&next) + reports(&desk.wait(moment)), 0, "there is another one");
-    let last = desk.finish(begun(&next).expect("it is next"), Outcome::Done);
-    assert_eq!(reports(&last) + reports(&desk.wait(moment)), 1, "nothing else is left");
+    let next = harness.finish(started_lease(&first).expect("a slot is free"), Outcome::Done);
+    assert_eq!(reports(&next) + reports(&harness.wait(moment)), 0, "another job is pending");
+    let last = harness.finish(started_lease(&next).expect("the next job starts"), Outcome::Done);
+    assert_eq!(reports(&last) + reports(&harness.wait(moment)), 1, "nothing else is left");
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 const BYTES_PER_S_UNKNOWN: u64 = 10_000_000;
 
 /// The latest job has a weight of one over this in the moving average of throughput.
-const MEMORY_JOBS: u64 = 8;
+const SMOOTHING_JOBS: u64 = 8;
 
 /// A peer's backlog and throughput.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,18 +36,20 @@ impl Load {
 
 /// Measures the service rate of one peer.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Meter {
+pub(super) struct RateMeter {
     bytes_per_s: u64,
 }
 
-impl Meter {
+impl RateMeter {
     /// Records that a job of `weight` bytes completed in `took`.
     pub(super) fn note(&mut self, weight: u64, took: Duration) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX).max(1);
         let rate = (weight.saturating_mul(1_000_000) / micros).max(1);
         self.bytes_per_s = match self.bytes_per_s {
             0 => rate,
-            before => (before / MEMORY_JOBS).saturating_mul(MEMORY_JOBS - 1) + rate / MEMORY_JOBS,
+            before => {
+                (before / SMOOTHING_JOBS).saturating_mul(SMOOTHING_JOBS - 1) + rate / SMOOTHING_JOBS
+            }
         }
         .max(1);
     }

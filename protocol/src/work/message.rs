@@ -20,14 +20,16 @@ use crate::limits::{
 
 /// Identifies a lease by its job and fencing token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct LeaseName {
+#[serde(rename = "LeaseName")]
+pub struct LeaseId {
     pub job: JobId,
     pub token: u64,
 }
 
 /// A job together with the lease under which another peer may run it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lent {
+#[serde(rename = "Lent")]
+pub struct LeasedJob {
     pub job: Job,
     /// Higher than the token of every earlier lease of this job.
     pub token: u64,
@@ -52,7 +54,7 @@ pub enum Outcome {
 /// The outcome of one lease, as a thief reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Done {
-    pub lease: LeaseName,
+    pub lease: LeaseId,
     pub outcome: Outcome,
 }
 
@@ -83,7 +85,7 @@ pub enum Message {
         /// Sequence number among the grants for this request, from 0; below [`WORK_WAITER_GRANTS_MAX`].
         number: u32,
         /// At most [`WORK_GRANT_JOBS_MAX`].
-        jobs: Vec<Lent>,
+        jobs: Vec<LeasedJob>,
         /// Number of peers that the jobs are meant for, starting at the receiver in id order. The
         /// receiver shares them with its waiters in that range.
         reach: u32,
@@ -93,10 +95,10 @@ pub enum Message {
         /// Finished leases. At most [`WORK_REPORT_JOBS_MAX`] together with `held`.
         done: Vec<Done>,
         /// Leases to renew.
-        held: Vec<LeaseName>,
+        held: Vec<LeaseId>,
     },
     /// Tells a thief that leases it tried to renew have ended.
-    Lost { leases: Vec<LeaseName> },
+    Lost { leases: Vec<LeaseId> },
     /// An idle peer's search for work, as a random walk. A peer with work sends half of it to the
     /// thief in a [`Message::Grant`]. A peer without work forwards the request, or drops it on the
     /// last hop.
@@ -150,7 +152,7 @@ impl Message {
                 true
             }
             Self::Grant { jobs, number, .. } => {
-                let is_valid = |lent: &Lent| {
+                let is_valid = |lent: &LeasedJob| {
                     lent.job.is_valid() && lease_max(lent.lease_ms.into()) <= WORK_LEASE
                 };
                 *number < WORK_WAITER_GRANTS_MAX

@@ -20,7 +20,6 @@ mod compare;
 mod hints;
 mod interface;
 mod job;
-mod ledger;
 mod lend;
 mod load;
 mod message;
@@ -29,30 +28,33 @@ mod queue;
 mod ready;
 mod slots;
 mod steal;
+mod stolen;
 mod summary;
-mod taken;
+mod table;
 mod waiters;
 
 pub use crate::compat::WorkPlanted as Planted;
+#[doc(hidden)]
+pub use crate::compat::work::*;
 pub use collect::Collect;
-pub use interface::{Change, Fit, Input, Output, Policy, Share, Suits};
-pub(crate) use job::Moved;
+pub use interface::{Affinity, AffinityFn, Change, Input, Output, Policy, StealAmount};
+pub(crate) use job::BlockCopy;
 #[cfg(test)]
 pub(crate) use job::SOURCES_MAX;
 pub use job::{Job, JobId, JobKind, JobSpec, Priority, Row, RowState, Subject};
 pub use load::Load;
-pub use message::{Done, LeaseName, Lent, Message, Outcome};
+pub use message::{Done, LeaseId, LeasedJob, Message, Outcome};
 pub use queue::Queue;
 pub use summary::{DeadLetter, Summary, Tally};
 
+#[cfg(test)]
+mod background_test;
 #[cfg(test)]
 mod batch_test;
 #[cfg(test)]
 mod faults_test;
 #[cfg(test)]
 mod format_test;
-#[cfg(test)]
-mod found_again_test;
 #[cfg(test)]
 mod lend_test;
 #[cfg(test)]

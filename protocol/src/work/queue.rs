@@ -1,6 +1,6 @@
 //! The work queue's state machine, which dispatches inputs and starts jobs.
 //!
-//! It combines this peer's jobs ([`Ledger`]), stolen jobs ([`Taken`]), their execution order
+//! It combines this peer's jobs ([`JobTable`]), stolen jobs ([`StolenJobs`]), their execution order
 //! ([`Ready`]) and the search for more work ([`Thief`]). Every lease has a fresh token. It ends
 //! when its holder reports an outcome, when it expires, or when this process exits.
 
@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 
 use super::compare::Comparisons;
 use super::hints::Hints;
-use super::interface::{Change, Fit, Input, Output, Policy};
-use super::job::{JobId, Row, RowState, clipped};
-use super::ledger::{Ledger, State};
-use super::lend::{Pile, SHARE_JOBS_MIN, weight_of};
-use super::load::{Load, Meter};
-use super::message::{Done, LeaseName, Message, Outcome};
-use super::ready::{Part, Ready};
+use super::interface::{AffinityFn, Change, Input, Output, Policy};
+use super::job::{JobId, Row, RowState, truncate_reason};
+use super::lend::{SHARE_JOBS_MIN, Surplus, weight_of};
+use super::load::{Load, RateMeter};
+use super::message::{Done, LeaseId, Message, Outcome};
+use super::ready::{Fraction, Ready};
 use super::slots::Slots;
-use super::steal::{Answer, Hunger, Thief};
-use super::summary::Moves;
-use super::taken::Taken;
+use super::steal::{FreeSlots, GrantId, Thief};
+use super::stolen::StolenJobs;
+use super::summary::StealStats;
+use super::table::{JobTable, State};
 use super::waiters::Waiters;
 use crate::fault_injection::{Bug, Bugs};
 use crate::limits::{WORK_NUMBERS_RESERVED, WORK_SLOTS_MAX};
@@ -27,7 +27,7 @@ use crate::{Instant, PeerId, Prng};
 
 /// How long new jobs accumulate before waiters get their shares. Dividing a whole burst gives
 /// larger shares. Estimated to cover several jobs of an upload without a noticeable delay.
-const GATHER: Duration = Duration::from_millis(5);
+const COALESCE_DELAY: Duration = Duration::from_millis(5);
 
 /// A job running on this peer.
 #[derive(Clone, Copy, Debug)]
@@ -48,8 +48,8 @@ pub struct Queue {
     /// The next job or token number. Numbers below `numbers_end` are durably reserved.
     next_number: u64,
     numbers_end: u64,
-    pub(super) ledger: Ledger,
-    pub(super) taken: Taken,
+    pub(super) table: JobTable,
+    pub(super) taken: StolenJobs,
     pub(super) ready: Ready,
     pub(super) running: BTreeMap<JobId, Run>,
     occupied: Slots,
@@ -57,14 +57,14 @@ pub struct Queue {
     batches: bool,
     pub(super) waiters: Waiters,
     /// Whether there are jobs that waiters have not been offered.
-    pub(super) has_news: bool,
+    pub(super) has_new_jobs: bool,
     /// When to offer them.
     serve_at: Option<Instant>,
     comparisons: Comparisons,
     pub(super) hints: Hints,
     pub(super) thief: Thief,
-    pub(super) meter: Meter,
-    pub(super) moves: Moves,
+    pub(super) meter: RateMeter,
+    pub(super) moves: StealStats,
 }
 
 impl Queue {
@@ -80,21 +80,21 @@ impl Queue {
         rows: impl IntoIterator<Item = Row>,
     ) -> Self {
         let thief = Thief::new(own, policy.clone(), prng.fork());
-        let (mut ledger, mut ready) = (Ledger::default(), Ready::default());
+        let (mut table, mut ready) = (JobTable::default(), Ready::default());
         for row in rows {
-            if row.job.id.origin != own || ledger.get(row.job.id).is_some() {
+            if row.job.id.origin != own || table.get(row.job.id).is_some() {
                 continue;
             }
             match row.state {
                 // Membership is not known yet, so jobs stay reserved for their holders.
                 RowState::Waiting => {
                     match row.job.spec.holder.filter(|holder| *holder != own) {
-                        Some(holder) => ready.insert_for(holder, &row.job),
+                        Some(holder) => ready.insert_reserved(holder, &row.job),
                         None => ready.insert(&row.job),
                     }
-                    ledger.insert(row.job, State::Ready);
+                    table.insert(row.job, State::Ready);
                 }
-                RowState::Dead { reason } => ledger.insert(row.job, State::Dead { reason }),
+                RowState::Dead { reason } => table.insert(row.job, State::Dead { reason }),
             }
         }
         Self {
@@ -104,46 +104,52 @@ impl Queue {
             prng,
             next_number: numbers,
             numbers_end: numbers,
-            ledger,
-            taken: Taken::default(),
+            table,
+            taken: StolenJobs::default(),
             ready,
             running: BTreeMap::new(),
             occupied: Slots::default(),
             batches: false,
             waiters: Waiters::default(),
-            has_news: false,
+            has_new_jobs: false,
             serve_at: None,
             comparisons: Comparisons::default(),
             hints: Hints::default(),
             thief,
-            meter: Meter::default(),
-            moves: Moves::default(),
+            meter: RateMeter::default(),
+            moves: StealStats::default(),
         }
     }
 
     /// Handles one input. `fit` rates peers for jobs.
     ///
     /// Cost: O(log jobs), or O(granted jobs · log jobs) for a grant.
-    pub fn handle(&mut self, now: Instant, input: Input, fit: Fit<'_>, out: &mut Vec<Output>) {
+    pub fn handle(
+        &mut self,
+        now: Instant,
+        input: Input,
+        fit: AffinityFn<'_>,
+        out: &mut Vec<Output>,
+    ) {
         match input {
             Input::Enqueue { tag, spec, created } => self.enqueue(tag, spec, created, out),
             Input::Finished { lease, outcome } => self.finish(now, lease, outcome, out),
             Input::Cancel { job } => self.cancel(job, out),
             Input::Revive { job } => self.revive(job, out),
-            Input::Message { from, message } => self.listen(now, from, message, fit, out),
+            Input::Message { from, message } => self.on_message(now, from, message, fit, out),
             Input::Peers { peers } => {
                 self.thief.set_peers(peers);
-                self.take_back_from_absent();
+                self.release_offline_reservations();
             }
             Input::Gone { peer } => {
                 self.waiters.remove(peer);
-                for id in self.ledger.lent_to(peer) {
+                for id in self.table.lent_to(peer) {
                     self.make_ready(id);
                 }
             }
             Input::Tick => {}
         }
-        for id in self.ledger.due(now) {
+        for id in self.table.due(now) {
             self.make_ready(id);
         }
         self.settle(now, fit, out);
@@ -174,7 +180,7 @@ impl Queue {
             self.serve_at,
             self.comparisons.next_deadline(),
             self.hints.next_deadline(),
-            self.ledger.next_deadline(),
+            self.table.next_deadline(),
             self.taken.next_deadline(),
             self.thief.next_deadline(),
         ];
@@ -195,7 +201,7 @@ impl Queue {
     fn load_for(&self, peer: PeerId) -> Load {
         let load = self.load();
         let (jobs, bytes) =
-            self.ready.for_alone(peer).fold((0u32, 0u64), |(jobs, bytes), (_, more)| {
+            self.ready.reserved_for(peer).fold((0u32, 0u64), |(jobs, bytes), (_, more)| {
                 (jobs.saturating_add(1), bytes.saturating_add(more))
             });
         Load {
@@ -206,15 +212,15 @@ impl Queue {
     }
 
     /// Makes the jobs reserved for offline peers available to any suitable peer.
-    fn take_back_from_absent(&mut self) {
+    fn release_offline_reservations(&mut self) {
         for holder in self.ready.holders() {
-            if self.is_elsewhere(holder) {
+            if self.is_live_remote(holder) {
                 self.hints.work_for(holder);
                 continue;
             }
-            let ids: Vec<JobId> = self.ready.for_alone(holder).map(|(id, _)| id).collect();
+            let ids: Vec<JobId> = self.ready.reserved_for(holder).map(|(id, _)| id).collect();
             for id in ids {
-                let Some(job) = self.ledger.get(id).map(|entry| entry.job.clone()) else {
+                let Some(job) = self.table.get(id).map(|entry| entry.job.clone()) else {
                     continue;
                 };
                 self.ready.remove(&job);
@@ -232,29 +238,29 @@ impl Queue {
     }
 
     /// Runs after every input: starts jobs, serves waiters, sends due messages and looks for work.
-    fn settle(&mut self, now: Instant, fit: Fit<'_>, out: &mut Vec<Output>) {
+    fn settle(&mut self, now: Instant, fit: AffinityFn<'_>, out: &mut Vec<Output>) {
         self.begin(now, out);
         match self.serve_at {
             Some(at) if at <= now => {
                 self.serve_at = None;
                 let jobs = self.ready.len() as u64;
                 let bytes = self.ready.bytes();
-                self.serve(now, Pile { reach: u64::MAX, jobs, bytes }, fit, out);
+                self.serve(now, Surplus { reach: u64::MAX, jobs, bytes }, fit, out);
             }
             // Wait briefly, so that a burst is divided as a whole.
-            None if self.has_news && !self.waiters.is_empty() => {
-                self.serve_at = Some(now.after(GATHER));
+            None if self.has_new_jobs && !self.waiters.is_empty() => {
+                self.serve_at = Some(now.after(COALESCE_DELAY));
             }
             Some(_) | None => {}
         }
-        self.has_news = false;
+        self.has_new_jobs = false;
         if self.comparisons.is_due(now, self.policy.comparisons, &mut self.prng) {
             self.compare(now, out);
         }
-        for peer in self.hints.due(now, GATHER) {
+        for peer in self.hints.due(now, COALESCE_DELAY) {
             let load = self.load_for(peer);
             if load.jobs > 0 {
-                self.hints.told(now, peer);
+                self.hints.sent(now, peer);
                 // Request id 0 marks a hint. The peer steals the jobs when it has a free slot.
                 out.push(Output::Send { to: peer, message: Message::Load { ask: 0, load } });
             }
@@ -262,20 +268,21 @@ impl Queue {
         for (to, message) in self.taken.reports(now) {
             out.push(Output::Send { to, message });
         }
-        let hunger = self.hunger();
-        self.thief.hunger(now, hunger, out);
+        let free_slots = self.free_slots();
+        self.thief.poll(now, free_slots, out);
     }
 
     fn begin(&mut self, now: Instant, out: &mut Vec<Output>) {
         for is_background in [false, true] {
             while self.has_slot(is_background) {
                 // Count slots per target, so that one slow target cannot occupy all of them.
-                let mut under_way: BTreeMap<PeerId, usize> = BTreeMap::new();
+                let mut slots_by_target: BTreeMap<PeerId, usize> = BTreeMap::new();
                 for target in self.occupied.targets(is_background).flatten() {
-                    *under_way.entry(target).or_default() += 1;
+                    *slots_by_target.entry(target).or_default() += 1;
                 }
                 let slots = self.slots_of(is_background);
-                let Some(ids) = self.ready.pop(is_background, slots, &under_way, self.batches)
+                let Some(ids) =
+                    self.ready.pop(is_background, slots, &slots_by_target, self.batches)
                 else {
                     break;
                 };
@@ -296,17 +303,17 @@ impl Queue {
         if is_background { self.background_slots() } else { self.slots() }
     }
 
-    fn hunger(&self) -> Hunger {
+    fn free_slots(&self) -> FreeSlots {
         if self.ready.is_empty() && self.has_slot(false) && self.has_slot(true) {
-            Hunger::Any
+            FreeSlots::Any
         } else if !self.ready.has_foreground() && self.has_slot(false) {
-            Hunger::Waited
+            FreeSlots::ForegroundOnly
         } else {
-            Hunger::None
+            FreeSlots::None
         }
     }
 
-    pub(super) fn draw(&mut self, out: &mut Vec<Output>) -> u64 {
+    pub(super) fn allocate_number(&mut self, out: &mut Vec<Output>) -> u64 {
         if self.next_number >= self.numbers_end {
             self.numbers_end = self.next_number.saturating_add(WORK_NUMBERS_RESERVED);
             if !self.bugs.has(Bug::JobNumbersReused) {
@@ -320,10 +327,10 @@ impl Queue {
 
     fn start(&mut self, now: Instant, id: JobId, slot: u64, out: &mut Vec<Output>) {
         let (job, token) = if id.origin == self.own {
-            let token = self.draw(out);
-            let Some(entry) = self.ledger.get(id) else { return };
+            let token = self.allocate_number(out);
+            let Some(entry) = self.table.get(id) else { return };
             let job = entry.job.clone();
-            self.ledger.set(id, State::Running { token });
+            self.table.set(id, State::Running { token });
             (job, token)
         } else {
             self.taken.start(id);
@@ -338,7 +345,7 @@ impl Queue {
         out.push(Output::Run { job, token });
     }
 
-    fn finish(&mut self, now: Instant, lease: LeaseName, outcome: Outcome, out: &mut Vec<Output>) {
+    fn finish(&mut self, now: Instant, lease: LeaseId, outcome: Outcome, out: &mut Vec<Output>) {
         let id = lease.job;
         let Some(run) = self.running.get(&id).copied() else { return };
         if run.token != lease.token {
@@ -351,8 +358,8 @@ impl Queue {
         }
         if id.origin != self.own {
             let outcome = match outcome {
-                Outcome::Failed { reason } => Outcome::Failed { reason: clipped(reason) },
-                Outcome::Refused { reason } => Outcome::Refused { reason: clipped(reason) },
+                Outcome::Failed { reason } => Outcome::Failed { reason: truncate_reason(reason) },
+                Outcome::Refused { reason } => Outcome::Refused { reason: truncate_reason(reason) },
                 Outcome::Done | Outcome::Returned => outcome,
             };
             // If the lease was lost, the job's new holder reports instead.
@@ -361,15 +368,15 @@ impl Queue {
             }
             return;
         }
-        self.conclude(now, Done { lease, outcome }, out);
+        self.apply_outcome(now, Done { lease, outcome }, out);
     }
 
-    fn listen(
+    fn on_message(
         &mut self,
         now: Instant,
         from: PeerId,
         message: Message,
-        fit: Fit<'_>,
+        fit: AffinityFn<'_>,
         out: &mut Vec<Output>,
     ) {
         if from == self.own || !message.is_valid() {
@@ -377,15 +384,15 @@ impl Queue {
         }
         match message {
             Message::Load { ask, load } => {
-                let is_hungry = self.hunger() == Hunger::Any;
-                self.thief.told(now, from, ask, load, is_hungry, out);
+                let is_idle = self.free_slots() == FreeSlots::Any;
+                self.thief.on_load(now, from, ask, load, is_idle, out);
             }
             Message::Compare { ask, bytes } => {
-                self.compared(now, from, (ask, bytes), fit, out);
+                self.on_compare(now, from, (ask, bytes), fit, out);
             }
             Message::Steal { ask } => {
-                if !self.give(now, (from, ask), Part::HALF, fit, out) {
-                    self.grant(from, Answer { ask, number: 0 }, Vec::new(), 1, out);
+                if !self.give(now, (from, ask), Fraction::HALF, fit, out) {
+                    self.grant(from, GrantId { ask, number: 0 }, Vec::new(), 1, out);
                 }
             }
             Message::Seek { ask, thief, more } => {
@@ -393,7 +400,7 @@ impl Queue {
                 let is_known = thief == from || self.thief.knows(thief);
                 if thief != self.own
                     && is_known
-                    && !self.give(now, (thief, ask), Part::HALF, fit, out)
+                    && !self.give(now, (thief, ask), Fraction::HALF, fit, out)
                 {
                     self.thief.pass_on(ask, thief, more, out);
                 }
@@ -410,19 +417,19 @@ impl Queue {
             }
             Message::Grant { ask, number, jobs, reach } => {
                 let bytes = weight_of(&jobs);
-                let pile = Pile { reach: reach.into(), jobs: jobs.len() as u64, bytes };
-                let is_taken = self.receive(now, from, Answer { ask, number }, jobs);
-                if is_taken && pile.jobs >= SHARE_JOBS_MIN && self.policy.comparisons > 0 {
+                let surplus = Surplus { reach: reach.into(), jobs: jobs.len() as u64, bytes };
+                let is_taken = self.receive(now, from, GrantId { ask, number }, jobs);
+                if is_taken && surplus.jobs >= SHARE_JOBS_MIN && self.policy.comparisons > 0 {
                     self.comparisons.begin(now, &mut self.prng);
                 }
                 if is_taken && reach > 1 {
                     self.begin(now, out);
-                    self.serve(now, pile, fit, out);
+                    self.serve(now, surplus, fit, out);
                     // Waiters outside this grant's reach are served by other peers.
                     self.waiters.fade(now);
                 }
             }
-            Message::Report { done, held } => self.reported(now, from, done, held, out),
+            Message::Report { done, held } => self.on_report(now, from, done, held, out),
             Message::Lost { leases } => {
                 for lease in leases {
                     self.lose(from, lease, out);

@@ -5,7 +5,7 @@
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use super::interface::{Share, Suits};
+use super::interface::{Affinity, StealAmount};
 use super::job::{Job, JobId, Priority};
 use crate::limits::{REPAIR_BATCH_BLOCKS_MAX, REPAIR_BATCH_BYTES_MAX, WORK_GRANT_JOBS_MAX};
 use crate::{PeerId, WallTime};
@@ -15,26 +15,26 @@ const SCAN_JOBS_MAX: usize = 2 * WORK_GRANT_JOBS_MAX;
 
 /// Jobs created within the same interval count as equally old, and the largest starts first,
 /// because a small job left for last delays completion less. Peer clocks differ by about this much.
-const AGE_MILLIS: u64 = 1_000;
+const AGE_BUCKET_MILLIS: u64 = 1_000;
 
 /// How far ahead to look for a job whose target is not saturated. Equal to the size of a grant.
-const OVERTAKEN_MAX: usize = WORK_GRANT_JOBS_MAX;
+const LOOKAHEAD_JOBS_MAX: usize = WORK_GRANT_JOBS_MAX;
 
 /// A job's position in the execution order.
 ///
 /// Source: Graham, "Bounds on multiprocessing timing anomalies", 1969 (largest first).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct OrderKey {
     is_background: bool,
     priority: Priority,
-    /// Creation time, in units of [`AGE_MILLIS`].
+    /// Creation time, in units of [`AGE_BUCKET_MILLIS`].
     age: u64,
     bytes: Reverse<u64>,
     created: WallTime,
     id: JobId,
 }
 
-impl Place {
+impl OrderKey {
     /// Sorts before every job.
     const FIRST: Self = Self {
         is_background: false,
@@ -49,7 +49,7 @@ impl Place {
         Self {
             is_background: job.spec.kind.is_background(),
             priority: job.spec.priority,
-            age: job.created.as_unix_millis() / AGE_MILLIS,
+            age: job.created.as_unix_millis() / AGE_BUCKET_MILLIS,
             bytes: Reverse(job.weight()),
             created: job.created,
             id: job.id,
@@ -59,12 +59,12 @@ impl Place {
 
 /// A fraction of the ready work.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Part {
+pub(super) struct Fraction {
     pub numerator: u64,
     pub denominator: u64,
 }
 
-impl Part {
+impl Fraction {
     pub(super) const HALF: Self = Self { numerator: 1, denominator: 2 };
 
     pub(super) fn of(self, bytes: u64) -> u64 {
@@ -87,9 +87,9 @@ struct Waiting {
 #[derive(Debug, Default)]
 pub(super) struct Ready {
     /// Jobs that this peer may start or grant to a suitable peer.
-    jobs: BTreeMap<Place, Waiting>,
+    jobs: BTreeMap<OrderKey, Waiting>,
     /// Weights of the jobs reserved for other peers, by peer.
-    elsewhere: BTreeMap<(PeerId, Place), u64>,
+    reserved: BTreeMap<(PeerId, OrderKey), u64>,
     /// Total weight of `jobs`.
     bytes: u64,
 }
@@ -99,39 +99,39 @@ impl Ready {
         let target = job.spec.target();
         let batch_bytes = (target.is_some() && job.spec.is_batchable()).then_some(job.spec.bytes);
         let waiting = Waiting { weight: job.weight(), target, batch_bytes };
-        let before = self.jobs.insert(Place::of(job), waiting);
+        let before = self.jobs.insert(OrderKey::of(job), waiting);
         assert!(before.is_none(), "a job must be queued only once");
         self.bytes = self.bytes.saturating_add(job.weight());
     }
 
     /// Adds a job that only `holder` may run.
-    pub(super) fn insert_for(&mut self, holder: PeerId, job: &Job) {
-        let before = self.elsewhere.insert((holder, Place::of(job)), job.weight());
+    pub(super) fn insert_reserved(&mut self, holder: PeerId, job: &Job) {
+        let before = self.reserved.insert((holder, OrderKey::of(job)), job.weight());
         assert!(before.is_none(), "a job must be queued only once");
     }
 
     /// Removes a job. Returns whether it was present.
     pub(super) fn remove(&mut self, job: &Job) -> bool {
-        let place = Place::of(job);
-        if let Some(Waiting { weight, .. }) = self.jobs.remove(&place) {
+        let key = OrderKey::of(job);
+        if let Some(Waiting { weight, .. }) = self.jobs.remove(&key) {
             self.bytes = self.bytes.saturating_sub(weight);
             return true;
         }
-        job.spec.holder.is_some_and(|holder| self.elsewhere.remove(&(holder, place)).is_some())
+        job.spec.holder.is_some_and(|holder| self.reserved.remove(&(holder, key)).is_some())
     }
 
     /// Returns the id and weight of each job reserved for `peer`, in execution order.
-    pub(super) fn for_alone(&self, peer: PeerId) -> impl Iterator<Item = (JobId, u64)> {
+    pub(super) fn reserved_for(&self, peer: PeerId) -> impl Iterator<Item = (JobId, u64)> {
         let of_peer = self
-            .elsewhere
-            .range((peer, Place::FIRST)..)
+            .reserved
+            .range((peer, OrderKey::FIRST)..)
             .take_while(move |((of, _), _)| *of == peer);
-        of_peer.map(|((_, place), weight)| (place.id, *weight))
+        of_peer.map(|((_, key), weight)| (key.id, *weight))
     }
 
     /// Returns the peers that have reserved jobs.
     pub(super) fn holders(&self) -> Vec<PeerId> {
-        let mut holders: Vec<PeerId> = self.elsewhere.keys().map(|(holder, _)| *holder).collect();
+        let mut holders: Vec<PeerId> = self.reserved.keys().map(|(holder, _)| *holder).collect();
         holders.dedup();
         holders
     }
@@ -139,36 +139,36 @@ impl Ready {
     /// Removes and returns the next background or foreground job. With `batches`, a small copy job
     /// is followed by the rest of its batch.
     ///
-    /// `under_way` counts the occupied slots per target. Once a target has half of the `slots`,
+    /// `slots_by_target` counts the occupied slots per target. Once a target has half of the `slots`,
     /// other targets' jobs of the same priority go first. Once it has all but one, other targets'
     /// jobs of any priority do.
     pub(super) fn pop(
         &mut self,
         is_background: bool,
         slots: usize,
-        under_way: &BTreeMap<PeerId, usize>,
+        slots_by_target: &BTreeMap<PeerId, usize>,
         batches: bool,
     ) -> Option<Vec<JobId>> {
-        let first = self.next(is_background, slots, under_way)?;
-        let places = if batches { self.batch(first) } else { vec![first] };
-        for place in &places {
-            if let Some(Waiting { weight, .. }) = self.jobs.remove(place) {
+        let first = self.next(is_background, slots, slots_by_target)?;
+        let keys = if batches { self.batch(first) } else { vec![first] };
+        for key in &keys {
+            if let Some(Waiting { weight, .. }) = self.jobs.remove(key) {
                 self.bytes = self.bytes.saturating_sub(weight);
             }
         }
-        Some(places.into_iter().map(|place| place.id).collect())
+        Some(keys.into_iter().map(|key| key.id).collect())
     }
 
     /// Returns `first` and, if it copies a small block, the next such jobs with the same priority
     /// and target that fit in a batch.
-    fn batch(&self, first: Place) -> Vec<Place> {
-        let mut places = vec![first];
+    fn batch(&self, first: OrderKey) -> Vec<OrderKey> {
+        let mut keys = vec![first];
         let Some(&Waiting { target, batch_bytes: Some(mut total), .. }) = self.jobs.get(&first)
         else {
-            return places;
+            return keys;
         };
-        for (place, job) in self.jobs.range(first..).skip(1).take(OVERTAKEN_MAX) {
-            if place.priority != first.priority || places.len() == REPAIR_BATCH_BLOCKS_MAX {
+        for (key, job) in self.jobs.range(first..).skip(1).take(LOOKAHEAD_JOBS_MAX) {
+            if key.priority != first.priority || keys.len() == REPAIR_BATCH_BLOCKS_MAX {
                 break;
             }
             if let Some(bytes) = job.batch_bytes.filter(|_| job.target == target) {
@@ -176,34 +176,36 @@ impl Ready {
                 if total > REPAIR_BATCH_BYTES_MAX {
                     break;
                 }
-                places.push(*place);
+                keys.push(*key);
             }
         }
-        places
+        keys
     }
 
     fn next(
         &self,
         is_background: bool,
         slots: usize,
-        under_way: &BTreeMap<PeerId, usize>,
-    ) -> Option<Place> {
+        slots_by_target: &BTreeMap<PeerId, usize>,
+    ) -> Option<OrderKey> {
         let (first, _) = self.of_kind(is_background).next()?;
-        let has_less_than = |job: &Waiting, most: usize| {
-            job.target.and_then(|target| under_way.get(&target)).is_none_or(|slots| *slots < most)
+        let has_less_than = |job: &Waiting, limit: usize| {
+            job.target
+                .and_then(|target| slots_by_target.get(&target))
+                .is_none_or(|slots| *slots < limit)
         };
-        let jobs = || self.of_kind(is_background).take(OVERTAKEN_MAX);
-        let is_equal = |(place, _): &(&Place, &Waiting)| place.priority == first.priority;
+        let jobs = || self.of_kind(is_background).take(LOOKAHEAD_JOBS_MAX);
+        let is_equal = |(key, _): &(&OrderKey, &Waiting)| key.priority == first.priority;
         let half = slots.div_ceil(2);
         let equal = jobs().take_while(is_equal).find(|(_, job)| has_less_than(job, half));
         let any = || jobs().find(|(_, job)| has_less_than(job, slots - 1));
-        Some(equal.or_else(any).map_or(*first, |(place, _)| *place))
+        Some(equal.or_else(any).map_or(*first, |(key, _)| *key))
     }
 
     /// Returns the background or foreground jobs, in execution order.
-    fn of_kind(&self, is_background: bool) -> impl Iterator<Item = (&Place, &Waiting)> {
-        let from = Place { is_background, ..Place::FIRST };
-        self.jobs.range(from..).take_while(move |(place, _)| place.is_background == is_background)
+    fn of_kind(&self, is_background: bool) -> impl Iterator<Item = (&OrderKey, &Waiting)> {
+        let from = OrderKey { is_background, ..OrderKey::FIRST };
+        self.jobs.range(from..).take_while(move |(key, _)| key.is_background == is_background)
     }
 
     /// Returns whether a foreground job is ready.
@@ -232,25 +234,25 @@ impl Ready {
     /// Cost: O(jobs examined · log origins).
     pub(super) fn choose(
         &self,
-        share: Share,
-        part: Part,
-        suits: impl Fn(JobId) -> Suits,
+        share: StealAmount,
+        part: Fraction,
+        suits: impl Fn(JobId) -> Affinity,
     ) -> Vec<JobId> {
         let mut classes: [Vec<Candidate>; 2] = [Vec::new(), Vec::new()];
         let mut seen_bytes = 0u64;
-        for (place, &Waiting { weight: bytes, .. }) in self.jobs.iter().take(SCAN_JOBS_MAX) {
+        for (key, &Waiting { weight: bytes, .. }) in self.jobs.iter().take(SCAN_JOBS_MAX) {
             seen_bytes = seen_bytes.saturating_add(bytes);
-            let rank = (place.is_background, place.priority);
-            let candidate = Candidate { id: place.id, rank, bytes };
-            match suits(place.id) {
-                Suits::Well => classes[0].push(candidate),
-                Suits::Enough => classes[1].push(candidate),
-                Suits::Not => {}
+            let rank = (key.is_background, key.priority);
+            let candidate = Candidate { id: key.id, rank, bytes };
+            match suits(key.id) {
+                Affinity::Well => classes[0].push(candidate),
+                Affinity::Enough => classes[1].push(candidate),
+                Affinity::Not => {}
             }
         }
         let first = classes.iter().flatten().map(|candidate| candidate.id).next();
         let mut chosen = Vec::new();
-        if share == Share::Half {
+        if share == StealAmount::Half {
             let mut quota = part.of(seen_bytes);
             for class in &classes {
                 quota = divide(class, quota, &mut chosen);

@@ -23,9 +23,9 @@ const DOUBLINGS_MAX: u32 = 16;
 #[derive(Debug)]
 enum Phase {
     /// The peer had work at the last check.
-    Content,
+    Busy,
     /// Waiting for a grant from a peer that announced work.
-    Asking { ask: u64, until: Instant },
+    Stealing { ask: u64, until: Instant },
     /// Backing off until the next search. `search` is the outstanding search request, if any.
     Pausing { search: Option<u64>, until: Instant },
 }
@@ -37,16 +37,16 @@ impl Phase {
 
 /// The kinds of job that this peer could start now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Hunger {
+pub(super) enum FreeSlots {
     None,
     /// Only foreground jobs. The peer follows hints but does not search.
-    Waited,
+    ForegroundOnly,
     Any,
 }
 
 /// Identifies a grant by its request id and sequence number.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Answer {
+pub(super) struct GrantId {
     pub ask: u64,
     pub number: u32,
 }
@@ -54,7 +54,7 @@ pub(super) struct Answer {
 /// The kind of an open request, in eviction order. A request with a single response has probably
 /// been answered or lost by the time it is evicted, whereas a waiter has no other way to get work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Purpose {
+pub(super) enum RequestKind {
     /// A load comparison. At most one is open per peer.
     Compare,
     /// A search or steal request, for work now.
@@ -65,11 +65,11 @@ pub(super) enum Purpose {
 
 /// A request that may still receive a grant.
 #[derive(Clone, Copy, Debug)]
-struct Ask {
+struct OpenRequest {
     /// The peer that may respond, or `None` for any known peer.
     peer: Option<PeerId>,
     until: Instant,
-    purpose: Purpose,
+    purpose: RequestKind,
     /// Bit set of the grant numbers received.
     answered: u32,
 }
@@ -82,7 +82,7 @@ pub(super) struct Thief {
     own: PeerId,
     /// The other live peers, sorted by id.
     peers: Vec<PeerId>,
-    asks: BTreeMap<u64, Ask>,
+    requests: BTreeMap<u64, OpenRequest>,
     phase: Phase,
     /// Consecutive pauses without finding work, including the current one. At least
     /// [`DOUBLINGS_MAX`] while this peer is a waiter.
@@ -98,7 +98,7 @@ impl Thief {
             policy,
             prng,
             peers: Vec::new(),
-            asks: BTreeMap::new(),
+            requests: BTreeMap::new(),
             phase: Phase::SEARCH,
             misses: 0,
             hint: None,
@@ -125,10 +125,10 @@ impl Thief {
     }
 
     /// Advances the search, given what this peer could start now.
-    pub(super) fn hunger(&mut self, now: Instant, hunger: Hunger, out: &mut Vec<Output>) {
-        let is_asking = matches!(&self.phase, Phase::Asking { .. });
-        let is_hungry = hunger == Hunger::Any;
-        if hunger != Hunger::None
+    pub(super) fn poll(&mut self, now: Instant, free_slots: FreeSlots, out: &mut Vec<Output>) {
+        let is_asking = matches!(&self.phase, Phase::Stealing { .. });
+        let is_idle = free_slots == FreeSlots::Any;
+        if free_slots != FreeSlots::None
             && !is_asking
             && let Some((peer, until)) = self.hint.take()
             && until > now
@@ -137,21 +137,21 @@ impl Thief {
         }
         match &self.phase {
             // Pause first: peers that got equal shares run out of work at about the same time.
-            Phase::Content if is_hungry => self.pause(now, None),
-            Phase::Pausing { until, .. } if *until <= now && is_hungry => self.search(now, out),
-            Phase::Pausing { .. } if !is_hungry => {
-                self.phase = Phase::Content;
+            Phase::Busy if is_idle => self.pause(now, None),
+            Phase::Pausing { until, .. } if *until <= now && is_idle => self.search(now, out),
+            Phase::Pausing { .. } if !is_idle => {
+                self.phase = Phase::Busy;
                 self.misses = 0;
             }
-            Phase::Asking { until, .. } if *until <= now => self.pause(now, None),
-            Phase::Content | Phase::Pausing { .. } | Phase::Asking { .. } => {}
+            Phase::Stealing { until, .. } if *until <= now => self.pause(now, None),
+            Phase::Busy | Phase::Pausing { .. } | Phase::Stealing { .. } => {}
         }
     }
 
     pub(super) const fn next_deadline(&self) -> Option<Instant> {
         match &self.phase {
-            Phase::Content => None,
-            Phase::Asking { until, .. } | Phase::Pausing { until, .. } => Some(*until),
+            Phase::Busy => None,
+            Phase::Stealing { until, .. } | Phase::Pausing { until, .. } => Some(*until),
         }
     }
 
@@ -163,7 +163,7 @@ impl Thief {
             self.wait(now, out);
             None
         } else if asked > 0 {
-            let ask = self.ask(now, None, Purpose::Search);
+            let ask = self.ask(now, None, RequestKind::Search);
             self.pass_on(ask, self.own, asked.min(WORK_SEEK_PEERS_MAX), out);
             Some(ask)
         } else {
@@ -172,7 +172,7 @@ impl Thief {
         self.pause(now, search);
     }
 
-    pub(super) fn anybody(&mut self) -> Option<PeerId> {
+    pub(super) fn random_peer(&mut self) -> Option<PeerId> {
         let pick = self.prng.index(self.peers.len())?;
         self.peers.get(pick).copied()
     }
@@ -180,45 +180,46 @@ impl Thief {
     /// Sends the search of `thief` to a random other peer, unless `more` is 0.
     pub(super) fn pass_on(&mut self, ask: u64, thief: PeerId, more: u8, out: &mut Vec<Output>) {
         let Some(more) = more.checked_sub(1) else { return };
-        let place = self.peers.binary_search(&thief).ok();
-        let count = self.peers.len() - usize::from(place.is_some());
+        let position = self.peers.binary_search(&thief).ok();
+        let count = self.peers.len() - usize::from(position.is_some());
         let Some(pick) = self.prng.index(count) else { return };
-        let pick = pick + usize::from(place.is_some_and(|place| pick >= place));
+        let pick = pick + usize::from(position.is_some_and(|position| pick >= position));
         let Some(to) = self.peers.get(pick).copied() else { return };
         out.push(Output::Send { to, message: Message::Seek { ask, thief, more } });
     }
 
     /// Opens a request that `peer`, or any known peer if `None`, may respond to. Returns its id.
-    pub(super) fn ask(&mut self, now: Instant, peer: Option<PeerId>, purpose: Purpose) -> u64 {
-        let is_again =
-            |ask: &Ask| purpose == Purpose::Compare && ask.purpose == purpose && ask.peer == peer;
-        self.asks.retain(|_, ask| ask.until > now && !is_again(ask));
-        while self.asks.len() >= WORK_REQUESTS_MAX {
-            let first = self.asks.iter().min_by_key(|(_, ask)| (ask.purpose, ask.until));
-            let Some(name) = first.map(|(name, _)| *name) else { break };
-            self.asks.remove(&name);
+    pub(super) fn ask(&mut self, now: Instant, peer: Option<PeerId>, purpose: RequestKind) -> u64 {
+        let is_again = |ask: &OpenRequest| {
+            purpose == RequestKind::Compare && ask.purpose == purpose && ask.peer == peer
+        };
+        self.requests.retain(|_, ask| ask.until > now && !is_again(ask));
+        while self.requests.len() >= WORK_REQUESTS_MAX {
+            let first = self.requests.iter().min_by_key(|(_, ask)| (ask.purpose, ask.until));
+            let Some(id) = first.map(|(id, _)| *id) else { break };
+            self.requests.remove(&id);
         }
-        let name = self.prng.next_u64();
+        let id = self.prng.next_u64();
         let until = now.after(2 * WORK_WAIT);
-        self.asks.insert(name, Ask { peer, until, purpose, answered: 0 });
-        name
+        self.requests.insert(id, OpenRequest { peer, until, purpose, answered: 0 });
+        id
     }
 
     /// Handles a load announcement, either a response to a wait request or a hint.
-    pub(super) fn told(
+    pub(super) fn on_load(
         &mut self,
         now: Instant,
         from: PeerId,
         ask: u64,
         load: Load,
-        is_hungry: bool,
+        is_idle: bool,
         out: &mut Vec<Output>,
     ) {
         if load.jobs == 0 {
             return;
         }
-        let is_ours = self.asks.get(&ask).is_some_and(|open| open.peer == Some(from));
-        if is_ours && is_hungry && matches!(self.phase, Phase::Pausing { .. }) {
+        let is_ours = self.requests.get(&ask).is_some_and(|open| open.peer == Some(from));
+        if is_ours && is_idle && matches!(self.phase, Phase::Pausing { .. }) {
             self.steal(now, from, out);
         } else if !is_ours && self.knows(from) {
             // Follow the hint when a slot is free.
@@ -227,9 +228,9 @@ impl Thief {
     }
 
     fn steal(&mut self, now: Instant, peer: PeerId, out: &mut Vec<Output>) {
-        let ask = self.ask(now, Some(peer), Purpose::Search);
+        let ask = self.ask(now, Some(peer), RequestKind::Search);
         out.push(Output::Send { to: peer, message: Message::Steal { ask } });
-        self.phase = Phase::Asking { ask, until: now.after(self.policy.patience) };
+        self.phase = Phase::Stealing { ask, until: now.after(self.policy.patience) };
     }
 
     /// Records a grant. Returns whether it has jobs, matches an open request and is not a
@@ -238,25 +239,25 @@ impl Thief {
         &mut self,
         now: Instant,
         from: PeerId,
-        answer: Answer,
+        answer: GrantId,
         is_empty: bool,
     ) -> bool {
-        let Answer { ask, number } = answer;
+        let GrantId { ask, number } = answer;
         let Some(bit) = 1u32.checked_shl(number) else { return false };
         let is_known = self.knows(from);
-        let Some(open) = self.asks.get_mut(&ask) else { return false };
+        let Some(open) = self.requests.get_mut(&ask) else { return false };
         let may_answer = open.peer.map_or(is_known, |peer| peer == from);
         if !may_answer || open.until <= now || open.answered & bit != 0 {
             return false;
         }
         open.answered |= if is_empty { 0 } else { bit };
-        if open.purpose != Purpose::Wait {
-            self.asks.remove(&ask);
+        if open.purpose != RequestKind::Wait {
+            self.requests.remove(&ask);
         }
         let awaited = match &self.phase {
-            Phase::Asking { ask, .. } => Some(*ask),
+            Phase::Stealing { ask, .. } => Some(*ask),
             Phase::Pausing { search, .. } => *search,
-            Phase::Content => None,
+            Phase::Busy => None,
         };
         if is_empty {
             // An empty grant does not close a wait request, because work may arrive later.
@@ -267,7 +268,7 @@ impl Thief {
         }
         self.misses = 0;
         if awaited == Some(ask) {
-            self.phase = Phase::Content;
+            self.phase = Phase::Busy;
         }
         true
     }
@@ -301,7 +302,7 @@ impl Thief {
         let distances = (0..usize::BITS).map(|bit| 1usize << bit);
         for distance in distances.take_while(|distance| *distance <= count) {
             if let Some(peer) = self.before(distance) {
-                let ask = self.ask(now, Some(peer), Purpose::Wait);
+                let ask = self.ask(now, Some(peer), RequestKind::Wait);
                 out.push(Output::Send { to: peer, message: Message::Wait { ask } });
             }
         }

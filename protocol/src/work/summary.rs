@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use super::job::{Job, JobId, JobKind};
-use super::ledger::State;
-use super::message::Lent;
+use super::message::LeasedJob;
 use super::queue::Queue;
+use super::table::State;
 use crate::limits::CLUSTER_PEERS_MAX;
 use crate::{PeerId, WallTime};
 
@@ -57,22 +57,22 @@ pub struct Summary {
 
 /// Jobs granted to and received from each peer.
 #[derive(Debug, Default)]
-pub(super) struct Moves {
+pub(super) struct StealStats {
     given: BTreeMap<PeerId, Tally>,
     got: BTreeMap<PeerId, Tally>,
 }
 
-impl Moves {
-    pub(super) fn gave(&mut self, to: PeerId, jobs: &[Lent]) {
+impl StealStats {
+    pub(super) fn gave(&mut self, to: PeerId, jobs: &[LeasedJob]) {
         count(&mut self.given, to, jobs);
     }
 
-    pub(super) fn got(&mut self, from: PeerId, jobs: &[Lent]) {
+    pub(super) fn got(&mut self, from: PeerId, jobs: &[LeasedJob]) {
         count(&mut self.got, from, jobs);
     }
 }
 
-fn count(tallies: &mut BTreeMap<PeerId, Tally>, peer: PeerId, jobs: &[Lent]) {
+fn count(tallies: &mut BTreeMap<PeerId, Tally>, peer: PeerId, jobs: &[LeasedJob]) {
     if jobs.is_empty() {
         return;
     }
@@ -90,7 +90,7 @@ impl Queue {
     /// Returns the number of own jobs, excluding dead letters. Cost: O(1).
     #[must_use]
     pub fn depth(&self) -> usize {
-        self.ledger.len() - self.ledger.dead()
+        self.table.len() - self.table.dead()
     }
 
     /// Returns the queue's statistics. Cost: O(jobs).
@@ -103,7 +103,7 @@ impl Queue {
             got: self.moves.got.clone(),
             ..Summary::default()
         };
-        for entry in self.ledger.iter() {
+        for entry in self.table.iter() {
             match entry.state {
                 State::Ready => summary.ready += 1,
                 State::Pausing { .. } => summary.pausing += 1,
@@ -125,12 +125,12 @@ impl Queue {
     /// Returns whether one of this peer's jobs has failed permanently.
     #[must_use]
     pub fn is_dead_letter(&self, job: JobId) -> bool {
-        self.ledger.get(job).is_some_and(|entry| matches!(entry.state, State::Dead { .. }))
+        self.table.get(job).is_some_and(|entry| matches!(entry.state, State::Dead { .. }))
     }
 
     /// Returns the dead letters in id order. Cost: O(jobs).
     pub fn dead_letters(&self) -> impl Iterator<Item = DeadLetter> + '_ {
-        self.ledger.iter().filter_map(|entry| match &entry.state {
+        self.table.iter().filter_map(|entry| match &entry.state {
             State::Dead { reason } => {
                 Some(DeadLetter { job: entry.job.clone(), reason: reason.clone() })
             }

@@ -5,8 +5,8 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use super::{
-    Change, Input, Job, JobId, JobKind, JobSpec, LeaseName, Lent, Message, Outcome, Output, Policy,
-    Priority, Queue, Row, Subject, Suits,
+    Affinity, Change, Input, Job, JobId, JobKind, JobSpec, LeaseId, LeasedJob, Message, Outcome,
+    Output, Policy, Priority, Queue, Row, Subject,
 };
 use crate::{Cid, Codec, Instant, PeerId, Prng, WallTime};
 
@@ -60,13 +60,13 @@ impl Stored {
 }
 
 /// Peer 1's queue, with its storage and clock.
-pub(super) struct Desk {
+pub(super) struct Harness {
     pub queue: Queue,
     pub stored: Stored,
     pub now: Instant,
 }
 
-impl Desk {
+impl Harness {
     pub(super) fn new() -> Self {
         Self::from_stored(Stored::default())
     }
@@ -84,7 +84,7 @@ impl Desk {
 
     pub(super) fn step(&mut self, input: Input) -> Vec<Output> {
         let mut out = Vec::new();
-        self.queue.handle(self.now, input, &|_, _| Suits::Enough, &mut out);
+        self.queue.handle(self.now, input, &|_, _| Affinity::Enough, &mut out);
         for output in &out {
             if let Output::Store(change) = output {
                 self.stored.apply(change);
@@ -93,15 +93,15 @@ impl Desk {
         out
     }
 
-    pub(super) fn hear(&mut self, from: u8, message: Message) -> Vec<Output> {
+    pub(super) fn deliver(&mut self, from: u8, message: Message) -> Vec<Output> {
         self.step(Input::Message { from: id(from), message })
     }
 
-    pub(super) fn finish(&mut self, lease: LeaseName, outcome: Outcome) -> Vec<Output> {
+    pub(super) fn finish(&mut self, lease: LeaseId, outcome: Outcome) -> Vec<Output> {
         self.step(Input::Finished { lease, outcome })
     }
 
-    pub(super) fn fail(&mut self, lease: LeaseName) -> Vec<Output> {
+    pub(super) fn fail(&mut self, lease: LeaseId) -> Vec<Output> {
         self.finish(lease, Outcome::Failed { reason: "no such luck".to_owned() })
     }
 
@@ -111,19 +111,19 @@ impl Desk {
     }
 
     /// Submits a job that must start immediately.
-    pub(super) fn begin(&mut self) -> LeaseName {
-        begun(&self.step(enqueue(0, replicate(1)))).expect("nothing else is running")
+    pub(super) fn begin(&mut self) -> LeaseId {
+        started_lease(&self.step(enqueue(0, replicate(1)))).expect("nothing else is running")
     }
 }
 
-pub(super) fn begun(out: &[Output]) -> Option<LeaseName> {
+pub(super) fn started_lease(out: &[Output]) -> Option<LeaseId> {
     out.iter().find_map(|output| {
         let Output::Run { job, token } = output else { return None };
-        Some(LeaseName { job: job.id, token: *token })
+        Some(LeaseId { job: job.id, token: *token })
     })
 }
 
-pub(super) fn granted(out: &[Output]) -> Option<(u64, u32, Vec<Lent>)> {
+pub(super) fn granted(out: &[Output]) -> Option<(u64, u32, Vec<LeasedJob>)> {
     out.iter().find_map(|output| {
         let Output::Send { message, .. } = output else { return None };
         let Message::Grant { ask, number, jobs, .. } = message else { return None };
@@ -131,7 +131,7 @@ pub(super) fn granted(out: &[Output]) -> Option<(u64, u32, Vec<Lent>)> {
     })
 }
 
-pub(super) fn lent(number: u64) -> Lent {
+pub(super) fn lent(number: u64) -> LeasedJob {
     let job_id = JobId { origin: id(2), number };
     let created = WallTime::from_unix_millis(number);
     let job = Job {
@@ -140,16 +140,16 @@ pub(super) fn lent(number: u64) -> Lent {
         attempts: 0,
         created,
     };
-    Lent { job, token: 300 + number, lease_ms: 30_000 }
+    LeasedJob { job, token: 300 + number, lease_ms: 30_000 }
 }
 
 /// Returns a queue with one running job and one leased to peer 2, and that lease.
-pub(super) fn with_one_lent() -> (Desk, LeaseName) {
-    let mut desk = Desk::new();
-    desk.begin();
-    desk.step(enqueue(1, replicate(1)));
-    let out = desk.hear(2, Message::Steal { ask: 9 });
+pub(super) fn with_one_lent() -> (Harness, LeaseId) {
+    let mut harness = Harness::new();
+    harness.begin();
+    harness.step(enqueue(1, replicate(1)));
+    let out = harness.deliver(2, Message::Steal { ask: 9 });
     let (9, 0, jobs) = granted(&out).unwrap() else { panic!("{out:?}") };
     let [lent] = &jobs[..] else { panic!("{out:?}") };
-    (desk, LeaseName { job: lent.job.id, token: lent.token })
+    (harness, LeaseId { job: lent.job.id, token: lent.token })
 }

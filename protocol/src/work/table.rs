@@ -42,7 +42,7 @@ impl Entry {
 
 /// The jobs that originate at this peer.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct JobTable {
     entries: BTreeMap<JobId, Entry>,
     /// When backoffs and leases expire.
     deadlines: BTreeSet<(Instant, JobId)>,
@@ -51,9 +51,9 @@ pub(super) struct Ledger {
     dead: usize,
 }
 
-impl Ledger {
+impl JobTable {
     pub(super) fn insert(&mut self, job: Job, state: State) {
-        self.note(job.id, &state);
+        self.track_state(job.id, &state);
         self.subjects.insert((job.spec.kind, job.spec.subject, job.id));
         let before = self.entries.insert(job.id, Entry { job, state });
         assert!(before.is_none(), "job numbers must be unique");
@@ -63,19 +63,19 @@ impl Ledger {
     pub(super) fn set(&mut self, id: JobId, state: State) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let before = core::mem::replace(&mut entry.state, state.clone());
-        self.unnote(id, &before);
-        self.note(id, &state);
+        self.untrack_state(id, &before);
+        self.track_state(id, &state);
     }
 
     pub(super) fn remove(&mut self, id: JobId) -> Option<Entry> {
         let entry = self.entries.remove(&id)?;
-        self.unnote(id, &entry.state);
+        self.untrack_state(id, &entry.state);
         self.subjects.remove(&(entry.job.spec.kind, entry.job.spec.subject, id));
         Some(entry)
     }
 
     /// Returns the jobs with this kind and subject. Cost: O(log jobs), plus O(1) per result.
-    pub(super) fn about(
+    pub(super) fn with_subject(
         &self,
         kind: JobKind,
         subject: Subject,
@@ -89,21 +89,21 @@ impl Ledger {
 
     /// Returns the job that `spec` duplicates, if any. Dead letters match only if the kind is
     /// rediscoverable.
-    pub(super) fn same(&self, spec: &JobSpec) -> Option<&Entry> {
+    pub(super) fn find_duplicate(&self, spec: &JobSpec) -> Option<&Entry> {
         let may_be_dead = spec.kind.is_found_again();
         let counts = |entry: &&Entry| may_be_dead || !matches!(entry.state, State::Dead { .. });
-        let mut about = self.about(spec.kind, spec.subject).filter(counts);
-        about.find(|entry| entry.job.spec.payload == spec.payload)
+        let mut with_subject = self.with_subject(spec.kind, spec.subject).filter(counts);
+        with_subject.find(|entry| entry.job.spec.payload == spec.payload)
     }
 
     /// Returns the dead letters with this kind and subject.
-    pub(super) fn letters(&self, kind: JobKind, subject: Subject) -> Vec<JobId> {
-        let dead = self.about(kind, subject);
+    pub(super) fn dead_letters(&self, kind: JobKind, subject: Subject) -> Vec<JobId> {
+        let dead = self.with_subject(kind, subject);
         let dead = dead.filter(|entry| matches!(entry.state, State::Dead { .. }));
         dead.map(|entry| entry.job.id).collect()
     }
 
-    fn note(&mut self, id: JobId, state: &State) {
+    fn track_state(&mut self, id: JobId, state: &State) {
         match state {
             State::Pausing { until } | State::Granted { until, .. } => {
                 self.deadlines.insert((*until, id));
@@ -113,7 +113,7 @@ impl Ledger {
         }
     }
 
-    fn unnote(&mut self, id: JobId, state: &State) {
+    fn untrack_state(&mut self, id: JobId, state: &State) {
         match state {
             State::Pausing { until } | State::Granted { until, .. } => {
                 self.deadlines.remove(&(*until, id));
