@@ -90,3 +90,10 @@ pub(crate) mod work {
     pub use crate::work::LeasedJob as Lent;
     pub use crate::work::StealAmount as Share;
 }
+
+/// Earlier names in [`crate::dag`].
+pub(crate) mod dag {
+    pub use crate::dag::AuditResult as Audited;
+    pub use crate::dag::BlockPaths as Ways;
+    pub use crate::dag::BlockRequest as Wanted;
+}

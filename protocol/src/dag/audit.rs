@@ -37,7 +37,7 @@ pub enum AuditStep {
 
 /// The result of a successful audit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Audited {
+pub struct AuditResult {
     pub content: Content,
     /// Total bytes of all blocks, counting each occurrence. IPFS tools call this the cumulative
     /// size.
@@ -102,7 +102,7 @@ enum Shape {
 
 /// A node that has been read and has unfinished links.
 #[derive(Debug)]
-struct Open {
+struct OpenNode {
     cid: Cid,
     shape: Shape,
     /// The declared file bytes in this node and its descendants.
@@ -122,7 +122,7 @@ struct Open {
 
 /// The totals of a finished subtree.
 #[derive(Clone, Copy, Debug)]
-struct Below {
+struct Subtree {
     file_bytes: Option<u64>,
     dag_bytes: u64,
     height: usize,
@@ -130,7 +130,7 @@ struct Below {
 
 /// An occurrence of a requested leaf: its parent's depth on the path, and the declared size.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct LeafPosition {
     depth: usize,
     said: Option<u64>,
 }
@@ -143,37 +143,37 @@ struct Place {
 #[derive(Debug)]
 pub struct Audit {
     root: Cid,
-    path: Vec<Open>,
+    path: Vec<OpenNode>,
     on_path: BTreeSet<Cid>,
     links_open: usize,
     /// Nodes requested so far.
-    nodes_named: usize,
+    nodes_requested: usize,
     reading: BTreeSet<Cid>,
     /// Nodes that were read ahead.
-    read: BTreeMap<Cid, Open>,
-    done: BTreeMap<Cid, Below>,
-    measuring: BTreeMap<Cid, Vec<Place>>,
-    measured: Measured,
-    found: Option<Audited>,
+    read: BTreeMap<Cid, OpenNode>,
+    done: BTreeMap<Cid, Subtree>,
+    measuring: BTreeMap<Cid, Vec<LeafPosition>>,
+    measured: LeafLengths,
+    found: Option<AuditResult>,
 }
 
 impl Audit {
     /// Starts an audit at `root`.
     #[must_use]
     pub fn new(root: Cid) -> Self {
-        let mut start = Open::new(root, Shape::Start, None, 0);
+        let mut start = OpenNode::new(root, Shape::Start, None, 0);
         start.link(Edge { cid: root, said: None });
         Self {
             root,
             path: vec![start],
             on_path: BTreeSet::new(),
             links_open: 1,
-            nodes_named: 0,
+            nodes_requested: 0,
             reading: BTreeSet::new(),
             read: BTreeMap::new(),
             done: BTreeMap::new(),
             measuring: BTreeMap::new(),
-            measured: Measured::default(),
+            measured: LeafLengths::default(),
             found: None,
         }
     }
@@ -188,8 +188,8 @@ impl Audit {
     pub fn next_step(&mut self) -> Result<Option<AuditStep>, AuditError> {
         loop {
             if let Some(cid) = self.next_node() {
-                self.nodes_named += 1;
-                if self.nodes_named > AUDIT_NODES_MAX {
+                self.nodes_requested += 1;
+                if self.nodes_requested > AUDIT_NODES_MAX {
                     return Err(AuditError::TooManyNodes { root: self.root });
                 }
                 self.reading.insert(cid);
@@ -201,7 +201,7 @@ impl Audit {
             let Some(Edge { cid, said }) = self.path[depth].leaves.pop() else { return Ok(None) };
             self.links_open -= 1;
             self.path[depth].measuring += 1;
-            let place = Place { depth, said };
+            let place = LeafPosition { depth, said };
             if let Some(bytes) = self.measured.bytes_of(&cid) {
                 self.add_leaf(cid, bytes, place)?;
                 self.settle()?;
@@ -221,7 +221,8 @@ impl Audit {
     /// Any [`AuditError`].
     pub fn node(&mut self, cid: Cid, bytes: &Bytes) -> Result<(), AuditError> {
         if self.reading.remove(&cid) {
-            let open = Open::of(cid, bytes).map_err(|source| AuditError::Block { cid, source })?;
+            let open =
+                OpenNode::of(cid, bytes).map_err(|source| AuditError::Block { cid, source })?;
             self.read.insert(cid, open);
             self.settle()?;
         }
@@ -267,7 +268,7 @@ impl Audit {
 
     /// Returns the result once the audit is complete.
     #[must_use]
-    pub const fn found(&self) -> Option<Audited> {
+    pub const fn found(&self) -> Option<AuditResult> {
         self.found
     }
 
@@ -294,10 +295,10 @@ impl Audit {
         ahead.take(LOOK_AHEAD_LINKS).find(is_new)
     }
 
-    fn add_leaf(&mut self, cid: Cid, bytes: u64, place: Place) -> Result<(), AuditError> {
+    fn add_leaf(&mut self, cid: Cid, bytes: u64, place: LeafPosition) -> Result<(), AuditError> {
         let open = &mut self.path[place.depth];
         open.measuring -= 1;
-        let below = Below { file_bytes: Some(bytes), dag_bytes: bytes, height: 0 };
+        let below = Subtree { file_bytes: Some(bytes), dag_bytes: bytes, height: 0 };
         open.add(Edge { cid, said: place.said }, below)
     }
 
@@ -323,7 +324,7 @@ impl Audit {
         Ok(())
     }
 
-    fn enter(&mut self, open: Open) -> Result<(), AuditError> {
+    fn enter(&mut self, open: OpenNode) -> Result<(), AuditError> {
         let cid = open.cid;
         if self.path.len() == 1 && open.shape == Shape::Other {
             return Err(AuditError::Block { cid, source: DagError::NotAFile });
@@ -340,10 +341,10 @@ impl Audit {
     /// Pops the deepest node, whose descendants are all finished.
     fn leave(&mut self) {
         let Some(open) = self.path.pop() else { return };
-        let Open { cid, shape, file_bytes, dag_bytes, height, .. } = open;
+        let OpenNode { cid, shape, file_bytes, dag_bytes, height, .. } = open;
         if shape != Shape::Start {
             self.on_path.remove(&cid);
-            self.done.insert(cid, Below { file_bytes, dag_bytes, height });
+            self.done.insert(cid, Subtree { file_bytes, dag_bytes, height });
             return;
         }
         let size = match self.root.codec() {
@@ -351,11 +352,11 @@ impl Audit {
             Codec::DagPb => self.done.get(&self.root).and_then(|below| below.file_bytes),
         };
         let content = size.map_or(Content::Directory, |size| Content::File { size });
-        self.found = Some(Audited { content, dag_bytes });
+        self.found = Some(AuditResult { content, dag_bytes });
     }
 }
 
-impl Open {
+impl OpenNode {
     fn new(cid: Cid, shape: Shape, file_bytes: Option<u64>, dag_bytes: u64) -> Self {
         let (nodes, leaves) = (Vec::new(), Vec::new());
         Self { cid, shape, file_bytes, nodes, leaves, measuring: 0, dag_bytes, height: 0 }
@@ -397,7 +398,7 @@ impl Open {
     }
 
     /// Adds a finished child and checks it against the declared size.
-    fn add(&mut self, edge: Edge, below: Below) -> Result<(), AuditError> {
+    fn add(&mut self, edge: Edge, below: Subtree) -> Result<(), AuditError> {
         let wrong = |cid, source| Err(AuditError::Block { cid, source });
         if let Some(said) = edge.said {
             let Some(found) = below.file_bytes else {
@@ -423,12 +424,12 @@ impl Open {
 /// The lengths of the last [`AUDIT_LEAVES_REMEMBERED`] leaves, so that a repeated leaf such as
 /// zeros is requested once.
 #[derive(Debug, Default)]
-struct Measured {
+struct LeafLengths {
     bytes: BTreeMap<Cid, u64>,
     order: VecDeque<Cid>,
 }
 
-impl Measured {
+impl LeafLengths {
     fn remember(&mut self, cid: Cid, bytes: u64) {
         if self.bytes.insert(cid, bytes).is_some() {
             return;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::prelude::{any, prop_assert, prop_assert_eq, proptest};
 
-use super::audit::{Audit, AuditError, AuditStep, Audited};
+use super::audit::{Audit, AuditError, AuditResult, AuditStep};
 use super::directory::{self, Entry};
 use super::file::Block;
 use super::pb::{Link, Node};
@@ -25,15 +25,15 @@ struct Part {
 
 /// Builds DAGs, optionally with one wrong declared size.
 #[derive(Default)]
-struct Maker {
+struct DagBuilder {
     blocks: BTreeMap<Cid, Bytes>,
     /// File links created so far.
     links: u64,
     /// The index of the link to falsify, and the amount to add to its size.
-    lie: Option<(u64, i64)>,
+    misstatement: Option<(u64, i64)>,
 }
 
-impl Maker {
+impl DagBuilder {
     fn leaf(&mut self, bytes: Bytes) -> Part {
         let cid = Cid::of(Codec::Raw, &bytes);
         let len = bytes.len() as u64;
@@ -54,9 +54,10 @@ impl Maker {
         let mut unixfs = UnixFs::new(NodeKind::File);
         unixfs.data = (!data.is_empty()).then(|| Bytes::from_static(data));
         for child in children {
-            let bytes = child.file_bytes.expect("a file consists of files");
-            let lie = self.lie.filter(|(at, _)| *at == self.links).map_or(0, |(_, by)| by);
-            unixfs.block_sizes.push(bytes.saturating_add_signed(lie));
+            let bytes = child.file_bytes.expect("a file's children are files");
+            let misstatement =
+                self.misstatement.filter(|(at, _)| *at == self.links).map_or(0, |(_, by)| by);
+            unixfs.block_sizes.push(bytes.saturating_add_signed(misstatement));
             self.links += 1;
         }
         let size = data.len() as u64 + unixfs.block_sizes.iter().sum::<u64>();
@@ -113,7 +114,7 @@ impl Maker {
 
 /// The requests that an audit made.
 #[derive(Debug, Default)]
-struct Asked {
+struct RequestCounts {
     nodes: usize,
     leaves: usize,
     /// The most nodes in flight at once.
@@ -126,30 +127,30 @@ fn audit(
     blocks: &BTreeMap<Cid, Bytes>,
     window: usize,
     prng: &mut Prng,
-) -> Result<(Audited, Asked), AuditError> {
+) -> Result<(AuditResult, RequestCounts), AuditError> {
     let mut audit = Audit::new(root);
-    let (mut under_way, mut asked) = (Vec::new(), Asked::default());
+    let (mut in_flight, mut asked) = (Vec::new(), RequestCounts::default());
     let mut seen = std::collections::BTreeSet::new();
     while audit.found().is_none() {
-        while under_way.len() < window
+        while in_flight.len() < window
             && let Some(step) = audit.next_step()?
         {
             match step {
                 AuditStep::Read(cid) => {
-                    assert!(seen.insert(cid), "a node is asked for once");
+                    assert!(seen.insert(cid), "a node is requested only once");
                     asked.nodes += 1;
                 }
                 AuditStep::Measure(_) => asked.leaves += 1,
             }
-            under_way.push(step);
+            in_flight.push(step);
         }
-        let nodes = under_way.iter().filter(|step| matches!(step, AuditStep::Read(_))).count();
+        let nodes = in_flight.iter().filter(|step| matches!(step, AuditStep::Read(_))).count();
         asked.ahead = asked.ahead.max(nodes);
         if audit.found().is_some() {
             break;
         }
-        let at = prng.index(under_way.len()).expect("an audit that is not over asks");
-        match under_way.swap_remove(at) {
+        let at = prng.index(in_flight.len()).expect("an unfinished audit has a request in flight");
+        match in_flight.swap_remove(at) {
             AuditStep::Read(cid) => audit.node(cid, &blocks[&cid])?,
             AuditStep::Measure(cid) => {
                 assert!(audit.wants_leaf(&cid));
@@ -157,40 +158,40 @@ fn audit(
             }
         }
     }
-    assert!(under_way.is_empty(), "nothing is asked in vain");
+    assert!(in_flight.is_empty(), "no request is unnecessary");
     Ok((audit.found().unwrap(), asked))
 }
 
-fn quick(maker: &Maker, root: Cid) -> Result<Audited, AuditError> {
-    audit(root, &maker.blocks, 4, &mut Prng::new(1)).map(|(found, _)| found)
+fn quick(dag: &DagBuilder, root: Cid) -> Result<AuditResult, AuditError> {
+    audit(root, &dag.blocks, 4, &mut Prng::new(1)).map(|(found, _)| found)
 }
 
 proptest! {
     #[test]
-    fn what_tells_the_truth_is_counted_whole_in_any_order(
+    fn measures_a_correct_dag_in_any_response_order(
         seed in any::<u64>(), window in 1..9usize,
     ) {
-        let (mut prng, mut maker) = (Prng::new(seed), Maker::default());
-        let root = maker.random(&mut prng);
-        let (found, asked) = audit(root.cid, &maker.blocks, window, &mut prng).unwrap();
+        let (mut prng, mut dag) = (Prng::new(seed), DagBuilder::default());
+        let root = dag.random(&mut prng);
+        let (found, asked) = audit(root.cid, &dag.blocks, window, &mut prng).unwrap();
         prop_assert_eq!(found.dag_bytes, root.dag_bytes);
         let content = root.file_bytes.map_or(Content::Directory, |size| Content::File { size });
         prop_assert_eq!(found.content, content);
-        prop_assert!(asked.nodes + asked.leaves <= maker.blocks.len(), "{:?}", asked);
+        prop_assert!(asked.nodes + asked.leaves <= dag.blocks.len(), "{:?}", asked);
         prop_assert!(asked.ahead <= AUDIT_NODES_AHEAD + 1, "{:?}", asked);
     }
 
     #[test]
-    fn one_lie_anywhere_below_is_found_in_any_order(
+    fn detects_one_wrong_size_in_any_response_order(
         seed in any::<u64>(), window in 1..9usize, at in any::<u64>(), more in any::<bool>(), by in 1..5_i64,
     ) {
-        let mut honest = Maker::default();
+        let mut honest = DagBuilder::default();
         let root = honest.random(&mut Prng::new(seed));
-        let lie = (honest.links > 0).then(|| (at % honest.links, if more { by } else { -by }));
-        let mut maker = Maker { lie, ..Maker::default() };
-        let false_root = maker.random(&mut Prng::new(seed));
+        let misstatement = (honest.links > 0).then(|| (at % honest.links, if more { by } else { -by }));
+        let mut dag = DagBuilder { misstatement, ..DagBuilder::default() };
+        let false_root = dag.random(&mut Prng::new(seed));
         let mut prng = Prng::new(seed);
-        let audited = audit(false_root.cid, &maker.blocks, window, &mut prng).map(|(found, _)| found);
+        let audited = audit(false_root.cid, &dag.blocks, window, &mut prng).map(|(found, _)| found);
         // The root is unchanged if the falsified link is unreachable, or its size saturated at
         // zero.
         if false_root.cid == root.cid {
@@ -201,111 +202,111 @@ proptest! {
     }
 
     #[test]
-    fn what_is_built_here_is_what_it_says(counts in proptest::collection::vec(0..40_000_usize, 1..5)) {
-        let (mut maker, mut entries) = (Maker::default(), Vec::new());
+    fn accepts_dags_from_our_own_builders(counts in proptest::collection::vec(0..40_000_usize, 1..5)) {
+        let (mut dag, mut entries) = (DagBuilder::default(), Vec::new());
         for (number, count) in counts.into_iter().enumerate() {
             let (mut builder, mut nodes) = (super::FileBuilder::new(), Vec::new());
             for at in 0..count.div_ceil(16) {
-                let leaf = maker.leaf(Bytes::from((at % 300).to_string()));
+                let leaf = dag.leaf(Bytes::from((at % 300).to_string()));
                 builder.leaf(leaf.cid, u32::try_from(leaf.dag_bytes).unwrap(), &mut nodes);
             }
             let root = builder.finish(&mut nodes);
-            maker.leaf(Bytes::new());
-            maker.blocks.extend(nodes.into_iter().map(|block| (block.cid, block.bytes)));
+            dag.leaf(Bytes::new());
+            dag.blocks.extend(nodes.into_iter().map(|block| (block.cid, block.bytes)));
             let content = Content::File { size: root.size };
-            let expected = Audited { content, dag_bytes: root.dag_bytes };
-            prop_assert_eq!(quick(&maker, root.cid), Ok(expected));
+            let expected = AuditResult { content, dag_bytes: root.dag_bytes };
+            prop_assert_eq!(quick(&dag, root.cid), Ok(expected));
             let name = format!("f{number}");
             entries.push(Entry { name, cid: root.cid, dag_bytes: root.dag_bytes });
         }
         let mut blocks = Vec::new();
         let root = directory::build(entries, &mut blocks).unwrap();
-        maker.blocks.extend(blocks.into_iter().map(|block| (block.cid, block.bytes)));
-        let expected = Audited { content: Content::Directory, dag_bytes: root.dag_bytes };
-        prop_assert_eq!(quick(&maker, root.cid), Ok(expected));
+        dag.blocks.extend(blocks.into_iter().map(|block| (block.cid, block.bytes)));
+        let expected = AuditResult { content: Content::Directory, dag_bytes: root.dag_bytes };
+        prop_assert_eq!(quick(&dag, root.cid), Ok(expected));
     }
 }
 
 #[test]
-fn a_directory_of_many_nodes_is_counted_whole() {
-    let mut maker = Maker::default();
-    let leaf = maker.leaf(Bytes::from_static(b"leaf"));
+fn measures_a_sharded_directory() {
+    let mut dag = DagBuilder::default();
+    let leaf = dag.leaf(Bytes::from_static(b"leaf"));
     let entry = |number: u32| Entry { name: format!("{number:0>99}"), cid: leaf.cid, dag_bytes: 4 };
     let mut blocks = Vec::new();
     let root = directory::build((0..5000).map(entry).collect(), &mut blocks).unwrap();
-    assert!(blocks.len() > 200, "it is spread");
-    maker.blocks.extend(blocks.into_iter().map(|block| (block.cid, block.bytes)));
-    assert_eq!(quick(&maker, root.cid).unwrap().dag_bytes, root.dag_bytes);
+    assert!(blocks.len() > 200, "the directory is sharded");
+    dag.blocks.extend(blocks.into_iter().map(|block| (block.cid, block.bytes)));
+    assert_eq!(quick(&dag, root.cid).unwrap().dag_bytes, root.dag_bytes);
 }
 
 #[test]
-fn the_block_that_lies_is_named() {
-    let mut maker = Maker { lie: Some((1, 3)), ..Maker::default() };
-    let leaf = maker.leaf(Bytes::from_static(b"leaf"));
-    let other = maker.leaf(Bytes::from_static(b"other"));
-    let file = maker.file(&[leaf, other], b"");
-    let root = maker.file(&[file, leaf], b"");
-    let lie = AuditError::Sizes { parent: file.cid, child: other.cid, said: 8, found: 5 };
-    assert_eq!(quick(&maker, root.cid), Err(lie));
+fn error_names_the_block_with_the_wrong_size() {
+    let mut dag = DagBuilder { misstatement: Some((1, 3)), ..DagBuilder::default() };
+    let leaf = dag.leaf(Bytes::from_static(b"leaf"));
+    let other = dag.leaf(Bytes::from_static(b"other"));
+    let file = dag.file(&[leaf, other], b"");
+    let root = dag.file(&[file, leaf], b"");
+    let misstatement = AuditError::Sizes { parent: file.cid, child: other.cid, said: 8, found: 5 };
+    assert_eq!(quick(&dag, root.cid), Err(misstatement));
 }
 
 #[test]
-fn a_file_has_no_directory_in_it_and_a_root_is_one_of_both() {
-    let mut maker = Maker::default();
-    let folder = maker.folder(&[]);
-    let file = maker.file(&[Part { file_bytes: Some(0), ..folder }], b"");
+fn rejects_a_directory_inside_a_file_and_a_symlink_root() {
+    let mut dag = DagBuilder::default();
+    let folder = dag.folder(&[]);
+    let file = dag.file(&[Part { file_bytes: Some(0), ..folder }], b"");
     let source = DagError::NotAFile;
     let refused = Err(AuditError::Block { cid: folder.cid, source: source.clone() });
-    assert_eq!(quick(&maker, file.cid), refused);
+    assert_eq!(quick(&dag, file.cid), refused);
     let link = Node { links: Vec::new(), data: Some(UnixFs::new(NodeKind::Symlink).encode()) };
-    let (cid, len) = maker.put(&link);
-    assert_eq!(quick(&maker, cid), Err(AuditError::Block { cid, source }));
+    let (cid, len) = dag.put(&link);
+    assert_eq!(quick(&dag, cid), Err(AuditError::Block { cid, source }));
     // Inside a directory, a symlink is accepted and counted.
     let link = Part { cid, file_bytes: None, dag_bytes: len };
-    let root = maker.folder(&[link, link]);
-    assert_eq!(quick(&maker, root.cid).unwrap().dag_bytes, root.dag_bytes);
+    let root = dag.folder(&[link, link]);
+    assert_eq!(quick(&dag, root.cid).unwrap().dag_bytes, root.dag_bytes);
 }
 
 #[test]
-fn a_small_dag_that_stands_for_an_endless_one_is_walked_once() {
-    let mut maker = Maker::default();
-    let mut part = maker.leaf(Bytes::new());
+fn shared_subtrees_are_walked_once_and_limits_hold() {
+    let mut dag = DagBuilder::default();
+    let mut part = dag.leaf(Bytes::new());
     for _ in 0..DAG_DEPTH_MAX {
-        part = maker.file(&[part; 2], b"");
+        part = dag.file(&[part; 2], b"");
     }
-    let (found, asked) = audit(part.cid, &maker.blocks, 4, &mut Prng::new(1)).unwrap();
+    let (found, asked) = audit(part.cid, &dag.blocks, 4, &mut Prng::new(1)).unwrap();
     assert_eq!((found.dag_bytes, asked.nodes), (part.dag_bytes, DAG_DEPTH_MAX));
     assert_eq!(asked.leaves, 1);
     // One more level exceeds the readers' depth limit.
-    let deeper = maker.file(&[part], b"");
+    let deeper = dag.file(&[part], b"");
     assert!(
-        matches!(quick(&maker, deeper.cid), Err(AuditError::Block { cid, .. }) if cid == deeper.cid)
+        matches!(quick(&dag, deeper.cid), Err(AuditError::Block { cid, .. }) if cid == deeper.cid)
     );
     // Overflowing totals are rejected. Directories have a higher depth limit.
-    let mut folder = maker.folder(&[part; 100]);
+    let mut folder = dag.folder(&[part; 100]);
     for _ in 0..20 {
         let below = Part { dag_bytes: 0, ..folder };
-        folder = maker.folder(&[below; 100]);
+        folder = dag.folder(&[below; 100]);
     }
-    assert!(matches!(quick(&maker, folder.cid), Err(AuditError::Block { .. })));
-    let mut folder = maker.folder(&[]);
+    assert!(matches!(quick(&dag, folder.cid), Err(AuditError::Block { .. })));
+    let mut folder = dag.folder(&[]);
     for _ in 0..AUDIT_DEPTH_MAX {
-        folder = maker.folder(&[folder]);
+        folder = dag.folder(&[folder]);
     }
-    assert!(matches!(quick(&maker, folder.cid), Err(AuditError::TooDeep { .. })));
+    assert!(matches!(quick(&dag, folder.cid), Err(AuditError::TooDeep { .. })));
 }
 
 #[test]
-fn answers_that_nobody_asked_for_change_nothing() {
-    let mut maker = Maker::default();
-    let leaf = maker.leaf(Bytes::from_static(b"leaf"));
-    let root = maker.file(&[leaf], b"");
+fn ignores_unrequested_responses() {
+    let mut dag = DagBuilder::default();
+    let leaf = dag.leaf(Bytes::from_static(b"leaf"));
+    let root = dag.file(&[leaf], b"");
     let mut audit = Audit::new(root.cid);
     audit.leaf(leaf.cid, 9).unwrap();
     audit.node(root.cid, &Bytes::from_static(b"before it was asked for")).unwrap();
     assert_eq!(audit.next_step(), Ok(Some(AuditStep::Read(root.cid))));
     assert_eq!(audit.next_step(), Ok(None));
-    audit.node(root.cid, &maker.blocks[&root.cid]).unwrap();
+    audit.node(root.cid, &dag.blocks[&root.cid]).unwrap();
     assert_eq!(audit.next_step(), Ok(Some(AuditStep::Measure(leaf.cid))));
     audit.leaf(leaf.cid, 4).unwrap();
     audit.leaf(leaf.cid, 5).unwrap();

@@ -176,14 +176,14 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_that_lies_whole_in_a_piece_is_not_copied() {
+    fn chunk_within_one_input_piece_is_not_copied() {
         let bytes = content(1, 3 << 20);
         let chunks = split(Chunker::Fixed, &bytes, |_| usize::MAX);
         assert_eq!(chunks[2].as_ptr(), bytes[2 << 20..].as_ptr());
     }
 
     #[test]
-    fn content_defined_cuts_are_the_same_for_ever() {
+    fn content_defined_boundaries_match_golden_vector() {
         // The CIDs of all content-defined uploads depend on these boundaries.
         let chunks = split(Chunker::FastCdc, &content(1, 6 << 20), |_| 100_000);
         let cuts =

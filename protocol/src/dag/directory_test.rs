@@ -31,7 +31,7 @@ fn list(root: Cid, blocks: &[Block]) -> Result<Vec<Entry>, DagError> {
         blocks.iter().map(|block| (block.cid, &block.bytes)).collect();
     let (mut listing, mut entries) = (Listing::new(root), Vec::new());
     while !listing.is_finished() {
-        let cid = listing.next_wanted().expect("an unfinished listing wants something");
+        let cid = listing.next_wanted().expect("an unfinished listing requests a block");
         entries.extend(listing.supply(cid, blocks[&cid])?);
     }
     entries.sort();
@@ -71,7 +71,7 @@ fn the_order_of_entries_does_not_matter() {
 }
 
 #[test]
-fn names_that_would_leave_the_directory_are_refused_both_ways() {
+fn rejects_escaping_names_when_building_and_reading() {
     let flat = UnixFs::new(NodeKind::Directory);
     for name in ["", ".", "..", "a/b", "/", "../x", "a\0"] {
         let invalid = DagError::NameInvalid { name: name.to_owned() };
@@ -96,7 +96,7 @@ fn a_name_may_occur_only_once() {
 }
 
 #[test]
-fn what_is_no_directory_is_told_apart() {
+fn rejects_non_directories() {
     let file = node(&[], &UnixFs::new(NodeKind::File));
     assert_eq!(parse_node(&file), Err(DagError::NotADirectory));
     assert_eq!(parse_node(&Bytes::new()), Err(DagError::NotADirectory));
@@ -107,7 +107,7 @@ fn what_is_no_directory_is_told_apart() {
 }
 
 #[test]
-fn nodes_of_other_hashes_or_with_impossible_slots_are_refused() {
+fn rejects_unknown_hashes_and_invalid_slots() {
     let shard = |names: &[&str], hash, fanout| parse_node(&node(names, &shard_data(hash, fanout)));
     assert!(shard(&["00a", "1F", "FFb"], 0x22, 256).is_ok());
     assert!(shard(&["000a", "3FFb"], 0x22, 1024).is_ok());
@@ -134,7 +134,7 @@ fn deep_hamt() -> (Vec<Block>, Cid) {
 }
 
 #[test]
-fn an_entry_in_the_wrong_part_of_a_directory_is_refused() {
+fn rejects_an_entry_in_the_wrong_shard() {
     let (mut blocks, root) = deep_hamt();
     assert_eq!(list(root, &blocks).unwrap().len(), 600);
 
@@ -155,7 +155,7 @@ fn an_entry_in_the_wrong_part_of_a_directory_is_refused() {
 }
 
 #[test]
-fn a_part_without_entries_is_refused_because_it_could_stand_for_an_endless_directory() {
+fn rejects_empty_shards_that_could_expand_endlessly() {
     let empty =
         Block::of_node(&Node { links: Vec::new(), data: Some(shard_data(0x22, 256).encode()) });
     assert_eq!(list(empty.cid, core::slice::from_ref(&empty)), Ok(Vec::new()));
@@ -166,7 +166,7 @@ fn a_part_without_entries_is_refused_because_it_could_stand_for_an_endless_direc
 }
 
 #[test]
-fn a_chain_of_parts_ends_with_the_bits_of_the_hash() {
+fn shard_depth_is_limited_by_the_hash_length() {
     let shard = |below: Cid| {
         let link = Link { cid: below, name: Bytes::from_static(b"00"), dag_bytes: 0 };
         Block::of_node(&Node { links: vec![link], data: Some(shard_data(0x22, 256).encode()) })
@@ -184,7 +184,7 @@ static DEEP_HAMT: LazyLock<Vec<Block>> = LazyLock::new(|| deep_hamt().0);
 proptest! {
     #![proptest_config(proptest::prelude::ProptestConfig::with_cases(100))]
     #[test]
-    fn a_hamt_lists_what_it_was_built_of(names in prop::collection::btree_set("[a-zä ]{1,6}", 0..400)) {
+    fn hamt_round_trips(names in prop::collection::btree_set("[a-zä ]{1,6}", 0..400)) {
         let entries: Vec<Entry> = names.iter().map(|name| entry(name)).collect();
         let mut blocks = Vec::new();
         let root = hamt::build(&entries, &mut blocks).unwrap();
@@ -194,7 +194,7 @@ proptest! {
     }
 
     #[test]
-    fn changed_directories_are_refused_or_read_but_never_panic(
+    fn mutated_directories_do_not_panic(
         which in any::<prop::sample::Index>(), at in any::<prop::sample::Index>(), value in any::<u8>(),
     ) {
         let mut block = which.get(&DEEP_HAMT).bytes.to_vec();
@@ -207,7 +207,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_refused_or_read_but_never_panic(block in arbitrary_block()) {
+    fn arbitrary_bytes_do_not_panic(block in arbitrary_block()) {
         let cid = Cid::of(Codec::DagPb, &block);
         let mut listing = Listing::new(cid);
         listing.next_wanted();

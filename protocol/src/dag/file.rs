@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_root_comes_last_and_out_of_the_end_alone() {
+    fn only_finish_emits_the_root() {
         let leaf = Cid::of(Codec::Raw, b"leaf");
         for leaves in
             [2, NODE_LINKS_MAX - 1, NODE_LINKS_MAX, NODE_LINKS_MAX + 1, 2 * NODE_LINKS_MAX]

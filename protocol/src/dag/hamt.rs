@@ -29,7 +29,7 @@ const _: () = assert!(HAMT_FANOUT == 1 << SLOT_BITS && HASH_BITS.is_multiple_of(
 fn hash(name: &str) -> u64 {
     let mut bytes = name.as_bytes();
     let wide = murmur3::murmur3_x64_128(&mut bytes, 0).expect("reading from memory does not fail");
-    u64::try_from(wide & u128::from(u64::MAX)).expect("64 bits are left")
+    u64::try_from(wide & u128::from(u64::MAX)).expect("the value is masked to 64 bits")
 }
 
 /// Returns the `bits` bits of `hash` that follow the first `skipped`.

@@ -54,7 +54,7 @@ pub struct Leaves {
     /// The node to fetch, and the file bytes that its parent declares. The root has no parent.
     awaited: Option<(Cid, Option<u64>)>,
     /// The inline data of the last fetched node.
-    inside: Option<Leaf>,
+    inline: Option<Leaf>,
 }
 
 impl Leaves {
@@ -65,7 +65,7 @@ impl Leaves {
         let leaf = u32::try_from(size).ok().filter(|len| is_leaf && *len > 0);
         let leaf = leaf.map(|bytes_len| Leaf { start: 0, bytes_len, cid: Some(root) });
         let awaited = (!is_leaf).then_some((root, None));
-        Self { path: Vec::new(), ancestors: Vec::new(), at: 0, awaited, inside: leaf }
+        Self { path: Vec::new(), ancestors: Vec::new(), at: 0, awaited, inline: leaf }
     }
 
     /// Returns the next step. A fetch is repeated until it is supplied.
@@ -76,7 +76,7 @@ impl Leaves {
         if let Some((cid, _)) = self.awaited {
             return Ok(LeafStep::Fetch(cid));
         }
-        if let Some(leaf) = self.inside.take() {
+        if let Some(leaf) = self.inline.take() {
             self.at = leaf.end();
             return Ok(LeafStep::Leaf(leaf));
         }
@@ -116,16 +116,16 @@ impl Leaves {
     /// # Errors
     /// [`DagError`] if it does not match its parent or is not part of a file.
     pub fn supply(&mut self, bytes: &Bytes) -> Result<(), DagError> {
-        let Some((cid, said)) = self.awaited.take() else { return Ok(()) };
+        let Some((cid, declared)) = self.awaited.take() else { return Ok(()) };
         let node = FileNode::decode(bytes)?;
-        if said.is_some_and(|said| said != node.file_bytes) {
+        if declared.is_some_and(|declared| declared != node.file_bytes) {
             return Err(malformed("the size differs from the size in the parent node"));
         }
         if self.path.len() >= DAG_DEPTH_MAX {
             return Err(malformed("the DAG exceeds the depth limit"));
         }
-        let inside = u32::try_from(node.data.len()).unwrap_or(u32::MAX);
-        self.inside = (inside > 0).then_some(Leaf { start: self.at, bytes_len: inside, cid: None });
+        let inline = u32::try_from(node.data.len()).unwrap_or(u32::MAX);
+        self.inline = (inline > 0).then_some(Leaf { start: self.at, bytes_len: inline, cid: None });
         self.path.push(node.children.into_iter());
         self.ancestors.push(cid);
         Ok(())
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn every_leaf_comes_once_in_order_and_where_it_lies() {
+    fn yields_every_leaf_in_order_with_its_offset() {
         for count in [0, 1, 2, NODE_LINKS_MAX, NODE_LINKS_MAX + 1, 3 * NODE_LINKS_MAX + 7] {
             let lengths: Vec<u32> = (1..=5).cycle().take(count).collect();
             let (root, cids, blocks) = file(&lengths);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_lies_about_what_is_below_it_is_refused() {
+    fn rejects_a_node_whose_size_differs_from_its_parent() {
         let (outer, _, blocks) = file(&[4; NODE_LINKS_MAX + 1]);
         let (other, _, others) = file(&[4; 3]);
         let mut walk = Leaves::new(outer.cid, outer.size);

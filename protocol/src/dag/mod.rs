@@ -6,6 +6,7 @@
 mod audit;
 #[cfg(test)]
 mod audit_test;
+mod block_paths;
 mod chunker;
 mod content;
 pub mod directory;
@@ -23,14 +24,15 @@ mod reader_test;
 pub mod symlink;
 mod traversal;
 mod unixfs;
-mod way;
 
-pub use audit::{Audit, AuditError, AuditStep, Audited};
+#[doc(hidden)]
+pub use crate::compat::dag::*;
+pub use audit::{Audit, AuditError, AuditResult, AuditStep};
+pub use block_paths::BlockPaths;
 pub use chunker::{Chunker, Splitter};
 pub use content::Content;
 pub use error::DagError;
 pub use file::{Block, FileBuilder, Root};
 pub use leaves::{Leaf, LeafStep, Leaves};
-pub use reader::{ByteRange, Reader, Wanted};
+pub use reader::{BlockRequest, ByteRange, Reader};
 pub use traversal::{Selection, Traversal, child_blocks};
-pub use way::Ways;

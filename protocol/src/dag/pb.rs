@@ -150,8 +150,8 @@ pub fn versioned_links(cid: Cid, block: &Bytes) -> Result<Vec<VersionedCid>, Dag
     Ok(links.iter().zip(is_v0).map(|(link, is_v0)| VersionedCid::new(link.cid, is_v0)).collect())
 }
 
-pub(super) fn set_once<T>(place: &mut Option<T>, value: T) -> Result<(), DagError> {
-    if place.replace(value).is_some() {
+pub(super) fn set_once<T>(field: &mut Option<T>, value: T) -> Result<(), DagError> {
+    if field.replace(value).is_some() {
         return Err(malformed("duplicate field"));
     }
     Ok(())
@@ -314,14 +314,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(node in arbitrary_node()) {
+        fn nodes_round_trip(node in arbitrary_node()) {
             let block = node.encode();
             prop_assert_eq!(block.len(), node.encoded_len());
             prop_assert_eq!(Node::decode(&block, 6), Ok(node));
         }
 
         #[test]
-        fn changed_blocks_are_refused_or_read_but_never_panic(
+        fn mutated_blocks_do_not_panic(
             node in arbitrary_node(), at in any::<prop::sample::Index>(), value in any::<u8>(),
         ) {
             let mut block = node.encode().to_vec();

@@ -30,7 +30,7 @@ pub struct ByteRange {
 
 /// A block to fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct BlockRequest {
     pub cid: Cid,
     /// Its expected size in bytes, or 0 if unknown, as for the root and interior nodes.
     pub bytes_hint: u64,
@@ -100,19 +100,19 @@ impl Reader {
     /// Each part is requested once. The exception is a node that arrives when
     /// [`READ_LINKS_AHEAD_MAX`] links are already known, which is dropped and requested again
     /// later. Normal files never cause that. Cost: O(log links).
-    pub fn next_wanted(&mut self) -> Option<Wanted> {
-        let naming_at = self.naming_at()?;
+    pub fn next_wanted(&mut self) -> Option<BlockRequest> {
+        let request_offset = self.request_offset()?;
         if let Some((start, part)) =
             self.nodes.first_key_value().map(|(start, part)| (*start, *part))
-            && self.may_name_node(start, naming_at)
+            && self.may_request_node(start, request_offset)
         {
             self.nodes.remove(&start);
             self.awaited_nodes.insert(start);
-            return Some(self.name(start, part));
+            return Some(self.request(start, part));
         }
         // A leaf is requested only if it precedes every missing node.
-        let part = self.leaves.remove(&naming_at)?;
-        Some(self.name(naming_at, part))
+        let part = self.leaves.remove(&request_offset)?;
+        Some(self.request(request_offset, part))
     }
 
     /// Supplies the verified bytes of a requested block, in any order.
@@ -123,7 +123,7 @@ impl Reader {
     /// [`DagError`] if the block does not match its parent, the content is not a file, or the range
     /// is outside it.
     pub fn supply(&mut self, cid: Cid, bytes: Bytes) -> Result<(), DagError> {
-        let Some(places) = self.awaited_by_cid.remove(&cid) else { return Ok(()) };
+        let Some(offsets) = self.awaited_by_cid.remove(&cid) else { return Ok(()) };
         if bytes.len() > BLOCK_BYTES_MAX as usize {
             return Err(malformed("the block exceeds the size limit"));
         }
@@ -131,11 +131,11 @@ impl Reader {
             Codec::Raw => FileNode::leaf(bytes),
             Codec::DagPb => FileNode::decode(&bytes)?,
         };
-        for start in places {
+        for start in offsets {
             self.awaited_nodes.remove(&start);
             self.awaited_dag_pb.remove(&start);
             if let Some(part) = self.awaited.remove(&start) {
-                self.place(start, part, &content)?;
+                self.expand(start, part, &content)?;
             }
         }
         Ok(())
@@ -168,9 +168,9 @@ impl Reader {
         self.size.is_some() && self.left.is_empty()
     }
 
-    fn may_name_node(&self, start: u64, naming_at: u64) -> bool {
+    fn may_request_node(&self, start: u64, request_offset: u64) -> bool {
         self.is_due(start)
-            || (start - naming_at <= NODE_AHEAD_BYTES
+            || (start - request_offset <= NODE_AHEAD_BYTES
                 && self.awaited_nodes.len() < NODES_AHEAD_MAX
                 && self.links_known() + READ_LINKS_MAX * (self.awaited_nodes.len() + 1)
                     <= READ_LINKS_AHEAD_MAX)
@@ -181,17 +181,17 @@ impl Reader {
         self.leaves.len() + self.nodes.len()
     }
 
-    fn name(&mut self, start: u64, part: Part) -> Wanted {
+    fn request(&mut self, start: u64, part: Part) -> BlockRequest {
         self.awaited.insert(start, part);
         if part.cid.codec() == Codec::DagPb {
             self.awaited_dag_pb.insert(start);
         }
         self.awaited_by_cid.entry(part.cid).or_default().insert(start);
-        Wanted { cid: part.cid, bytes_hint: part.bytes_hint }
+        BlockRequest { cid: part.cid, bytes_hint: part.bytes_hint }
     }
 
     /// Replaces the part at `start` with its data and children.
-    fn place(&mut self, start: u64, part: Part, content: &FileNode) -> Result<(), DagError> {
+    fn expand(&mut self, start: u64, part: Part, content: &FileNode) -> Result<(), DagError> {
         match part.bytes {
             None => self.learn_size(content.file_bytes)?,
             Some(bytes) if bytes != content.file_bytes => {
@@ -253,7 +253,7 @@ impl Reader {
     }
 
     /// Returns the offset of the first part that is unrequested or is a missing node.
-    fn naming_at(&self) -> Option<u64> {
+    fn request_offset(&self) -> Option<u64> {
         let leaf = self.leaves.first_key_value().map(|(start, _)| *start);
         let node = self.nodes.first_key_value().map(|(start, _)| *start);
         [leaf, node, self.awaited_nodes.first().copied()].into_iter().flatten().min()
@@ -262,17 +262,17 @@ impl Reader {
     /// Returns whether every part before `start` is requested and cannot add more links.
     fn is_due(&self, start: u64) -> bool {
         let awaited = self.awaited_dag_pb.first().copied();
-        [self.naming_at(), awaited].into_iter().flatten().all(|other| start <= other)
+        [self.request_offset(), awaited].into_iter().flatten().all(|other| start <= other)
     }
 
-    /// Stores the portion of `bytes`, located at `place` in the file, that is within the range.
-    fn put_ready(&mut self, place: Range<u64>, bytes: &Bytes) {
-        let start = place.start.max(self.left.start);
-        let end = place.end.min(self.left.end);
+    /// Stores the portion of `bytes`, located at `span` in the file, that is within the range.
+    fn put_ready(&mut self, span: Range<u64>, bytes: &Bytes) {
+        let start = span.start.max(self.left.start);
+        let end = span.end.min(self.left.end);
         if start >= end {
             return;
         }
-        let offset = |at: u64| usize::try_from(at - place.start).unwrap_or(usize::MAX);
+        let offset = |at: u64| usize::try_from(at - span.start).unwrap_or(usize::MAX);
         self.ready.insert(start, bytes.slice(offset(start)..offset(end)));
         self.bytes_ready += end - start;
     }

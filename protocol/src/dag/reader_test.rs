@@ -42,14 +42,14 @@ fn read(
     prng: &mut Prng,
 ) -> Result<Vec<u8>, DagError> {
     let mut reader = Reader::new(root, range);
-    let (mut under_way, mut bytes): (Vec<Cid>, Vec<u8>) = (Vec::new(), Vec::new());
+    let (mut in_flight, mut bytes): (Vec<Cid>, Vec<u8>) = (Vec::new(), Vec::new());
     while !reader.is_finished() {
-        while under_way.len() < ahead {
+        while in_flight.len() < ahead {
             let Some(wanted) = reader.next_wanted() else { break };
-            under_way.push(wanted.cid);
+            in_flight.push(wanted.cid);
         }
-        let index = prng.index(under_way.len()).expect("an unfinished reader wants something");
-        let cid = under_way.swap_remove(index);
+        let index = prng.index(in_flight.len()).expect("an unfinished reader requests a block");
+        let cid = in_flight.swap_remove(index);
         reader.supply(cid, blocks[&cid].clone())?;
         while let Some(more) = reader.next_bytes() {
             assert!(!more.is_empty());
@@ -95,7 +95,7 @@ fn unixfs_leaf(kind: NodeKind, bytes: &'static [u8]) -> Node {
 }
 
 fn first_error(root: Cid, blocks: &Blocks) -> DagError {
-    read_all(root, blocks).expect_err("the DAG is wrong")
+    read_all(root, blocks).expect_err("the DAG is invalid")
 }
 
 fn arbitrary_leaves() -> impl Strategy<Value = Vec<Bytes>> {
@@ -106,7 +106,7 @@ fn arbitrary_leaves() -> impl Strategy<Value = Vec<Bytes>> {
 
 proptest! {
     #[test]
-    fn any_range_of_a_small_file_is_the_slice_of_it(
+    fn reads_any_range_of_a_small_file(
         leaves in arbitrary_leaves(), a in 0..200usize, b in 0..200usize, seed in any::<u64>(), ahead in 1..9usize,
     ) {
         let (root, blocks, bytes) = build(&leaves);
@@ -114,7 +114,7 @@ proptest! {
     }
 
     #[test]
-    fn any_range_of_a_file_by_other_tools_is_the_slice_of_it(
+    fn reads_any_range_of_a_file_from_other_tools(
         seed in any::<u64>(), a in 0..200usize, b in 0..200usize, ahead in 1..9usize,
     ) {
         let mut prng = Prng::new(seed);
@@ -125,7 +125,7 @@ proptest! {
     }
 
     #[test]
-    fn blocks_of_any_bytes_make_no_reader_panic(block in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_blocks_do_not_panic(block in prop::collection::vec(any::<u8>(), 0..200)) {
         let block = Bytes::from(block);
         let mut reader = Reader::new(Cid::of(Codec::DagPb, &block), ALL);
         let wanted = reader.next_wanted().unwrap();
@@ -134,7 +134,7 @@ proptest! {
     }
 
     #[test]
-    fn mutated_nodes_make_no_reader_panic(
+    fn mutated_nodes_do_not_panic(
         leaves in arbitrary_leaves(), at in any::<prop::sample::Index>(), value in any::<u8>(), cut in any::<prop::sample::Index>(),
     ) {
         let (root, blocks, _) = build(&leaves);
@@ -224,7 +224,7 @@ fn the_empty_file_and_a_file_of_one_leaf_are_raw_blocks() {
 }
 
 #[test]
-fn one_block_serves_every_place_that_was_named() {
+fn one_block_serves_all_requested_occurrences() {
     let zeros = Bytes::from_static(&[0; 4]);
     let (root, blocks, _) = build(&[zeros.clone(), zeros.clone(), zeros.clone()]);
     let mut reader = Reader::new(root.cid, ALL);
@@ -261,34 +261,34 @@ fn build_large(leaves: u32) -> (Root, Blocks) {
 }
 
 /// Requests every available block, and returns each with whether it is a leaf.
-fn name_all(reader: &mut Reader) -> Vec<(Cid, bool)> {
+fn request_all(reader: &mut Reader) -> Vec<(Cid, bool)> {
     core::iter::from_fn(|| reader.next_wanted())
         .map(|wanted| (wanted.cid, wanted.bytes_hint == 1 << 20))
         .collect()
 }
 
 #[test]
-fn the_next_node_is_asked_for_before_its_leaves_are_due() {
+fn prefetches_the_next_node_before_its_leaves_are_due() {
     let (root, blocks) = build_large(3000);
     let mut reader = Reader::new(root.cid, ALL);
-    assert_eq!(name_all(&mut reader), [(root.cid, false)]);
+    assert_eq!(request_all(&mut reader), [(root.cid, false)]);
     reader.supply(root.cid, blocks[&root.cid].clone()).unwrap();
 
     // Only the first node is requested, because the second is a GiB ahead.
-    let named = name_all(&mut reader);
-    assert_eq!(named.len(), 1);
-    reader.supply(named[0].0, blocks[&named[0].0].clone()).unwrap();
+    let requested = request_all(&mut reader);
+    assert_eq!(requested.len(), 1);
+    reader.supply(requested[0].0, blocks[&requested[0].0].clone()).unwrap();
 
     // The second node is requested 64 MiB ahead of its offset, and no leaf beyond it is.
-    let named = name_all(&mut reader);
-    let place = named.iter().position(|(_, is_leaf)| !is_leaf);
-    assert_eq!((named.len(), place), (1025, Some(960)));
-    reader.supply(named[960].0, blocks[&named[960].0].clone()).unwrap();
-    assert_eq!(name_all(&mut reader).len(), 1025);
+    let requested = request_all(&mut reader);
+    let place = requested.iter().position(|(_, is_leaf)| !is_leaf);
+    assert_eq!((requested.len(), place), (1025, Some(960)));
+    reader.supply(requested[960].0, blocks[&requested[960].0].clone()).unwrap();
+    assert_eq!(request_all(&mut reader).len(), 1025);
 }
 
 #[test]
-fn a_range_wants_no_block_that_it_does_not_need() {
+fn requests_only_the_blocks_that_a_range_needs() {
     let (root, blocks) = build_large(3000);
     let mut reader = Reader::new(root.cid, ByteRange { start: 5 << 20, end: Some((5 << 20) + 1) });
     let mut wanted = Vec::new();
@@ -370,7 +370,7 @@ fn a_dag_is_followed_down_to_its_limit_only() {
 }
 
 #[test]
-fn what_is_no_file_is_told_apart() {
+fn rejects_non_files() {
     let mut blocks = Blocks::new();
     let mut out = Vec::new();
     let directory = directory::build(Vec::new(), &mut out).unwrap().cid;
@@ -411,18 +411,18 @@ fn nodes_disguised_as_leaves_do_not_fill_the_memory() {
 
     // When nodes arrive before leaves, in reverse order.
     let mut reader = Reader::new(root, ALL);
-    let (mut under_way, mut read): (Vec<Cid>, Vec<u8>) = (Vec::new(), Vec::new());
+    let (mut in_flight, mut read): (Vec<Cid>, Vec<u8>) = (Vec::new(), Vec::new());
     let (mut nodes_count, mut leaves_count, mut links_max) = (0, 0, 0);
     while !reader.is_finished() {
-        while under_way.len() < parts {
+        while in_flight.len() < parts {
             let Some(wanted) = reader.next_wanted() else { break };
-            under_way.push(wanted.cid);
+            in_flight.push(wanted.cid);
             leaves_count += usize::from(wanted.cid.codec() == Codec::Raw);
         }
-        let node = under_way.iter().rposition(|cid| cid.codec() == Codec::DagPb);
+        let node = in_flight.iter().rposition(|cid| cid.codec() == Codec::DagPb);
         nodes_count += usize::from(node.is_some());
-        assert!(nodes_count <= 3 * parts, "nodes are asked for again and again");
-        let cid = under_way.remove(node.unwrap_or(0));
+        assert!(nodes_count <= 3 * parts, "nodes are requested too often");
+        let cid = in_flight.remove(node.unwrap_or(0));
         reader.supply(cid, blocks[&cid].clone()).unwrap();
         links_max = links_max.max(reader.links_known());
         while let Some(more) = reader.next_bytes() {
@@ -438,7 +438,7 @@ fn nodes_disguised_as_leaves_do_not_fill_the_memory() {
 }
 
 #[test]
-fn no_leaf_is_asked_for_before_a_node_that_comes_first() {
+fn leaves_are_not_requested_past_a_missing_node() {
     let mut blocks = Blocks::new();
     let leaf = |index: u8| (Cid::from_digest(Codec::Raw, [index; 32]), 1 << 20);
     let inner = put(&mut blocks, &node_of(&[leaf(0), leaf(1), leaf(2)]));
@@ -447,8 +447,8 @@ fn no_leaf_is_asked_for_before_a_node_that_comes_first() {
     reader.next_wanted();
     reader.supply(root, blocks[&root].clone()).unwrap();
     // The node is prefetched first, followed by only the leaf that precedes it.
-    assert_eq!(name_all(&mut reader), [(inner, false), (leaf(3).0, true)]);
+    assert_eq!(request_all(&mut reader), [(inner, false), (leaf(3).0, true)]);
     reader.supply(inner, blocks[&inner].clone()).unwrap();
     let rest = [leaf(0), leaf(1), leaf(2), leaf(4)].map(|(cid, _)| (cid, true));
-    assert_eq!(name_all(&mut reader), rest);
+    assert_eq!(request_all(&mut reader), rest);
 }

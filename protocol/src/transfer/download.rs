@@ -13,7 +13,7 @@ use super::candidate::Candidate;
 use super::fetch::{Fetch, Step};
 use super::pace::Pace;
 
-use crate::dag::{ByteRange, DagError, Reader, Wanted};
+use crate::dag::{BlockRequest, ByteRange, DagError, Reader};
 use crate::limits::{
     BLOCK_REQUEST_TIMEOUT, CHUNK_BYTES, DOWNLOAD_BLOCKS_MAX, DOWNLOAD_WINDOW_BYTES, HEDGE_AFTER_MAX,
 };
@@ -134,7 +134,7 @@ pub struct Download {
     prng: Prng,
     fetches: BTreeMap<Cid, Fetch>,
     /// The next block to fetch, waiting for room in the window.
-    next: Option<Wanted>,
+    next: Option<BlockRequest>,
     bytes_untaken: u64,
     /// Blocks requested so far, used to number them in delivery order.
     wanted_count: u64,

@@ -15,7 +15,7 @@ use crate::limits::{BLOCK_PATHS_MAX, DAG_DEPTH_MAX, READ_LINKS_MAX};
 /// The known paths below one root. Uses about 100 bytes per node and per unrequested leaf, up to
 /// [`BLOCK_PATHS_MAX`] in total.
 #[derive(Clone, Debug)]
-pub struct Ways {
+pub struct BlockPaths {
     root: Cid,
     /// For each interior node, a parent and its new occurrences since it was last read.
     nodes: BTreeMap<Cid, (Cid, u32)>,
@@ -23,7 +23,7 @@ pub struct Ways {
     leaves: BTreeMap<Cid, (Cid, u32)>,
 }
 
-impl Ways {
+impl BlockPaths {
     /// Returns a tracker that knows only `root`.
     #[must_use]
     pub const fn new(root: Cid) -> Self {
@@ -43,15 +43,16 @@ impl Ways {
             return Err(malformed("too many pending blocks"));
         }
         // A repeated node may be read once for all its occurrences, or once for each.
-        let places = self.nodes.get_mut(&cid).map_or(1, |(_, places)| core::mem::take(places));
-        if places == 0 {
+        let occurrences =
+            self.nodes.get_mut(&cid).map_or(1, |(_, occurrences)| core::mem::take(occurrences));
+        if occurrences == 0 {
             return Ok(());
         }
         for link in links {
             let is_node = link.cid.codec() == Codec::DagPb;
             let known = if is_node { &mut self.nodes } else { &mut self.leaves };
             let (_, seen) = known.entry(link.cid).or_insert((cid, 0));
-            *seen = seen.saturating_add(places);
+            *seen = seen.saturating_add(occurrences);
         }
         Ok(())
     }
@@ -62,27 +63,27 @@ impl Ways {
     /// # Errors
     /// [`DagError`] if no path is known.
     pub fn to(&mut self, cid: Cid) -> Result<Vec<Cid>, DagError> {
-        let mut way = Vec::new();
+        let mut path = Vec::new();
         let mut at = cid;
         while at != self.root {
-            if way.len() > DAG_DEPTH_MAX {
+            if path.len() > DAG_DEPTH_MAX {
                 return Err(malformed("a block is unreachable from the root"));
             }
-            way.push(at);
+            path.push(at);
             at =
                 self.parent(at).ok_or_else(|| malformed("a block is unreachable from the root"))?;
         }
-        way.reverse();
-        Ok(way)
+        path.reverse();
+        Ok(path)
     }
 
     fn parent(&mut self, cid: Cid) -> Option<Cid> {
-        let Some((parent, places)) = self.leaves.get_mut(&cid) else {
+        let Some((parent, occurrences)) = self.leaves.get_mut(&cid) else {
             return self.nodes.get(&cid).map(|(parent, _)| *parent);
         };
         let parent = *parent;
-        *places = places.saturating_sub(1);
-        if *places == 0 {
+        *occurrences = occurrences.saturating_sub(1);
+        if *occurrences == 0 {
             self.leaves.remove(&cid);
         }
         Some(parent)
@@ -93,7 +94,7 @@ impl Ways {
 mod tests {
     use bytes::Bytes;
 
-    use super::Ways;
+    use super::BlockPaths;
     use crate::cid::{Cid, Codec};
     use crate::dag::pb::{Link, Node};
     use crate::limits::{BLOCK_PATHS_MAX, DAG_DEPTH_MAX, READ_LINKS_MAX};
@@ -109,51 +110,51 @@ mod tests {
     }
 
     #[test]
-    fn each_block_has_its_way_as_often_as_it_is_wanted() {
+    fn leaf_path_is_available_once_per_occurrence() {
         let (lower, lower_bytes) = node(&[leaf(1), leaf(2), leaf(1)]);
         let (root, root_bytes) = node(&[lower, leaf(3)]);
-        let mut ways = Ways::new(root);
-        assert_eq!(ways.to(root).unwrap(), []);
-        assert!(ways.to(leaf(1)).is_err(), "nobody said so yet");
-        ways.learn(root, &root_bytes).unwrap();
-        assert_eq!(ways.to(lower).unwrap(), [lower]);
-        ways.learn(lower, &lower_bytes).unwrap();
-        assert_eq!(ways.to(leaf(2)).unwrap(), [lower, leaf(2)]);
+        let mut paths = BlockPaths::new(root);
+        assert_eq!(paths.to(root).unwrap(), []);
+        assert!(paths.to(leaf(1)).is_err(), "its parent has not been read");
+        paths.learn(root, &root_bytes).unwrap();
+        assert_eq!(paths.to(lower).unwrap(), [lower]);
+        paths.learn(lower, &lower_bytes).unwrap();
+        assert_eq!(paths.to(leaf(2)).unwrap(), [lower, leaf(2)]);
         for _ in 0..2 {
-            assert_eq!(ways.to(leaf(1)).unwrap(), [lower, leaf(1)]);
+            assert_eq!(paths.to(leaf(1)).unwrap(), [lower, leaf(1)]);
         }
-        assert!(ways.to(leaf(1)).is_err() && ways.to(leaf(2)).is_err(), "they are forgotten");
-        assert_eq!(ways.to(leaf(3)).unwrap(), [leaf(3)]);
-        ways.learn(leaf(3), &Bytes::from_static(&[3])).unwrap();
-        assert!(ways.learn(root, &Bytes::from_static(b"no node")).is_err());
+        assert!(paths.to(leaf(1)).is_err() && paths.to(leaf(2)).is_err(), "they are forgotten");
+        assert_eq!(paths.to(leaf(3)).unwrap(), [leaf(3)]);
+        paths.learn(leaf(3), &Bytes::from_static(&[3])).unwrap();
+        assert!(paths.learn(root, &Bytes::from_static(b"no node")).is_err());
     }
 
     #[test]
-    fn what_is_fetched_once_for_several_places_leads_on_from_each() {
+    fn shared_node_counts_leaves_for_each_occurrence() {
         let (lower, lower_bytes) = node(&[leaf(1)]);
         let (middle, middle_bytes) = node(&[lower, lower]);
         let (root, root_bytes) = node(&[middle, middle]);
-        let mut ways = Ways::new(root);
+        let mut paths = BlockPaths::new(root);
         let read = [(root, &root_bytes), (middle, &middle_bytes), (lower, &lower_bytes)];
         for (cid, bytes) in read.into_iter().chain([(lower, &lower_bytes)]) {
-            ways.learn(cid, bytes).unwrap();
+            paths.learn(cid, bytes).unwrap();
         }
         for _ in 0..4 {
-            assert_eq!(ways.to(leaf(1)).unwrap(), [middle, lower, leaf(1)]);
+            assert_eq!(paths.to(leaf(1)).unwrap(), [middle, lower, leaf(1)]);
         }
-        assert!(ways.to(leaf(1)).is_err());
+        assert!(paths.to(leaf(1)).is_err());
     }
 
     #[test]
-    fn what_nobody_asks_for_does_not_pile_up() {
-        let mut ways = Ways::new(leaf(1));
+    fn unrequested_leaves_are_bounded() {
+        let mut paths = BlockPaths::new(leaf(1));
         let mut learnt = 0;
         for first in (0..).step_by(READ_LINKS_MAX) {
             let links: Vec<Cid> = (first..first + READ_LINKS_MAX as u64)
                 .map(|number: u64| Cid::of(Codec::Raw, &number.to_be_bytes()))
                 .collect();
             let (cid, bytes) = node(&links);
-            if ways.learn(cid, &bytes).is_err() {
+            if paths.learn(cid, &bytes).is_err() {
                 break;
             }
             learnt += READ_LINKS_MAX;
@@ -162,16 +163,16 @@ mod tests {
     }
 
     #[test]
-    fn a_way_has_an_end() {
+    fn path_length_is_bounded() {
         let (mut at, mut all) = (leaf(1), Vec::new());
         for _ in 0..=DAG_DEPTH_MAX + 1 {
             let (cid, bytes) = node(&[at]);
             all.push((cid, bytes));
             at = cid;
         }
-        let mut ways = Ways::new(at);
-        all.iter().for_each(|(cid, bytes)| ways.learn(*cid, bytes).unwrap());
-        assert!(ways.to(leaf(1)).is_err());
-        assert!(ways.to(all[5].0).is_ok());
+        let mut paths = BlockPaths::new(at);
+        all.iter().for_each(|(cid, bytes)| paths.learn(*cid, bytes).unwrap());
+        assert!(paths.to(leaf(1)).is_err());
+        assert!(paths.to(all[5].0).is_ok());
     }
 }
