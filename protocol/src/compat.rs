@@ -97,3 +97,20 @@ pub(crate) mod dag {
     pub use crate::dag::BlockPaths as Ways;
     pub use crate::dag::BlockRequest as Wanted;
 }
+
+/// Earlier names in [`crate::repair`].
+pub(crate) mod repair {
+    pub use crate::repair::ClientLatency as Foreground;
+    pub use crate::repair::DropEvidence as Evidence;
+    pub use crate::repair::InventoryRequest as Question;
+    pub use crate::repair::InventoryResponse as Answer;
+    pub use crate::repair::KeepReason as Keep;
+    pub use crate::repair::PlanUpdate as Updated;
+    pub use crate::repair::ReplicaAssignment as Desired;
+    pub use crate::repair::ResponseAction as Answering;
+    pub use crate::repair::RoundTimeout as RoundPatience;
+    pub use crate::repair::SurveyBatch as Part;
+    pub use crate::repair::SurveyOrder as Agenda;
+    pub use crate::repair::SurveyPosition as Place;
+    pub use crate::repair::SurveyRemainder as Remainder;
+}

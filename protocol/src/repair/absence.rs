@@ -49,8 +49,8 @@ impl Absences {
     pub fn lost(&mut self, now: Instant, peer: PeerId) {
         if self.deadlines.len() < CLUSTER_PEERS_MAX {
             let earned = |(back, left): (Instant, Duration)| left.saturating_add(now.since(back));
-            let patience = self.returns.remove(&peer).map_or(self.away, earned).min(self.away);
-            self.deadlines.entry(peer).or_insert(now.after(patience));
+            let grace = self.returns.remove(&peer).map_or(self.away, earned).min(self.away);
+            self.deadlines.entry(peer).or_insert(now.after(grace));
         }
     }
 
@@ -110,7 +110,7 @@ mod tests {
     use crate::topology::Epoch;
 
     #[test]
-    fn who_only_looks_in_is_replaced_and_who_stays_as_long_as_it_was_away_is_not() {
+    fn flapping_peer_is_replaced_unless_its_uptime_matches_its_downtime() {
         for (stays, expected) in [(5, Absence::Replaced), (400, Absence::Brief)] {
             let mut absences = Absences::default();
             for time in 0..10 {
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_away_for_long_is_replaced_until_it_is_seen_again() {
+    fn offline_peer_is_replaced_until_it_returns() {
         let mut absences = Absences::default();
         let start = Instant::from_millis(5);
         absences.lost(start, peer(1));

@@ -8,14 +8,14 @@
 
 use std::collections::BTreeMap;
 
-use super::desired::Desired;
+use super::desired::ReplicaAssignment;
 use crate::PeerId;
 use crate::limits::INVENTORY_PARTITIONS_MAX;
 use crate::placement::{Partition, Placement};
 
 /// A position in the survey order, which has the least replicated partitions first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct SurveyPosition {
     /// Live replicas, including the coordinator and former holders, that have everything the
     /// coordinator has. A lower bound on the replica count, except for blocks that the coordinator
     /// lacks.
@@ -25,9 +25,9 @@ pub struct Place {
 
 /// A batch of partitions whose rows are compared together.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct SurveyBatch {
     /// The position of the first partition.
-    pub first: Place,
+    pub first: SurveyPosition,
     /// Sorted; at most [`INVENTORY_PARTITIONS_MAX`].
     pub partitions: Vec<Partition>,
     /// For each peer, the sorted partitions in which it differs from the coordinator.
@@ -37,9 +37,9 @@ pub struct Part {
 /// The peers that differ from the coordinator, by partition. Uses about 100 bytes per differing
 /// partition.
 #[derive(Clone, Debug, Default)]
-pub struct Agenda(BTreeMap<Partition, Vec<PeerId>>);
+pub struct SurveyOrder(BTreeMap<Partition, Vec<PeerId>>);
 
-impl Agenda {
+impl SurveyOrder {
     /// Records the partitions in which `peer` differs from the coordinator.
     pub fn differs(&mut self, peer: PeerId, partitions: &[Partition]) {
         for partition in partitions {
@@ -52,51 +52,53 @@ impl Agenda {
     #[must_use]
     pub fn parts(
         self,
-        desired: &Desired,
+        desired: &ReplicaAssignment,
         before: Option<&Placement>,
-        from: Option<Place>,
-    ) -> Vec<Part> {
-        let place = |(partition, peers): (Partition, Vec<PeerId>)| {
+        from: Option<SurveyPosition>,
+    ) -> Vec<SurveyBatch> {
+        let position = |(partition, peers): (Partition, Vec<PeerId>)| {
             let agreeing = desired.live(partition).filter(|peer| !peers.contains(peer)).count();
             let before = before.filter(|_| agreeing > 1);
             let former = before.map_or(0, |before| desired.former(partition, before, &peers));
-            (Place { agreeing: agreeing + former, partition }, peers)
+            (SurveyPosition { agreeing: agreeing + former, partition }, peers)
         };
-        let mut places: Vec<(Place, Vec<PeerId>)> = self.0.into_iter().map(place).collect();
-        places.sort_unstable_by_key(|(place, _)| *place);
-        let begun = places.partition_point(|(place, _)| Some(*place) < from);
-        places.rotate_left(begun);
-        let is_alike = |(one, _): &(Place, Vec<PeerId>), (next, _): &(Place, Vec<PeerId>)| {
+        let mut positions: Vec<(SurveyPosition, Vec<PeerId>)> =
+            self.0.into_iter().map(position).collect();
+        positions.sort_unstable_by_key(|(position, _)| *position);
+        let start = positions.partition_point(|(position, _)| Some(*position) < from);
+        positions.rotate_left(start);
+        let is_alike = |(one, _): &(SurveyPosition, Vec<PeerId>),
+                        (next, _): &(SurveyPosition, Vec<PeerId>)| {
             one.agreeing == next.agreeing && one < next
         };
-        let alike = places.chunk_by(is_alike);
+        let alike = positions.chunk_by(is_alike);
         alike.flat_map(|alike| alike.chunks(INVENTORY_PARTITIONS_MAX)).filter_map(part).collect()
     }
 }
 
-fn part(places: &[(Place, Vec<PeerId>)]) -> Option<Part> {
-    let (first, _) = places.first()?;
+fn part(positions: &[(SurveyPosition, Vec<PeerId>)]) -> Option<SurveyBatch> {
+    let (first, _) = positions.first()?;
     let mut differing: BTreeMap<PeerId, Vec<Partition>> = BTreeMap::new();
-    for (place, peers) in places {
+    for (position, peers) in positions {
         for peer in peers {
-            differing.entry(*peer).or_default().push(place.partition);
+            differing.entry(*peer).or_default().push(position.partition);
         }
     }
-    let partitions = places.iter().map(|(place, _)| place.partition).collect();
-    Some(Part { first: *first, partitions, differing })
+    let partitions = positions.iter().map(|(position, _)| position.partition).collect();
+    Some(SurveyBatch { first: *first, partitions, differing })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Agenda, Place};
+    use super::{SurveyOrder, SurveyPosition};
     use crate::PeerId;
     use crate::limits::INVENTORY_PARTITIONS_MAX;
     use crate::placement::Partition;
-    use crate::repair::Desired;
+    use crate::repair::ReplicaAssignment;
     use crate::repair::testing::{desired, peer, placement};
 
     /// Returns the partitions that peer 1 coordinates, each with its two other replicas.
-    fn own(desired: &Desired) -> Vec<(Partition, [PeerId; 2])> {
+    fn own(desired: &ReplicaAssignment) -> Vec<(Partition, [PeerId; 2])> {
         let others = |partition| {
             let mut live = desired.live(partition);
             (live.next() == Some(peer(1))).then(|| [live.next().unwrap(), live.next().unwrap()])
@@ -105,7 +107,11 @@ mod tests {
     }
 
     /// Returns the partitions in survey order.
-    fn order(agenda: &Agenda, desired: &Desired, from: Option<Place>) -> Vec<Partition> {
+    fn order(
+        agenda: &SurveyOrder,
+        desired: &ReplicaAssignment,
+        from: Option<SurveyPosition>,
+    ) -> Vec<Partition> {
         let parts = agenda.clone().parts(desired, None, from);
         assert!(parts.iter().all(|part| part.partitions.len() <= INVENTORY_PARTITIONS_MAX));
         assert!(parts.iter().all(|part| part.partitions.is_sorted()));
@@ -113,10 +119,10 @@ mod tests {
     }
 
     #[test]
-    fn what_most_peers_lack_comes_first_wherever_it_lies() {
+    fn least_replicated_partitions_come_first() {
         let desired = desired(&placement(5, 3), &[]);
         let own = own(&desired);
-        let mut agenda = Agenda::default();
+        let mut agenda = SurveyOrder::default();
         // One replica differs in every partition, and the other in the last three.
         own.iter().for_each(|(partition, [one, _])| agenda.differs(*one, &[*partition]));
         let urgent = &own[own.len() - 3..];
@@ -130,26 +136,26 @@ mod tests {
     }
 
     #[test]
-    fn a_survey_goes_on_where_the_last_one_ended_and_comes_to_everything() {
+    fn survey_resumes_at_its_cursor_and_wraps_around() {
         let desired = desired(&placement(5, 3), &[]);
         let own = own(&desired);
-        let mut agenda = Agenda::default();
+        let mut agenda = SurveyOrder::default();
         own.iter().for_each(|(partition, [one, _])| agenda.differs(*one, &[*partition]));
         let all = order(&agenda, &desired, None);
         let at = all.len() / 3;
-        let from = Place { agreeing: 2, partition: all[at] };
+        let from = SurveyPosition { agreeing: 2, partition: all[at] };
         assert!(order(&agenda, &desired, Some(from)) == [&all[at..], &all[..at]].concat());
         // A cursor past the end starts from the beginning.
-        let behind = Place { agreeing: 3, ..from };
+        let behind = SurveyPosition { agreeing: 3, ..from };
         assert!(order(&agenda, &desired, Some(behind)) == all);
     }
 
     #[test]
-    fn each_peer_is_asked_only_about_what_it_differs_in() {
+    fn peers_are_queried_only_for_partitions_that_differ() {
         let desired = desired(&placement(5, 3), &[]);
         let own = own(&desired);
         let ((first, [one, _]), (second, [_, other])) = (own[0], own[1]);
-        let mut agenda = Agenda::default();
+        let mut agenda = SurveyOrder::default();
         agenda.differs(one, &[first]);
         agenda.differs(other, &[second]);
         let parts = agenda.parts(&desired, None, None);

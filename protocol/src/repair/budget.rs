@@ -10,7 +10,7 @@
 
 use core::time::Duration;
 
-use super::foreground::{Foreground, Verdict, Watcher};
+use super::foreground::{ClientLatency, LatencyMonitor, Verdict};
 use crate::Instant;
 use crate::limits::REPAIR_RATE;
 
@@ -19,15 +19,15 @@ const SECOND: u64 = 1_000_000_000;
 
 /// While latency is normal, the rate grows by one over this per sample. Growth is slow because tail
 /// latency reveals overload late, so a fast-growing rate would often overshoot.
-const GROWTH: u64 = 32;
+const GROWTH_DIVISOR: u64 = 32;
 
 /// Blocks of a batch that are charged as one request, because they share round trips and a sync.
 const BLOCKS_PER_REQUEST: u64 = 4;
 
 /// How long repair pauses to measure the baseline latency.
-const REST: Duration = Duration::from_secs(3);
+const BASELINE_PAUSE: Duration = Duration::from_secs(3);
 /// Minimum interval between such pauses.
-const REST_EVERY: Duration = Duration::from_secs(60);
+const BASELINE_PAUSE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// After this long without a repair, the rate is stale and returns to its floor (RFC 7661, 4.4.3).
 const IDLE: Duration = Duration::from_secs(300);
@@ -78,7 +78,7 @@ impl BudgetSettings {
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     /// Negative when in debt.
-    saved: i128,
+    balance: i128,
 }
 
 /// Returns the billionths of a token that accrue at `rate` during `time`.
@@ -90,17 +90,17 @@ impl Bucket {
     /// Adds billionths of a token, up to a capacity of `burst` at `rate`.
     fn add(&mut self, billionths: i128, rate: u64, burst: Duration) {
         // Keep the existing balance if a lower rate has reduced the capacity.
-        let most = earned(rate, burst).max(self.saved);
-        self.saved = self.saved.saturating_add(billionths).min(most);
+        let limit = earned(rate, burst).max(self.balance);
+        self.balance = self.balance.saturating_add(billionths).min(limit);
     }
 
     fn pay(&mut self, tokens: u64) {
-        self.saved = self.saved.saturating_sub(i128::from(tokens) * i128::from(SECOND));
+        self.balance = self.balance.saturating_sub(i128::from(tokens) * i128::from(SECOND));
     }
 
     /// Returns the time until the debt is paid off.
     fn wait(&self, rate: u64) -> Duration {
-        let debt = u128::try_from(-self.saved.min(0)).unwrap_or(0);
+        let debt = u128::try_from(-self.balance.min(0)).unwrap_or(0);
         let nanos = debt.div_ceil(u128::from(rate.max(1)));
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
@@ -115,19 +115,19 @@ pub struct Budget {
     bytes: Bucket,
     requests: Bucket,
     at: Instant,
-    watcher: Watcher,
+    monitor: LatencyMonitor,
     /// When a repair last tried to start.
-    asked_at: Instant,
+    last_attempt: Instant,
     /// Whether that repair was urgent.
     is_urgent: bool,
     /// Whether a repair was throttled since the last latency sample.
-    was_short: bool,
+    was_throttled: bool,
     /// Whether the last sample showed raised latency.
-    was_disturbed: bool,
+    was_degraded: bool,
     /// End of the current pause for measuring the baseline.
-    rest_until: Instant,
+    paused_until: Instant,
     /// Earliest start of the next pause.
-    next_rest: Instant,
+    next_pause: Instant,
 }
 
 impl Budget {
@@ -140,49 +140,49 @@ impl Budget {
         settings.bytes_per_second_max =
             settings.bytes_per_second_max.max(settings.bytes_per_second_min);
         settings.requests_per_second_max = settings.requests_per_second_max.max(1);
-        let empty = Bucket { saved: 0 };
+        let empty = Bucket { balance: 0 };
         Self {
             settings,
             rate: settings.bytes_per_second_min,
             bytes: empty,
             requests: empty,
             at: now,
-            watcher: Watcher::default(),
-            asked_at: now,
+            monitor: LatencyMonitor::default(),
+            last_attempt: now,
             is_urgent: false,
-            was_short: false,
-            was_disturbed: false,
-            rest_until: now,
-            next_rest: now,
+            was_throttled: false,
+            was_degraded: false,
+            paused_until: now,
+            next_pause: now,
         }
     }
 
     /// Adjusts the rate to the client latency counters. Call it several times a second.
-    pub fn foreground(&mut self, now: Instant, seen: &Foreground) {
-        let Some(verdict) = self.watcher.look(now, seen) else { return };
-        self.pass(now);
+    pub fn foreground(&mut self, now: Instant, seen: &ClientLatency) {
+        let Some(verdict) = self.monitor.sample(now, seen) else { return };
+        self.refill(now);
         let BudgetSettings { bytes_per_second_max: max, bytes_per_second_min: min, .. } =
             self.settings;
         // An unused rate says nothing about its effect on clients, so it must not grow.
-        let is_used = core::mem::take(&mut self.was_short);
+        let is_used = core::mem::take(&mut self.was_throttled);
         let grown =
             |more: u64| if is_used { self.rate.saturating_add(more).min(max) } else { self.rate };
         // One slow request can spoil a sample by chance, so require two in a row.
-        let is_disturbed = verdict == Verdict::Disturbed;
-        let is_again = core::mem::replace(&mut self.was_disturbed, is_disturbed) && is_disturbed;
+        let is_degraded = verdict == Verdict::Degraded;
+        let is_again = core::mem::replace(&mut self.was_degraded, is_degraded) && is_degraded;
         // Urgent repairs may run above `rate`. The latency that they cause must not lower it.
         let urgent = self.settings.bytes_per_second_urgent.clamp(min, self.rate);
         let floor = if self.is_urgent { urgent } else { min };
         self.rate = match verdict {
-            Verdict::Disturbed if is_again => (self.rate / 2).max(floor),
-            Verdict::Disturbed => self.rate,
-            Verdict::Calm => grown((self.rate / GROWTH).max(1)),
-            Verdict::Nobody => grown(self.rate),
-            Verdict::Rested | Verdict::Unknown => self.rate,
+            Verdict::Degraded if is_again => (self.rate / 2).max(floor),
+            Verdict::Degraded => self.rate,
+            Verdict::Normal => grown((self.rate / GROWTH_DIVISOR).max(1)),
+            Verdict::NoClients => grown(self.rate),
+            Verdict::Baseline | Verdict::Unknown => self.rate,
         };
-        if self.watcher.is_unsure() && self.next_rest <= now {
-            self.rest_until = now.after(REST);
-            self.next_rest = now.after(REST_EVERY);
+        if self.monitor.needs_baseline() && self.next_pause <= now {
+            self.paused_until = now.after(BASELINE_PAUSE);
+            self.next_pause = now.after(BASELINE_PAUSE_INTERVAL);
         }
     }
 
@@ -206,19 +206,19 @@ impl Budget {
         bytes: u64,
         is_urgent: bool,
     ) -> Result<(), Instant> {
-        self.pass(now);
-        if now.since(core::mem::replace(&mut self.asked_at, now)) >= IDLE {
+        self.refill(now);
+        if now.since(core::mem::replace(&mut self.last_attempt, now)) >= IDLE {
             self.rate = self.settings.bytes_per_second_min;
-            self.bytes.saved = self.bytes.saved.min(0);
-            self.requests.saved = self.requests.saved.min(0);
+            self.bytes.balance = self.bytes.balance.min(0);
+            self.requests.balance = self.requests.balance.min(0);
         }
         self.is_urgent = is_urgent;
         let at = self.next_deadline();
         if at > now {
-            self.was_short = true;
+            self.was_throttled = true;
             return Err(at);
         }
-        self.watcher.disturb();
+        self.monitor.record_repair();
         self.bytes.pay(bytes);
         self.requests.pay(blocks.div_ceil(BLOCKS_PER_REQUEST));
         Ok(())
@@ -227,7 +227,7 @@ impl Budget {
     /// Corrects the charge for a finished repair to the bytes that it moved. There is a refund if,
     /// for example, the target had the block and lacked only a reference.
     pub fn settle(&mut self, now: Instant, charged: u64, moved: u64) {
-        self.pass(now);
+        self.refill(now);
         self.bytes.pay(moved.saturating_sub(charged));
         let back = i128::from(charged.saturating_sub(moved)) * i128::from(SECOND);
         self.bytes.add(back, self.bytes_per_second(), self.settings.burst);
@@ -236,7 +236,7 @@ impl Budget {
     /// Returns whether this peer has served no client request for a few seconds.
     #[must_use]
     pub fn is_peer_idle(&self, now: Instant) -> bool {
-        self.watcher.is_idle(now)
+        self.monitor.is_idle(now)
     }
 
     /// Returns when the next repair may start at the current rate.
@@ -245,15 +245,15 @@ impl Budget {
         let rate = self.bytes_per_second();
         let wait = self.bytes.wait(rate).max(self.requests.wait(self.request_rate()));
         let at = self.at.after(wait);
-        if self.is_urgent { at } else { at.max(self.rest_until) }
+        if self.is_urgent { at } else { at.max(self.paused_until) }
     }
 
     /// Returns the rate currently allowed.
     #[must_use]
     pub fn bytes_per_second(&self) -> u64 {
         if self.is_urgent {
-            let most = self.settings.bytes_per_second_max;
-            self.rate.max(self.settings.bytes_per_second_urgent.min(most))
+            let limit = self.settings.bytes_per_second_max;
+            self.rate.max(self.settings.bytes_per_second_urgent.min(limit))
         } else {
             self.rate
         }
@@ -267,7 +267,7 @@ impl Budget {
         u64::try_from(rate).unwrap_or(u64::MAX).max(1)
     }
 
-    fn pass(&mut self, now: Instant) {
+    fn refill(&mut self, now: Instant) {
         let elapsed = now.since(self.at);
         let (bytes, requests) = (self.bytes_per_second(), self.request_rate());
         self.bytes.add(earned(bytes, elapsed), bytes, self.settings.burst);

@@ -9,8 +9,8 @@
 
 use std::collections::BTreeMap;
 
-use super::desired::Desired;
-use super::message::{Answer, Page, Question};
+use super::desired::ReplicaAssignment;
+use super::message::{InventoryRequest, InventoryResponse, Page};
 use super::row::{Row, RowKey};
 use super::summary::{Bucket, Summary};
 use crate::PeerId;
@@ -30,7 +30,7 @@ pub struct View<'a> {
     /// This peer's id.
     pub own: PeerId,
     /// The replica assignment, always computed from the requester's scope.
-    pub desired: &'a Desired,
+    pub desired: &'a ReplicaAssignment,
     /// The digests of this peer's inventory.
     pub summary: &'a Summary,
 }
@@ -39,20 +39,20 @@ impl View<'_> {
     /// Returns the non-empty partitions in a range that the two peers compare.
     fn compared(
         &self,
-        asker: PeerId,
+        requester: PeerId,
         asked: PeerId,
         first: Partition,
         last: Partition,
     ) -> impl Iterator<Item = (Partition, Bucket)> {
-        let is_compared = move |partition| self.desired.is_compared(partition, asker, asked);
+        let is_compared = move |partition| self.desired.is_compared(partition, requester, asked);
         self.summary.between(first, last).filter(move |(partition, _)| is_compared(*partition))
     }
 
     /// Returns the digests of the non-empty groups. Cost: O(non-empty partitions).
-    fn groups(&self, asker: PeerId, asked: PeerId) -> BTreeMap<u16, u128> {
+    fn groups(&self, requester: PeerId, asked: PeerId) -> BTreeMap<u16, u128> {
         let mut groups: BTreeMap<u16, Bucket> = BTreeMap::new();
         let (first, last) = (partition(0), partition(PARTITIONS - 1));
-        for (partition, bucket) in self.compared(asker, asked, first, last) {
+        for (partition, bucket) in self.compared(requester, asked, first, last) {
             let group = groups.entry(group_of(partition)).or_default();
             *group = group.and(bucket);
         }
@@ -61,13 +61,18 @@ impl View<'_> {
 
     fn partitions(
         &self,
-        asker: PeerId,
+        requester: PeerId,
         asked: PeerId,
         groups: &[u16],
     ) -> BTreeMap<Partition, u128> {
         let of_group = |group: &u16| {
             let first = u32::from(*group) * GROUP_PARTITIONS;
-            self.compared(asker, asked, partition(first), partition(first + GROUP_PARTITIONS - 1))
+            self.compared(
+                requester,
+                asked,
+                partition(first),
+                partition(first + GROUP_PARTITIONS - 1),
+            )
         };
         groups
             .iter()
@@ -81,7 +86,7 @@ impl View<'_> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Send this request.
-    Ask(Question),
+    Ask(InventoryRequest),
     /// Finished. These partitions, in sorted order, differ.
     Done(Vec<Partition>),
     /// Aborted, because the other peer is at this epoch.
@@ -104,24 +109,26 @@ pub struct Comparison {
 impl Comparison {
     /// Starts a comparison with `peer` and returns its first request.
     #[must_use]
-    pub fn new(view: &View<'_>, peer: PeerId) -> (Self, Question) {
+    pub fn new(view: &View<'_>, peer: PeerId) -> (Self, InventoryRequest) {
         let sum = sum_of(&view.groups(view.own, peer));
         let begun = Self { peer, groups: None, asked: Vec::new(), differing: Vec::new() };
-        (begun, Question::All { scope: view.desired.scope().clone(), sum })
+        (begun, InventoryRequest::All { scope: view.desired.scope().clone(), sum })
     }
 
     /// Handles a response. `view` must have the scope that the comparison started with. Cost:
     /// O(non-empty partitions).
-    pub fn answered(&mut self, view: &View<'_>, answer: &Answer) -> Step {
+    pub fn answered(&mut self, view: &View<'_>, answer: &InventoryResponse) -> Step {
         match (answer, &self.groups) {
-            (Answer::Equal, None) => Step::Done(Vec::new()),
-            (Answer::Epoch(epoch), _) if *epoch != view.desired.epoch() => Step::OtherEpoch(*epoch),
-            (Answer::Groups(theirs), None) => {
+            (InventoryResponse::Equal, None) => Step::Done(Vec::new()),
+            (InventoryResponse::Epoch(epoch), _) if *epoch != view.desired.epoch() => {
+                Step::OtherEpoch(*epoch)
+            }
+            (InventoryResponse::Groups(theirs), None) => {
                 let ours = view.groups(view.own, self.peer);
                 self.groups = Some(differing(&ours, &theirs.iter().copied().collect()));
                 self.ask(view)
             }
-            (Answer::Partitions(theirs), Some(_)) => {
+            (InventoryResponse::Partitions(theirs), Some(_)) => {
                 let is_asked = |(partition, _): &(Partition, u128)| {
                     self.asked.contains(&group_of(*partition))
                         && view.desired.is_compared(*partition, view.own, self.peer)
@@ -134,12 +141,12 @@ impl Comparison {
                 self.ask(view)
             }
             (
-                Answer::Equal
-                | Answer::Epoch(_)
-                | Answer::Groups(_)
-                | Answer::Partitions(_)
-                | Answer::Differing(_)
-                | Answer::Rows(_),
+                InventoryResponse::Equal
+                | InventoryResponse::Epoch(_)
+                | InventoryResponse::Groups(_)
+                | InventoryResponse::Partitions(_)
+                | InventoryResponse::Differing(_)
+                | InventoryResponse::Rows(_),
                 _,
             ) => Step::Nonsense,
         }
@@ -152,7 +159,7 @@ impl Comparison {
         }
         let later = left.split_off(left.len().min(INVENTORY_GROUPS_ASKED_MAX));
         self.asked = core::mem::replace(left, later);
-        Step::Ask(Question::Groups {
+        Step::Ask(InventoryRequest::Groups {
             scope: view.desired.scope().clone(),
             groups: self.asked.clone(),
         })
@@ -161,19 +168,22 @@ impl Comparison {
 
 /// Returns a request that asks another peer in which of `partitions` it differs. They must be
 /// sorted, and only the first [`INVENTORY_PARTITIONS_MAX`] are included. The response is
-/// [`Answer::Differing`].
+/// [`InventoryResponse::Differing`].
 #[must_use]
-pub fn check(view: &View<'_>, partitions: &[Partition]) -> Question {
+pub fn check(view: &View<'_>, partitions: &[Partition]) -> InventoryRequest {
     let partitions = partitions.get(..INVENTORY_PARTITIONS_MAX).unwrap_or(partitions);
     let sum = |partition: &Partition| (*partition, view.summary.bucket(*partition).sum);
-    Question::Check { epoch: view.desired.epoch(), sums: partitions.iter().map(sum).collect() }
+    InventoryRequest::Check {
+        epoch: view.desired.epoch(),
+        sums: partitions.iter().map(sum).collect(),
+    }
 }
 
 /// How to respond to an inventory request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answering {
+pub enum ResponseAction {
     /// Send this response.
-    Now(Answer),
+    Now(InventoryResponse),
     /// Read up to [`INVENTORY_ROWS_MAX`] rows from the store and send them as a page.
     Read {
         /// The partitions to read, sorted.
@@ -183,38 +193,40 @@ pub enum Answering {
     },
 }
 
-/// Decides how to respond to a request from `asker`.
+/// Decides how to respond to a request from `requester`.
 ///
 /// `view.desired` must match the request's scope. For a request without one, any scope at this
 /// peer's epoch will do. Cost: O(non-empty partitions).
 #[must_use]
-pub fn answer(view: &View<'_>, asker: PeerId, question: Question) -> Answering {
+pub fn answer(view: &View<'_>, requester: PeerId, question: InventoryRequest) -> ResponseAction {
     let epoch = view.desired.epoch();
     let asked_epoch = match &question {
-        Question::All { scope, .. } | Question::Groups { scope, .. } => scope.epoch,
-        Question::Check { epoch, .. } | Question::Rows { epoch, .. } => *epoch,
+        InventoryRequest::All { scope, .. } | InventoryRequest::Groups { scope, .. } => scope.epoch,
+        InventoryRequest::Check { epoch, .. } | InventoryRequest::Rows { epoch, .. } => *epoch,
     };
     if asked_epoch != epoch {
-        return Answering::Now(Answer::Epoch(epoch));
+        return ResponseAction::Now(InventoryResponse::Epoch(epoch));
     }
     match question {
-        Question::All { sum, .. } => {
-            let groups = view.groups(asker, view.own);
+        InventoryRequest::All { sum, .. } => {
+            let groups = view.groups(requester, view.own);
             let is_equal = sum == sum_of(&groups);
-            let groups = || Answer::Groups(groups.into_iter().collect());
-            Answering::Now(if is_equal { Answer::Equal } else { groups() })
+            let groups = || InventoryResponse::Groups(groups.into_iter().collect());
+            ResponseAction::Now(if is_equal { InventoryResponse::Equal } else { groups() })
         }
-        Question::Groups { groups, .. } => {
-            let partitions = view.partitions(asker, view.own, &groups);
-            Answering::Now(Answer::Partitions(partitions.into_iter().collect()))
+        InventoryRequest::Groups { groups, .. } => {
+            let partitions = view.partitions(requester, view.own, &groups);
+            ResponseAction::Now(InventoryResponse::Partitions(partitions.into_iter().collect()))
         }
-        Question::Check { sums, .. } => {
+        InventoryRequest::Check { sums, .. } => {
             let differs =
                 |(partition, sum): &(Partition, u128)| view.summary.bucket(*partition).sum != *sum;
             let differing = sums.into_iter().filter(differs).map(|(partition, _)| partition);
-            Answering::Now(Answer::Differing(differing.collect()))
+            ResponseAction::Now(InventoryResponse::Differing(differing.collect()))
         }
-        Question::Rows { partitions, after, .. } => Answering::Read { partitions, after },
+        InventoryRequest::Rows { partitions, after, .. } => {
+            ResponseAction::Read { partitions, after }
+        }
     }
 }
 

@@ -6,8 +6,8 @@ use proptest::prelude::*;
 
 use super::testing::{desired, peer, placement, row, summary};
 use super::{
-    Answer, Answering, Comparison, Desired, Missing, Page, Question, Row, RowComparison, RowStep,
-    Side, Step, Summary, View, answer, check,
+    Comparison, InventoryRequest, InventoryResponse, Missing, Page, ReplicaAssignment,
+    ResponseAction, Row, RowComparison, RowStep, Side, Step, Summary, View, answer, check,
 };
 use crate::limits::{INVENTORY_PARTITIONS_MAX, INVENTORY_ROWS_MAX};
 use crate::placement::Partition;
@@ -15,16 +15,20 @@ use crate::topology::Epoch;
 use crate::{Cid, Prng};
 
 /// Returns the response to a request, and the size of both in bytes.
-pub(super) fn told(view: &View<'_>, rows: &[Row], question: Question) -> (Answer, usize) {
+pub(super) fn respond(
+    view: &View<'_>,
+    rows: &[Row],
+    question: InventoryRequest,
+) -> (InventoryResponse, usize) {
     let asked = question.encode().len();
     let answer = match answer(view, peer(1), question) {
-        Answering::Now(answer) => answer,
-        Answering::Read { partitions, after } => {
+        ResponseAction::Now(answer) => answer,
+        ResponseAction::Read { partitions, after } => {
             let is_in = |row: &&Row| {
                 partitions.binary_search(&row.partition()).is_ok()
                     && after.is_none_or(|after| after < row.key())
             };
-            Answer::Rows(Page::of(rows.iter().filter(is_in).copied()))
+            InventoryResponse::Rows(Page::of(rows.iter().filter(is_in).copied()))
         }
     };
     let bytes = asked + answer.encode().len();
@@ -41,14 +45,14 @@ pub(super) struct Outcome {
 }
 
 /// Compares the sorted rows of peers 1 and 2.
-pub(super) fn compared(desired: &Desired, ours: &[Row], theirs: &[Row]) -> Outcome {
+pub(super) fn compared(desired: &ReplicaAssignment, ours: &[Row], theirs: &[Row]) -> Outcome {
     let (our_summary, their_summary) = (summary(ours), summary(theirs));
     let here = View { own: peer(1), desired, summary: &our_summary };
     let there = View { own: peer(2), desired, summary: &their_summary };
     let mut outcome = Outcome::default();
     let (mut comparison, mut question) = Comparison::new(&here, peer(2));
     loop {
-        let (answer, bytes) = told(&there, theirs, question);
+        let (answer, bytes) = respond(&there, theirs, question);
         outcome.questions += 1;
         outcome.bytes += bytes;
         match comparison.answered(&here, &answer) {
@@ -74,15 +78,18 @@ fn compare_rows(
         match rows.next(&mut outcome.missing) {
             RowStep::Done => return,
             RowStep::Ask(question) => {
-                let (answer, bytes) = told(there, theirs, question);
+                let (answer, bytes) = respond(there, theirs, question);
                 outcome.questions += 1;
                 outcome.bytes += bytes;
-                let Answer::Rows(page) = answer else { panic!("{answer:?}") };
+                let InventoryResponse::Rows(page) = answer else { panic!("{answer:?}") };
                 assert!(rows.page(Side::There, page));
             }
             RowStep::Read { partitions, after } => {
-                let question = Question::Rows { epoch: here.desired.epoch(), partitions, after };
-                let (Answer::Rows(page), _) = told(here, ours, question) else { panic!() };
+                let question =
+                    InventoryRequest::Rows { epoch: here.desired.epoch(), partitions, after };
+                let (InventoryResponse::Rows(page), _) = respond(here, ours, question) else {
+                    panic!()
+                };
                 assert!(rows.page(Side::Here, page));
             }
         }
@@ -93,7 +100,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn a_comparison_finds_exactly_what_the_asker_is_steward_of_and_one_side_lacks(
+    fn finds_exactly_the_missing_rows_in_coordinated_partitions(
         seed: u64, count in 0..400u64, common in 0..20u64,
     ) {
         let mut prng = Prng::new(seed);
@@ -131,7 +138,7 @@ proptest! {
 }
 
 #[test]
-fn a_block_with_more_owners_than_a_page_has_rows_is_compared_too() {
+fn compares_a_block_whose_owners_span_pages() {
     let placement = placement(2, 2);
     let desired = desired(&placement, &[]);
     let mut prng = Prng::new(9);
@@ -150,7 +157,7 @@ fn a_block_with_more_owners_than_a_page_has_rows_is_compared_too() {
 }
 
 #[test]
-fn a_root_that_one_side_takes_for_an_ordinary_block_is_a_difference() {
+fn differing_root_flag_is_a_difference() {
     let placement = placement(2, 2);
     let desired = desired(&placement, &[]);
     let mut prng = Prng::new(2);
@@ -165,7 +172,7 @@ fn a_root_that_one_side_takes_for_an_ordinary_block_is_a_difference() {
 }
 
 #[test]
-fn answers_that_do_not_belong_to_the_question_end_a_comparison() {
+fn mismatched_response_aborts_the_comparison() {
     let placement = placement(2, 2);
     let desired = desired(&placement, &[]);
     let rows = [row(&mut Prng::new(1), 1)];
@@ -174,16 +181,23 @@ fn answers_that_do_not_belong_to_the_question_end_a_comparison() {
     let begun = || Comparison::new(&view, peer(2)).0;
     let far = Partition::new(5).unwrap();
     for answer in [
-        Answer::Partitions(vec![(far, 1)]),
-        Answer::Differing(vec![far]),
-        Answer::Rows(Page::default()),
-        Answer::Epoch(desired.epoch()),
+        InventoryResponse::Partitions(vec![(far, 1)]),
+        InventoryResponse::Differing(vec![far]),
+        InventoryResponse::Rows(Page::default()),
+        InventoryResponse::Epoch(desired.epoch()),
     ] {
         assert_eq!(begun().answered(&view, &answer), Step::Nonsense, "{answer:?}");
     }
     let mut asked = begun();
-    assert!(matches!(asked.answered(&view, &Answer::Groups(vec![(1, 1)])), Step::Ask(_)));
-    for answer in [Answer::Groups(vec![]), Answer::Equal, Answer::Partitions(vec![(far, 1)])] {
+    assert!(matches!(
+        asked.answered(&view, &InventoryResponse::Groups(vec![(1, 1)])),
+        Step::Ask(_)
+    ));
+    for answer in [
+        InventoryResponse::Groups(vec![]),
+        InventoryResponse::Equal,
+        InventoryResponse::Partitions(vec![(far, 1)]),
+    ] {
         assert_eq!(asked.clone().answered(&view, &answer), Step::Nonsense, "{answer:?}");
     }
     // Reject pages of other partitions, empty non-final pages and repeated rows.
@@ -197,14 +211,14 @@ fn answers_that_do_not_belong_to_the_question_end_a_comparison() {
     assert!(!merge.page(Side::There, page(&rows, false)));
     // A peer at another epoch responds with its epoch.
     let there = View { own: peer(2), desired: &desired, summary: &nothing };
-    let Question::Check { sums, .. } = check(&view, &[here]) else { panic!() };
-    let question = Question::Check { epoch: Epoch(9), sums };
-    let expected = Answering::Now(Answer::Epoch(desired.epoch()));
+    let InventoryRequest::Check { sums, .. } = check(&view, &[here]) else { panic!() };
+    let question = InventoryRequest::Check { epoch: Epoch(9), sums };
+    let expected = ResponseAction::Now(InventoryResponse::Epoch(desired.epoch()));
     assert_eq!(answer(&there, peer(1), question), expected);
 }
 
 #[test]
-fn a_check_by_name_tells_which_partitions_differ() {
+fn check_reports_the_differing_partitions() {
     let placement = placement(2, 2);
     let desired = desired(&placement, &[]);
     let mut prng = Prng::new(4);
@@ -214,6 +228,6 @@ fn a_check_by_name_tells_which_partitions_differ() {
     let here = View { own: peer(1), desired: &desired, summary: &ours };
     let there = View { own: peer(2), desired: &desired, summary: &theirs };
     let partitions: Vec<Partition> = rows.iter().map(Row::partition).collect();
-    let (answer, _) = told(&there, &rows[1..], check(&here, &partitions));
-    assert_eq!(answer, Answer::Differing(vec![rows[0].partition()]));
+    let (answer, _) = respond(&there, &rows[1..], check(&here, &partitions));
+    assert_eq!(answer, InventoryResponse::Differing(vec![rows[0].partition()]));
 }

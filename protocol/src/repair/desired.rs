@@ -14,7 +14,7 @@ use crate::placement::{Partition, Placement};
 use crate::topology::{Epoch, Zone};
 
 /// Padding in the table of substitutes.
-const NOBODY: u16 = u16::MAX;
+const NO_PEER: u16 = u16::MAX;
 
 /// The state of an offline peer. `Replaced` sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,22 +43,22 @@ impl Scope {
 ///
 /// Memory: 256 KiB per replaced peer, and never more than the placement uses.
 #[derive(Clone, Debug)]
-pub struct Desired {
+pub struct ReplicaAssignment {
     placement: Arc<Placement>,
     scope: Scope,
     /// A fixed-width row per partition with the topology indexes of its substitutes, best first,
-    /// padded with [`NOBODY`].
-    stand_ins: Vec<u16>,
+    /// padded with [`NO_PEER`].
+    substitutes: Vec<u16>,
 }
 
-impl Desired {
+impl ReplicaAssignment {
     /// Computes the assignment.
     ///
     /// Cost: O(peers) if no peer is replaced. Otherwise O(partitions), plus O(peers · log peers)
     /// for each partition of a replaced peer.
     #[must_use]
     pub fn new(placement: Arc<Placement>, scope: Scope) -> Self {
-        let (topology, mut stand_ins) = (placement.topology(), Vec::new());
+        let (topology, mut substitutes) = (placement.topology(), Vec::new());
         let (members, copies) = (topology.peers(), topology.copies().get());
         let replaced = members.iter().filter(|member| scope.is_replaced(member.id)).count();
         let width = replaced.min(copies).min(members.len().saturating_sub(copies));
@@ -66,14 +66,14 @@ impl Desired {
             let index = |peer: PeerId| {
                 u16::try_from(members.binary_search_by_key(&peer, |member| member.id).ok()?).ok()
             };
-            stand_ins.reserve_exact(width * PARTITIONS as usize);
+            substitutes.reserve_exact(width * PARTITIONS as usize);
             for partition in Partition::all() {
                 let found =
-                    stand_ins_of(&placement, partition, &scope).into_iter().filter_map(index);
-                stand_ins.extend(found.chain(core::iter::repeat(NOBODY)).take(width));
+                    substitutes_of(&placement, partition, &scope).into_iter().filter_map(index);
+                substitutes.extend(found.chain(core::iter::repeat(NO_PEER)).take(width));
             }
         }
-        Self { placement, scope, stand_ins }
+        Self { placement, scope, substitutes }
     }
 
     #[must_use]
@@ -93,12 +93,12 @@ impl Desired {
 
     /// Returns the peers that should hold a partition, in rank order with substitutes last.
     pub fn peers(&self, partition: Partition) -> impl Iterator<Item = PeerId> + '_ {
-        let width = self.stand_ins.len() / PARTITIONS as usize;
-        let row = self.stand_ins.iter().skip(partition.index() * width).take(width);
+        let width = self.substitutes.len() / PARTITIONS as usize;
+        let row = self.substitutes.iter().skip(partition.index() * width).take(width);
         let members = self.placement.topology().peers();
-        let stand_ins = row.filter_map(|index| Some(members.get(usize::from(*index))?.id));
+        let substitutes = row.filter_map(|index| Some(members.get(usize::from(*index))?.id));
         let placed = self.placement.replica_set(partition);
-        placed.filter(|peer| !self.scope.is_replaced(*peer)).chain(stand_ins)
+        placed.filter(|peer| !self.scope.is_replaced(*peer)).chain(substitutes)
     }
 
     /// Returns whether the scope considers `peer` online.
@@ -159,7 +159,7 @@ impl Desired {
 
 /// Returns a substitute for each replaced replica. They are the next peers in rank order,
 /// preferring zones that have no replica yet.
-fn stand_ins_of(placement: &Placement, partition: Partition, scope: &Scope) -> Vec<PeerId> {
+fn substitutes_of(placement: &Placement, partition: Partition, scope: &Scope) -> Vec<PeerId> {
     let is_replaced = |peer: &PeerId| scope.is_replaced(*peer);
     if !placement.replica_set(partition).any(|peer| is_replaced(&peer)) {
         return Vec::new();
@@ -187,7 +187,7 @@ mod tests {
     use crate::repair::testing::{desired, placement};
 
     #[test]
-    fn in_one_zone_the_best_ranked_who_are_left_should_hold_however_many_are_replaced() {
+    fn substitutes_follow_rank_order_within_one_zone() {
         let placement = placement(5, 3);
         for replaced in 0..=5 {
             let absent: Vec<_> = (1..=replaced).map(|number| (number, Absence::Replaced)).collect();

@@ -8,7 +8,7 @@ use crate::Prng;
 use crate::repair::testing::peer;
 
 /// Returns rows that peer 1 coordinates and peer 2 should also hold.
-fn rows(count: usize, desired: &super::Desired) -> Vec<Row> {
+fn rows(count: usize, desired: &super::ReplicaAssignment) -> Vec<Row> {
     let mut prng = Prng::new(1);
     let mut rows = Vec::with_capacity(count);
     while rows.len() < count {
@@ -22,7 +22,7 @@ fn rows(count: usize, desired: &super::Desired) -> Vec<Row> {
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "the figures are its purpose")]
+#[expect(clippy::print_stdout, reason = "this test prints benchmark figures")]
 fn comparisons_cost_little_where_little_differs() {
     let placement = placement(3, 3);
     let desired = desired(&placement, &[]);
@@ -33,7 +33,7 @@ fn comparisons_cost_little_where_little_differs() {
         theirs.remove(count / 2);
         let one = compared(&desired, &ours, &theirs);
         println!(
-            "{count} rows: equal {} questions, {} bytes; one row less {} questions, {} bytes",
+            "{count} rows: equal {} requests, {} bytes; one row missing {} requests, {} bytes",
             equal.questions, equal.bytes, one.questions, one.bytes
         );
         assert_eq!((equal.questions, one.missing.len()), (1, 1));
@@ -42,13 +42,10 @@ fn comparisons_cost_little_where_little_differs() {
     }
     let ours = rows(100_000, &desired);
     let empty = compared(&desired, &ours, &[]);
-    println!(
-        "an empty disk beside 100000 rows: {} questions, {} bytes",
-        empty.questions, empty.bytes
-    );
+    println!("empty responder, 100000 rows: {} requests, {} bytes", empty.questions, empty.bytes);
     let back = compared(&desired, &[], &ours);
     println!(
-        "an empty disk that asks about 100000 rows: {} questions, {} bytes for each row",
+        "empty requester, 100000 rows: {} requests, {} bytes per row",
         back.questions,
         back.bytes / 100_000
     );

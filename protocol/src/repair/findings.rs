@@ -33,7 +33,7 @@ pub struct Repair {
 
 /// A row on which this peer and some others differ.
 #[derive(Clone, Debug)]
-struct Finding {
+struct Difference {
     row: Row,
     is_here: bool,
     /// The peers that lack the row if `is_here`, otherwise the peers that have it.
@@ -43,7 +43,7 @@ struct Finding {
 /// The combined results of comparisons with several peers.
 #[derive(Clone, Debug)]
 pub struct Findings {
-    rows: BTreeMap<(RowKey, bool), Finding>,
+    rows: BTreeMap<(RowKey, bool), Difference>,
     rows_max: usize,
     /// Rows from this key onwards were dropped because of the limit.
     cut: Option<RowKey>,
@@ -70,7 +70,7 @@ impl Findings {
             return;
         }
         let is_here = side == Side::There;
-        let fresh = || Finding { row, is_here, peers: Vec::new() };
+        let fresh = || Difference { row, is_here, peers: Vec::new() };
         let finding = self.rows.entry((row.key(), row.root)).or_insert_with(fresh);
         if finding.is_here != is_here {
             // The local row changed between two comparisons. Trust the later one.
@@ -116,7 +116,7 @@ impl Findings {
         &self,
         view: &View<'_>,
         before: Option<&Placement>,
-        finding: &Finding,
+        finding: &Difference,
     ) -> Vec<Repair> {
         let partition = finding.row.partition();
         if view.desired.steward(partition) != Some(view.own) {
@@ -166,7 +166,7 @@ impl Findings {
     /// only rows that no online assigned peer has. Cost: O(rows · replicas).
     #[must_use]
     pub fn hand_overs(&self, view: &View<'_>) -> Vec<Repair> {
-        let hand_over = |finding: &Finding| {
+        let hand_over = |finding: &Difference| {
             let partition = finding.row.partition();
             let nobody_has =
                 |peer: PeerId| self.compared.contains(&peer) && finding.peers.contains(&peer);

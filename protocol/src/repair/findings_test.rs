@@ -3,13 +3,13 @@
 use super::{Findings, Repair};
 use crate::placement::{Partition, Placement};
 use crate::repair::testing::{self, desired, peer, placement, row};
-use crate::repair::{Absence, Desired, Missing, Row, Side, Summary, View};
+use crate::repair::{Absence, Missing, ReplicaAssignment, Row, Side, Summary, View};
 use crate::{PeerId, Prng};
 
 const OWN: u64 = 1;
 
 /// Returns a row in a partition that satisfies `is_wanted` and has a coordinator.
-fn row_of(desired: &Desired, is_wanted: impl Fn(Partition) -> bool) -> Row {
+fn row_of(desired: &ReplicaAssignment, is_wanted: impl Fn(Partition) -> bool) -> Row {
     let mut prng = Prng::new(1);
     loop {
         let found = row(&mut prng, 1);
@@ -19,13 +19,13 @@ fn row_of(desired: &Desired, is_wanted: impl Fn(Partition) -> bool) -> Row {
     }
 }
 
-fn own_row(desired: &Desired) -> (Row, Vec<PeerId>) {
+fn own_row(desired: &ReplicaAssignment) -> (Row, Vec<PeerId>) {
     let row = row_of(desired, |partition| desired.steward(partition) == Some(peer(OWN)));
     let others = desired.peers(row.partition()).filter(|found| *found != peer(OWN)).collect();
     (row, others)
 }
 
-fn repairs(desired: &Desired, findings: &Findings) -> Vec<(Vec<PeerId>, PeerId, u8)> {
+fn repairs(desired: &ReplicaAssignment, findings: &Findings) -> Vec<(Vec<PeerId>, PeerId, u8)> {
     let summary = Summary::new();
     let view = View { own: peer(OWN), desired, summary: &summary };
     let brief = |repair: Repair| (repair.sources, repair.target, repair.copies);
@@ -33,7 +33,7 @@ fn repairs(desired: &Desired, findings: &Findings) -> Vec<(Vec<PeerId>, PeerId, 
 }
 
 #[test]
-fn each_peer_that_lacks_a_row_gets_it_from_the_steward_that_has_it() {
+fn coordinator_copies_a_row_to_each_peer_that_lacks_it() {
     let desired = desired(&placement(5, 3), &[]);
     let (row, others) = own_row(&desired);
     let mut findings = Findings::default();
@@ -46,7 +46,7 @@ fn each_peer_that_lacks_a_row_gets_it_from_the_steward_that_has_it() {
 }
 
 #[test]
-fn who_was_not_asked_to_the_end_counts_as_nobody() {
+fn incompletely_compared_peer_is_not_a_source() {
     let desired = desired(&placement(5, 3), &[]);
     let (row, others) = own_row(&desired);
     let mut findings = Findings::default();
@@ -58,7 +58,7 @@ fn who_was_not_asked_to_the_end_counts_as_nobody() {
 }
 
 #[test]
-fn what_the_steward_lacks_is_lacked_by_those_who_are_as_it_is() {
+fn peers_that_match_the_coordinator_lack_what_it_lacks() {
     let desired = desired(&placement(5, 3), &[]);
     let (row, others) = own_row(&desired);
     let mut findings = Findings::default();
@@ -72,7 +72,7 @@ fn what_the_steward_lacks_is_lacked_by_those_who_are_as_it_is() {
 }
 
 #[test]
-fn who_is_away_gets_and_gives_nothing() {
+fn offline_peer_is_neither_source_nor_target() {
     let placement = placement(5, 3);
     let all = desired(&placement, &[]);
     let (row, others) = own_row(&all);
@@ -86,7 +86,7 @@ fn who_is_away_gets_and_gives_nothing() {
 }
 
 #[test]
-fn only_the_steward_repairs() {
+fn only_the_coordinator_repairs() {
     let desired = desired(&placement(5, 3), &[]);
     let row = row_of(&desired, |partition| {
         desired.steward(partition) != Some(peer(OWN)) && desired.should_hold(partition, peer(OWN))
@@ -100,7 +100,7 @@ fn only_the_steward_repairs() {
 }
 
 #[test]
-fn only_what_nobody_has_is_handed_over() {
+fn hands_over_only_rows_that_no_replica_has() {
     let desired = desired(&placement(5, 3), &[]);
     let row = row_of(&desired, |partition| !desired.should_hold(partition, peer(OWN)));
     let holders: Vec<PeerId> = desired.peers(row.partition()).collect();
@@ -118,7 +118,7 @@ fn only_what_nobody_has_is_handed_over() {
 }
 
 #[test]
-fn findings_are_bounded_to_the_first_rows_whatever_order_they_come_in() {
+fn keeps_the_lowest_rows_in_any_arrival_order() {
     let desired = desired(&placement(2, 2), &[]);
     let mut prng = Prng::new(3);
     let mut rows: Vec<Row> = (0..100).map(|n| row(&mut prng, n)).collect();
@@ -137,7 +137,7 @@ fn findings_are_bounded_to_the_first_rows_whatever_order_they_come_in() {
 }
 
 #[test]
-fn copies_of_former_holders_count_and_what_was_lost_comes_before_what_moves() {
+fn former_holders_make_a_move_less_urgent_than_a_loss() {
     let (before, now) = (placement(5, 3), placement(6, 3));
     let desired = desired(&now, &[]);
     let newcomer = peer(6);
@@ -149,7 +149,7 @@ fn copies_of_former_holders_count_and_what_was_lost_comes_before_what_moves() {
         .replica_set(row.partition())
         .filter(|found| !desired.should_hold(row.partition(), *found))
         .collect();
-    assert_eq!(former.len(), 1, "one made room");
+    assert_eq!(former.len(), 1, "the new peer displaced one holder");
     let mut findings = Findings::default();
     for other in desired.peers(row.partition()).filter(|found| *found != peer(OWN)) {
         if other == newcomer {
@@ -157,7 +157,7 @@ fn copies_of_former_holders_count_and_what_was_lost_comes_before_what_moves() {
         }
         findings.compared(other);
     }
-    let copies = |desired: &Desired, before: Option<&Placement>| {
+    let copies = |desired: &ReplicaAssignment, before: Option<&Placement>| {
         let summary = Summary::new();
         let view = View { own: peer(OWN), desired, summary: &summary };
         findings.repairs(&view, before).into_iter().map(|repair| repair.copies).collect::<Vec<_>>()

@@ -30,11 +30,11 @@ const MINUTE: Duration = Duration::from_secs(60);
 const MINUTES: u32 = 10;
 /// A baseline period stays open until it has this many requests. With fewer, the best period would
 /// just be one that happened to miss the outliers.
-const CALM_REQUESTS_MIN: u64 = 512;
+const BASELINE_REQUESTS_MIN: u64 = 512;
 
 /// Latency counts as raised when it exceeds the baseline by 40% plus this many tenths of a
 /// millisecond. Smaller differences are noise.
-const NOTICED_MORE_TENTHS: u64 = 10;
+const NOISE_TENTHS_MS: u64 = 10;
 
 /// Cumulative latency counters for one type of request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl Tally {
 
 /// Latency counters for client requests since the peer started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Foreground {
+pub struct ClientLatency {
     /// Blocks fetched from any peer for this peer's clients.
     pub fetched: Tally,
     /// Blocks read for clients of other peers.
@@ -79,13 +79,13 @@ pub struct Foreground {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// There were too few client requests.
-    Nobody,
+    NoClients,
     /// No repair ran, so the window was added to the baseline.
-    Rested,
+    Baseline,
     /// Latency is close to the baseline.
-    Calm,
+    Normal,
     /// Latency is above the baseline.
-    Disturbed,
+    Degraded,
     /// There is no baseline yet.
     Unknown,
 }
@@ -94,74 +94,74 @@ pub(super) enum Verdict {
 #[derive(Clone, Debug, Default)]
 struct RequestKind {
     /// The cumulative counters at the last update.
-    told: Tally,
+    reported: Tally,
     /// The current window.
     open: Tally,
     /// Baseline periods, each with the time at which its first window closed.
-    calm: VecDeque<(Instant, Tally)>,
+    baseline: VecDeque<(Instant, Tally)>,
     /// Whether the last window was compared with too small a baseline, or none.
-    is_unsure: bool,
+    needs_baseline: bool,
 }
 
 impl RequestKind {
-    fn take(&mut self, told: Tally) {
+    fn take(&mut self, reported: Tally) {
         self.open.add(Tally {
-            requests: told.requests.saturating_sub(self.told.requests),
-            squares: told.squares.saturating_sub(self.told.squares),
+            requests: reported.requests.saturating_sub(self.reported.requests),
+            squares: reported.squares.saturating_sub(self.reported.squares),
         });
-        self.told = told;
+        self.reported = reported;
     }
 
     /// Classifies the current window and starts the next.
-    fn judge(&mut self, now: Instant, is_calm: bool) -> Option<Verdict> {
+    fn close_window(&mut self, now: Instant, is_baseline: bool) -> Option<Verdict> {
         let window = core::mem::take(&mut self.open);
-        self.is_unsure = false;
+        self.needs_baseline = false;
         if window.requests < WINDOW_REQUESTS_MIN {
             return None;
         }
         let is_old = |(at, _): &(Instant, Tally)| now.since(*at) > MINUTE * MINUTES;
-        while self.calm.front().is_some_and(is_old) {
-            self.calm.pop_front();
+        while self.baseline.front().is_some_and(is_old) {
+            self.baseline.pop_front();
         }
-        if is_calm {
+        if is_baseline {
             let is_open = |(at, minute): &&mut (Instant, Tally)| {
-                now.since(*at) < MINUTE || minute.requests < CALM_REQUESTS_MIN
+                now.since(*at) < MINUTE || minute.requests < BASELINE_REQUESTS_MIN
             };
-            match self.calm.back_mut().filter(is_open) {
+            match self.baseline.back_mut().filter(is_open) {
                 Some((_, minute)) => minute.add(window),
-                None => self.calm.push_back((now, window)),
+                None => self.baseline.push_back((now, window)),
             }
-            return Some(Verdict::Rested);
+            return Some(Verdict::Baseline);
         }
-        let minutes = || self.calm.iter().map(|(_, minute)| minute);
-        let is_whole = |minute: &&Tally| minute.requests >= CALM_REQUESTS_MIN;
-        let least = minutes().filter(is_whole).map(|minute| minute.mean()).min();
-        self.is_unsure = least.is_none();
+        let minutes = || self.baseline.iter().map(|(_, minute)| minute);
+        let is_complete = |minute: &&Tally| minute.requests >= BASELINE_REQUESTS_MIN;
+        let least = minutes().filter(is_complete).map(|minute| minute.mean()).min();
+        self.needs_baseline = least.is_none();
         // With few clients, or just after the first pause, no period is complete.
         let Some(least) = least.or_else(|| minutes().map(|minute| minute.mean()).min()) else {
             return Some(Verdict::Unknown);
         };
-        let most = (least / 5).saturating_mul(7).saturating_add(NOTICED_MORE_TENTHS);
-        Some(if window.mean() > most { Verdict::Disturbed } else { Verdict::Calm })
+        let threshold = (least / 5).saturating_mul(7).saturating_add(NOISE_TENTHS_MS);
+        Some(if window.mean() > threshold { Verdict::Degraded } else { Verdict::Normal })
     }
 }
 
 /// Compares client latency with its baseline.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Watcher {
+pub(super) struct LatencyMonitor {
     kinds: [RequestKind; 3],
     since: Instant,
     /// When a client request was last seen.
     active_at: Instant,
     /// Whether a repair started in this window, and whether one started in the previous window and
     /// may still be running.
-    is_disturbed: [bool; 2],
+    had_repair: [bool; 2],
 }
 
-impl Watcher {
+impl LatencyMonitor {
     /// Records that a repair started.
-    pub(super) const fn disturb(&mut self) {
-        self.is_disturbed[0] = true;
+    pub(super) const fn record_repair(&mut self) {
+        self.had_repair[0] = true;
     }
 
     /// Returns whether this peer has served no client request recently.
@@ -170,37 +170,37 @@ impl Watcher {
     }
 
     /// Returns whether repair should pause so that the baseline can be measured.
-    pub(super) fn is_unsure(&self) -> bool {
-        self.kinds.iter().any(|kind| kind.is_unsure)
+    pub(super) fn needs_baseline(&self) -> bool {
+        self.kinds.iter().any(|kind| kind.needs_baseline)
     }
 
     /// Updates the counters, and returns a verdict if that closes a window.
-    pub(super) fn look(&mut self, now: Instant, seen: &Foreground) -> Option<Verdict> {
-        let Foreground { fetched, read, written } = *seen;
-        for (kind, told) in self.kinds.iter_mut().zip([fetched, read, written]) {
-            if told.requests != kind.told.requests {
+    pub(super) fn sample(&mut self, now: Instant, seen: &ClientLatency) -> Option<Verdict> {
+        let ClientLatency { fetched, read, written } = *seen;
+        for (kind, reported) in self.kinds.iter_mut().zip([fetched, read, written]) {
+            if reported.requests != kind.reported.requests {
                 self.active_at = now;
             }
-            kind.take(told);
+            kind.take(reported);
         }
         let window = if self.is_idle(now) { IDLE_WINDOW } else { WINDOW };
-        let is_whole = self.kinds.iter().any(|kind| kind.open.requests >= WINDOW_REQUESTS);
-        if !is_whole && now.since(self.since) < window {
+        let is_complete = self.kinds.iter().any(|kind| kind.open.requests >= WINDOW_REQUESTS);
+        if !is_complete && now.since(self.since) < window {
             return None;
         }
         self.since = now;
-        let is_calm = self.is_disturbed == [false; 2];
-        self.is_disturbed = [false, self.is_disturbed[0]];
-        let verdicts = self.kinds.iter_mut().filter_map(|kind| kind.judge(now, is_calm));
+        let is_baseline = self.had_repair == [false; 2];
+        self.had_repair = [false, self.had_repair[0]];
+        let verdicts = self.kinds.iter_mut().filter_map(|kind| kind.close_window(now, is_baseline));
         // Use the worst verdict, because fast requests of one type do not make up for slow ones of
         // another.
         let worst = |verdict: &Verdict| match verdict {
-            Verdict::Nobody => 0,
-            Verdict::Rested => 1,
-            Verdict::Calm => 2,
+            Verdict::NoClients => 0,
+            Verdict::Baseline => 1,
+            Verdict::Normal => 2,
             Verdict::Unknown => 3,
-            Verdict::Disturbed => 4,
+            Verdict::Degraded => 4,
         };
-        Some(verdicts.max_by_key(worst).unwrap_or(Verdict::Nobody))
+        Some(verdicts.max_by_key(worst).unwrap_or(Verdict::NoClients))
     }
 }

@@ -24,30 +24,30 @@ pub(super) const REPAIR_VERSION: u8 = 1;
 
 /// A request for part of another peer's inventory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Question {
-    /// Compares one digest of all shared partitions. The response is [`Answer::Equal`] or
-    /// [`Answer::Groups`].
+pub enum InventoryRequest {
+    /// Compares one digest of all shared partitions. The response is [`InventoryResponse::Equal`] or
+    /// [`InventoryResponse::Groups`].
     All {
         /// Determines the partitions to compare.
         scope: Scope,
         /// The requester's digest.
         sum: u128,
     },
-    /// Requests the partition digests of some groups. The response is [`Answer::Partitions`].
+    /// Requests the partition digests of some groups. The response is [`InventoryResponse::Partitions`].
     Groups {
         /// Determines the partitions to compare.
         scope: Scope,
         /// At most [`INVENTORY_GROUPS_ASKED_MAX`].
         groups: Vec<u16>,
     },
-    /// Compares the digests of specific partitions. The response is [`Answer::Differing`].
+    /// Compares the digests of specific partitions. The response is [`InventoryResponse::Differing`].
     Check {
         /// The requester's epoch.
         epoch: Epoch,
         /// The requester's digests; at most [`INVENTORY_PARTITIONS_MAX`].
         sums: Vec<(Partition, u128)>,
     },
-    /// Requests a page of rows. The response is [`Answer::Rows`].
+    /// Requests a page of rows. The response is [`InventoryResponse::Rows`].
     Rows {
         /// The requester's epoch.
         epoch: Epoch,
@@ -58,9 +58,9 @@ pub enum Question {
     },
 }
 
-/// The response to a [`Question`].
+/// The response to a [`InventoryRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum InventoryResponse {
     /// The overall digests match.
     Equal,
     /// The responder is at this different epoch and cannot compare.
@@ -98,8 +98,8 @@ pub enum RepairFormatError {
     Field { field: &'static str },
 }
 
-impl Question {
-    /// Returns the request's scope, from which the responder computes a [`super::Desired`].
+impl InventoryRequest {
+    /// Returns the request's scope, from which the responder computes a [`super::ReplicaAssignment`].
     #[must_use]
     pub const fn scope(&self) -> Option<&Scope> {
         match self {
@@ -154,7 +154,7 @@ impl Question {
             1 => Self::All { scope: from.scope()?, sum: from.u128("sum")? },
             2 => Self::Groups {
                 scope: from.scope()?,
-                groups: from.rising("groups", INVENTORY_GROUPS_ASKED_MAX, Reader::group)?,
+                groups: from.ascending("groups", INVENTORY_GROUPS_ASKED_MAX, Reader::group)?,
             },
             3 => Self::Check { epoch: from.epoch()?, sums: from.sums()? },
             4 => Self::Rows {
@@ -168,7 +168,7 @@ impl Question {
     }
 }
 
-impl Answer {
+impl InventoryResponse {
     /// Encodes the response. The caller must respect the list limits; longer lists are truncated.
     #[must_use]
     pub fn encode(&self) -> Bytes {
@@ -211,7 +211,7 @@ impl Answer {
         let answer = match kind {
             1 => Self::Equal,
             2 => Self::Epoch(from.epoch()?),
-            3 => Self::Groups(from.summed("groups", INVENTORY_GROUPS as usize, Reader::group)?),
+            3 => Self::Groups(from.digests("groups", INVENTORY_GROUPS as usize, Reader::group)?),
             4 => Self::Partitions(from.sums()?),
             5 => Self::Differing(from.partitions()?),
             6 => Self::Rows(from.page()?),
@@ -329,14 +329,14 @@ impl<'a> Reader<'a> {
         &mut self,
         field: &'static str,
         max: usize,
-        rises: impl Fn(&T, &T) -> bool,
+        is_ascending: impl Fn(&T, &T) -> bool,
         read: impl Fn(&mut Self) -> Read<T>,
     ) -> Read<Vec<T>> {
         let count = self.count(field, max)?;
         let mut list: Vec<T> = Vec::new();
         for _ in 0..count {
             let element = read(self)?;
-            if list.last().is_some_and(|last| !rises(last, &element)) {
+            if list.last().is_some_and(|last| !is_ascending(last, &element)) {
                 return Err(RepairFormatError::Field { field });
             }
             list.push(element);
@@ -344,7 +344,7 @@ impl<'a> Reader<'a> {
         Ok(list)
     }
 
-    fn rising<T: Ord>(
+    fn ascending<T: Ord>(
         &mut self,
         field: &'static str,
         max: usize,
@@ -353,7 +353,7 @@ impl<'a> Reader<'a> {
         self.list(field, max, |one, next| one < next, read)
     }
 
-    fn summed<T: Ord>(
+    fn digests<T: Ord>(
         &mut self,
         field: &'static str,
         max: usize,
@@ -379,11 +379,11 @@ impl<'a> Reader<'a> {
     }
 
     fn partitions(&mut self) -> Read<Vec<Partition>> {
-        self.rising("partitions", INVENTORY_PARTITIONS_MAX, Self::partition)
+        self.ascending("partitions", INVENTORY_PARTITIONS_MAX, Self::partition)
     }
 
     fn sums(&mut self) -> Read<Vec<(Partition, u128)>> {
-        self.summed("sums", INVENTORY_PARTITIONS_MAX, Self::partition)
+        self.digests("sums", INVENTORY_PARTITIONS_MAX, Self::partition)
     }
 
     fn scope(&mut self) -> Read<Scope> {
@@ -396,8 +396,8 @@ impl<'a> Reader<'a> {
                 _ => Err(RepairFormatError::Field { field: "absent" }),
             }
         };
-        let rises = |one: &(PeerId, Absence), next: &(PeerId, Absence)| one.0 < next.0;
-        let absent = self.list("absent", REPAIR_ABSENT_MAX, rises, absence)?;
+        let is_ascending = |one: &(PeerId, Absence), next: &(PeerId, Absence)| one.0 < next.0;
+        let absent = self.list("absent", REPAIR_ABSENT_MAX, is_ascending, absence)?;
         Ok(Scope { epoch, absent: BTreeMap::from_iter(absent) })
     }
 

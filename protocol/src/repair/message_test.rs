@@ -17,7 +17,7 @@ fn key() -> RowKey {
 }
 
 /// Returns one request of each kind.
-fn questions(prng: &mut Prng) -> Vec<Question> {
+fn requests(prng: &mut Prng) -> Vec<InventoryRequest> {
     let absent = (0..prng.below(4))
         .map(|n| (peer(n), if prng.chance(1, 2) { Absence::Brief } else { Absence::Replaced }));
     let scope = Scope { epoch: Epoch(7), absent: absent.collect() };
@@ -26,45 +26,49 @@ fn questions(prng: &mut Prng) -> Vec<Question> {
         partitions.iter().map(|partition| (*partition, u128::from(prng.next_u64()))).collect();
     let after = prng.chance(1, 2).then(key);
     vec![
-        Question::All { scope: scope.clone(), sum: u128::from(prng.next_u64()) << 64 },
-        Question::Groups { scope, groups: vec![0, 1, 511] },
-        Question::Check { epoch: Epoch(7), sums },
-        Question::Rows { epoch: Epoch(7), partitions, after },
+        InventoryRequest::All { scope: scope.clone(), sum: u128::from(prng.next_u64()) << 64 },
+        InventoryRequest::Groups { scope, groups: vec![0, 1, 511] },
+        InventoryRequest::Check { epoch: Epoch(7), sums },
+        InventoryRequest::Rows { epoch: Epoch(7), partitions, after },
     ]
 }
 
-fn answers(prng: &mut Prng) -> Vec<Answer> {
+fn responses(prng: &mut Prng) -> Vec<InventoryResponse> {
     let mut rows: Vec<Row> = (0..prng.below(20)).map(|n| row(prng, n)).collect();
     let more: Vec<Row> = rows.iter().map(|row| Row { owner: key().owner, ..*row }).collect();
     rows.extend(more);
     rows.sort();
     let partitions: Vec<Partition> = (3..6).filter_map(Partition::new).collect();
     vec![
-        Answer::Equal,
-        Answer::Epoch(Epoch(9)),
-        Answer::Groups(vec![(3, 4), (5, u128::MAX)]),
-        Answer::Partitions(partitions.iter().map(|partition| (*partition, 1)).collect()),
-        Answer::Differing(partitions),
-        Answer::Rows(Page { rows, is_last: prng.chance(1, 2) }),
+        InventoryResponse::Equal,
+        InventoryResponse::Epoch(Epoch(9)),
+        InventoryResponse::Groups(vec![(3, 4), (5, u128::MAX)]),
+        InventoryResponse::Partitions(partitions.iter().map(|partition| (*partition, 1)).collect()),
+        InventoryResponse::Differing(partitions),
+        InventoryResponse::Rows(Page { rows, is_last: prng.chance(1, 2) }),
     ]
 }
 
 #[test]
-fn the_bytes_of_messages_are_fixed() {
+fn encodings_match_golden_vectors() {
     // One message of each kind. Changing these bytes needs a new version.
     let scope = Scope {
         epoch: Epoch(7),
         absent: [(PeerId::from_public_key([9; 32]), Absence::Brief)].into(),
     };
     let partitions = vec![Partition::new(1).unwrap(), Partition::new(0x1_0000).unwrap()];
-    let questions = [
-        Question::All { scope: scope.clone(), sum: 5 },
-        Question::Groups {
+    let requests = [
+        InventoryRequest::All { scope: scope.clone(), sum: 5 },
+        InventoryRequest::Groups {
             scope: Scope { epoch: Epoch(7), ..Scope::default() },
             groups: vec![1, 511],
         },
-        Question::Check { epoch: Epoch(7), sums: vec![(partitions[1], 6)] },
-        Question::Rows { epoch: Epoch(7), partitions: partitions.clone(), after: Some(key()) },
+        InventoryRequest::Check { epoch: Epoch(7), sums: vec![(partitions[1], 6)] },
+        InventoryRequest::Rows {
+            epoch: Epoch(7),
+            partitions: partitions.clone(),
+            after: Some(key()),
+        },
     ];
     let nine = "09".repeat(32);
     let zeros = "0".repeat(31);
@@ -76,17 +80,17 @@ fn the_bytes_of_messages_are_fixed() {
         format!("0103{epoch}000100010000{zeros}6"),
         format!("0104{epoch}0002000000010001000001{block}{owner}"),
     ];
-    for (question, expected) in questions.iter().zip(expected) {
+    for (question, expected) in requests.iter().zip(expected) {
         assert_eq!(hex(&question.encode()), expected, "{question:?}");
     }
     let row = Row { cid: key().cid, owner: key().owner, root: true, bytes: 0x10_0000 };
-    let answers = [
-        Answer::Equal,
-        Answer::Epoch(Epoch(7)),
-        Answer::Groups(vec![(511, 6)]),
-        Answer::Partitions(vec![(partitions[1], 6)]),
-        Answer::Differing(partitions),
-        Answer::Rows(Page { rows: vec![row], is_last: true }),
+    let responses = [
+        InventoryResponse::Equal,
+        InventoryResponse::Epoch(Epoch(7)),
+        InventoryResponse::Groups(vec![(511, 6)]),
+        InventoryResponse::Partitions(vec![(partitions[1], 6)]),
+        InventoryResponse::Differing(partitions),
+        InventoryResponse::Rows(Page { rows: vec![row], is_last: true }),
     ];
     let expected = [
         "0101".to_owned(),
@@ -96,7 +100,7 @@ fn the_bytes_of_messages_are_fixed() {
         "010500020000000100010000".to_owned(),
         format!("01060001{block}001000000001{owner}0101"),
     ];
-    for (answer, expected) in answers.iter().zip(expected) {
+    for (answer, expected) in responses.iter().zip(expected) {
         assert_eq!(hex(&answer.encode()), expected, "{answer:?}");
     }
 }
@@ -112,12 +116,12 @@ fn the_largest_messages_fit_the_bound() {
     rows.sort();
     let groups = (0..512).map(|group| (group, u128::MAX)).collect();
     let lengths = [
-        Question::All { scope, sum: 0 }.encode().len(),
-        Question::Check { epoch: Epoch(1), sums: sums.clone() }.encode().len(),
-        Question::Rows { epoch: Epoch(1), partitions, after: Some(key()) }.encode().len(),
-        Answer::Groups(groups).encode().len(),
-        Answer::Partitions(sums).encode().len(),
-        Answer::Rows(Page { rows, is_last: false }).encode().len(),
+        InventoryRequest::All { scope, sum: 0 }.encode().len(),
+        InventoryRequest::Check { epoch: Epoch(1), sums: sums.clone() }.encode().len(),
+        InventoryRequest::Rows { epoch: Epoch(1), partitions, after: Some(key()) }.encode().len(),
+        InventoryResponse::Groups(groups).encode().len(),
+        InventoryResponse::Partitions(sums).encode().len(),
+        InventoryResponse::Rows(Page { rows, is_last: false }).encode().len(),
     ];
     for length in lengths {
         assert!(length <= INVENTORY_MESSAGE_BYTES_MAX, "{length}");
@@ -125,47 +129,55 @@ fn the_largest_messages_fit_the_bound() {
 }
 
 #[test]
-fn what_this_version_never_writes_is_refused() {
-    let refused = |bytes: &[u8]| Question::decode(bytes).is_err() && Answer::decode(bytes).is_err();
-    assert_eq!(Question::decode(&[2, 1]), Err(RepairFormatError::Version { found: 2 }));
+fn rejects_malformed_messages() {
+    let refused = |bytes: &[u8]| {
+        InventoryRequest::decode(bytes).is_err() && InventoryResponse::decode(bytes).is_err()
+    };
+    assert_eq!(InventoryRequest::decode(&[2, 1]), Err(RepairFormatError::Version { found: 2 }));
     let long = vec![REPAIR_VERSION; INVENTORY_MESSAGE_BYTES_MAX + 1];
     let too_long = RepairFormatError::TooLong { bytes: long.len() };
-    assert_eq!((Question::decode(&long), Answer::decode(&long)), (Err(too_long), Err(too_long)));
+    assert_eq!(
+        (InventoryRequest::decode(&long), InventoryResponse::decode(&long)),
+        (Err(too_long), Err(too_long))
+    );
     assert!(refused(&[]) && refused(&[1]) && refused(&[1, 9]));
     // An oversized count is rejected before any element is read.
     let mut counts = vec![1, 5, 0xFF, 0xFF];
-    assert_eq!(Answer::decode(&counts), Err(RepairFormatError::Field { field: "partitions" }));
+    assert_eq!(
+        InventoryResponse::decode(&counts),
+        Err(RepairFormatError::Field { field: "partitions" })
+    );
     counts[2..].copy_from_slice(&[0, 2]);
     for (twice, is_valid) in
         [([1u32, 1], false), ([2, 1], false), ([1, PARTITIONS], false), ([1, 2], true)]
     {
         let bytes: Vec<u8> =
             counts.iter().copied().chain(twice.iter().flat_map(|n| n.to_be_bytes())).collect();
-        assert_eq!(Answer::decode(&bytes).is_ok(), is_valid, "{twice:?}");
+        assert_eq!(InventoryResponse::decode(&bytes).is_ok(), is_valid, "{twice:?}");
     }
-    let page = |rows: Vec<Row>| Answer::Rows(Page { rows, is_last: true }).encode();
+    let page = |rows: Vec<Row>| InventoryResponse::Rows(Page { rows, is_last: true }).encode();
     let row = Row { bytes: BLOCK_BYTES_MAX + 1, ..row(&mut Prng::new(1), 1) };
-    assert!(Answer::decode(&page(vec![row])).is_err());
+    assert!(InventoryResponse::decode(&page(vec![row])).is_err());
     let row = Row { bytes: 1, ..row };
-    assert!(Answer::decode(&page(vec![row])).is_ok());
-    assert!(Answer::decode(&page(vec![row, row])).is_err());
+    assert!(InventoryResponse::decode(&page(vec![row])).is_ok());
+    assert!(InventoryResponse::decode(&page(vec![row, row])).is_err());
 }
 
 proptest! {
     #[test]
-    fn messages_come_back_as_they_were_and_not_from_a_part_of_their_bytes(seed: u64) {
+    fn messages_round_trip_and_truncation_is_rejected(seed: u64) {
         let mut prng = Prng::new(seed);
-        for question in questions(&mut prng) {
+        for question in requests(&mut prng) {
             let bytes = question.encode();
-            prop_assert_eq!(Question::decode(&bytes), Ok(question));
+            prop_assert_eq!(InventoryRequest::decode(&bytes), Ok(question));
             let part = &bytes[..prng.index(bytes.len()).unwrap()];
-            prop_assert!(Question::decode(part).is_err());
+            prop_assert!(InventoryRequest::decode(part).is_err());
         }
-        for answer in answers(&mut prng) {
+        for answer in responses(&mut prng) {
             let bytes = answer.encode();
-            prop_assert_eq!(Answer::decode(&bytes), Ok(answer));
+            prop_assert_eq!(InventoryResponse::decode(&bytes), Ok(answer));
             let part = &bytes[..prng.index(bytes.len()).unwrap()];
-            prop_assert!(Answer::decode(part).is_err());
+            prop_assert!(InventoryResponse::decode(part).is_err());
         }
     }
 }

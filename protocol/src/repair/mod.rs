@@ -5,7 +5,7 @@
 //! *surveys*, which proceed as follows:
 //!
 //! - A [`Comparison`] of two peers' [`Summary`] digests finds the partitions that differ.
-//! - A [`RowComparison`] finds the missing block references, visiting partitions in [`Agenda`]
+//! - A [`RowComparison`] finds the missing block references, visiting partitions in [`SurveyOrder`]
 //!   order.
 //! - [`Findings`] combines the results from all replicas into repairs, and a [`Plan`] prioritises
 //!   them.
@@ -23,7 +23,6 @@ mod desired;
 mod findings;
 mod foreground;
 mod gc_backlog;
-mod leave;
 mod message;
 mod plan;
 mod remainder;
@@ -34,28 +33,31 @@ mod rows;
 mod scrub;
 mod status;
 mod summary;
+mod surplus;
 mod walk;
 
 pub use crate::compat::RepairPlanted as Planted;
+#[doc(hidden)]
+pub use crate::compat::repair::*;
 pub use absence::Absences;
-pub use agenda::{Agenda, Part, Place};
+pub use agenda::{SurveyBatch, SurveyOrder, SurveyPosition};
 pub use budget::{Budget, BudgetSettings};
-pub use comparison::{Answering, Comparison, Step, View, answer, check, differing};
-pub use desired::{Absence, Desired, Scope};
+pub use comparison::{Comparison, ResponseAction, Step, View, answer, check, differing};
+pub use desired::{Absence, ReplicaAssignment, Scope};
 pub use findings::{Findings, Repair};
-pub use foreground::{Foreground, Tally, square_of};
+pub use foreground::{ClientLatency, Tally, square_of};
 pub use gc_backlog::GcBacklog;
-pub use leave::{Confirmations, Evidence, Keep, may_drop};
-pub use message::{Answer, Page, Question, RepairFormatError};
-pub use plan::{Plan, RepairId, Updated};
-pub use remainder::Remainder;
+pub use message::{InventoryRequest, InventoryResponse, Page, RepairFormatError};
+pub use plan::{Plan, PlanUpdate, RepairId};
+pub use remainder::SurveyRemainder;
 pub use restore::Restore;
-pub use rounds::{RoundEnd, RoundPatience, Rounds};
+pub use rounds::{RoundEnd, RoundTimeout, Rounds};
 pub use row::{Row, RowKey};
 pub use rows::{Missing, RowComparison, RowStep, Side};
 pub use scrub::{Scrub, ScrubSettings, ScrubStatus};
 pub use status::{Meter, RepairStatus, ScrubProgress, status};
 pub use summary::{Bucket, Stamp, Summary};
+pub use surplus::{Confirmations, DropEvidence, KeepReason, may_drop};
 pub use walk::{ContentRoots, DagBlock, DagWalk};
 
 #[cfg(test)]

@@ -48,21 +48,21 @@ fn size(seed: u64) -> u64 {
 }
 
 #[test]
-fn after_faults_of_all_kinds_every_row_has_its_copies_and_nothing_was_dropped_early() {
+fn converges_after_random_faults_without_early_drops() {
     for seed in 0..SEEDS {
-        if let Err(wrong) = history(seed, size(seed), 8, None) {
-            panic!("seed {seed}: {wrong}");
+        if let Err(violation) = history(seed, size(seed), 8, None) {
+            panic!("seed {seed}: {violation}");
         }
     }
 }
 
 #[test]
-fn a_cluster_of_thirty_heals_too() {
+fn converges_with_thirty_peers() {
     history(1_000, 30, 5, None).unwrap();
 }
 
 #[test]
-fn injected_bugs_are_found() {
+fn detects_injected_bugs() {
     for (bug, name) in [(Bug::SkipPartitions, "skips"), (Bug::DropEarly, "drops early")] {
         let finds = |seed: &u64| history(*seed, size(*seed), 8, Some(bug)).is_err();
         assert!((0..SEEDS).any(|seed| finds(&seed)), "{name} was not found");
@@ -70,7 +70,7 @@ fn injected_bugs_are_found() {
 }
 
 #[test]
-fn equal_inventories_cost_one_question_and_one_small_answer_for_each_pair() {
+fn equal_inventories_cost_one_small_exchange_per_pair() {
     let mut world = World::new(Prng::new(3), settings(5));
     world.tick().unwrap();
     let sent = world.take_traffic();
@@ -93,7 +93,7 @@ fn a_short_absence_moves_nothing() {
 }
 
 #[test]
-fn a_long_absence_is_made_up_for_and_undone_without_a_second_copy() {
+fn long_absence_copies_each_row_once() {
     let mut world = World::new(Prng::new(5), settings(6));
     let held = world.rows_of(peer(2));
     world.take_down(peer(2));
@@ -104,11 +104,11 @@ fn a_long_absence_is_made_up_for_and_undone_without_a_second_copy() {
     assert_eq!(world.take_traffic().copies, held);
     world.bring_up(peer(2));
     world.settle(QUIET_TICKS).unwrap();
-    assert_eq!(world.take_traffic().copies, 0, "it still had everything");
+    assert_eq!(world.take_traffic().copies, 0, "the returning peer still has its rows");
 }
 
 #[test]
-fn an_empty_disk_is_filled_again_with_one_copy_of_each_row() {
+fn refills_an_empty_disk_with_one_copy_per_row() {
     let mut world = World::new(Prng::new(6), settings(5));
     let held = world.rows_of(peer(3));
     world.wipe(peer(3));
@@ -117,7 +117,7 @@ fn an_empty_disk_is_filled_again_with_one_copy_of_each_row() {
 }
 
 #[test]
-fn a_join_moves_little_more_than_it_must() {
+fn join_moves_only_reassigned_rows() {
     let many = WorldSettings { rows: 3_000, ..settings(8) };
     let mut world = World::new(Prng::new(7), many);
     let before = Arc::clone(world.placement());
@@ -137,7 +137,7 @@ fn a_join_moves_little_more_than_it_must() {
 }
 
 #[test]
-fn a_peer_that_leaves_gives_everything_away_and_may_be_switched_off() {
+fn leaving_peer_drains_completely() {
     let mut world = World::new(Prng::new(8), settings(5));
     world.leave(peer(1));
     world.settle(QUIET_TICKS).unwrap();
@@ -145,7 +145,7 @@ fn a_peer_that_leaves_gives_everything_away_and_may_be_switched_off() {
 }
 
 #[test]
-fn stand_ins_come_from_zones_without_a_copy() {
+fn substitutes_come_from_zones_without_a_replica() {
     let zones = ["a", "b", "c", "a", "b", "c"];
     let peers = (1..).zip(zones).map(|(number, zone)| member(number, zone)).collect();
     let replicas = crate::topology::ReplicaCount::new(3).unwrap();
@@ -165,7 +165,7 @@ fn stand_ins_come_from_zones_without_a_copy() {
 }
 
 #[test]
-fn who_is_away_briefly_keeps_its_place_and_only_loses_the_stewardship() {
+fn briefly_offline_peer_stays_assigned_but_does_not_coordinate() {
     let placement = placement(6, 3);
     let desired = super::testing::desired(&placement, &[(4, Absence::Brief)]);
     for partition in Partition::all().step_by(97) {

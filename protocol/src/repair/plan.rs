@@ -52,7 +52,7 @@ struct Rank {
 
 /// The side effects of [`Plan::update`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Updated {
+pub struct PlanUpdate {
     /// Started repairs to cancel. They are either obsolete or requeued at a higher priority.
     pub stopped: Vec<RepairId>,
     /// Bytes of waiting repairs that became obsolete, because another peer copied the block or it
@@ -67,9 +67,9 @@ pub struct Plan {
     waiting: BTreeMap<PeerId, BTreeMap<Rank, Repair>>,
     ranks: BTreeMap<RepairId, Rank>,
     /// Started repairs, each with the time its difference was first seen.
-    under_way: BTreeMap<RepairId, (Instant, Repair)>,
-    /// The number of entries in `under_way` for each target that has any.
-    under_way_to: BTreeMap<PeerId, usize>,
+    in_flight: BTreeMap<RepairId, (Instant, Repair)>,
+    /// The number of entries in `in_flight` for each target that has any.
+    in_flight_by_target: BTreeMap<PeerId, usize>,
     settle: Duration,
     repairs_max: usize,
 }
@@ -87,8 +87,8 @@ impl Plan {
         Self {
             waiting: BTreeMap::new(),
             ranks: BTreeMap::new(),
-            under_way: BTreeMap::new(),
-            under_way_to: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
+            in_flight_by_target: BTreeMap::new(),
             settle,
             repairs_max,
         }
@@ -101,7 +101,7 @@ impl Plan {
         now: Instant,
         was_looked_at: impl Fn(Partition) -> bool,
         repairs: Vec<Repair>,
-    ) -> Updated {
+    ) -> PlanUpdate {
         let is_old = |id: &RepairId| was_looked_at(Partition::of(&id.row.cid));
         let before: BTreeMap<RepairId, Rank> =
             self.ranks.extract_if(.., |id, _| is_old(id)).collect();
@@ -112,15 +112,15 @@ impl Plan {
                 lacked.insert((repair.row.cid, repair.target), repair.row.bytes);
             }
         }
-        let mut begun: BTreeMap<RepairId, (Instant, Repair)> =
-            self.under_way.extract_if(.., |id, _| is_old(id)).collect();
+        let mut started: BTreeMap<RepairId, (Instant, Repair)> =
+            self.in_flight.extract_if(.., |id, _| is_old(id)).collect();
         let mut stopped = Vec::new();
         for repair in repairs {
             let id = repair.id();
             lacked.remove(&(repair.row.cid, repair.target));
-            match begun.remove(&id).or_else(|| self.under_way.remove(&id)) {
+            match started.remove(&id).or_else(|| self.in_flight.remove(&id)) {
                 Some(known) if known.1.copies <= repair.copies => {
-                    self.under_way.insert(id, known);
+                    self.in_flight.insert(id, known);
                 }
                 Some((since, _)) => {
                     stopped.push(id);
@@ -132,29 +132,30 @@ impl Plan {
                 }
             }
         }
-        stopped.extend(begun.into_keys());
-        self.under_way_to.clear();
-        for id in self.under_way.keys() {
-            *self.under_way_to.entry(id.target).or_default() += 1;
+        stopped.extend(started.into_keys());
+        self.in_flight_by_target.clear();
+        for id in self.in_flight.keys() {
+            *self.in_flight_by_target.entry(id.target).or_default() += 1;
         }
         let bytes_brought = lacked.into_values().map(u64::from).fold(0, u64::saturating_add);
-        Updated { stopped, bytes_brought }
+        PlanUpdate { stopped, bytes_brought }
     }
 
     /// Records that a started repair ended, and returns the bytes that it accounts for. That is 0
     /// while another owner's repair of the same block and target remains, because they share one
     /// copy.
     pub fn ended(&mut self, id: RepairId) -> u64 {
-        let Some((_, repair)) = self.under_way.remove(&id) else { return 0 };
-        if let Some(count) = self.under_way_to.remove(&id.target).filter(|count| *count > 1) {
-            self.under_way_to.insert(id.target, count - 1);
+        let Some((_, repair)) = self.in_flight.remove(&id) else { return 0 };
+        if let Some(count) = self.in_flight_by_target.remove(&id.target).filter(|count| *count > 1)
+        {
+            self.in_flight_by_target.insert(id.target, count - 1);
         }
         let first = RepairId::first(RowKey { cid: id.row.cid, owner: OWNER_FIRST });
         let is_of_same = |other: &&RepairId| other.row.cid == id.row.cid;
         let waiting = self.ranks.range(first..).map(|(other, _)| other).take_while(is_of_same);
-        let begun = self.under_way.range(first..).map(|(other, _)| other).take_while(is_of_same);
-        let lacks_still = waiting.chain(begun).any(|other| other.target == id.target);
-        if lacks_still { 0 } else { repair.row.bytes.into() }
+        let started = self.in_flight.range(first..).map(|(other, _)| other).take_while(is_of_same);
+        let is_still_missing = waiting.chain(started).any(|other| other.target == id.target);
+        if is_still_missing { 0 } else { repair.row.bytes.into() }
     }
 
     fn insert(&mut self, since: Instant, repair: Repair) {
@@ -197,11 +198,11 @@ impl Plan {
     /// was first seen. Cost: O(targets · log repairs).
     pub fn take(&mut self, now: Instant) -> Option<(Instant, Repair)> {
         let has_settled = |rank: &Rank| rank.since.after(self.settle) <= now;
-        let rank = self.eldest().into_iter().filter(has_settled).min()?;
+        let rank = self.oldest().into_iter().filter(has_settled).min()?;
         let repair = self.remove(&rank)?;
         self.ranks.remove(&rank.id);
-        if self.under_way.insert(rank.id, (rank.since, repair.clone())).is_none() {
-            *self.under_way_to.entry(rank.id.target).or_default() += 1;
+        if self.in_flight.insert(rank.id, (rank.since, repair.clone())).is_none() {
+            *self.in_flight_by_target.entry(rank.id.target).or_default() += 1;
         }
         Some((rank.since, repair))
     }
@@ -210,38 +211,38 @@ impl Plan {
     /// waiting repair has a slot.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.eldest().into_iter().map(|rank| rank.since.after(self.settle)).min()
+        self.oldest().into_iter().map(|rank| rank.since.after(self.settle)).min()
     }
 
     /// Returns the oldest repair per replica count, for each target that can use another slot.
-    fn eldest(&self) -> Vec<Rank> {
-        let taken = &self.under_way_to;
-        let free = REPAIRS_IN_FLIGHT_MAX.saturating_sub(self.under_way.len());
-        let has_place = |target: &PeerId| taken.get(target).copied().unwrap_or_default() < free;
+    fn oldest(&self) -> Vec<Rank> {
+        let taken = &self.in_flight_by_target;
+        let free = REPAIRS_IN_FLIGHT_MAX.saturating_sub(self.in_flight.len());
+        let has_slot = |target: &PeerId| taken.get(target).copied().unwrap_or_default() < free;
         let cid = Cid::from_digest(Codec::Raw, [0; 32]);
         let least = RepairId::first(RowKey { cid, owner: OWNER_FIRST });
-        let mut eldest = Vec::new();
-        for (_, repairs) in self.waiting.iter().filter(|(target, _)| has_place(target)) {
+        let mut oldest = Vec::new();
+        for (_, repairs) in self.waiting.iter().filter(|(target, _)| has_slot(target)) {
             let mut from = Rank { copies: 0, since: Instant::ZERO, id: least };
             while let Some((rank, _)) = repairs.range(from..).next() {
-                eldest.push(*rank);
+                oldest.push(*rank);
                 from.copies = rank.copies.saturating_add(1);
             }
         }
-        eldest
+        oldest
     }
 
     /// Returns the waiting repairs, then the started ones, each in block order.
     pub fn repairs(&self) -> impl Iterator<Item = &Repair> {
         let of = |rank: &Rank| self.waiting.get(&rank.id.target)?.get(rank);
         let waiting = self.ranks.values().filter_map(of);
-        waiting.chain(self.under_way.values().map(|(_, repair)| repair))
+        waiting.chain(self.in_flight.values().map(|(_, repair)| repair))
     }
 
     /// Returns whether the plan can hold everything that another survey might find.
     #[must_use]
     pub fn has_room(&self) -> bool {
-        self.ranks.len() + self.under_way.len() + REPAIR_SURVEYED_MAX <= self.repairs_max
+        self.ranks.len() + self.in_flight.len() + REPAIR_SURVEYED_MAX <= self.repairs_max
     }
 
     /// Returns whether to start another survey: the plan is empty, or the last survey was
@@ -255,7 +256,7 @@ impl Plan {
     /// Returns whether no repair is waiting or started.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.under_way.is_empty()
+        self.waiting.is_empty() && self.in_flight.is_empty()
     }
 }
 

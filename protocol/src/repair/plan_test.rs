@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use proptest::prelude::*;
 
-use super::{Plan, Repair, Updated};
+use super::{Plan, PlanUpdate, Repair};
 use crate::limits::{REPAIR_ROWS_MAX, REPAIR_SETTLE, REPAIR_SURVEYED_MAX, REPAIRS_IN_FLIGHT_MAX};
 use crate::repair::Row;
 use crate::repair::testing::{owner, peer, row, secs};
@@ -39,7 +39,7 @@ proptest! {
     }
 
     #[test]
-    fn a_plan_keeps_its_bound_and_the_most_urgent(seed: u64, count in 1..60u64) {
+    fn full_plan_keeps_the_most_urgent_repairs(seed: u64, count in 1..60u64) {
         let mut prng = Prng::new(seed);
         let mut plan = Plan::new(Duration::ZERO, 10);
         let repairs: Vec<Repair> = (0..count)
@@ -57,7 +57,7 @@ proptest! {
 }
 
 #[test]
-fn a_difference_is_repaired_once_it_has_lasted() {
+fn repair_starts_after_the_settle_time() {
     let mut prng = Prng::new(1);
     let mut plan = Plan::default();
     let (young, old) = (repair(&mut prng, 1), repair(&mut prng, 2));
@@ -74,7 +74,7 @@ fn a_difference_is_repaired_once_it_has_lasted() {
 }
 
 #[test]
-fn what_is_found_again_keeps_its_age_and_what_is_not_is_forgotten() {
+fn update_keeps_ages_and_drops_obsolete_repairs() {
     let mut prng = Prng::new(1);
     let mut plan = plan();
     let (stays, goes, elsewhere) =
@@ -95,12 +95,12 @@ fn what_is_found_again_keeps_its_age_and_what_is_not_is_forgotten() {
 }
 
 #[test]
-fn what_is_under_way_does_not_begin_twice_and_ends_when_nobody_lacks_it() {
+fn started_repairs_are_not_duplicated_and_obsolete_ones_stop() {
     let mut prng = Prng::new(1);
     let mut plan = plan();
     let [stays, goes, urgent, elsewhere] = [2, 2, 2, 2].map(|copies| repair(&mut prng, copies));
     let all = vec![stays.clone(), goes.clone(), urgent.clone(), elsewhere.clone()];
-    assert_eq!(plan.update(secs(1), |_| true, all), Updated::default());
+    assert_eq!(plan.update(secs(1), |_| true, all), PlanUpdate::default());
     assert_eq!(core::iter::from_fn(|| plan.take(secs(1))).count(), 4);
     assert_eq!(plan.repairs().count(), 4);
 
@@ -108,7 +108,7 @@ fn what_is_under_way_does_not_begin_twice_and_ends_when_nobody_lacks_it() {
     let was_looked_at = |partition| partition != elsewhere.row.partition();
     let urgent = Repair { copies: 1, ..urgent };
     let updated = plan.update(secs(2), was_looked_at, vec![stays.clone(), urgent.clone()]);
-    let Updated { mut stopped, bytes_brought: 0 } = updated else { panic!("{updated:?}") };
+    let PlanUpdate { mut stopped, bytes_brought: 0 } = updated else { panic!("{updated:?}") };
     let mut expected = [goes.id(), urgent.id()];
     stopped.sort_unstable();
     expected.sort_unstable();
@@ -124,7 +124,7 @@ fn what_is_under_way_does_not_begin_twice_and_ends_when_nobody_lacks_it() {
 }
 
 #[test]
-fn what_ended_lacks_no_more_unless_another_owner_of_the_block_waits_for_it() {
+fn shared_block_is_counted_when_its_last_repair_ends() {
     let mut prng = Prng::new(1);
     let mut plan = plan();
     let one = repair(&mut prng, 1);
@@ -136,11 +136,11 @@ fn what_ended_lacks_no_more_unless_another_owner_of_the_block_waits_for_it() {
     assert_eq!(plan.ended(one.id()), 0);
     assert_eq!(plan.ended(elsewhere.id()), bytes);
     assert_eq!(plan.ended(shared.id()), bytes);
-    assert_eq!(plan.ended(shared.id()), 0, "it had ended");
+    assert_eq!(plan.ended(shared.id()), 0, "the repair had already ended");
 }
 
 #[test]
-fn what_waited_and_lacks_no_more_was_brought_once_for_all_its_owners() {
+fn obsolete_repairs_count_each_block_once_per_target() {
     let mut prng = Prng::new(1);
     let mut plan = plan();
     let (one, stays) = (repair(&mut prng, 1), repair(&mut prng, 1));
@@ -156,7 +156,7 @@ fn what_waited_and_lacks_no_more_was_brought_once_for_all_its_owners() {
 }
 
 #[test]
-fn one_peer_that_is_slow_leaves_places_to_what_others_lack() {
+fn slow_target_leaves_slots_for_others() {
     let mut prng = Prng::new(1);
     let mut plan = Plan::new(Duration::ZERO, 10_000);
     let mut lacks = |target| {
@@ -167,7 +167,7 @@ fn one_peer_that_is_slow_leaves_places_to_what_others_lack() {
     plan.update(secs(1), |_| false, lacks(2));
     let slow = core::iter::from_fn(|| plan.take(secs(1))).count();
     assert_eq!(slow, REPAIRS_IN_FLIGHT_MAX / 2);
-    assert_eq!(plan.next_deadline(), None, "nothing may begin, whenever it is");
+    assert_eq!(plan.next_deadline(), None, "no waiting repair has a slot");
     let quick = lacks(3);
     plan.update(secs(2), |_| false, quick.clone());
     let mut done = 0;
@@ -180,13 +180,13 @@ fn one_peer_that_is_slow_leaves_places_to_what_others_lack() {
 }
 
 #[test]
-fn there_is_room_for_a_survey_while_half_of_the_last_one_waits() {
+fn next_survey_starts_once_there_is_room() {
     let (mut prng, mut plan) = (Prng::new(2), Plan::new(Duration::ZERO, REPAIR_ROWS_MAX));
     let repairs = (0..=REPAIR_SURVEYED_MAX).map(|_| repair(&mut prng, 2)).collect();
     plan.update(secs(1), |_| false, repairs);
     assert!(!plan.has_room());
     let (_, one) = plan.take(secs(1)).unwrap();
-    assert!(!plan.has_room(), "it lacks until it is there");
+    assert!(!plan.has_room(), "a started repair still counts");
     assert!(!plan.wants_survey(true));
     plan.ended(one.id());
     assert!(plan.has_room());

@@ -1,6 +1,6 @@
 //! Encodes a repair as a work queue job, and decides which peers may run it.
 
-use super::desired::Desired;
+use super::desired::ReplicaAssignment;
 use super::findings::Repair;
 use crate::placement::Partition;
 use crate::work::{Affinity, BlockCopy, JobKind, JobSpec, Priority, Subject};
@@ -54,7 +54,7 @@ impl Restore {
     /// example after an upload. The coordinator keeps its own dead letter while the replica is
     /// missing, whereas `own` would never learn that it was restored.
     #[must_use]
-    pub fn is_left_to_another(spec: &JobSpec, desired: &Desired, own: PeerId) -> bool {
+    pub fn is_left_to_another(spec: &JobSpec, desired: &ReplicaAssignment, own: PeerId) -> bool {
         let of = Self::of(spec).filter(|_| spec.kind == JobKind::Repair);
         let steward = of.and_then(|(cid, _)| desired.steward(Partition::of(&cid)));
         steward.is_some_and(|steward| steward != own)
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_says_who_is_to_hold_the_block_and_who_has_it() {
+    fn job_round_trips_target_and_sources() {
         let cid = Cid::of(Codec::Raw, b"block");
         for kind in [JobKind::Repair, JobKind::Rebalance, JobKind::Scrub] {
             for sources in 0..=REPLICAS_MAX {
@@ -99,13 +99,13 @@ mod tests {
                 let (of, mut read) = Restore::of(&job).unwrap();
                 assert_eq!(of, cid);
                 read.sources.extend(restore.sources.iter().skip(SOURCES_MAX));
-                assert_eq!(read, restore, "the first sources, in their order");
+                assert_eq!(read, restore, "the first sources are kept in order");
             }
         }
     }
 
     #[test]
-    fn what_is_no_such_job_is_not_taken_for_one() {
+    fn rejects_other_and_malformed_jobs() {
         let job = restore(2).job(JobKind::Repair, Cid::of(Codec::Raw, b"block"), 5, 2);
         let with = |payload: &[u8]| JobSpec { payload: payload.to_vec(), ..job.clone() };
         let short = with(&job.payload[..job.payload.len() - 1]);
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fewer_copies_there_are_the_more_urgent_it_is() {
+    fn fewer_replicas_raise_the_priority() {
         let cid = Cid::of(Codec::Raw, b"block");
         let urgency = |copies| restore(1).job(JobKind::Repair, cid, 5, copies).priority;
         assert_eq!([0, 1].map(urgency), [Priority::Urgent; 2]);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_was_given_up_is_left_to_whoever_sees_to_its_partition() {
+    fn failed_repair_is_left_to_the_coordinator() {
         let desired = desired(&placement(5, 3), &[]);
         let cid = Cid::of(Codec::Raw, b"block");
         let steward = desired.steward(Partition::of(&cid)).unwrap();
@@ -136,11 +136,11 @@ mod tests {
         let left = |kind, own| Restore::is_left_to_another(&job(kind), &desired, own);
         assert!(!left(JobKind::Repair, steward));
         assert!(left(JobKind::Repair, peer(99)));
-        assert!(!left(JobKind::Rebalance, peer(99)), "whoever gives it away sees to it");
+        assert!(!left(JobKind::Rebalance, peer(99)), "a rebalance job stays with its origin");
     }
 
     #[test]
-    fn only_those_do_it_who_have_the_block_or_get_it() {
+    fn only_sources_and_the_target_run_the_job() {
         let restore = restore(2);
         assert_eq!([1, 10, 11].map(|byte| restore.suits(peer(byte))), [Affinity::Well; 3]);
         assert_eq!(restore.suits(peer(2)), Affinity::Not);

@@ -29,7 +29,7 @@ fn run(
 }
 
 #[test]
-fn what_is_finished_is_done_again_after_the_interval_and_what_is_not_ever_more_rarely() {
+fn complete_rounds_repeat_at_the_interval_and_incomplete_ones_back_off() {
     let mut rounds = Rounds::new(secs(0), INTERVAL);
     assert!(rounds.is_due());
     assert_eq!(run(&mut rounds, 0..=700, |_| FINISHED), [1, 601]);
@@ -41,7 +41,7 @@ fn what_is_finished_is_done_again_after_the_interval_and_what_is_not_ever_more_r
 }
 
 #[test]
-fn however_long_a_round_was_tried_in_vain_it_is_tried_soon_and_often_after_a_change() {
+fn change_resets_the_backoff() {
     let mut rounds = Rounds::new(secs(0), INTERVAL);
     run(&mut rounds, 0..=1_000, |_| UNFINISHED);
     rounds.call(secs(1_000));
@@ -52,7 +52,7 @@ fn however_long_a_round_was_tried_in_vain_it_is_tried_soon_and_often_after_a_cha
 }
 
 #[test]
-fn a_repair_that_came_to_something_gives_hope_and_one_that_failed_is_looked_for_once() {
+fn success_resets_the_backoff_and_failures_share_one_retry() {
     let mut rounds = Rounds::new(secs(0), INTERVAL);
     run(&mut rounds, 0..=255, |_| UNFINISHED);
     rounds.repaired();
@@ -66,7 +66,7 @@ fn a_repair_that_came_to_something_gives_hope_and_one_that_failed_is_looked_for_
 }
 
 #[test]
-fn nothing_calls_a_peer_out_of_its_rest() {
+fn triggers_do_not_shorten_the_pause_after_a_scan() {
     let mut rounds = Rounds::new(secs(0), INTERVAL);
     let long = RoundEnd { scan: Duration::from_secs(10), ..FINISHED };
     assert_eq!(run(&mut rounds, 0..=1, |_| long), [1]);
@@ -76,7 +76,7 @@ fn nothing_calls_a_peer_out_of_its_rest() {
 }
 
 #[test]
-fn whoever_was_too_slow_may_take_longer_while_nothing_else_comes_of_it() {
+fn peer_timeout_grows_while_rounds_make_no_progress() {
     let beside = |rounds: &Rounds, scan| rounds.patience().beside(Duration::from_secs(scan));
     let seconds = |rounds: &Rounds| beside(rounds, 1).as_secs();
     let mut rounds = Rounds::new(secs(0), INTERVAL);
@@ -84,7 +84,7 @@ fn whoever_was_too_slow_may_take_longer_while_nothing_else_comes_of_it() {
     run(&mut rounds, 0..=64, |_| UNFINISHED);
     assert_eq!(seconds(&rounds), 64);
     rounds.repaired();
-    assert_eq!(seconds(&rounds), 10, "others need this peer's time");
+    assert_eq!(seconds(&rounds), 10, "progress resets the timeout");
     // Other peers' stores are as large as this one and may need a scan first.
     assert_eq!(beside(&rounds, 20), Duration::from_secs(80));
 }

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use super::message::{Page, Question};
+use super::message::{InventoryRequest, Page};
 use super::row::{Row, RowKey};
 use crate::limits::INVENTORY_PARTITIONS_MAX;
 use crate::placement::Partition;
@@ -32,7 +32,7 @@ pub struct Missing {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RowStep {
     /// Request a page from the remote peer.
-    Ask(Question),
+    Ask(InventoryRequest),
     /// Read a page from the local store.
     Read {
         /// The partitions to read, sorted.
@@ -56,12 +56,12 @@ impl Stream {
     /// Appends a page. Returns false if it is not a valid continuation.
     fn take(&mut self, partitions: &[Partition], page: Page) -> bool {
         let first = page.rows.first().map(Row::key);
-        let goes_on = first.is_none_or(|first| self.after.is_none_or(|after| after < first));
-        let rises = page.rows.is_sorted_by(|one, next| one.key() < next.key());
+        let continues = first.is_none_or(|first| self.after.is_none_or(|after| after < first));
+        let is_ascending = page.rows.is_sorted_by(|one, next| one.key() < next.key());
         let asked = |row: &Row| partitions.binary_search(&row.partition()).is_ok();
         // An empty page that is not the last would be requested forever.
         let ends = page.is_last || !page.rows.is_empty();
-        if !goes_on || !rises || !ends || self.is_last || !page.rows.iter().all(asked) {
+        if !continues || !is_ascending || !ends || self.is_last || !page.rows.iter().all(asked) {
             return false;
         }
         self.after = page.rows.last().map(Row::key).or(self.after);
@@ -99,7 +99,11 @@ impl RowComparison {
         loop {
             if self.there.is_empty() {
                 let (partitions, after) = self.rest(&self.there);
-                return RowStep::Ask(Question::Rows { epoch: self.epoch, partitions, after });
+                return RowStep::Ask(InventoryRequest::Rows {
+                    epoch: self.epoch,
+                    partitions,
+                    after,
+                });
             }
             if self.here.is_empty() {
                 let (partitions, after) = self.rest(&self.here);
@@ -143,8 +147,8 @@ impl RowComparison {
 
     /// Returns a stream's unfinished partitions and its cursor.
     fn rest(&self, stream: &Stream) -> (Vec<Partition>, Option<RowKey>) {
-        let begun = stream.after.map(|after| Partition::of(&after.cid));
-        let is_left = |partition: &&Partition| begun.is_none_or(|begun| begun <= **partition);
+        let current = stream.after.map(|after| Partition::of(&after.cid));
+        let is_left = |partition: &&Partition| current.is_none_or(|current| current <= **partition);
         (self.partitions.iter().filter(is_left).copied().collect(), stream.after)
     }
 }

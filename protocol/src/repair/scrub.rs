@@ -144,7 +144,7 @@ impl Scrub {
         if self.after.is_some_and(|after| cid <= after) {
             return;
         }
-        self.pass_time(now);
+        self.advance_clock(now);
         self.after = Some(cid);
         self.blocks = self.blocks.saturating_add(1);
         self.bytes = self.bytes.saturating_add(bytes);
@@ -158,7 +158,7 @@ impl Scrub {
     /// block as late as allowed. Waiting could leave a block unread for twice the pass duration. A
     /// small store is read at most a hundred times per pass duration.
     pub fn ended(&mut self, now: Instant) {
-        self.pass_time(now);
+        self.advance_clock(now);
         let due = now.after((self.settings.pass / PASSES_MAX).saturating_sub(self.elapsed));
         *self = Self { at: due, due, ..Self::new(due, self.settings) };
     }
@@ -203,7 +203,7 @@ impl Scrub {
         self.bytes_left(held_bytes).div_ceil(seconds).clamp(min, max)
     }
 
-    fn pass_time(&mut self, now: Instant) {
+    fn advance_clock(&mut self, now: Instant) {
         self.elapsed = self.elapsed.saturating_add(now.since(self.at));
         self.at = self.at.max(now);
     }

@@ -43,7 +43,7 @@ fn pass(blocks: &BTreeSet<Cid>, prng: &mut Prng) -> (Duration, Vec<Cid>) {
 }
 
 #[test]
-fn a_pass_reads_every_block_once_and_ends_in_its_time() {
+fn pass_reads_every_block_once_and_on_time() {
     let blocks = blocks(2_000);
     let (took, read) = pass(&blocks, &mut Prng::new(1));
     assert!(read.iter().eq(&blocks));
@@ -52,7 +52,7 @@ fn a_pass_reads_every_block_once_and_ends_in_its_time() {
 }
 
 #[test]
-fn the_next_pass_begins_soon_and_not_at_once_where_there_is_little() {
+fn small_store_pauses_briefly_between_passes() {
     let mut scrub = Scrub::new(secs(0), SETTINGS);
     scrub.read(secs(10), Cid::of(crate::Codec::Raw, b"x"), BYTES, false, BYTES);
     assert_eq!(scrub.status(BYTES).found, 1);
@@ -62,7 +62,7 @@ fn the_next_pass_begins_soon_and_not_at_once_where_there_is_little() {
 }
 
 #[test]
-fn no_block_is_left_alone_for_longer_than_a_pass_and_a_little() {
+fn every_block_is_reread_within_about_one_pass() {
     let blocks = blocks(500);
     let held = BYTES * blocks.len() as u64;
     let mut read: std::collections::BTreeMap<Cid, Instant> = std::collections::BTreeMap::new();
@@ -88,7 +88,7 @@ fn no_block_is_left_alone_for_longer_than_a_pass_and_a_little() {
 }
 
 #[test]
-fn a_pass_that_was_asked_for_begins_at_once_and_is_read_at_the_highest_speed() {
+fn requested_pass_starts_at_once_at_the_maximum_rate() {
     let mut scrub = Scrub::new(secs(0), SETTINGS);
     scrub.read(secs(10), Cid::of(crate::Codec::Raw, b"x"), BYTES, true, BYTES);
     scrub.ended(secs(20));
@@ -102,7 +102,7 @@ fn a_pass_that_was_asked_for_begins_at_once_and_is_read_at_the_highest_speed() {
 }
 
 #[test]
-fn a_status_tells_place_rate_and_time() {
+fn status_reports_progress_rate_and_time_left() {
     let mut scrub = Scrub::new(secs(0), SETTINGS);
     let held = 4_000_000_000;
     let status = scrub.status(held);
@@ -119,7 +119,7 @@ fn a_status_tells_place_rate_and_time() {
 }
 
 #[test]
-fn a_late_scrub_is_bounded_and_a_small_store_ends() {
+fn rate_has_upper_and_lower_limits() {
     let mut scrub = Scrub::new(secs(0), SETTINGS);
     let cid = Cid::of(crate::Codec::Raw, b"x");
     scrub.read(Instant::ZERO.after(2 * SETTINGS.pass), cid, 1, true, u64::MAX);
@@ -130,7 +130,7 @@ fn a_late_scrub_is_bounded_and_a_small_store_ends() {
 
 proptest! {
     #[test]
-    fn a_place_comes_back_and_nonsense_begins_anew(bytes: Vec<u8>, at in 0..67usize, bit in 0..8u8) {
+    fn cursor_round_trips_and_invalid_bytes_restart_the_pass(bytes: Vec<u8>, at in 0..67usize, bit in 0..8u8) {
         let mut scrub = Scrub::new(secs(0), SETTINGS);
         scrub.read(secs(9), Cid::of(crate::Codec::DagPb, &bytes), 5, false, 10);
         let encoded = scrub.encode();

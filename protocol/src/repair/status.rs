@@ -20,7 +20,7 @@ use crate::{Cid, Instant, PeerId};
 const WINDOW: Duration = Duration::from_secs(60);
 
 /// Number of buckets in the window.
-const PARTS: u32 = 12;
+const BUCKETS: u32 = 12;
 
 /// Size limit of an encoded status, which holds a few numbers and one count per replica.
 const STATUS_BYTES_MAX: usize = 1 << 10;
@@ -177,7 +177,7 @@ pub fn status(plan: &Plan, rate_bytes_per_s: u64, is_more: bool) -> RepairStatus
 #[derive(Clone, Debug, Default)]
 pub struct Meter {
     /// Bucket numbers and their bytes, oldest first.
-    parts: VecDeque<(u64, u64)>,
+    buckets: VecDeque<(u64, u64)>,
 }
 
 impl Meter {
@@ -191,32 +191,32 @@ impl Meter {
         if bytes == 0 {
             return;
         }
-        let part = part_of(now);
-        match self.parts.back_mut() {
-            Some((last, sum)) if *last >= part => *sum = sum.saturating_add(bytes),
-            Some(_) | None => self.parts.push_back((part, bytes)),
+        let bucket = bucket_of(now);
+        match self.buckets.back_mut() {
+            Some((last, sum)) if *last >= bucket => *sum = sum.saturating_add(bytes),
+            Some(_) | None => self.buckets.push_back((bucket, bytes)),
         }
-        while self.parts.len() > PARTS as usize {
-            self.parts.pop_front();
+        while self.buckets.len() > BUCKETS as usize {
+            self.buckets.pop_front();
         }
     }
 
     /// Returns the mean rate from the first copy in the last minute until now.
     #[must_use]
     pub fn bytes_per_second(&self, now: Instant) -> u64 {
-        let part = part_of(now);
-        let first = (part + 1).saturating_sub(u64::from(PARTS));
-        let mut recent = self.parts.iter().filter(|(part, _)| *part >= first).peekable();
+        let bucket = bucket_of(now);
+        let first = (bucket + 1).saturating_sub(u64::from(BUCKETS));
+        let mut recent = self.buckets.iter().filter(|(bucket, _)| *bucket >= first).peekable();
         let Some((begun, _)) = recent.peek() else { return 0 };
-        let parts = (part + 1).saturating_sub(*begun);
+        let buckets = (bucket + 1).saturating_sub(*begun);
         let bytes = recent.fold(0u64, |sum, (_, bytes)| sum.saturating_add(*bytes));
-        bytes / parts.saturating_mul((WINDOW / PARTS).as_secs()).max(1)
+        bytes / buckets.saturating_mul((WINDOW / BUCKETS).as_secs()).max(1)
     }
 }
 
-fn part_of(now: Instant) -> u64 {
-    let part = u64::try_from((WINDOW / PARTS).as_nanos()).unwrap_or(u64::MAX);
-    now.as_nanos() / part
+fn bucket_of(now: Instant) -> u64 {
+    let bucket = u64::try_from((WINDOW / BUCKETS).as_nanos()).unwrap_or(u64::MAX);
+    now.as_nanos() / bucket
 }
 
 #[cfg(test)]

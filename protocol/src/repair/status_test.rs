@@ -20,7 +20,7 @@ fn plan_of(lacking: &[(Row, u64)]) -> Plan {
 }
 
 #[test]
-fn blocks_are_counted_by_the_copies_they_lack_whoever_refers_to_them() {
+fn counts_blocks_by_missing_replicas_regardless_of_owners() {
     let mut prng = Prng::new(1);
     let mut rows: Vec<Row> = (0..3).map(|n| Row { bytes: 100, ..row(&mut prng, n) }).collect();
     rows.sort();
@@ -43,7 +43,7 @@ fn blocks_are_counted_by_the_copies_they_lack_whoever_refers_to_them() {
 }
 
 #[test]
-fn several_scrubs_are_as_far_as_the_last_one() {
+fn combined_scrub_progress_follows_the_slowest_peer() {
     let one = ScrubProgress { passes: 2, done_millionths: 5, left_ms: 9, bytes: 1, ..empty() };
     let other = ScrubProgress { passes: 1, done_millionths: 7, left_ms: 3, bytes: 2, ..empty() };
     let both = RepairStatus { scrub: one, ..RepairStatus::default() }
@@ -53,7 +53,7 @@ fn several_scrubs_are_as_far_as_the_last_one() {
 }
 
 #[test]
-fn a_status_has_the_same_bytes_for_all_builds() {
+fn encoding_matches_golden_vector() {
     let status = RepairStatus {
         blocks_missing_copies: 5,
         bytes_missing: 300,
@@ -76,14 +76,14 @@ fn empty() -> ScrubProgress {
 }
 
 #[test]
-fn nothing_to_do_takes_no_time_and_without_a_rate_nobody_can_tell() {
+fn time_left_is_zero_when_done_and_unknown_without_a_rate() {
     assert_eq!(status(&plan_of(&[]), 0, false).left_ms, Some(0));
     let plan = plan_of(&[(row(&mut Prng::new(1), 1), 2)]);
     assert_eq!(status(&plan, 0, false).left_ms, None);
 }
 
 #[test]
-fn a_meter_tells_the_mean_of_the_last_minute() {
+fn meter_averages_over_the_last_minute() {
     let mut meter = Meter::new();
     for second in 100..160 {
         meter.copied(secs(second), 600);
@@ -91,11 +91,11 @@ fn a_meter_tells_the_mean_of_the_last_minute() {
     let rate = meter.bytes_per_second(secs(159));
     assert_eq!(rate, 600);
     assert_eq!(meter.bytes_per_second(secs(400)), 0);
-    assert!(meter.parts.len() <= 12);
+    assert!(meter.buckets.len() <= 12);
 }
 
 #[test]
-fn a_meter_tells_the_rate_of_what_has_just_begun() {
+fn meter_averages_since_the_first_copy() {
     let mut meter = Meter::new();
     assert_eq!(meter.bytes_per_second(secs(100)), 0);
     meter.copied(secs(100), 5_000);
@@ -108,7 +108,7 @@ fn a_meter_tells_the_rate_of_what_has_just_begun() {
 }
 
 #[test]
-fn the_json_is_what_clients_read() {
+fn json_has_the_fields_that_clients_read() {
     let json = serde_json::to_value(status(&plan_of(&[]), 5, false)).unwrap();
     for field in ["blocks_missing_copies", "bytes_missing", "rate_bytes_per_s", "left_ms", "scrub"]
     {

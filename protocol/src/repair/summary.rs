@@ -140,7 +140,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_summary_depends_on_the_rows_alone_and_not_on_how_they_came(seed: u64, count in 1..60u64) {
+        fn summary_is_independent_of_update_order(seed: u64, count in 1..60u64) {
             let mut prng = Prng::new(seed);
             let mut rows: Vec<_> = (0..count).map(|n| row(&mut prng, n % 7)).collect();
             let summary = |rows: &[_]| {
@@ -148,25 +148,25 @@ mod tests {
                 rows.iter().for_each(|row| summary.insert(row));
                 summary
             };
-            let straight = summary(&rows);
+            let direct = summary(&rows);
             // Insert the rows in another order, with extra rows that are then removed.
-            let passing: Vec<_> = (0..count).map(|n| row(&mut prng, n)).collect();
+            let temporary: Vec<_> = (0..count).map(|n| row(&mut prng, n)).collect();
             prng.shuffle(&mut rows);
-            let mut crooked = summary(&passing);
-            rows.iter().for_each(|row| crooked.insert(row));
-            passing.iter().for_each(|row| crooked.remove(row));
-            prop_assert!(straight.partitions().eq(crooked.partitions()));
+            let mut reordered = summary(&temporary);
+            rows.iter().for_each(|row| reordered.insert(row));
+            temporary.iter().for_each(|row| reordered.remove(row));
+            prop_assert!(direct.partitions().eq(reordered.partitions()));
             // Removing a row changes the digest.
-            let before = crooked.bucket(rows[0].partition());
-            crooked.remove(&rows[0]);
-            prop_assert_ne!(before, crooked.bucket(rows[0].partition()));
-            rows[1..].iter().for_each(|row| crooked.remove(row));
-            prop_assert_eq!(crooked.partitions().map(|(_, bucket)| bucket).fold(Bucket::default(), Bucket::and), Bucket::default());
-            prop_assert_eq!(crooked.partitions().count(), 0);
+            let before = reordered.bucket(rows[0].partition());
+            reordered.remove(&rows[0]);
+            prop_assert_ne!(before, reordered.bucket(rows[0].partition()));
+            rows[1..].iter().for_each(|row| reordered.remove(row));
+            prop_assert_eq!(reordered.partitions().map(|(_, bucket)| bucket).fold(Bucket::default(), Bucket::and), Bucket::default());
+            prop_assert_eq!(reordered.partitions().count(), 0);
         }
 
         #[test]
-        fn what_is_compared_is_in_the_digest(seed: u64) {
+        fn digest_covers_the_root_flag_but_not_the_size(seed: u64) {
             let mut row = row(&mut Prng::new(seed), 1);
             let before = row.digest();
             row.bytes += 1;

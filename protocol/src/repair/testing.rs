@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use super::{Absence, Desired, Row, Scope, Summary};
+use super::{Absence, ReplicaAssignment, Row, Scope, Summary};
 use crate::placement::Placement;
 use crate::topology::{Epoch, ReplicaCount, Topology, TopologyPeer, Zone};
 use crate::{Cid, Codec, Instant, OwnerId, PeerId, Prng};
@@ -53,10 +53,10 @@ pub(super) fn placement(count: u64, copies: u8) -> Arc<Placement> {
     Arc::new(Placement::new(&Topology::new(Epoch(1), replicas, peers)))
 }
 
-pub(super) fn desired(placement: &Arc<Placement>, absent: &[(u64, Absence)]) -> Desired {
+pub(super) fn desired(placement: &Arc<Placement>, absent: &[(u64, Absence)]) -> ReplicaAssignment {
     let epoch = placement.topology().epoch();
     let absent = absent.iter().map(|(number, absence)| (peer(*number), *absence)).collect();
-    Desired::new(Arc::clone(placement), Scope { epoch, absent })
+    ReplicaAssignment::new(Arc::clone(placement), Scope { epoch, absent })
 }
 
 pub(super) fn secs(seconds: u64) -> Instant {

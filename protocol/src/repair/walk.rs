@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shared_subtree_is_walked_for_each_dag_and_an_unreadable_node_hides_only_its_own() {
+    fn unreadable_node_hides_only_its_own_descendants() {
         let mut nodes = Nodes::default();
         let shared = nodes.add((0..3000).map(leaf));
         let unreadable = nodes.add([leaf(9999)]);

@@ -87,7 +87,7 @@ pub enum Request {
     },
     /// An inventory comparison request.
     Inventory {
-        /// An encoded [`crate::repair::Question`], sent as the frame's body.
+        /// An encoded [`crate::repair::InventoryRequest`], sent as the frame's body.
         body: Bytes,
     },
     /// Requests the repair status of the partitions that the receiver coordinates.
@@ -151,7 +151,7 @@ pub enum Reply {
     },
     /// To [`Request::Inventory`].
     Inventory {
-        /// An encoded [`crate::repair::Answer`], sent as the frame's body.
+        /// An encoded [`crate::repair::InventoryResponse`], sent as the frame's body.
         body: Bytes,
     },
     /// To [`Request::RepairStatus`].

@@ -91,12 +91,13 @@ impl World {
             7 if self.survives(victim, |_| true) => self.wipe(victim),
             _ => {
                 let chosen = prng.next_u64();
-                let rots = |cid: &Cid| (u64::from(cid.digest()[9]) ^ chosen).is_multiple_of(4);
-                if self.survives(victim, rots) {
+                let is_corrupted =
+                    |cid: &Cid| (u64::from(cid.digest()[9]) ^ chosen).is_multiple_of(4);
+                if self.survives(victim, is_corrupted) {
                     let node = self.nodes.get_mut(&victim).unwrap();
                     let cids: BTreeSet<Cid> = node.store.keys().map(|key| key.cid).collect();
-                    node.rotten.extend(cids.iter().filter(|cid| rots(cid)));
-                    node.hurt = self.now;
+                    node.corrupt.extend(cids.iter().filter(|cid| is_corrupted(cid)));
+                    node.last_loss = self.now;
                 }
             }
         }
@@ -169,7 +170,7 @@ impl World {
                 self.bring_up(id);
             }
             let node = self.nodes.get_mut(&id).unwrap();
-            for cid in core::mem::take(&mut node.rotten) {
+            for cid in core::mem::take(&mut node.corrupt) {
                 node.mark_corrupt(self.now, cid);
             }
         }

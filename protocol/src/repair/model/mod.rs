@@ -15,7 +15,7 @@ use std::sync::Arc;
 use node::Node;
 
 use super::testing::{peer, placement, row};
-use super::{Absence, Desired, Row, RowKey, Scope};
+use super::{Absence, ReplicaAssignment, Row, RowKey, Scope};
 use crate::placement::Placement;
 use crate::{Instant, OwnerId, PeerId, Prng};
 
@@ -45,7 +45,7 @@ pub(super) struct World {
     settings: WorldSettings,
     nodes: BTreeMap<PeerId, Node>,
     placements: Vec<Arc<Placement>>,
-    desired: BTreeMap<Scope, Rc<Desired>>,
+    desired: BTreeMap<Scope, Rc<ReplicaAssignment>>,
     wanted: BTreeMap<RowKey, Row>,
     released: BTreeSet<OwnerId>,
     owners: u64,
@@ -116,9 +116,9 @@ impl World {
         self.prng.shuffle(&mut order);
         for id in order {
             if self.nodes[&id].is_up {
-                self.look_around(id);
+                self.refresh(id);
                 self.survey(id);
-                self.give_away(id)?;
+                self.drop_surplus(id)?;
                 self.repair(id);
             }
         }
@@ -129,15 +129,15 @@ impl World {
     pub(super) fn settle(&mut self, ticks: u32) -> Result<(), String> {
         for _ in 0..ticks {
             self.tick()?;
-            if self.wrong().is_none() && self.nodes.values().all(|node| node.plan.is_empty()) {
+            if self.violation().is_none() && self.nodes.values().all(|node| node.plan.is_empty()) {
                 return Ok(());
             }
         }
-        Err(self.wrong().unwrap_or_else(|| "repairs never end".to_owned()))
+        Err(self.violation().unwrap_or_else(|| "repairs never end".to_owned()))
     }
 
     /// Describes the first difference from the expected final state, if any.
-    fn wrong(&mut self) -> Option<String> {
+    fn violation(&mut self) -> Option<String> {
         let epoch = self.placements.len() - 1;
         let members: BTreeSet<PeerId> =
             self.placement().topology().peers().iter().map(|member| member.id).collect();
@@ -159,7 +159,7 @@ impl World {
             }
             for row in node.store.values() {
                 if self.released.contains(&row.owner) {
-                    return Some(format!("{id} keeps {row:?}, whose owner let go"));
+                    return Some(format!("{id} keeps {row:?} of a released owner"));
                 }
                 if all_there && !desired.should_hold(row.partition(), *id) {
                     return Some(format!("{id} keeps {row:?}, which others hold"));
@@ -169,7 +169,7 @@ impl World {
         None
     }
 
-    fn desired(&mut self, scope: &Scope) -> Rc<Desired> {
+    fn desired(&mut self, scope: &Scope) -> Rc<ReplicaAssignment> {
         if let Some(found) = self.desired.get(scope) {
             return Rc::clone(found);
         }
@@ -178,7 +178,7 @@ impl World {
         }
         let of_epoch = |placement: &&Arc<Placement>| placement.topology().epoch() == scope.epoch;
         let placement = Arc::clone(self.placements.iter().find(of_epoch).unwrap());
-        let desired = Rc::new(Desired::new(placement, scope.clone()));
+        let desired = Rc::new(ReplicaAssignment::new(placement, scope.clone()));
         self.desired.insert(scope.clone(), Rc::clone(&desired));
         desired
     }

@@ -15,29 +15,29 @@ pub(super) struct Node {
     pub(super) store: BTreeMap<RowKey, Row>,
     /// References to blocks that were found corrupt.
     pub(super) dangling: BTreeMap<Cid, Vec<Row>>,
-    pub(super) rotten: BTreeSet<Cid>,
+    pub(super) corrupt: BTreeSet<Cid>,
     pub(super) summary: Summary,
     pub(super) absences: Absences,
     pub(super) plan: Plan,
     pub(super) confirmations: Confirmations,
     /// When this peer last lost data.
-    pub(super) hurt: Instant,
+    pub(super) last_loss: Instant,
 }
 
 impl Node {
-    pub(super) fn new(epoch: usize, hurt: Instant) -> Self {
+    pub(super) fn new(epoch: usize, last_loss: Instant) -> Self {
         Self {
             is_up: true,
             is_dead: false,
             epoch,
             store: BTreeMap::new(),
             dangling: BTreeMap::new(),
-            rotten: BTreeSet::new(),
+            corrupt: BTreeSet::new(),
             summary: Summary::with_bugs(Bugs::injected()),
             absences: Absences::default(),
             plan: Plan::new(REPAIR_SETTLE, REPAIR_ROWS_MAX),
             confirmations: Confirmations::new(),
-            hurt,
+            last_loss,
         }
     }
 
@@ -61,14 +61,14 @@ impl Node {
             self.summary.remove(&row);
         }
         if !self.holds_block(key.cid) {
-            self.rotten.remove(&key.cid);
+            self.corrupt.remove(&key.cid);
         }
     }
 
     /// Handles the discovery of a corrupt block: its rows leave the inventory until it is restored.
     pub(super) fn mark_corrupt(&mut self, now: Instant, cid: Cid) {
-        self.rotten.remove(&cid);
-        self.hurt = now;
+        self.corrupt.remove(&cid);
+        self.last_loss = now;
         let keys: Vec<RowKey> = self.store.keys().filter(|key| key.cid == cid).copied().collect();
         for key in keys {
             if let Some(row) = self.store.remove(&key) {
@@ -87,6 +87,6 @@ impl Node {
     }
 
     pub(super) fn is_sound(&self, row: &Row) -> bool {
-        self.store.contains_key(&row.key()) && !self.rotten.contains(&row.cid)
+        self.store.contains_key(&row.key()) && !self.corrupt.contains(&row.cid)
     }
 }

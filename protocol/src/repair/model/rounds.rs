@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::super::{
-    Agenda, Answer, Answering, Comparison, Desired, Findings, Question, Repair, Row, RowComparison,
-    RowKey, RowStep, Side, Step, View, answer, check, may_drop,
+    Comparison, Findings, InventoryRequest, InventoryResponse, Repair, ReplicaAssignment,
+    ResponseAction, Row, RowComparison, RowKey, RowStep, Side, Step, SurveyOrder, View, answer,
+    check, may_drop,
 };
 use super::World;
 use super::node::Node;
@@ -21,7 +22,7 @@ const REPAIRS_PER_TICK: usize = 200;
 
 impl World {
     /// Updates a peer's view of the epoch, liveness and released owners.
-    pub(super) fn look_around(&mut self, id: PeerId) {
+    pub(super) fn refresh(&mut self, id: PeerId) {
         let latest = self.placements.len() - 1;
         let is_slow = self.has_faults && self.prng.chance(1, 3);
         let up: Vec<(PeerId, bool)> =
@@ -48,13 +49,13 @@ impl World {
         node.plan.retain(|row| !released.contains(&row.owner));
         // Scrub runs occasionally.
         if self.prng.chance(1, 10) {
-            for cid in core::mem::take(&mut node.rotten) {
+            for cid in core::mem::take(&mut node.corrupt) {
                 node.mark_corrupt(self.now, cid);
             }
         }
     }
 
-    fn own_desired(&mut self, id: PeerId) -> Rc<Desired> {
+    fn own_desired(&mut self, id: PeerId) -> Rc<ReplicaAssignment> {
         let node = &self.nodes[&id];
         let epoch = self.placements[node.epoch].topology().epoch();
         let scope = node.absences.scope(self.now, epoch);
@@ -62,9 +63,14 @@ impl World {
     }
 
     /// Sends a request. While faults are active, one in ten is lost.
-    fn ask(&mut self, from: PeerId, to: PeerId, question: &Question) -> Option<Answer> {
+    fn ask(
+        &mut self,
+        from: PeerId,
+        to: PeerId,
+        question: &InventoryRequest,
+    ) -> Option<InventoryResponse> {
         let question = self.carried(question.encode());
-        let question = Question::decode(&question).unwrap();
+        let question = InventoryRequest::decode(&question).unwrap();
         self.traffic.questions += 1;
         if !self.nodes.get(&to)?.is_up || self.has_faults && self.prng.chance(1, 10) {
             return None;
@@ -78,12 +84,14 @@ impl World {
         let node = &self.nodes[&to];
         let view = View { own: to, desired: &desired, summary: &node.summary };
         let answer = match answer(&view, from, question) {
-            Answering::Now(answer) => answer,
-            Answering::Read { partitions, after } => Answer::Rows(node.page(&partitions, after)),
+            ResponseAction::Now(answer) => answer,
+            ResponseAction::Read { partitions, after } => {
+                InventoryResponse::Rows(node.page(&partitions, after))
+            }
         };
         self.traffic.answers += 1;
         let bytes = self.carried(answer.encode());
-        assert_eq!(Answer::decode(&bytes), Ok(answer.clone()));
+        assert_eq!(InventoryResponse::decode(&bytes), Ok(answer.clone()));
         Some(answer)
     }
 
@@ -93,7 +101,12 @@ impl World {
     }
 
     /// Returns the partitions in which a peer's inventory differs from that of another one.
-    fn compare(&mut self, id: PeerId, other: PeerId, desired: &Desired) -> Option<Vec<Partition>> {
+    fn compare(
+        &mut self,
+        id: PeerId,
+        other: PeerId,
+        desired: &ReplicaAssignment,
+    ) -> Option<Vec<Partition>> {
         let view = View { own: id, desired, summary: &self.nodes[&id].summary };
         let (mut comparison, mut question) = Comparison::new(&view, other);
         loop {
@@ -103,7 +116,7 @@ impl World {
                 Step::Ask(next) => question = next,
                 Step::Done(differing) => return Some(differing),
                 Step::OtherEpoch(_) => return None,
-                Step::Nonsense => panic!("nonsense: {answer:?} to {question:?}"),
+                Step::Nonsense => panic!("invalid response {answer:?} to {question:?}"),
             }
         }
     }
@@ -139,7 +152,9 @@ impl World {
                         assert!(comparison.page(Side::Here, page));
                     }
                     RowStep::Ask(question) => match self.ask(id, other, &question) {
-                        Some(Answer::Rows(page)) => assert!(comparison.page(Side::There, page)),
+                        Some(InventoryResponse::Rows(page)) => {
+                            assert!(comparison.page(Side::There, page))
+                        }
                         Some(_) | None => return false,
                     },
                 }
@@ -160,7 +175,7 @@ impl World {
         if desired.placement().topology().peer(id).is_none() {
             return;
         }
-        let (mut agenda, mut compared) = (Agenda::default(), Vec::new());
+        let (mut agenda, mut compared) = (SurveyOrder::default(), Vec::new());
         for other in others {
             let Some(differing) = self.compare(id, other, &desired) else { continue };
             agenda.differs(other, &differing);
@@ -187,10 +202,10 @@ impl World {
     }
 
     /// Hands over a peer's surplus partitions, requests confirmations and drops them.
-    pub(super) fn give_away(&mut self, id: PeerId) -> Result<(), String> {
+    pub(super) fn drop_surplus(&mut self, id: PeerId) -> Result<(), String> {
         let desired = self.own_desired(id);
         let node = &self.nodes[&id];
-        let strays: Vec<Partition> = node
+        let surplus: Vec<Partition> = node
             .store
             .keys()
             .map(|key| Partition::of(&key.cid))
@@ -200,22 +215,22 @@ impl World {
             .take(INVENTORY_PARTITIONS_MAX)
             .collect();
         let holders: BTreeSet<PeerId> =
-            strays.iter().flat_map(|partition| desired.live(*partition)).collect();
+            surplus.iter().flat_map(|partition| desired.live(*partition)).collect();
         let mut findings = Findings::default();
         for other in holders {
-            self.confirm(id, other, &desired, &strays, &mut findings);
+            self.confirm(id, other, &desired, &surplus, &mut findings);
         }
         let node = self.nodes.get_mut(&id).unwrap();
         let view = View { own: id, desired: &desired, summary: &node.summary };
         let hand_overs = findings.hand_overs(&view);
-        let is_stray = |partition| !desired.should_hold(partition, id);
-        node.plan.update(self.now, is_stray, hand_overs);
+        let is_surplus = |partition| !desired.should_hold(partition, id);
+        node.plan.update(self.now, is_surplus, hand_overs);
         // Sometimes delay the drop, so that faults can occur after the confirmation.
         if self.has_faults && self.prng.chance(1, 4) {
             return Ok(());
         }
-        for partition in strays {
-            self.drop_stray(id, &desired, partition)?;
+        for partition in surplus {
+            self.drop_partition(id, &desired, partition)?;
         }
         Ok(())
     }
@@ -224,11 +239,11 @@ impl World {
         &mut self,
         id: PeerId,
         other: PeerId,
-        desired: &Desired,
-        strays: &[Partition],
+        desired: &ReplicaAssignment,
+        surplus: &[Partition],
         findings: &mut Findings,
     ) {
-        let asked: Vec<Partition> = strays
+        let asked: Vec<Partition> = surplus
             .iter()
             .filter(|partition| desired.should_hold(**partition, other))
             .copied()
@@ -239,7 +254,7 @@ impl World {
             asked.iter().map(|partition| (*partition, node.summary.stamp(*partition))).collect();
         let question = check(&view, &asked);
         let answer = self.ask(id, other, &question);
-        let Some(Answer::Differing(differing)) = answer else { return };
+        let Some(InventoryResponse::Differing(differing)) = answer else { return };
         let mut lacking = BTreeSet::new();
         let epoch = desired.epoch();
         let lacks = |partition| {
@@ -257,10 +272,10 @@ impl World {
         }
     }
 
-    fn drop_stray(
+    fn drop_partition(
         &mut self,
         id: PeerId,
-        desired: &Desired,
+        desired: &ReplicaAssignment,
         partition: Partition,
     ) -> Result<(), String> {
         let node = &self.nodes[&id];
@@ -278,7 +293,7 @@ impl World {
                     && !node.is_dead
                     && (node.store.contains_key(&row.key())
                         || evidence.holders.contains(other)
-                            && node.hurt.after(REPAIR_CONFIRMED_FOR) >= evidence.until)
+                            && node.last_loss.after(REPAIR_CONFIRMED_FOR) >= evidence.until)
             };
             let left = self.nodes.iter().filter(counts).count();
             if self.wanted.contains_key(&row.key()) && left < copies {
@@ -314,7 +329,7 @@ impl World {
             if !node.is_up || !node.holds_block(row.cid) {
                 continue;
             }
-            if node.rotten.contains(&row.cid) {
+            if node.corrupt.contains(&row.cid) {
                 node.mark_corrupt(self.now, row.cid);
                 continue;
             }

@@ -1,6 +1,6 @@
 //! Tests that a peer drops a partition only when its replicas are known to hold it.
 
-use super::{Confirmations, Keep, may_drop};
+use super::{Confirmations, KeepReason, may_drop};
 use crate::limits::REPAIR_CONFIRMED_FOR;
 use crate::placement::Partition;
 use crate::repair::testing::{desired, peer, placement, row, secs, summary};
@@ -38,7 +38,11 @@ fn case() -> Case {
 }
 
 impl Case {
-    fn asked_with(&self, at: u64, absent: &[(PeerId, Absence)]) -> Result<Vec<PeerId>, Keep> {
+    fn may_drop_at(
+        &self,
+        at: u64,
+        absent: &[(PeerId, Absence)],
+    ) -> Result<Vec<PeerId>, KeepReason> {
         let numbers = |id: PeerId| (1..=5).find(|number| peer(*number) == id).unwrap();
         let absent: Vec<_> = absent.iter().map(|(id, absence)| (numbers(*id), *absence)).collect();
         let desired = desired(&placement(5, 3), &absent);
@@ -55,52 +59,52 @@ impl Case {
 }
 
 #[test]
-fn all_members_confirmed_so_it_may_go() {
+fn drops_once_all_replicas_confirm() {
     let case = case();
-    assert_eq!(case.asked_with(15, &[]), Ok(case.holders.clone()));
+    assert_eq!(case.may_drop_at(15, &[]), Ok(case.holders.clone()));
 }
 
 #[test]
-fn a_word_that_is_old_is_no_word() {
+fn confirmations_expire() {
     let case = case();
     let last = 10 + REPAIR_CONFIRMED_FOR.as_secs();
-    assert!(case.asked_with(last, &[]).is_ok());
-    assert_eq!(case.asked_with(last + 1, &[]), Err(Keep::Unconfirmed(case.holders[0])));
+    assert!(case.may_drop_at(last, &[]).is_ok());
+    assert_eq!(case.may_drop_at(last + 1, &[]), Err(KeepReason::Unconfirmed(case.holders[0])));
 }
 
 #[test]
-fn what_came_later_is_not_confirmed() {
+fn local_change_invalidates_confirmations() {
     let mut case = case();
     let later = Row { owner: crate::repair::testing::owner(9), ..case.row };
     case.summary.insert(&later);
-    assert_eq!(case.asked_with(15, &[]), Err(Keep::Unconfirmed(case.holders[0])));
+    assert_eq!(case.may_drop_at(15, &[]), Err(KeepReason::Unconfirmed(case.holders[0])));
     // Undoing the change does not help, because the comparison may have read the state in between.
     case.summary.remove(&later);
-    assert_eq!(case.asked_with(15, &[]), Err(Keep::Unconfirmed(case.holders[0])));
+    assert_eq!(case.may_drop_at(15, &[]), Err(KeepReason::Unconfirmed(case.holders[0])));
 }
 
 #[test]
-fn while_a_member_is_away_nobody_lets_go() {
+fn keeps_surplus_while_a_replica_is_offline() {
     let case = case();
     let away = case.holders[1];
-    assert_eq!(case.asked_with(15, &[(away, Absence::Brief)]), Err(Keep::TooFew));
-    let kept = case.asked_with(15, &[(away, Absence::Replaced)]);
-    assert!(matches!(kept, Err(Keep::TooFew | Keep::StandsIn)), "{kept:?}");
+    assert_eq!(case.may_drop_at(15, &[(away, Absence::Brief)]), Err(KeepReason::TooFew));
+    let kept = case.may_drop_at(15, &[(away, Absence::Replaced)]);
+    assert!(matches!(kept, Err(KeepReason::TooFew | KeepReason::StandsIn)), "{kept:?}");
 }
 
 #[test]
-fn a_confirmation_of_an_earlier_epoch_is_void() {
+fn new_epoch_invalidates_confirmations() {
     let mut case = case();
     let state = (case.partition(), case.summary.stamp(case.partition()));
     case.confirmations.confirm(secs(14), Epoch(2), state, case.holders[0]);
-    assert_eq!(case.asked_with(15, &[]), Err(Keep::Unconfirmed(case.holders[0])));
+    assert_eq!(case.may_drop_at(15, &[]), Err(KeepReason::Unconfirmed(case.holders[0])));
 }
 
 #[test]
-fn a_member_never_lets_go() {
+fn assigned_replica_never_drops() {
     let case = case();
     let desired = desired(&placement(5, 3), &[]);
     let view = View { own: case.holders[2], desired: &desired, summary: &case.summary };
     let kept = may_drop(&view, secs(15), case.partition(), &case.confirmations);
-    assert_eq!(kept, Err(Keep::Member));
+    assert_eq!(kept, Err(KeepReason::Member));
 }

@@ -56,7 +56,7 @@ impl Confirmations {
 
 /// The conditions under which a partition may be dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Evidence {
+pub struct DropEvidence {
     /// The only epoch at which the drop is allowed.
     pub epoch: Epoch,
     /// The confirmed state of the partition. If it has changed since, it must be kept.
@@ -69,7 +69,7 @@ pub struct Evidence {
 
 /// The reason that a peer must keep a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keep {
+pub enum KeepReason {
     /// This peer is in the replica set.
     Member,
     /// This peer substitutes for an offline replica.
@@ -87,24 +87,24 @@ pub enum Keep {
 /// count. The caller must check the epoch and stamp again at the moment of deletion.
 ///
 /// # Errors
-/// The reason to [`Keep`] the partition.
+/// The reason to [`KeepReason`] the partition.
 pub fn may_drop(
     view: &View<'_>,
     now: Instant,
     partition: Partition,
     confirmations: &Confirmations,
-) -> Result<Evidence, Keep> {
+) -> Result<DropEvidence, KeepReason> {
     let (epoch, stamp) = (view.desired.epoch(), view.summary.stamp(partition));
     let placement = view.desired.placement();
     if placement.is_replica(partition, view.own) {
-        return Err(Keep::Member);
+        return Err(KeepReason::Member);
     }
     if view.desired.should_hold(partition, view.own) {
-        return Err(Keep::StandsIn);
+        return Err(KeepReason::StandsIn);
     }
-    let said = confirmations.by.get(&partition).filter(|_| confirmations.epoch == epoch);
+    let confirmed = confirmations.by.get(&partition).filter(|_| confirmations.epoch == epoch);
     let confirmed_at = |peer: &PeerId| {
-        let (at, asked) = said?.get(peer)?;
+        let (at, asked) = confirmed?.get(peer)?;
         (*at == stamp && now.since(*asked) <= REPAIR_CONFIRMED_FOR).then_some(*asked)
     };
     let (mut holders, mut until) = (Vec::new(), now.after(REPAIR_CONFIRMED_FOR));
@@ -112,16 +112,16 @@ pub fn may_drop(
         match confirmed_at(&peer) {
             Some(asked) => until = until.min(asked.after(REPAIR_CONFIRMED_FOR)),
             None if view.summary.bugs.has(Bug::DropEarly) => {}
-            None => return Err(Keep::Unconfirmed(peer)),
+            None => return Err(KeepReason::Unconfirmed(peer)),
         }
         holders.push(peer);
     }
     if holders.len() < placement.topology().copies().get() {
-        return Err(Keep::TooFew);
+        return Err(KeepReason::TooFew);
     }
-    Ok(Evidence { epoch, stamp, holders, until })
+    Ok(DropEvidence { epoch, stamp, holders, until })
 }
 
 #[cfg(test)]
-#[path = "leave_test.rs"]
+#[path = "surplus_test.rs"]
 mod tests;
