@@ -114,3 +114,21 @@ pub(crate) mod repair {
     pub use crate::repair::SurveyPosition as Place;
     pub use crate::repair::SurveyRemainder as Remainder;
 }
+
+/// Earlier names in [`crate::catalog`].
+pub(crate) mod catalog {
+    pub use crate::catalog::CatalogRegistry as Book;
+    pub use crate::catalog::CatalogVersion as Standing;
+    pub use crate::catalog::ClusterRecord as Kept;
+    pub use crate::catalog::ClusterStatus as Known;
+    pub use crate::catalog::HeadOutcome as Heard;
+    pub use crate::catalog::OverlayRequest as Question;
+    pub use crate::catalog::OverlayResponse as Answer;
+    pub use crate::catalog::PullOutcome as Pulled;
+    pub use crate::catalog::Reachability as Reach;
+    pub use crate::catalog::Reconciler as Pulling;
+    pub use crate::catalog::RegistryLimits as BookLimits;
+    pub use crate::catalog::RemainingEntries as Left;
+    pub use crate::catalog::SetDifference as Differs;
+    pub use crate::catalog::SourceOutcome as Answered;
+}

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::{
-    Answer, CatalogError, ClusterKey, Differs, Entry, EntryId, Head, Items, PublicKey, Pulling,
-    Question, SignedEntry, Standing, Tally,
+    CatalogError, CatalogVersion, ClusterKey, Entry, EntryId, Head, Items, OverlayRequest,
+    OverlayResponse, PublicKey, Reconciler, SetDifference, SignedEntry, Tally,
 };
 use crate::format::{Blob, encode};
 use crate::limits::{
@@ -26,7 +26,7 @@ pub(super) fn head(seed: u8, sequence: u64) -> Head {
     Head {
         key: key(seed).public(),
         name: DisplayName::new("reef").unwrap(),
-        standing: Standing { epoch: 1, sequence },
+        standing: CatalogVersion { epoch: 1, sequence },
         entries: 3,
         peers: 1,
         contacts: vec![format!("/ip4/127.0.0.1/tcp/4779/p2p/{peer}")],
@@ -50,7 +50,7 @@ pub(super) fn entry(sequence: u64) -> Entry {
 }
 
 #[test]
-fn a_cluster_has_its_id_from_its_key() {
+fn cluster_id_derives_from_its_key() {
     assert_eq!(key(1).public().cluster(), key(1).public().cluster());
     assert_ne!(key(1).public().cluster(), key(2).public().cluster());
     // This derivation must never change, because existing clusters are identified by it.
@@ -59,7 +59,7 @@ fn a_cluster_has_its_id_from_its_key() {
 }
 
 #[test]
-fn a_head_is_its_clusters_or_nothing() {
+fn rejects_forged_and_altered_heads() {
     let signed = head(1, 5).sign(&key(1)).unwrap();
     assert_eq!(Head::checked(&signed), Ok(head(1, 5)));
     // Sign with another key, then alter each byte in turn.
@@ -75,7 +75,7 @@ fn a_head_is_its_clusters_or_nothing() {
 }
 
 #[test]
-fn contacts_are_few_and_can_be_dialled() {
+fn rejects_too_many_or_invalid_contacts() {
     let refused = |contacts| refuses(Head { contacts, ..head(1, 1) });
     let good = head(1, 1).contacts.remove(0);
     assert!(!refused(vec![good.clone(); CATALOG_CONTACTS_MAX]) && !refused(Vec::new()));
@@ -87,7 +87,7 @@ fn contacts_are_few_and_can_be_dialled() {
 }
 
 #[test]
-fn a_head_names_one_address_of_each_peer_before_others() {
+fn contacts_list_one_address_per_peer_first() {
     let peer = |byte| PeerId::from_public_key([byte; 32]);
     let at = |host: u8, port: u16| format!("/ip4/10.0.0.{host}/tcp/{port}");
     let (one, two) = ([at(1, 1), at(1, 2), at(2, 1)], [at(3, 1), "nowhere".to_owned()]);
@@ -106,26 +106,32 @@ fn refuses(head: Head) -> bool {
 }
 
 #[test]
-fn an_entry_is_its_clusters_or_nothing() {
+fn rejects_forged_and_altered_entries() {
     let signed = entry(1).signed(&key(1));
     let (id, found) = signed.clone().checked(&key(1).public()).unwrap();
     assert_eq!((id, found), (entry(1).id(), entry(1)));
     let wrong = Err(CatalogError::Signature { what: "a catalog entry" });
     assert_eq!(signed.checked(&key(2).public()), wrong);
     // Attach one entry's signature to another entry.
-    let answer = Answer::Entries(vec![entry(1).signed(&key(1))]).encode().unwrap();
-    let other = Answer::Entries(vec![entry(2).signed(&key(1))]).encode().unwrap();
+    let answer = OverlayResponse::Entries(vec![entry(1).signed(&key(1))]).encode().unwrap();
+    let other = OverlayResponse::Entries(vec![entry(2).signed(&key(1))]).encode().unwrap();
     let swapped = [&answer[..answer.len() - 64], &other[other.len() - 64..]].concat();
-    let Ok(Answer::Entries(swapped)) = Answer::decode(&swapped) else { panic!("it is an answer") };
+    let Ok(OverlayResponse::Entries(swapped)) = OverlayResponse::decode(&swapped) else {
+        panic!("expected an entries response")
+    };
     let swapped: Vec<SignedEntry> = swapped;
     assert_eq!(swapped[0].clone().checked(&key(1).public()), wrong);
     assert_ne!(entry(1).id(), Entry { tags: Tags::default(), ..entry(1) }.id());
-    let nobody = PublicKey::from_bytes([0xFF; 32]);
-    assert_eq!(entry(1).signed(&key(1)).checked(&nobody), wrong, "no point of the curve");
+    let invalid_key = PublicKey::from_bytes([0xFF; 32]);
+    assert_eq!(
+        entry(1).signed(&key(1)).checked(&invalid_key),
+        wrong,
+        "the key is not a curve point"
+    );
 }
 
 #[test]
-fn of_an_entry_others_keep_what_has_room() {
+fn clipping_keeps_the_fields_that_fit() {
     let now = WallTime::from_unix_millis(5);
     let tags = |lengths: &[usize]| {
         let tag = |(at, bytes): (usize, &usize)| (format!("{at}"), "v".repeat(bytes - 1));
@@ -143,37 +149,38 @@ fn of_an_entry_others_keep_what_has_room() {
 }
 
 #[test]
-fn an_entry_with_a_name_that_breaks_the_rules_is_none() {
-    let good = Answer::Entries(vec![entry(1).signed(&key(1))]).encode().unwrap();
+fn rejects_entries_with_invalid_names_or_tags() {
+    let good = OverlayResponse::Entries(vec![entry(1).signed(&key(1))]).encode().unwrap();
     let at = good.windows(6).position(|part| part == b"photos").unwrap();
     let mut bad = good.to_vec();
     bad[at] = b'P';
-    assert!(Answer::decode(&good).is_ok() && Answer::decode(&bad).is_err());
+    assert!(OverlayResponse::decode(&good).is_ok() && OverlayResponse::decode(&bad).is_err());
     let at = good.windows(4).position(|part| part == b"Oslo").unwrap();
     let mut bad = good.to_vec();
     bad[at] = 0x1B;
-    assert!(Answer::decode(&bad).is_err(), "a tag has no control characters");
+    assert!(OverlayResponse::decode(&bad).is_err(), "tags must not contain control characters");
 }
 
 #[test]
-fn questions_ask_for_a_bounded_number_of_things() {
+fn messages_respect_their_limits() {
     let cluster = ClusterId::from_bytes([1; 16]);
-    let ids = |count: usize| Question::Entries { cluster, ids: vec![EntryId([1; 32]); count] };
-    let passes = |question: &Question| {
-        question.encode().is_ok_and(|bytes| Question::decode(&bytes) == Ok(question.clone()))
+    let ids =
+        |count: usize| OverlayRequest::Entries { cluster, ids: vec![EntryId([1; 32]); count] };
+    let passes = |question: &OverlayRequest| {
+        question.encode().is_ok_and(|bytes| OverlayRequest::decode(&bytes) == Ok(question.clone()))
     };
     assert!(passes(&ids(1)) && passes(&ids(OVERLAY_IDS_MAX)));
     assert!(!passes(&ids(0)) && !passes(&ids(OVERLAY_IDS_MAX + 1)));
     let root = Cid::of(Codec::Raw, b"root");
-    let block = |count: usize| Question::Block { root, path: vec![root; count] };
+    let block = |count: usize| OverlayRequest::Block { root, path: vec![root; count] };
     assert!(
         passes(&block(0))
             && passes(&block(BLOCK_PATH_LENGTH_MAX))
             && !passes(&block(BLOCK_PATH_LENGTH_MAX + 1))
     );
-    let changes = |has| Question::Changes { cluster, after: 7, has };
+    let changes = |has| OverlayRequest::Changes { cluster, after: 7, has };
     assert!(passes(&changes(None)) && passes(&changes(Some(Tally { count: 3, sum: u64::MAX }))));
-    let search = |query: usize, limit: usize| Question::Search {
+    let search = |query: usize, limit: usize| OverlayRequest::Search {
         cluster,
         query: "x".repeat(query),
         limit: limit.try_into().unwrap(),
@@ -181,19 +188,20 @@ fn questions_ask_for_a_bounded_number_of_things() {
     assert!(passes(&search(SEARCH_QUERY_BYTES_MAX, 1)) && passes(&search(0, SEARCH_HITS_MAX)));
     assert!(!passes(&search(SEARCH_QUERY_BYTES_MAX + 1, 1)));
     assert!(!passes(&search(1, 0)) && !passes(&search(1, SEARCH_HITS_MAX + 1)));
-    let found = |count: usize| Answer::Found(vec![entry(1).signed(&key(1)); count]).encode();
-    assert!(Answer::decode(&found(SEARCH_HITS_MAX).unwrap()).is_ok());
-    assert!(Answer::decode(&found(SEARCH_HITS_MAX + 1).unwrap()).is_err());
+    let found =
+        |count: usize| OverlayResponse::Found(vec![entry(1).signed(&key(1)); count]).encode();
+    assert!(OverlayResponse::decode(&found(SEARCH_HITS_MAX).unwrap()).is_ok());
+    assert!(OverlayResponse::decode(&found(SEARCH_HITS_MAX + 1).unwrap()).is_err());
     let long = encode("x", &Blob(Bytes::from(vec![7; 70_000])), usize::MAX).unwrap();
-    assert!(Question::decode(&long).is_err());
-    assert!(Question::decode(b"").is_err());
+    assert!(OverlayRequest::decode(&long).is_err());
+    assert!(OverlayRequest::decode(b"").is_err());
 }
 
 /// Reconciles two sets. Returns the difference and the bytes exchanged.
-fn reconcile(mine: &BTreeSet<u64>, theirs: &BTreeSet<u64>) -> (Differs, usize) {
+fn reconcile(mine: &BTreeSet<u64>, theirs: &BTreeSet<u64>) -> (SetDifference, usize) {
     let items = |of: &BTreeSet<u64>| Items::of(of.iter().map(|n| (*n, entry(*n).id()))).unwrap();
     let there = items(theirs);
-    let (mut pulling, mut message) = Pulling::begin(items(mine)).unwrap();
+    let (mut pulling, mut message) = Reconciler::begin(items(mine)).unwrap();
     let mut bytes = 0;
     loop {
         let answer = there.answer(&message).unwrap();
@@ -209,7 +217,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn two_sides_find_just_what_differs(seed: u64, common in 0_u64..3_000, mine in 0_u64..60, theirs in 0_u64..600) {
+    fn reconciliation_finds_exactly_the_difference(seed: u64, common in 0_u64..3_000, mine in 0_u64..60, theirs in 0_u64..600) {
         let mut prng = Prng::new(seed);
         let common: BTreeSet<u64> = (0..common).map(|_| prng.below(10_000)).collect();
         let add = |prng: &mut Prng, count: u64, from: u64| -> BTreeSet<u64> {
@@ -225,19 +233,19 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_do_harm(bytes: Vec<u8>) {
+    fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>) {
         drop(Head::checked(&bytes));
-        drop(Question::decode(&bytes));
-        drop(Answer::decode(&bytes));
+        drop(OverlayRequest::decode(&bytes));
+        drop(OverlayResponse::decode(&bytes));
         let items = Items::of([(1, entry(1).id())]).unwrap();
         drop(items.answer(&bytes));
-        let (mut pulling, _) = Pulling::begin(items).unwrap();
+        let (mut pulling, _) = Reconciler::begin(items).unwrap();
         drop(pulling.step(&bytes, 10));
     }
 }
 
 #[test]
-fn what_is_new_costs_little_more_than_itself() {
+fn reconciliation_cost_follows_the_difference() {
     let mine: BTreeSet<u64> = (0..20_000).collect();
     let theirs: BTreeSet<u64> = (0..20_100).collect();
     let (differs, bytes) = reconcile(&mine, &theirs);
@@ -245,17 +253,17 @@ fn what_is_new_costs_little_more_than_itself() {
     // The hundred entries themselves take about 20 KB.
     assert!(bytes < 8_000, "{bytes} bytes for a hundred new entries of 20,000");
     let (_, bytes) = reconcile(&theirs, &theirs);
-    assert!(bytes < 1_000, "{bytes} bytes for nothing");
+    assert!(bytes < 1_000, "{bytes} bytes for equal sets");
 }
 
 #[test]
-fn a_side_that_tells_of_too_much_is_left() {
+fn aborts_when_the_remote_lists_too_many_entries() {
     let theirs = Items::of((0..50_000).map(|n| (n, entry(n).id()))).unwrap();
-    let (mut pulling, mut message) = Pulling::begin(Items::of([]).unwrap()).unwrap();
+    let (mut pulling, mut message) = Reconciler::begin(Items::of([]).unwrap()).unwrap();
     let refused = loop {
         match pulling.step(&theirs.answer(&message).unwrap(), 10_000) {
             Ok(Some(next)) => message = next,
-            Ok(None) => panic!("all 50,000 were taken"),
+            Ok(None) => panic!("all 50,000 were accepted"),
             Err(error) => break error,
         }
     };

@@ -3,7 +3,7 @@
 //! An entry's sequence number never changes, and followers fetch entries in order, so new entries
 //! always follow the last one they have. A checksum shows whether any earlier entry was withdrawn.
 //! If so, the publisher sends the remaining ones as run lengths. If that list is too long or its
-//! checksum does not match, both sides fall back to set reconciliation ([`super::Pulling`]).
+//! checksum does not match, both sides fall back to set reconciliation ([`super::Reconciler`]).
 
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +38,8 @@ impl Tally {
 
 /// Which of a follower's entries are still published.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Left {
+#[serde(rename = "Left")]
+pub enum RemainingEntries {
     /// The follower's entries are exactly those published up to its last sequence.
     All,
     /// The remaining entries, as runs of sequence numbers.
@@ -52,18 +53,18 @@ pub enum Left {
     Unsaid,
 }
 
-impl Left {
-    /// Describes the remaining entries for a follower whose tally is `had`. `there` holds the
+impl RemainingEntries {
+    /// Describes the remaining entries for a follower whose tally is `had`. `published` holds the
     /// published entries up to the follower's last one, in sequence order.
     #[must_use]
-    pub fn of(had: Tally, there: &[(u64, EntryId)]) -> Self {
-        let tally = Tally::of(there);
+    pub fn of(had: Tally, published: &[(u64, EntryId)]) -> Self {
+        let tally = Tally::of(published);
         if tally == had {
             return Self::All;
         }
         let gone = usize::try_from(had.count.saturating_sub(tally.count)).unwrap_or(usize::MAX);
         let runs_max = gone.saturating_mul(CATALOG_RUNS_OF_ONE).min(CATALOG_RUNS_MAX);
-        runs_of(there, runs_max).map_or(Self::Unsaid, |runs| Self::Runs { runs, tally })
+        runs_of(published, runs_max).map_or(Self::Unsaid, |runs| Self::Runs { runs, tally })
     }
 
     /// Returns the withdrawn entries among `has`, which is in sequence order. Returns `None` if the
@@ -75,14 +76,14 @@ impl Left {
             Self::Runs { runs, tally } => (runs, tally),
             Self::Unsaid => return None,
         };
-        let (mut runs, mut run, mut behind) = (runs.iter(), 0..0, 0_u64);
+        let (mut runs, mut run, mut end) = (runs.iter(), 0..0, 0_u64);
         let (left, gone): (Vec<_>, Vec<_>) = has.iter().copied().partition(|(sequence, _)| {
             while run.end <= *sequence
                 && let Some((gap, length)) = runs.next()
             {
-                let start = behind.saturating_add((*gap).into());
-                behind = start.saturating_add((*length).into());
-                run = start..behind;
+                let start = end.saturating_add((*gap).into());
+                end = start.saturating_add((*length).into());
+                run = start..end;
             }
             run.contains(sequence)
         });
@@ -92,9 +93,9 @@ impl Left {
 
 /// Run-length encodes the sequence numbers. Returns `None` if that takes more than `runs_max` runs.
 fn runs_of(entries: &[(u64, EntryId)], runs_max: usize) -> Option<Vec<(u32, u32)>> {
-    let (mut runs, mut behind) = (Vec::<(u32, u32)>::new(), 0);
+    let (mut runs, mut end) = (Vec::<(u32, u32)>::new(), 0);
     for (sequence, _) in entries {
-        let gap = u32::try_from(sequence.checked_sub(behind)?).ok()?;
+        let gap = u32::try_from(sequence.checked_sub(end)?).ok()?;
         if gap == 0
             && let Some((_, length)) = runs.last_mut()
         {
@@ -104,7 +105,7 @@ fn runs_of(entries: &[(u64, EntryId)], runs_max: usize) -> Option<Vec<(u32, u32)
         } else {
             return None;
         }
-        behind = sequence + 1;
+        end = sequence + 1;
     }
     Some(runs)
 }
@@ -115,7 +116,7 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::{Left, Tally};
+    use super::{RemainingEntries, Tally};
     use crate::catalog::EntryId;
     use crate::catalog::catalog_test::entry;
     use crate::format::encode;
@@ -128,58 +129,58 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(128))]
 
         #[test]
-        fn whoever_had_all_finds_what_is_gone_or_compares(
+        fn follower_finds_withdrawn_entries_or_falls_back(
             had in prop::collection::btree_set(1_u64..400, 0..200),
             gone in prop::collection::btree_set(1_u64..400, 0..100),
             lost in prop::option::weighted(0.2, 1_u64..400),
         ) {
-            let there = entries(&had.difference(&gone).copied().collect());
+            let published = entries(&had.difference(&gone).copied().collect());
             // Sometimes the follower has lost an entry.
             let has: BTreeSet<u64> = had.iter().copied().filter(|one| Some(*one) != lost).collect();
             let has = entries(&has);
-            let left = Left::of(Tally::of(&has), &there);
+            let left = RemainingEntries::of(Tally::of(&has), &published);
             let wanted = entries(&had.intersection(&gone).copied().collect());
-            let is_whole = there.iter().all(|one| has.contains(one));
+            let is_whole = published.iter().all(|one| has.contains(one));
             match left.gone(&has) {
                 Some(found) => {
                     let wanted: Vec<_> = wanted.into_iter().filter(|one| has.contains(one)).collect();
-                    prop_assert!(is_whole, "what it lacks was not noticed");
+                    prop_assert!(is_whole, "a lost entry went unnoticed");
                     prop_assert_eq!(found, wanted);
                 }
-                None => prop_assert!(!is_whole || left == Left::Unsaid),
+                None => prop_assert!(!is_whole || left == RemainingEntries::Unsaid),
             }
         }
     }
 
     #[test]
-    fn what_is_gone_of_many_costs_little_and_of_a_catalog_full_of_holes_nothing() {
+    fn runs_are_compact_and_skipped_for_sparse_catalogs() {
         let had: BTreeSet<u64> = (1..=20_000).collect();
-        let there = entries(&had.iter().copied().filter(|one| one % 100 != 7).collect());
+        let published = entries(&had.iter().copied().filter(|one| one % 100 != 7).collect());
         let has = entries(&had);
-        let left = Left::of(Tally::of(&has), &there);
+        let left = RemainingEntries::of(Tally::of(&has), &published);
         assert_eq!(left.gone(&has).map(|gone| gone.len()), Some(200));
         let bytes = encode("what is left", &left, usize::MAX).unwrap().len();
-        assert!(bytes < 700, "{bytes} bytes for 200 that are gone");
+        assert!(bytes < 700, "{bytes} bytes for 200 withdrawn entries");
 
         let had: BTreeSet<u64> = (1..=20_000).map(|one| 2 * one).collect();
         let has = entries(&had);
-        assert_eq!(Left::of(Tally::of(&has), &has[1..]), Left::Unsaid);
-        assert_eq!(Left::of(Tally::of(&has), &has), Left::All);
+        assert_eq!(RemainingEntries::of(Tally::of(&has), &has[1..]), RemainingEntries::Unsaid);
+        assert_eq!(RemainingEntries::of(Tally::of(&has), &has), RemainingEntries::All);
     }
 
     #[test]
-    fn entries_of_another_beginning_are_not_taken_for_those_that_are_there() {
+    fn detects_different_entries_with_the_same_sequences() {
         let mine = entries(&(1..=50).collect());
         let theirs: Vec<_> = mine[..40].iter().map(|(n, _)| (*n, entry(n + 1_000).id())).collect();
-        let left = Left::of(Tally::of(&mine), &theirs);
-        assert!(matches!(left, Left::Runs { .. }));
+        let left = RemainingEntries::of(Tally::of(&mine), &theirs);
+        assert!(matches!(left, RemainingEntries::Runs { .. }));
         assert_eq!(left.gone(&mine), None);
     }
 
     #[test]
-    fn runs_that_lead_beyond_all_numbers_do_no_harm() {
+    fn oversized_runs_do_not_overflow() {
         let has = entries(&(1..=50).collect());
         let runs = vec![(u32::MAX, u32::MAX); 9];
-        assert_eq!(Left::Runs { runs, tally: Tally::default() }.gone(&has), Some(has));
+        assert_eq!(RemainingEntries::Runs { runs, tally: Tally::default() }.gone(&has), Some(has));
     }
 }

@@ -106,7 +106,7 @@ impl SignedEntry {
     /// [`CatalogError::Signature`] if `key` did not sign it.
     pub fn checked(self, key: &PublicKey) -> Result<(EntryId, Entry), CatalogError> {
         let id = self.entry.id();
-        if !key.has_signed(Signed::Entry, &id.0, &self.signature) {
+        if !key.verify(Signed::Entry, &id.0, &self.signature) {
             return Err(CatalogError::Signature { what: "a catalog entry" });
         }
         Ok((id, self.entry))

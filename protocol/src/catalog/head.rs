@@ -23,7 +23,8 @@ pub(super) const SEQUENCE_BITS: u32 = 48;
 
 /// A catalog's version. Later versions compare greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Standing {
+#[serde(rename = "Standing")]
+pub struct CatalogVersion {
     /// Incremented whenever the catalog starts over.
     pub epoch: u64,
     /// The number of the latest change.
@@ -38,7 +39,7 @@ pub struct Head {
     /// The cluster's display name, which need not be unique.
     pub name: DisplayName,
     /// The catalog's version.
-    pub standing: Standing,
+    pub standing: CatalogVersion,
     /// Number of entries in the catalog.
     pub entries: u64,
     /// Number of peers in the cluster.
@@ -71,7 +72,7 @@ impl Head {
 
     /// Returns the key that orders the heads of one cluster.
     #[must_use]
-    pub const fn order(&self) -> (Standing, WallTime) {
+    pub const fn order(&self) -> (CatalogVersion, WallTime) {
         (self.standing, self.issued)
     }
 
@@ -133,10 +134,10 @@ impl Head {
     pub fn checked(bytes: &[u8]) -> Result<Self, CatalogError> {
         let signed: SignedHead = decode("a signed catalog head", bytes, CATALOG_HEAD_BYTES_MAX)?;
         let head: Self = decode("a catalog head", &signed.head, CATALOG_HEAD_BYTES_MAX)?;
-        if !head.key.has_signed(Signed::Head, &signed.head, &signed.signature) {
+        if !head.key.verify(Signed::Head, &signed.head, &signed.signature) {
             return Err(CatalogError::Signature { what: "a catalog head" });
         }
-        let Standing { epoch, sequence } = head.standing;
+        let CatalogVersion { epoch, sequence } = head.standing;
         if epoch >> (u64::BITS - SEQUENCE_BITS) != 0 || sequence >> SEQUENCE_BITS != 0 {
             return Err(CatalogError::Standing);
         }

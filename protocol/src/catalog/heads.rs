@@ -9,35 +9,35 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::head::SEQUENCE_BITS;
-use super::{BookLimits, CatalogError, Differs, EntryId, Head, Items, Pulling};
+use super::{CatalogError, EntryId, Head, Items, Reconciler, RegistryLimits, SetDifference};
 use crate::limits::{HEADS_COMPARED_BYTES_MAX, HEADS_PER_RESPONSE_MAX};
 use crate::{ClusterId, Prng};
 
 /// A head's epoch and sequence packed into one number, and its issue time.
-type Lateness = (u64, u64);
+type HeadOrder = (u64, u64);
 
 /// A snapshot of the registry's heads. Uses 200 bytes per cluster and shares the signed bytes.
 #[derive(Clone, Debug)]
 pub struct Heads {
-    limits: BookLimits,
+    limits: RegistryLimits,
     items: Items,
-    latest: BTreeMap<ClusterId, (Lateness, Bytes)>,
+    latest: BTreeMap<ClusterId, (HeadOrder, Bytes)>,
 }
 
 impl Heads {
     /// Builds a snapshot from heads of distinct clusters and their signed bytes.
     pub(super) fn of<'a>(
-        limits: BookLimits,
+        limits: RegistryLimits,
         heads: impl Iterator<Item = (&'a Head, &'a Bytes)>,
     ) -> Self {
         let entry = |(head, signed): (&Head, &Bytes)| {
-            let turn = head.standing.epoch << SEQUENCE_BITS | head.standing.sequence;
-            (head.cluster(), ((turn, head.issued.as_unix_millis()), signed.clone()))
+            let version = head.standing.epoch << SEQUENCE_BITS | head.standing.sequence;
+            (head.cluster(), ((version, head.issued.as_unix_millis()), signed.clone()))
         };
         let latest: BTreeMap<_, _> = heads.map(entry).collect();
         // Order by issue time, so that recent heads are adjacent. This cannot fail, because the ids
         // are unique.
-        let items = latest.iter().map(|(cluster, (late, _))| (late.1, name(*cluster, *late)));
+        let items = latest.iter().map(|(cluster, (order, _))| (order.1, item_id(*cluster, *order)));
         let items = Items::of(items).unwrap_or_default();
         Self { limits, items, latest }
     }
@@ -46,8 +46,8 @@ impl Heads {
     ///
     /// # Errors
     /// [`CatalogError::Reconcile`]
-    pub fn compare(&self) -> Result<(Pulling, Bytes), CatalogError> {
-        Pulling::begin(self.items.clone())
+    pub fn compare(&self) -> Result<(Reconciler, Bytes), CatalogError> {
+        Reconciler::begin(self.items.clone())
     }
 
     /// Responds to another peer's reconciliation message.
@@ -61,13 +61,13 @@ impl Heads {
     /// Returns the wanted clusters for which the other peer has a newer head, at most as many as
     /// fit in one response. The choice is random, so that no cluster can hide others permanently.
     #[must_use]
-    pub fn missed(&self, differs: &Differs, prng: &mut Prng) -> Vec<ClusterId> {
+    pub fn missed(&self, differs: &SetDifference, prng: &mut Prng) -> Vec<ClusterId> {
         let is_full = self.latest.len() >= self.limits.clusters;
-        let is_later = |(cluster, late): &(ClusterId, Lateness)| {
+        let is_later = |(cluster, order): &(ClusterId, HeadOrder)| {
             let known = self.latest.get(cluster);
-            known.map_or(!is_full, |(known, _)| known < late) && self.limits.want(*cluster)
+            known.map_or(!is_full, |(known, _)| known < order) && self.limits.want(*cluster)
         };
-        let missed = differs.missing.iter().map(named).filter(is_later);
+        let missed = differs.missing.iter().map(parse_item_id).filter(is_later);
         let mut missed: Vec<ClusterId> = missed.map(|(cluster, _)| cluster).collect();
         prng.shuffle(&mut missed);
         missed.truncate(HEADS_PER_RESPONSE_MAX - 1);
@@ -92,15 +92,15 @@ impl Heads {
 }
 
 /// Builds a head's set item: the cluster id (16 bytes), version and time (8 each, big-endian).
-fn name(cluster: ClusterId, (turn, issued): Lateness) -> EntryId {
+fn item_id(cluster: ClusterId, (version, issued): HeadOrder) -> EntryId {
     let mut name = [0; 32];
-    let parts = [&cluster.as_bytes()[..], &turn.to_be_bytes(), &issued.to_be_bytes()];
+    let parts = [&cluster.as_bytes()[..], &version.to_be_bytes(), &issued.to_be_bytes()];
     let bytes = parts.into_iter().flatten();
     name.iter_mut().zip(bytes).for_each(|(to, from)| *to = *from);
     EntryId(name)
 }
 
-fn named(name: &EntryId) -> (ClusterId, Lateness) {
+fn parse_item_id(name: &EntryId) -> (ClusterId, HeadOrder) {
     let number = |at: usize| {
         name.0[at..at + 8].iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
     };
@@ -116,11 +116,11 @@ mod tests {
 
     use super::Heads;
     use crate::catalog::catalog_test::{head, key};
-    use crate::catalog::{BookLimits, ClusterKey, Head, Standing};
+    use crate::catalog::{CatalogVersion, ClusterKey, Head, RegistryLimits};
     use crate::{ClusterId, Prng, WallTime};
 
-    fn limits() -> BookLimits {
-        BookLimits {
+    fn limits() -> RegistryLimits {
+        RegistryLimits {
             own: key(99).public().cluster(),
             clusters: 10_000,
             entries_of_one: 1,
@@ -139,7 +139,7 @@ mod tests {
         (Head { key, issued, ..head(1, 5) }, Bytes::from(format!("{cluster} at {issued:?}")))
     }
 
-    fn heads(limits: BookLimits, of: &[(Head, Bytes)]) -> Heads {
+    fn heads(limits: RegistryLimits, of: &[(Head, Bytes)]) -> Heads {
         Heads::of(limits, of.iter().map(|(head, signed)| (head, signed)))
     }
 
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_missed_is_found_among_thousands_for_little() {
+    fn finds_missed_heads_among_thousands_cheaply() {
         let all: Vec<_> = (0..5_000).map(|n| of(n, 1_000 * n)).collect();
         let mut before = all.clone();
         before[70] = of(70, 1);
@@ -180,30 +180,30 @@ mod tests {
     }
 
     #[test]
-    fn whoever_knows_nobody_is_told_of_some_at_a_time() {
+    fn empty_peer_learns_a_limited_number_per_exchange() {
         let all: Vec<_> = (0..5_000).map(|n| of(n, 1_000 * n)).collect();
         let (missed, bytes) = compare(&heads(limits(), &[]), &heads(limits(), &all));
         assert!(missed.len() == 255 && bytes < 40_000, "{} for {bytes}", missed.len());
     }
 
     #[test]
-    fn nobody_is_asked_for_what_is_not_wanted() {
+    fn does_not_request_unwanted_clusters() {
         let all: Vec<_> = (0..9).map(|n| of(n, n)).collect();
         let id = |n: usize| all[n].0.cluster();
         let other = heads(limits(), &all);
-        let blocked = BookLimits { blocked: BTreeSet::from([id(1)]), own: id(2), ..limits() };
+        let blocked = RegistryLimits { blocked: BTreeSet::from([id(1)]), own: id(2), ..limits() };
         let missed = compare(&heads(blocked, &[]), &other).0;
         assert!(missed.len() == 7 && !missed.contains(&id(1)) && !missed.contains(&id(2)));
-        let full = BookLimits { clusters: 1, ..limits() };
+        let full = RegistryLimits { clusters: 1, ..limits() };
         assert_eq!(compare(&heads(full, &[of(3, 1)]), &other).0, [id(3)], "no room for others");
-        let some = BookLimits { allowed: BTreeSet::from([id(4)]), ..limits() };
+        let some = RegistryLimits { allowed: BTreeSet::from([id(4)]), ..limits() };
         assert_eq!((heads(some, &[]).only(), other.only()), (Some(vec![id(4)]), None));
     }
 
     #[test]
-    fn a_catalog_that_was_begun_anew_is_later() {
+    fn higher_epoch_wins_over_issue_time() {
         let (later, signed) = of(1, 5);
-        let later = Head { standing: Standing { epoch: 2, sequence: 1 }, ..later };
+        let later = Head { standing: CatalogVersion { epoch: 2, sequence: 1 }, ..later };
         let (one, other) = (heads(limits(), &[of(1, 9)]), heads(limits(), &[(later, signed)]));
         assert_eq!((compare(&one, &other).0.len(), compare(&other, &one).0.len()), (1, 0));
     }

@@ -24,7 +24,7 @@ pub(super) enum Signed {
 }
 
 impl Signed {
-    const fn begins(self) -> &'static [u8] {
+    const fn prefix(self) -> &'static [u8] {
         match self {
             Self::Head => b"shoal catalog head 1\0",
             Self::Entry => b"shoal catalog entry 1\0",
@@ -32,7 +32,7 @@ impl Signed {
     }
 
     fn message(self, bytes: &[u8]) -> Vec<u8> {
-        [self.begins(), bytes].concat()
+        [self.prefix(), bytes].concat()
     }
 }
 
@@ -92,7 +92,7 @@ impl PublicKey {
 
     /// Returns whether `signature` is valid for `bytes`. Cost: about 50 µs.
     #[must_use]
-    pub(super) fn has_signed(&self, what: Signed, bytes: &[u8], signature: &[u8]) -> bool {
+    pub(super) fn verify(&self, what: Signed, bytes: &[u8], signature: &[u8]) -> bool {
         let Ok(signature) = <[u8; SIGNATURE_BYTES]>::try_from(signature) else { return false };
         let Ok(key) = VerifyingKey::from_bytes(&self.0) else { return false };
         key.verify_strict(&what.message(bytes), &DalekSignature::from_bytes(&signature)).is_ok()

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{CatalogError, EntryId, Left, SignedEntry, Standing, Tally};
+use super::{CatalogError, CatalogVersion, EntryId, RemainingEntries, SignedEntry, Tally};
 use crate::format::{Blob, blob, decode, encode};
 use crate::limits::{
     BLOCK_PATH_LENGTH_MAX, CATALOG_RUNS_MAX, HEADS_PER_RESPONSE_MAX, OVERLAY_IDS_MAX,
@@ -16,7 +16,8 @@ use crate::{Cid, ClusterId};
 
 /// A request from a peer of another cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Question {
+#[serde(rename = "Question")]
+pub enum OverlayRequest {
     /// Requests the latest known heads, starting with the responder's own cluster.
     Heads,
     /// One round of set reconciliation over the responder's catalog.
@@ -75,9 +76,10 @@ pub enum Question {
     },
 }
 
-/// The response to a [`Question`].
+/// The response to a [`OverlayRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+#[serde(rename = "Answer")]
+pub enum OverlayResponse {
     /// Signed heads: at most [`HEADS_PER_RESPONSE_MAX`].
     Heads(Vec<Blob>),
     /// One round of catalog reconciliation.
@@ -106,7 +108,7 @@ pub enum Answer {
         #[serde(with = "blob")]
         head: Bytes,
         /// Which of the requester's entries are still published.
-        left: Left,
+        left: RemainingEntries,
         /// New entries in sequence order, as many as fit.
         entries: Vec<SignedEntry>,
         /// The `after` value for the next request, or `None` if there are no more entries.
@@ -115,7 +117,7 @@ pub enum Answer {
     /// Part of a catalog summary.
     Summary {
         /// A lower bound on the catalog version that was summarised. The same in all parts.
-        standing: Standing,
+        standing: CatalogVersion,
         /// Total size of the summary in bytes.
         length: u64,
         /// The bytes from the requested offset.
@@ -126,7 +128,7 @@ pub enum Answer {
     Found(Vec<SignedEntry>),
 }
 
-impl Question {
+impl OverlayRequest {
     /// Returns the cluster whose catalog the request concerns, if there is a single one.
     #[must_use]
     pub const fn catalog(&self) -> Option<ClusterId> {
@@ -156,7 +158,7 @@ impl Question {
     /// [`CatalogError::Format`] if it is malformed or exceeds a protocol limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
         let question = decode("a catalog request", bytes, OVERLAY_REQUEST_BYTES_MAX)?;
-        let asks_too_much = match &question {
+        let exceeds_limit = match &question {
             Self::Entries { ids, .. } => ids.is_empty() || ids.len() > OVERLAY_IDS_MAX,
             Self::Block { path, .. } => path.len() > BLOCK_PATH_LENGTH_MAX,
             Self::HeadsOf { clusters } => clusters.len() >= HEADS_PER_RESPONSE_MAX,
@@ -170,7 +172,7 @@ impl Question {
             | Self::Changes { .. }
             | Self::Summary { .. } => false,
         };
-        if asks_too_much {
+        if exceeds_limit {
             Err(malformed("a catalog request", "the request exceeds a protocol limit"))
         } else {
             Ok(question)
@@ -178,7 +180,7 @@ impl Question {
     }
 }
 
-impl Answer {
+impl OverlayResponse {
     /// Encodes the response.
     ///
     /// # Errors
@@ -193,11 +195,12 @@ impl Answer {
     /// [`CatalogError::Format`] if it is malformed or exceeds a protocol limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
         let answer = decode("a response", bytes, OVERLAY_RESPONSE_BYTES_MAX)?;
-        let tells_too_much = match &answer {
+        let exceeds_limit = match &answer {
             Self::Heads(heads) => heads.len() > HEADS_PER_RESPONSE_MAX,
             Self::Entries(entries) => entries.len() > OVERLAY_IDS_MAX,
             Self::Changes { entries, left, .. } => {
-                let runs = if let Left::Runs { runs, .. } = left { runs.len() } else { 0 };
+                let runs =
+                    if let RemainingEntries::Runs { runs, .. } = left { runs.len() } else { 0 };
                 entries.len() > OVERLAY_IDS_MAX || runs > CATALOG_RUNS_MAX
             }
             Self::Found(entries) => entries.len() > SEARCH_HITS_MAX,
@@ -208,7 +211,7 @@ impl Answer {
             | Self::Compared(_)
             | Self::Summary { .. } => false,
         };
-        if tells_too_much {
+        if exceeds_limit {
             Err(malformed("a response", "the response exceeds a protocol limit"))
         } else {
             Ok(answer)

@@ -1,38 +1,40 @@
 //! Federation: the signed catalogs in which clusters list their public objects.
 //!
 //! A cluster gossips a small [`Head`] that announces its catalog's version. Other peers track heads
-//! in a [`Book`] and pull only the [`Entry`] values that changed. [`crate::metadata`] decides what
+//! in a [`CatalogRegistry`] and pull only the [`Entry`] values that changed. [`crate::metadata`] decides what
 //! is public.
 
-mod book;
 mod changes;
 mod entry;
+mod eviction;
 mod head;
 mod heads;
-mod kept;
 mod key;
 mod message;
 mod pace;
-mod page;
 mod provide;
 mod reconcile;
+mod record;
+mod registry;
 mod relay;
-mod room;
 mod sources;
+mod state;
 
-pub use book::{Book, BookLimits, Heard, Pull, Pulled};
-pub use changes::{Left, Tally};
+#[doc(hidden)]
+pub use crate::compat::catalog::*;
+pub use changes::{RemainingEntries, Tally};
 pub use entry::{Entry, EntryId, SignedEntry};
-pub use head::{Head, Standing};
+pub use head::{CatalogVersion, Head};
 pub use heads::Heads;
-pub use kept::Kept;
 pub use key::{ClusterKey, ClusterSeed, PublicKey, SIGNATURE_BYTES};
-pub use message::{Answer, Question};
+pub use message::{OverlayRequest, OverlayResponse};
 pub use pace::{next_issued, refresh_period};
-pub use page::{Known, Reach};
 pub use provide::{ProviderKey, provide_pause};
-pub use reconcile::{Differs, Items, Pulling};
-pub use sources::{Answered, Sources};
+pub use reconcile::{Items, Reconciler, SetDifference};
+pub use record::ClusterRecord;
+pub use registry::{CatalogRegistry, HeadOutcome, Pull, PullOutcome, RegistryLimits};
+pub use sources::{SourceOutcome, Sources};
+pub use state::{ClusterStatus, Reachability};
 
 use crate::format::FormatError;
 
@@ -60,8 +62,8 @@ pub enum CatalogError {
 }
 
 #[cfg(test)]
-mod book_test;
-#[cfg(test)]
 mod catalog_test;
 #[cfg(test)]
 mod model_test;
+#[cfg(test)]
+mod registry_test;

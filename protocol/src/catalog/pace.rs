@@ -31,16 +31,16 @@ pub(super) fn silent_after(clusters: usize) -> Duration {
 /// (`wall`).
 ///
 /// It must follow `issued` even if that came from another member's clock. Otherwise remote peers
-/// would ignore the head and consider the cluster silent. `tells` is true on the member that
+/// would ignore the head and consider the cluster silent. `is_gossiping` is true on the member that
 /// gossips heads. The others, which only respond to requests, follow its clock for as long as they
 /// hear from it.
 #[must_use]
-pub fn next_issued(issued: WallTime, wall: WallTime, tells: bool) -> WallTime {
+pub fn next_issued(issued: WallTime, wall: WallTime, is_gossiping: bool) -> WallTime {
     let next = issued.after_millis(1);
     if next.since(wall) > CATALOG_CLOCK_SKEW_MAX {
         // Remote peers rejected a head that far in the future, so it need not be exceeded.
         wall
-    } else if !tells && wall.since(issued) <= 2 * CATALOG_REFRESH_MAX {
+    } else if !is_gossiping && wall.since(issued) <= 2 * CATALOG_REFRESH_MAX {
         next
     } else {
         wall.max(next)
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn heads_are_made_one_after_the_other_whatever_clocks_members_go_by() {
+    fn issue_times_increase_despite_clock_skew() {
         let issued = WallTime::from_unix_millis(1 << 40);
         let next = issued.after_millis(1);
         let hour = Duration::from_secs(3600);
@@ -81,14 +81,14 @@ mod tests {
         let days = 3 * CATALOG_REFRESH_MAX;
         assert_eq!(next_issued(issued, after(issued, days), false), after(issued, days));
         // A time too far in the future is ignored.
-        for tells in [false, true] {
+        for is_gossiping in [false, true] {
             let ahead = after(issued, 2 * CATALOG_CLOCK_SKEW_MAX);
-            assert_eq!(next_issued(ahead, issued, tells), issued);
+            assert_eq!(next_issued(ahead, issued, is_gossiping), issued);
         }
     }
 
     #[test]
-    fn few_clusters_tell_often_and_no_number_is_too_large() {
+    fn refresh_period_is_clamped() {
         assert_eq!((refresh_period(0), refresh_period(5)), (CATALOG_REFRESH, CATALOG_REFRESH));
         assert_eq!(refresh_period(usize::MAX), CATALOG_REFRESH_MAX);
         assert!(silent_after(1) > 3 * CATALOG_REFRESH);
@@ -96,7 +96,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_budget_holds(clusters in 0_usize..20_000) {
+        fn refresh_period_keeps_gossip_within_budget(clusters in 0_usize..20_000) {
             let period = refresh_period(clusters);
             prop_assert!(period <= refresh_period(clusters + 1));
             prop_assert!(clusters as u64 * HEAD_COST_BYTES <= HEAD_BUDGET_BYTES * period.as_secs());

@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_fixed_and_tells_nothing_of_the_root() {
+    fn provider_key_is_stable_and_hides_the_root() {
         let (root, key) = (root(1), ProviderKey::of(&root(1)));
         assert_ne!(key.0, *root.digest());
         let text = [&b"shoal provider 1\0"[..], &root.to_bytes()].concat();
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn each_root_has_a_few_peers_and_each_peer_its_share() {
+    fn roots_are_spread_evenly_over_announcers() {
         let peers = peers(10);
         let mut shares = vec![0_u32; peers.len()];
         for number in 0..2_000 {
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_almost_alone_announces_everything() {
+    fn every_peer_of_a_small_cluster_announces() {
         let key = ProviderKey::of(&root(1));
         let few = peers(u8::try_from(PROVIDERS_OF_ROOT).unwrap());
         assert!(few.iter().all(|peer| key.is_announced_by(*peer, &few)));
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_is_spread_and_never_faster_than_it_may_be() {
+    fn cycle_is_spread_out_and_rate_limited() {
         assert_eq!(
             (provide_pause(0, true), provide_pause(9, true)),
             (PROVIDE_PAUSE, PROVIDE_PAUSE)

@@ -66,7 +66,7 @@ impl Items {
 
 /// The difference between the local and remote sets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Differs {
+pub struct SetDifference {
     /// Entries that only the remote side has.
     pub missing: BTreeSet<EntryId>,
     /// Entries that only the local side has.
@@ -75,20 +75,20 @@ pub struct Differs {
 
 /// The requesting side of a reconciliation.
 #[derive(Debug)]
-pub struct Pulling {
+pub struct Reconciler {
     items: Items,
-    differs: Differs,
+    differs: SetDifference,
     rounds: usize,
 }
 
-impl Pulling {
+impl Reconciler {
     /// Starts a reconciliation and returns the first message.
     ///
     /// # Errors
     /// [`CatalogError::Reconcile`]
     pub fn begin(items: Items) -> Result<(Self, Bytes), CatalogError> {
         let message = Self::side(&items)?.initiate().map_err(failed)?;
-        Ok((Self { items, differs: Differs::default(), rounds: 0 }, message.into()))
+        Ok((Self { items, differs: SetDifference::default(), rounds: 0 }, message.into()))
     }
 
     fn side(items: &Items) -> Result<Negentropy<'_, NegentropyStorageVector>, CatalogError> {
@@ -124,7 +124,7 @@ impl Pulling {
 
     /// Returns the difference found so far.
     #[must_use]
-    pub fn differs(self) -> Differs {
+    pub fn differs(self) -> SetDifference {
         self.differs
     }
 }

@@ -7,7 +7,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use super::{Head, Standing};
+use super::{CatalogVersion, Head};
 use crate::limits::{
     CATALOG_FORWARD_INTERVAL, CATALOG_HEAD_PAUSE, CATALOG_NEW_BURST, CATALOG_NEW_FORWARD_INTERVAL,
 };
@@ -15,14 +15,14 @@ use crate::{ClusterId, Instant, WallTime};
 
 /// A rate limiter that allows a burst, and then one event per `pause`.
 #[derive(Clone, Debug)]
-pub(super) struct Allowance {
+pub(super) struct TokenBucket {
     burst: u32,
     pause: Duration,
     /// When the bucket is full again.
     full_at: Instant,
 }
 
-impl Allowance {
+impl TokenBucket {
     pub(super) const fn new(burst: u32, pause: Duration) -> Self {
         Self { burst, pause, full_at: Instant::ZERO }
     }
@@ -30,18 +30,18 @@ impl Allowance {
     /// Takes a token, and returns whether one was available.
     pub(super) fn take(&mut self, now: Instant) -> bool {
         let full_at = self.full_at.max(now);
-        let is_there = full_at.since(now) <= self.pause * self.burst;
-        if is_there {
+        let has_token = full_at.since(now) <= self.pause * self.burst;
+        if has_token {
             self.full_at = full_at.after(self.pause);
         }
-        is_there
+        has_token
     }
 }
 
 /// The latest accepted head of a cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Latest {
-    pub(super) order: (Standing, WallTime),
+    pub(super) order: (CatalogVersion, WallTime),
     pub(super) heard: Instant,
     /// When this peer last forwarded one of the cluster's heads.
     pub(super) told: Instant,
@@ -50,7 +50,7 @@ pub(super) struct Latest {
 impl Latest {
     /// Returns whether `head` is worth accepting: a newer version, or a refresh that is not too
     /// soon.
-    pub(super) fn is_less_than(&self, head: &Head, now: Instant) -> bool {
+    pub(super) fn is_superseded_by(&self, head: &Head, now: Instant) -> bool {
         let is_soon = now.since(self.heard) < CATALOG_HEAD_PAUSE;
         head.order() > self.order && !(is_soon && head.standing == self.order.0)
     }
@@ -61,49 +61,49 @@ impl Latest {
 pub(super) struct Relay {
     clusters_max: usize,
     /// Clusters that the registry does not track. They still count towards the refresh interval.
-    unkept: BTreeMap<ClusterId, Latest>,
-    new: Allowance,
+    untracked: BTreeMap<ClusterId, Latest>,
+    new: TokenBucket,
 }
 
 impl Relay {
     pub(super) const fn new(clusters_max: usize) -> Self {
-        let new = Allowance::new(CATALOG_NEW_BURST, CATALOG_NEW_FORWARD_INTERVAL);
-        Self { clusters_max, unkept: BTreeMap::new(), new }
+        let new = TokenBucket::new(CATALOG_NEW_BURST, CATALOG_NEW_FORWARD_INTERVAL);
+        Self { clusters_max, untracked: BTreeMap::new(), new }
     }
 
     /// Returns the number of known clusters that the registry does not track.
-    pub(super) fn unkept(&self) -> usize {
-        self.unkept.len()
+    pub(super) fn untracked(&self) -> usize {
+        self.untracked.len()
     }
 
     /// Records a head of an untracked cluster and returns whether to forward it. `clusters` is the
     /// number of known clusters.
     pub(super) fn hear(&mut self, now: Instant, head: &Head, clusters: usize) -> bool {
         let (cluster, order) = (head.cluster(), head.order());
-        let Some(known) = self.unkept.get(&cluster).copied() else {
+        let Some(known) = self.untracked.get(&cluster).copied() else {
             let is_taken = self.new.take(now);
             if is_taken {
                 self.make_room();
-                self.unkept.insert(cluster, Latest { order, heard: now, told: now });
+                self.untracked.insert(cluster, Latest { order, heard: now, told: now });
             }
             return is_taken;
         };
-        if !known.is_less_than(head, now) {
+        if !known.is_superseded_by(head, now) {
             return false;
         }
-        let is_told = self.may_tell(now, known.told, clusters);
-        let told = if is_told { now } else { known.told };
-        self.unkept.insert(cluster, Latest { order, heard: now, told });
-        is_told
+        let is_forwarded = self.may_forward(now, known.told, clusters);
+        let told = if is_forwarded { now } else { known.told };
+        self.untracked.insert(cluster, Latest { order, heard: now, told });
+        is_forwarded
     }
 
     /// If the table is full, evicts the cluster that has been silent longest. Cost: O(clusters).
     fn make_room(&mut self) {
-        let silent = || self.unkept.iter().min_by_key(|(_, latest)| latest.heard);
-        if self.unkept.len() >= self.clusters_max
+        let silent = || self.untracked.iter().min_by_key(|(_, latest)| latest.heard);
+        if self.untracked.len() >= self.clusters_max
             && let Some(cluster) = silent().map(|(cluster, _)| *cluster)
         {
-            self.unkept.remove(&cluster);
+            self.untracked.remove(&cluster);
         }
     }
 
@@ -112,7 +112,7 @@ impl Relay {
     ///
     /// If others have used up the shared limit, each cluster still gets an equal share of a second
     /// budget of the same size. A cluster that has been quiet is therefore forwarded at once.
-    pub(super) fn may_tell(&mut self, now: Instant, told: Instant, clusters: usize) -> bool {
+    pub(super) fn may_forward(&mut self, now: Instant, told: Instant, clusters: usize) -> bool {
         let pause = now.since(told);
         let part = CATALOG_NEW_FORWARD_INTERVAL * u32::try_from(clusters).unwrap_or(u32::MAX);
         pause >= CATALOG_FORWARD_INTERVAL && (self.new.take(now) || pause >= part)
@@ -120,6 +120,6 @@ impl Relay {
 
     /// Removes the expired clusters.
     pub(super) fn expire(&mut self, has_expired: impl Fn(WallTime) -> bool) {
-        self.unkept.retain(|_, latest| !has_expired(latest.order.1));
+        self.untracked.retain(|_, latest| !has_expired(latest.order.1));
     }
 }

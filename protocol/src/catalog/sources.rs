@@ -8,11 +8,11 @@ use core::time::Duration;
 use crate::limits::CONTENT_SOURCES_MAX;
 
 /// Penalty for corrupt data. A source that reaches it is never used again.
-const WRONG: u32 = 1_000;
+const CORRUPT_PENALTY: u32 = 1_000;
 /// Penalty for lacking a block that the source should have.
-const MISSING: u32 = 5;
+const MISSING_PENALTY: u32 = 5;
 /// Penalty for a timeout, a `busy` response or a slow response.
-const SILENT: u32 = 1;
+const TIMEOUT_PENALTY: u32 = 1;
 
 /// A block that takes longer counts as slow. This is 1 MiB at about 0.5 MB/s.
 const SLOW: Duration = Duration::from_secs(2);
@@ -25,7 +25,7 @@ const BUSY_MAX: Duration = Duration::from_secs(2);
 
 /// The result of a block request to one source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answered {
+pub enum SourceOutcome {
     /// The block arrived after this time.
     Right(Duration),
     /// The block was corrupt, or the response was invalid.
@@ -59,8 +59,8 @@ impl Sources {
             return;
         }
         if self.0.len() >= CONTENT_SOURCES_MAX {
-            let worst = self.0.iter().enumerate().max_by_key(|(_, (_, against))| *against);
-            let Some((at, _)) = worst.filter(|(_, (_, against))| *against > 0) else { return };
+            let worst = self.0.iter().enumerate().max_by_key(|(_, (_, penalty))| *penalty);
+            let Some((at, _)) = worst.filter(|(_, (_, penalty))| *penalty > 0) else { return };
             self.0.remove(at);
         }
         let at = if is_next { 0 } else { self.0.len() };
@@ -70,48 +70,50 @@ impl Sources {
     /// Returns whether no usable source remains.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.iter().all(|(_, against)| *against >= WRONG)
+        self.0.iter().all(|(_, penalty)| *penalty >= CORRUPT_PENALTY)
     }
 
     /// Returns up to `max` sources, in the order in which they would be tried.
     #[must_use]
     pub fn contacts(&self, max: usize) -> Vec<String> {
         let mut all: Vec<&(String, u32)> = self.0.iter().collect();
-        all.sort_by_key(|(_, against)| *against);
+        all.sort_by_key(|(_, penalty)| *penalty);
         all.into_iter().take(max).map(|(contact, _)| contact.clone()).collect()
     }
 
     /// Returns the source with the lowest penalty, and among those the least recently used.
     pub fn next_contact(&mut self) -> Option<String> {
-        let (at, _) = self.0.iter().enumerate().min_by_key(|(_, (_, against))| *against)?;
+        let (at, _) = self.0.iter().enumerate().min_by_key(|(_, (_, penalty))| *penalty)?;
         let one = self.0.remove(at);
         let contact = one.0.clone();
-        let is_usable = one.1 < WRONG;
+        let is_usable = one.1 < CORRUPT_PENALTY;
         self.0.push(one);
         is_usable.then_some(contact)
     }
 
     /// Records the result of attempt number `attempt`, counted from 1. Returns the pause before the
     /// next attempt.
-    pub fn note(&mut self, contact: &str, answered: Answered, attempt: u32) -> Duration {
+    pub fn note(&mut self, contact: &str, answered: SourceOutcome, attempt: u32) -> Duration {
         let (weight, pause) = match answered {
-            Answered::Right(took) => {
+            SourceOutcome::Right(took) => {
                 // Success clears earlier penalties. A slow source is used only when the others are
                 // no better.
-                let now = if took > SLOW { SILENT } else { 0 };
-                let one =
-                    self.0.iter_mut().find(|(one, against)| one == contact && *against < WRONG);
-                one.into_iter().for_each(|(_, against)| *against = now);
+                let now = if took > SLOW { TIMEOUT_PENALTY } else { 0 };
+                let one = self
+                    .0
+                    .iter_mut()
+                    .find(|(one, penalty)| one == contact && *penalty < CORRUPT_PENALTY);
+                one.into_iter().for_each(|(_, penalty)| *penalty = now);
                 return Duration::ZERO;
             }
-            Answered::Wrong => (WRONG, Duration::ZERO),
-            Answered::Missing => (MISSING, Duration::ZERO),
+            SourceOutcome::Wrong => (CORRUPT_PENALTY, Duration::ZERO),
+            SourceOutcome::Missing => (MISSING_PENALTY, Duration::ZERO),
             // Penalise `busy` too, or a source that never delivers would keep its turn.
-            Answered::Busy(pause) => (SILENT, pause.min(BUSY_MAX)),
-            Answered::Not => (SILENT, PAUSE * attempt.min(4)),
+            SourceOutcome::Busy(pause) => (TIMEOUT_PENALTY, pause.min(BUSY_MAX)),
+            SourceOutcome::Not => (TIMEOUT_PENALTY, PAUSE * attempt.min(4)),
         };
-        if let Some((_, against)) = self.0.iter_mut().find(|(one, _)| one == contact) {
-            *against = against.saturating_add(weight);
+        if let Some((_, penalty)) = self.0.iter_mut().find(|(one, _)| one == contact) {
+            *penalty = penalty.saturating_add(weight);
         }
         pause
     }
@@ -121,10 +123,10 @@ impl Sources {
 mod tests {
     use core::time::Duration;
 
-    use super::{Answered, BUSY_MAX, PAUSE, SLOW, Sources};
+    use super::{BUSY_MAX, PAUSE, SLOW, SourceOutcome, Sources};
     use crate::limits::CONTENT_SOURCES_MAX;
 
-    const RIGHT: Answered = Answered::Right(Duration::ZERO);
+    const RIGHT: SourceOutcome = SourceOutcome::Right(Duration::ZERO);
 
     fn sources(contacts: &[&str]) -> Sources {
         let mut sources = Sources::default();
@@ -137,18 +139,18 @@ mod tests {
     }
 
     #[test]
-    fn all_are_asked_in_turn_and_those_that_failed_after_the_others() {
+    fn sources_take_turns_and_failed_ones_go_last() {
         let mut all = sources(&["a", "b", "c"]);
         assert_eq!(
             [next(&mut all), next(&mut all), next(&mut all), next(&mut all)],
             ["a", "b", "c", "a"]
         );
-        assert_eq!(all.note("b", Answered::Not, 1), PAUSE);
+        assert_eq!(all.note("b", SourceOutcome::Not, 1), PAUSE);
         assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["c", "a", "c"]);
         // A missing block costs more than a few timeouts.
-        assert_eq!(all.note("a", Answered::Missing, 1), Duration::ZERO);
-        assert_eq!(all.note("c", Answered::Not, 9), PAUSE * 4);
-        all.note("c", Answered::Not, 2);
+        assert_eq!(all.note("a", SourceOutcome::Missing, 1), Duration::ZERO);
+        assert_eq!(all.note("c", SourceOutcome::Not, 9), PAUSE * 4);
+        all.note("c", SourceOutcome::Not, 2);
         assert_eq!([next(&mut all), next(&mut all)], ["b", "b"]);
         // A successful response clears the penalty.
         all.note("a", RIGHT, 1);
@@ -157,10 +159,10 @@ mod tests {
     }
 
     #[test]
-    fn those_who_said_that_they_are_there_come_first() {
+    fn responsive_sources_come_first() {
         let mut all = sources(&["a", "b", "c", "d"]);
         for contact in all.contacts(3) {
-            all.note(&contact, Answered::Not, 1);
+            all.note(&contact, SourceOutcome::Not, 1);
         }
         all.note("b", RIGHT, 1);
         assert_eq!(all.contacts(9), ["b", "d", "a", "c"]);
@@ -168,9 +170,9 @@ mod tests {
     }
 
     #[test]
-    fn who_is_slow_is_asked_where_all_others_are_as_slow() {
+    fn slow_source_is_used_only_when_all_are_slow() {
         let mut all = sources(&["a", "b", "c"]);
-        let slowly = Answered::Right(SLOW * 2);
+        let slowly = SourceOutcome::Right(SLOW * 2);
         all.note("a", slowly, 1);
         assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["b", "c", "b"]);
         all.note("b", slowly, 1);
@@ -179,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn who_gave_wrong_bytes_is_never_asked_again() {
+    fn corrupt_source_is_never_used_again() {
         let mut all = sources(&["a", "b"]);
-        all.note("a", Answered::Wrong, 1);
+        all.note("a", SourceOutcome::Wrong, 1);
         for attempt in 1..100 {
             assert_eq!(next(&mut all), "b");
-            all.note("b", Answered::Missing, attempt);
+            all.note("b", SourceOutcome::Missing, attempt);
         }
-        all.note("b", Answered::Wrong, 1);
+        all.note("b", SourceOutcome::Wrong, 1);
         all.note("b", RIGHT, 1);
         assert!(all.is_empty() && all.next_contact().is_none());
         // Adding it again does not clear the ban.
@@ -197,11 +199,11 @@ mod tests {
     }
 
     #[test]
-    fn who_is_busy_is_asked_again_when_it_says_but_nobody_waits_for_ever() {
+    fn busy_pause_is_honoured_up_to_a_limit() {
         let mut all = sources(&["a"]);
         let second = Duration::from_secs(1);
-        assert_eq!(all.note("a", Answered::Busy(second), 1), second);
-        assert_eq!(all.note("a", Answered::Busy(second * 3_600), 1), BUSY_MAX);
+        assert_eq!(all.note("a", SourceOutcome::Busy(second), 1), second);
+        assert_eq!(all.note("a", SourceOutcome::Busy(second * 3_600), 1), BUSY_MAX);
         assert_eq!(next(&mut all), "a");
         // A busy source is skipped while others are available.
         all.add("b".to_owned());
@@ -212,16 +214,19 @@ mod tests {
     }
 
     #[test]
-    fn there_are_so_many_and_no_more() {
+    fn source_list_is_bounded() {
         let mut all = Sources::default();
         (0..1_000).for_each(|number| all.add(number.to_string()));
         assert_eq!(all.0.len(), CONTENT_SOURCES_MAX);
         assert!(all.0.iter().all(|(contact, _)| contact != "999"));
-        all.note("7", Answered::Missing, 1);
+        all.note("7", SourceOutcome::Missing, 1);
         all.add("999".to_owned());
         assert_eq!(all.0.len(), CONTENT_SOURCES_MAX);
-        assert!(all.0.iter().all(|(contact, _)| contact != "7"), "it has not what it should");
-        all.note("8", Answered::Not, 1);
+        assert!(
+            all.0.iter().all(|(contact, _)| contact != "7"),
+            "the penalised source is replaced"
+        );
+        all.note("8", SourceOutcome::Not, 1);
         all.prefer("1000".to_owned());
         assert_eq!(next(&mut all), "1000");
     }

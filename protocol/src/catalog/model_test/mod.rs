@@ -8,7 +8,7 @@ mod listener;
 mod publisher;
 
 use crate::{Instant, Prng, WallTime};
-use listener::{Around, Listener};
+use listener::{Context, Listener};
 use publisher::Publisher;
 
 /// Seeds per test run, chosen to take a few seconds.
@@ -18,34 +18,34 @@ const LISTENERS: usize = 4;
 
 /// Simulated time per step.
 const STEP_MS: u64 = 500;
-/// Steps with faults. [`CALM`] steps without faults follow.
-const STORM: u64 = 240;
-const CALM: u64 = 360;
+/// Steps with faults. [`QUIET_STEPS`] steps without faults follow.
+const FAULT_STEPS: u64 = 240;
+const QUIET_STEPS: u64 = 360;
 /// Steps between head refreshes, and on average between head exchanges of listeners.
 const REFRESH: u64 = 60;
 
 /// Injected bugs, which the test must detect.
 #[derive(Clone, Copy, Debug, Default)]
-struct Planted {
+struct Bugs {
     /// Accept data from a contact that is behind the known version.
-    lagging_is_believed: bool,
+    trusts_lagging_contact: bool,
     /// Keep entries that the publisher no longer has.
-    surplus_is_kept: bool,
+    keeps_withdrawn_entries: bool,
     /// Mark a pull complete after its first page.
-    book_before_index: bool,
+    completes_early: bool,
     /// Do not record the head that a contact returned.
-    met_is_forgotten: bool,
+    forgets_contact_head: bool,
     /// Treat an entry that a contact omits as withdrawn.
-    what_lacks_is_gone: bool,
+    assumes_omitted_is_withdrawn: bool,
     /// Index entries before syncing their catalog version.
-    head_may_be_lost: bool,
+    skips_head_sync: bool,
 }
 
 /// A two-way network partition, with one bit for the side of each member and listener.
 #[derive(Debug, Default)]
-struct Sides(u64);
+struct NetworkSplit(u64);
 
-impl Sides {
+impl NetworkSplit {
     fn of_member(&self, cluster: u8, member: usize) -> bool {
         self.0 >> (usize::from(cluster) * 8 + member) & 1 == 1
     }
@@ -66,23 +66,23 @@ impl Sides {
 
 struct World {
     prng: Prng,
-    planted: Planted,
+    bugs: Bugs,
     publishers: Vec<Publisher>,
     listeners: Vec<Listener>,
-    sides: Sides,
+    split: NetworkSplit,
     step: u64,
 }
 
 impl World {
-    fn new(seed: u64, planted: Planted) -> Self {
+    fn new(seed: u64, bugs: Bugs) -> Self {
         let mut prng = Prng::new(seed);
         Self {
             publishers: (1..=CLUSTERS).map(|seed| Publisher::new(seed, &mut prng)).collect(),
             listeners: (0..LISTENERS).map(Listener::new).collect(),
-            sides: Sides::default(),
+            split: NetworkSplit::default(),
             step: 0,
             prng,
-            planted,
+            bugs,
         }
     }
 
@@ -91,29 +91,29 @@ impl World {
         (Instant::from_millis(millis), WallTime::from_unix_millis(1_000_000 + millis))
     }
 
-    fn is_calm(&self) -> bool {
-        self.step >= STORM
+    fn is_quiet(&self) -> bool {
+        self.step >= FAULT_STEPS
     }
 
     fn run(&mut self) -> Result<(), String> {
-        while self.step < STORM + CALM {
-            if self.is_calm() {
-                self.sides = Sides::default();
+        while self.step < FAULT_STEPS + QUIET_STEPS {
+            if self.is_quiet() {
+                self.split = NetworkSplit::default();
             } else if self.prng.chance(1, 30) {
-                self.sides.change(&mut self.prng);
+                self.split.change(&mut self.prng);
             }
             (0..self.publishers.len()).for_each(|at| self.publish(at));
             for at in 0..self.listeners.len() {
                 self.gossip(at);
-                let around = Around {
+                let context = Context {
                     now: self.now(),
                     step: self.step,
-                    sides: &self.sides,
+                    split: &self.split,
                     publishers: &self.publishers,
-                    planted: self.planted,
-                    is_calm: self.is_calm(),
+                    bugs: self.bugs,
+                    is_quiet: self.is_quiet(),
                 };
-                self.listeners[at].step(&around, &mut self.prng)?;
+                self.listeners[at].step(&context, &mut self.prng)?;
             }
             self.step += 1;
         }
@@ -126,22 +126,22 @@ impl World {
 
     /// Advances a cluster and gossips its leaders' heads to the listeners that they reach.
     fn publish(&mut self, at: usize) {
-        let (is_calm, (_, wall)) = (self.is_calm(), self.now());
+        let (is_quiet, (_, wall)) = (self.is_quiet(), self.now());
         let publisher = &mut self.publishers[at];
-        if is_calm {
-            publisher.calm(&self.sides, &mut self.prng);
+        if is_quiet {
+            publisher.step_without_faults(&self.split, &mut self.prng);
         } else {
-            publisher.storm(self.step, &self.sides, &mut self.prng);
+            publisher.step_with_faults(self.step, &self.split, &mut self.prng);
         }
         let is_due =
-            if is_calm { self.step.is_multiple_of(REFRESH) } else { self.prng.chance(1, 10) };
+            if is_quiet { self.step.is_multiple_of(REFRESH) } else { self.prng.chance(1, 10) };
         if !is_due {
             return;
         }
         for (member, head) in self.publishers[at].heads(wall) {
             for to in 0..self.listeners.len() {
-                let is_reached = self.sides.reach(to, &self.publishers[at], member);
-                if is_reached && (is_calm || self.prng.chance(1, 2)) {
+                let is_reached = self.split.reach(to, &self.publishers[at], member);
+                if is_reached && (is_quiet || self.prng.chance(1, 2)) {
                     let now = self.now();
                     self.listeners[to].hear(now, &head);
                 }
@@ -155,7 +155,7 @@ impl World {
         let mut heads = Vec::new();
         if self.prng.chance(1, REFRESH) {
             let from = self.prng.index(self.listeners.len()).unwrap();
-            if self.sides.of_listener(from) == self.sides.of_listener(to) {
+            if self.split.of_listener(from) == self.split.of_listener(to) {
                 heads = self.listeners[from].heads();
             }
         }
@@ -167,33 +167,33 @@ impl World {
     }
 }
 
-fn histories(seeds: core::ops::Range<u64>, planted: Planted) -> Result<(), String> {
+fn histories(seeds: core::ops::Range<u64>, bugs: Bugs) -> Result<(), String> {
     seeds.into_iter().try_for_each(|seed| {
-        World::new(seed, planted).run().map_err(|wrong| format!("seed {seed}: {wrong}"))
+        World::new(seed, bugs).run().map_err(|wrong| format!("seed {seed}: {wrong}"))
     })
 }
 
 #[test]
-fn catalogs_converge_and_nothing_comes_back() {
-    histories(0..SEEDS, Planted::default()).unwrap();
+fn catalogs_converge_without_reviving_withdrawn_entries() {
+    histories(0..SEEDS, Bugs::default()).unwrap();
 }
 
 #[test]
 #[ignore = "a thousand seeds"]
 fn catalogs_converge_over_a_thousand_seeds() {
-    histories(0..1_000, Planted::default()).unwrap();
+    histories(0..1_000, Bugs::default()).unwrap();
 }
 
 #[test]
-fn planted_defects_are_found() {
-    for planted in [
-        Planted { lagging_is_believed: true, ..Planted::default() },
-        Planted { surplus_is_kept: true, ..Planted::default() },
-        Planted { book_before_index: true, ..Planted::default() },
-        Planted { met_is_forgotten: true, ..Planted::default() },
-        Planted { what_lacks_is_gone: true, ..Planted::default() },
-        Planted { head_may_be_lost: true, ..Planted::default() },
+fn detects_injected_bugs() {
+    for bugs in [
+        Bugs { trusts_lagging_contact: true, ..Bugs::default() },
+        Bugs { keeps_withdrawn_entries: true, ..Bugs::default() },
+        Bugs { completes_early: true, ..Bugs::default() },
+        Bugs { forgets_contact_head: true, ..Bugs::default() },
+        Bugs { assumes_omitted_is_withdrawn: true, ..Bugs::default() },
+        Bugs { skips_head_sync: true, ..Bugs::default() },
     ] {
-        assert!(histories(0..SEEDS, planted).is_err(), "{planted:?}");
+        assert!(histories(0..SEEDS, bugs).is_err(), "{bugs:?}");
     }
 }

@@ -9,9 +9,9 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 
-use super::Sides;
+use super::NetworkSplit;
 use crate::catalog::catalog_test::{entry, head, key};
-use crate::catalog::{ClusterKey, EntryId, Head, Items, Standing};
+use crate::catalog::{CatalogVersion, ClusterKey, EntryId, Head, Items};
 use crate::{ClusterId, PeerId, Prng, WallTime};
 
 /// Total changes per catalog, enough that some reconciliations take several messages.
@@ -49,7 +49,7 @@ struct Member {
 
 /// A member's response to a reconciliation message.
 pub(super) struct Compared {
-    pub(super) standing: Standing,
+    pub(super) standing: CatalogVersion,
     pub(super) head: Bytes,
     pub(super) message: Bytes,
 }
@@ -101,7 +101,7 @@ impl Publisher {
     }
 
     /// Returns the entries published at a version.
-    pub(super) fn published_at(&self, standing: Standing) -> &BTreeSet<u64> {
+    pub(super) fn published_at(&self, standing: CatalogVersion) -> &BTreeSet<u64> {
         &self.states[usize::try_from(standing.sequence).unwrap()]
     }
 
@@ -120,7 +120,7 @@ impl Publisher {
     }
 
     /// Runs one step in which members crash, restart, elect a leader and commit changes.
-    pub(super) fn storm(&mut self, step: u64, sides: &Sides, prng: &mut Prng) {
+    pub(super) fn step_with_faults(&mut self, step: u64, split: &NetworkSplit, prng: &mut Prng) {
         if self.away_until <= step && prng.chance(1, 250) {
             self.away_until = step + 10 + prng.below(60);
         }
@@ -133,49 +133,49 @@ impl Publisher {
                 member.is_down = false;
             }
         }
-        self.agree(sides, prng);
-        if self.has_leader(sides) && prng.chance(1, 4) {
+        self.replicate(split, prng);
+        if self.has_leader(split) && prng.chance(1, 4) {
             self.change(prng);
         }
     }
 
     /// Runs one step in which all members are online and catch up.
-    pub(super) fn calm(&mut self, sides: &Sides, prng: &mut Prng) {
+    pub(super) fn step_without_faults(&mut self, split: &NetworkSplit, prng: &mut Prng) {
         self.members.iter_mut().for_each(|member| member.is_down = false);
-        self.agree(sides, prng);
+        self.replicate(split, prng);
     }
 
     /// Returns the side of the partition that has a live majority.
-    fn majority(&self, sides: &Sides) -> Option<bool> {
+    fn majority(&self, split: &NetworkSplit) -> Option<bool> {
         let count = |side| {
             let there = |(at, member): &(usize, &Member)| {
-                !member.is_down && sides.of_member(self.seed, *at) == side
+                !member.is_down && split.of_member(self.seed, *at) == side
             };
             self.members.iter().enumerate().filter(there).count()
         };
         [false, true].into_iter().find(|side| 2 * count(*side) > self.members.len())
     }
 
-    fn has_leader(&self, sides: &Sides) -> bool {
+    fn has_leader(&self, split: &NetworkSplit) -> bool {
         self.leader.is_some_and(|at| {
             !self.members[at].is_down
-                && self.majority(sides) == Some(sides.of_member(self.seed, at))
+                && self.majority(split) == Some(split.of_member(self.seed, at))
         })
     }
 
     /// Elects a leader if there is none, and lets the members that reach it catch up a little.
-    fn agree(&mut self, sides: &Sides, prng: &mut Prng) {
-        let majority = self.majority(sides);
+    fn replicate(&mut self, split: &NetworkSplit, prng: &mut Prng) {
+        let majority = self.majority(split);
         let is_there = |at: &usize| {
-            !self.members[*at].is_down && Some(sides.of_member(self.seed, *at)) == majority
+            !self.members[*at].is_down && Some(split.of_member(self.seed, *at)) == majority
         };
-        if !self.has_leader(sides) {
+        if !self.has_leader(split) {
             let elected = prng.index(self.members.len()).filter(|_| prng.chance(1, 3));
             self.leader = elected.filter(is_there);
         }
         let last = self.states.len() - 1;
         for (at, member) in self.members.iter_mut().enumerate().filter(|(_, one)| !one.is_down) {
-            if Some(sides.of_member(self.seed, at)) != majority {
+            if Some(split.of_member(self.seed, at)) != majority {
                 // An isolated member learns nothing, and eventually steps down.
                 member.leads &= !prng.chance(1, 20);
                 continue;
@@ -200,8 +200,8 @@ impl Publisher {
         heads
     }
 
-    fn standing(&self, member: usize) -> Standing {
-        Standing { epoch: 1, sequence: self.members[member].applied as u64 }
+    fn standing(&self, member: usize) -> CatalogVersion {
+        CatalogVersion { epoch: 1, sequence: self.members[member].applied as u64 }
     }
 
     fn head(&self, member: usize, wall: WallTime) -> Bytes {

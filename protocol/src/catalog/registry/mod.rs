@@ -13,20 +13,20 @@ use bytes::Bytes;
 
 use super::head::is_expired;
 use super::pace::silent_after;
-use super::page::{Known, Page};
-use super::relay::{Allowance, Latest, Relay};
-use super::{CatalogError, Head, Heads, Kept, Standing};
+use super::relay::{Latest, Relay, TokenBucket};
+use super::state::{ClusterState, ClusterStatus};
+use super::{CatalogError, CatalogVersion, ClusterRecord, Head, Heads};
 use crate::limits::{
     CATALOG_CLOCK_SKEW_MAX, CATALOG_FORWARD_INTERVAL, CATALOG_NEW_BURST, CATALOG_NEW_PAUSE,
     CATALOG_RESIDENCY_MIN, CATALOG_TRIAL_SHARE,
 };
 use crate::{ClusterId, Instant, WallTime};
 
-pub use pulls::{Pull, Pulled};
+pub use pulls::{Pull, PullOutcome};
 
 /// Quotas and filters for remote catalogs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BookLimits {
+pub struct RegistryLimits {
     /// This peer's cluster, whose catalog is never pulled.
     pub own: ClusterId,
     /// Maximum number of remote clusters.
@@ -41,7 +41,7 @@ pub struct BookLimits {
     pub blocked: BTreeSet<ClusterId>,
 }
 
-impl BookLimits {
+impl RegistryLimits {
     /// Returns whether the filters allow tracking `cluster`.
     pub(super) fn want(&self, cluster: ClusterId) -> bool {
         cluster != self.own
@@ -52,7 +52,7 @@ impl BookLimits {
 
 /// How the registry handled a gossiped head.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum HeadOutcome {
     /// The head is new and should be forwarded, even if this peer does not track its cluster.
     New(ClusterId),
     /// The head was recorded, but a rate limit prevents forwarding it. A later head will be
@@ -66,28 +66,28 @@ pub enum Heard {
 
 /// The remote clusters that this peer knows. Uses about 2 KiB per cluster.
 #[derive(Clone, Debug)]
-pub struct Book {
-    limits: BookLimits,
+pub struct CatalogRegistry {
+    limits: RegistryLimits,
     /// The version and issue time of the own cluster's latest forwarded head.
-    own_told: Option<(Standing, WallTime)>,
+    own_forwarded: Option<(CatalogVersion, WallTime)>,
     /// The latest issue time seen in a head of the own cluster.
     own_issued: Option<WallTime>,
     /// Rate limit on admitting unknown clusters.
-    new: Allowance,
-    pages: BTreeMap<ClusterId, Page>,
+    new: TokenBucket,
+    states: BTreeMap<ClusterId, ClusterState>,
     relay: Relay,
     /// Clusters changed since the last [`Self::take_changed`].
     changed: BTreeSet<ClusterId>,
 }
 
-impl Book {
+impl CatalogRegistry {
     #[must_use]
-    pub const fn new(limits: BookLimits) -> Self {
+    pub const fn new(limits: RegistryLimits) -> Self {
         Self {
-            own_told: None,
+            own_forwarded: None,
             own_issued: None,
-            new: Allowance::new(CATALOG_NEW_BURST, CATALOG_NEW_PAUSE),
-            pages: BTreeMap::new(),
+            new: TokenBucket::new(CATALOG_NEW_BURST, CATALOG_NEW_PAUSE),
+            states: BTreeMap::new(),
             relay: Relay::new(limits.clusters),
             changed: BTreeSet::new(),
             limits,
@@ -96,103 +96,114 @@ impl Book {
 
     /// Restores a cluster from its stored record, and returns whether it is still wanted.
     /// `is_there` says whether the index has its entries; if not, they are pulled again.
-    pub fn take_in(&mut self, now: Instant, kept: Kept, is_there: bool) -> bool {
+    pub fn take_in(&mut self, now: Instant, kept: ClusterRecord, is_there: bool) -> bool {
         let Ok(head) = Head::checked(&kept.head) else { return false };
         let cluster = head.cluster();
-        if !self.limits.want(cluster) || self.pages.len() >= self.limits.clusters {
+        if !self.limits.want(cluster) || self.states.len() >= self.limits.clusters {
             return false;
         }
-        let mut page = Page::new(now, head, kept.head);
-        (page.standing, page.held, page.current_at) = (kept.standing, kept.held, kept.current_at);
-        (page.since, page.used_at) = (kept.since, kept.used_at);
-        if page.held > 0 && !is_there {
-            page.forget_entries();
+        let mut state = ClusterState::new(now, head, kept.head);
+        (state.standing, state.held, state.current_at) =
+            (kept.standing, kept.held, kept.current_at);
+        (state.since, state.used_at) = (kept.since, kept.used_at);
+        if state.held > 0 && !is_there {
+            state.forget_entries();
             // Persist the reset before any entries are pulled again.
             self.changed.insert(cluster);
         }
-        self.pages.insert(cluster, page);
+        self.states.insert(cluster, state);
         true
     }
 
     /// Handles a head received by gossip. Cost: one signature check.
-    pub fn hear(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) -> Heard {
-        self.take((now, wall), bytes, true)
+    pub fn hear(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) -> HeadOutcome {
+        self.accept((now, wall), bytes, true)
     }
 
     /// Handles a head received in response to a request. This peer's gossip neighbours have not
     /// seen it, so it is still forwarded if it later arrives by gossip.
     pub fn learn(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
-        self.take((now, wall), bytes, false);
+        self.accept((now, wall), bytes, false);
     }
 
-    fn take(&mut self, (now, wall): (Instant, WallTime), bytes: &Bytes, is_gossip: bool) -> Heard {
+    fn accept(
+        &mut self,
+        (now, wall): (Instant, WallTime),
+        bytes: &Bytes,
+        is_gossip: bool,
+    ) -> HeadOutcome {
         let head = match Head::checked(bytes) {
             Ok(head) => head,
-            Err(error) => return Heard::Refused(error),
+            Err(error) => return HeadOutcome::Refused(error),
         };
         let cluster = head.cluster();
         // A timestamp from the future would make every later head look stale.
         let is_ahead = head.issued.since(wall) > CATALOG_CLOCK_SKEW_MAX;
         if is_ahead || head.has_expired(wall) {
-            return Heard::Old;
+            return HeadOutcome::Old;
         }
         if cluster == self.limits.own {
             self.own_issued = self.own_issued.max(Some(head.issued));
             // Forward the own cluster's head, because its signer may be connected only to other
             // members.
-            let is_new = is_gossip && self.own_told < Some(head.order());
-            self.own_told = if is_new { Some(head.order()) } else { self.own_told };
-            return if is_new { Heard::New(cluster) } else { Heard::Old };
+            let is_new = is_gossip && self.own_forwarded < Some(head.order());
+            self.own_forwarded = if is_new { Some(head.order()) } else { self.own_forwarded };
+            return if is_new { HeadOutcome::New(cluster) } else { HeadOutcome::Old };
         }
         if !self.limits.want(cluster) {
             // Forward the heads of untracked clusters, unless they are blocked.
             let clusters = self.clusters();
             let is_blocked = self.limits.blocked.contains(&cluster);
-            let is_told = is_gossip && !is_blocked && self.relay.hear(now, &head, clusters);
-            return if is_told { Heard::New(cluster) } else { Heard::Old };
+            let is_forwarded = is_gossip && !is_blocked && self.relay.hear(now, &head, clusters);
+            return if is_forwarded { HeadOutcome::New(cluster) } else { HeadOutcome::Old };
         }
         let clusters = self.clusters();
         let standing = head.standing;
-        let Some(page) = self.pages.get_mut(&cluster) else {
-            let mut page = Page::new(now, head, bytes.clone());
+        let Some(state) = self.states.get_mut(&cluster) else {
+            let mut state = ClusterState::new(now, head, bytes.clone());
             if is_gossip {
-                (page.told, page.told_standing) = (now, Some(standing));
+                (state.told, state.forwarded_version) = (now, Some(standing));
             }
-            return self.meet((now, wall), cluster, page);
+            return self.admit((now, wall), cluster, state);
         };
-        let latest = Latest { order: page.head.order(), heard: page.heard, told: page.told };
-        if latest.is_less_than(&head, now) {
-            page.heard_of((now, wall), head, bytes.clone());
+        let latest = Latest { order: state.head.order(), heard: state.heard, told: state.told };
+        if latest.is_superseded_by(&head, now) {
+            state.update_head((now, wall), head, bytes.clone());
             self.changed.insert(cluster);
-        } else if standing < page.head.standing || page.told_standing >= Some(standing) {
-            return Heard::Old;
+        } else if standing < state.head.standing || state.forwarded_version >= Some(standing) {
+            return HeadOutcome::Old;
         }
         if !is_gossip {
-            return Heard::Soon;
+            return HeadOutcome::Soon;
         }
-        let may_tell = match page.is_newcomer(now, wall) {
-            true => self.relay.may_tell(now, page.told, clusters),
-            false => now.since(page.told) >= CATALOG_FORWARD_INTERVAL,
+        let may_forward = match state.is_newcomer(now, wall) {
+            true => self.relay.may_forward(now, state.told, clusters),
+            false => now.since(state.told) >= CATALOG_FORWARD_INTERVAL,
         };
-        if !may_tell {
-            return Heard::Soon;
+        if !may_forward {
+            return HeadOutcome::Soon;
         }
-        (page.told, page.told_standing) = (now, page.told_standing.max(Some(standing)));
-        Heard::New(cluster)
+        (state.told, state.forwarded_version) = (now, state.forwarded_version.max(Some(standing)));
+        HeadOutcome::New(cluster)
     }
 
     /// Admits an unknown cluster, subject to the rate limit and capacity.
-    fn meet(&mut self, (now, wall): (Instant, WallTime), cluster: ClusterId, page: Page) -> Heard {
+    fn admit(
+        &mut self,
+        (now, wall): (Instant, WallTime),
+        cluster: ClusterId,
+        state: ClusterState,
+    ) -> HeadOutcome {
         // Cluster ids are free to create, so a burst of new ones may be a Sybil attack.
         if !self.new.take(now) {
-            return Heard::Old;
+            return HeadOutcome::Old;
         }
-        if self.pages.len() >= self.limits.clusters && !self.forget_least(now, wall) {
-            return Heard::Old;
+        if self.states.len() >= self.limits.clusters && !self.evict_one(now, wall) {
+            return HeadOutcome::Old;
         }
-        self.pages.insert(cluster, page);
+        self.states.insert(cluster, state);
         self.changed.insert(cluster);
-        Heard::New(cluster)
+        HeadOutcome::New(cluster)
     }
 
     /// Evicts the least useful cluster to make room for a new one, and returns whether there was
@@ -201,40 +212,40 @@ impl Book {
     /// It prefers a cluster with nothing stored or long silent, and takes those that local users
     /// have used last. Failing that, if newcomers exceed their share of the slots, it evicts the
     /// latest newcomer whose guaranteed time is over.
-    fn forget_least(&mut self, now: Instant, wall: WallTime) -> bool {
-        let idle = || self.pages.iter().filter(|(_, page)| !page.is_pulled);
+    fn evict_one(&mut self, now: Instant, wall: WallTime) -> bool {
+        let idle = || self.states.iter().filter(|(_, state)| !state.is_pulling);
         let least = idle()
-            .min_by_key(|(_, page)| (page.is_of_use(now), page.used_at.is_some(), page.heard));
+            .min_by_key(|(_, state)| (state.is_active(now), state.used_at.is_some(), state.heard));
         // An attacker with many ids must neither evict active clusters nor lock others out by
         // filling every slot.
-        let least = least.filter(|(_, page)| !page.is_of_use(now)).or_else(|| {
-            let newcomers = || idle().filter(|(_, page)| page.is_newcomer(now, wall));
-            let had_time = |page: &Page| now.since(page.met) >= CATALOG_RESIDENCY_MIN;
+        let least = least.filter(|(_, state)| !state.is_active(now)).or_else(|| {
+            let newcomers = || idle().filter(|(_, state)| state.is_newcomer(now, wall));
+            let had_time = |state: &ClusterState| now.since(state.met) >= CATALOG_RESIDENCY_MIN;
             // Evict the latest, so that clusters that preceded a flood stay.
             let last =
-                newcomers().filter(|(_, page)| had_time(page)).max_by_key(|(_, page)| page.met);
+                newcomers().filter(|(_, state)| had_time(state)).max_by_key(|(_, state)| state.met);
             let their_part = self.limits.clusters as u64 / CATALOG_TRIAL_SHARE;
             last.filter(|_| newcomers().count() as u64 > their_part)
         });
         let Some(cluster) = least.map(|(cluster, _)| *cluster) else { return false };
-        self.pages.remove(&cluster);
+        self.states.remove(&cluster);
         self.changed.insert(cluster);
         true
     }
 
     /// Removes the clusters that have been silent for [`crate::limits::CATALOG_EXPIRY`].
     pub fn expire(&mut self, wall: WallTime) {
-        let has_gone = |page: &Page| page.head.has_expired(wall) && !page.is_pulled;
-        let gone = self.pages.iter().filter(|(_, page)| has_gone(page));
+        let has_gone = |state: &ClusterState| state.head.has_expired(wall) && !state.is_pulling;
+        let gone = self.states.iter().filter(|(_, state)| has_gone(state));
         self.changed.extend(gone.map(|(cluster, _)| *cluster));
-        self.pages.retain(|_, page| !has_gone(page));
+        self.states.retain(|_, state| !has_gone(state));
         self.relay.expire(|issued| is_expired(issued, wall));
     }
 
     /// Records that a local user used a cluster's catalog or content.
     pub fn used(&mut self, wall: WallTime, cluster: ClusterId) {
-        if let Some(page) = self.pages.get_mut(&cluster) {
-            page.used_at = page.used_at.max(Some(wall));
+        if let Some(state) = self.states.get_mut(&cluster) {
+            state.used_at = state.used_at.max(Some(wall));
             self.changed.insert(cluster);
         }
     }
@@ -242,28 +253,30 @@ impl Book {
     /// Returns the number of clusters known to exist, including the own and untracked ones.
     #[must_use]
     pub fn clusters(&self) -> usize {
-        self.pages.len() + self.relay.unkept() + 1
+        self.states.len() + self.relay.untracked() + 1
     }
 
     /// Returns the records to persist since the last call. `None` means that the cluster's record
     /// and entries must be deleted.
-    pub fn take_changed(&mut self) -> Vec<(ClusterId, Option<Kept>)> {
+    pub fn take_changed(&mut self) -> Vec<(ClusterId, Option<ClusterRecord>)> {
         let changed = core::mem::take(&mut self.changed).into_iter();
-        changed.map(|cluster| (cluster, self.pages.get(&cluster).map(Page::kept))).collect()
+        changed
+            .map(|cluster| (cluster, self.states.get(&cluster).map(ClusterState::kept)))
+            .collect()
     }
 
     /// Returns up to `at_most` signed heads, most recently received first.
     #[must_use]
     pub fn heads(&self, at_most: usize) -> Vec<Bytes> {
-        let mut pages: Vec<&Page> = self.pages.values().collect();
-        pages.sort_by_key(|page| core::cmp::Reverse(page.heard));
-        pages.into_iter().take(at_most).map(|page| page.signed.clone()).collect()
+        let mut states: Vec<&ClusterState> = self.states.values().collect();
+        states.sort_by_key(|state| core::cmp::Reverse(state.heard));
+        states.into_iter().take(at_most).map(|state| state.signed.clone()).collect()
     }
 
     /// Returns a snapshot of all heads, for reconciliation with other peers.
     #[must_use]
     pub fn all_heads(&self) -> Heads {
-        let heads = self.pages.values().map(|page| (&page.head, &page.signed));
+        let heads = self.states.values().map(|state| (&state.head, &state.signed));
         Heads::of(self.limits.clone(), heads)
     }
 
@@ -277,13 +290,13 @@ impl Book {
     /// fit.
     #[must_use]
     pub fn is_too_large(&self, cluster: ClusterId) -> bool {
-        self.pages.get(&cluster).is_some_and(|page| page.is_too_large)
+        self.states.get(&cluster).is_some_and(|state| state.is_too_large)
     }
 
     /// Returns the status of every tracked cluster, in id order.
     #[must_use]
-    pub fn known(&self, now: Instant) -> Vec<Known> {
+    pub fn known(&self, now: Instant) -> Vec<ClusterStatus> {
         let silent = silent_after(self.clusters());
-        self.pages.values().map(|page| page.known(now, silent)).collect()
+        self.states.values().map(|state| state.known(now, silent)).collect()
     }
 }

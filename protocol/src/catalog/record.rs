@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Standing;
+use super::CatalogVersion;
 use crate::WallTime;
 use crate::format::{FormatError, blob, decode, encode};
 use crate::limits::CATALOG_HEAD_BYTES_MAX;
@@ -18,12 +18,13 @@ const WHAT: &str = "a catalog registry record";
 
 /// The stored state of a remote cluster. Its encoding is frozen (see [`crate::format`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kept {
+#[serde(rename = "Kept")]
+pub struct ClusterRecord {
     /// The latest signed head.
     #[serde(with = "blob")]
     pub head: Bytes,
     /// The version of the stored entries.
-    pub standing: Option<Standing>,
+    pub standing: Option<CatalogVersion>,
     /// Number of stored entries.
     pub held: u64,
     /// When the stored entries were last known to be complete and current.
@@ -36,15 +37,15 @@ pub struct Kept {
 
 /// The record format from before catalogs could be evicted.
 #[derive(Serialize, Deserialize)]
-struct Before {
+struct LegacyRecord {
     #[serde(with = "blob")]
     head: Bytes,
-    standing: Option<Standing>,
+    standing: Option<CatalogVersion>,
     held: u64,
     current_at: Option<WallTime>,
 }
 
-impl Kept {
+impl ClusterRecord {
     /// Encodes the record.
     ///
     /// # Errors
@@ -59,8 +60,8 @@ impl Kept {
     /// [`FormatError`] if the bytes match neither.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         decode(WHAT, bytes, ROW_BYTES_MAX).or_else(|error| {
-            let before: Before = decode(WHAT, bytes, ROW_BYTES_MAX).map_err(|_| error)?;
-            let Before { head, standing, held, current_at } = before;
+            let before: LegacyRecord = decode(WHAT, bytes, ROW_BYTES_MAX).map_err(|_| error)?;
+            let LegacyRecord { head, standing, held, current_at } = before;
             // Past use is unknown, so treat the catalog as first stored when it was last current.
             Ok(Self { head, standing, held, current_at, since: current_at, used_at: None })
         })
@@ -71,18 +72,18 @@ impl Kept {
 mod tests {
     use bytes::Bytes;
 
-    use super::{Before, Kept, ROW_BYTES_MAX, WHAT};
+    use super::{ClusterRecord, LegacyRecord, ROW_BYTES_MAX, WHAT};
     use crate::WallTime;
-    use crate::catalog::Standing;
+    use crate::catalog::CatalogVersion;
     use crate::format::encode;
     use crate::limits::CATALOG_HEAD_BYTES_MAX;
 
     #[test]
-    fn a_row_reads_back_as_it_was_and_one_of_an_earlier_build_too() {
+    fn decodes_current_and_legacy_records() {
         let time = |millis| Some(WallTime::from_unix_millis(millis));
-        let kept = Kept {
+        let kept = ClusterRecord {
             head: Bytes::from_static(b"head"),
-            standing: Some(Standing { epoch: 1, sequence: 2 }),
+            standing: Some(CatalogVersion { epoch: 1, sequence: 2 }),
             held: 3,
             current_at: time(4),
             since: time(5),
@@ -90,20 +91,20 @@ mod tests {
         };
         let bytes = kept.encode().unwrap();
         assert_eq!(bytes[..], [&b"\x01\x04head"[..], &[1, 1, 2, 3, 1, 4, 1, 5, 1, 6]].concat());
-        assert_eq!(Kept::decode(&bytes).unwrap(), kept);
-        let Kept { head, standing, held, current_at, .. } = kept.clone();
-        let before = encode(WHAT, &Before { head, standing, held, current_at }, 99).unwrap();
-        let expected = Kept { since: time(4), used_at: None, ..kept };
-        assert_eq!(Kept::decode(&before).unwrap(), expected);
-        assert!(Kept::decode(&before[..before.len() - 1]).is_err());
+        assert_eq!(ClusterRecord::decode(&bytes).unwrap(), kept);
+        let ClusterRecord { head, standing, held, current_at, .. } = kept.clone();
+        let before = encode(WHAT, &LegacyRecord { head, standing, held, current_at }, 99).unwrap();
+        let expected = ClusterRecord { since: time(4), used_at: None, ..kept };
+        assert_eq!(ClusterRecord::decode(&before).unwrap(), expected);
+        assert!(ClusterRecord::decode(&before[..before.len() - 1]).is_err());
     }
 
     #[test]
-    fn the_longest_row_has_room() {
+    fn largest_record_fits() {
         let most = Some(WallTime::from_unix_millis(u64::MAX));
-        let kept = Kept {
+        let kept = ClusterRecord {
             head: vec![1; CATALOG_HEAD_BYTES_MAX].into(),
-            standing: Some(Standing { epoch: u64::MAX, sequence: u64::MAX }),
+            standing: Some(CatalogVersion { epoch: u64::MAX, sequence: u64::MAX }),
             held: u64::MAX,
             current_at: most,
             since: most,

@@ -12,7 +12,7 @@ use crate::{ClusterId, WallTime};
 
 /// A catalog that is stored or about to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Holding {
+pub(super) struct StoredCatalog {
     pub(super) cluster: ClusterId,
     /// Entries stored, or to be stored.
     pub(super) entries: u64,
@@ -24,7 +24,7 @@ pub(super) struct Holding {
     pub(super) is_silent: bool,
 }
 
-impl Holding {
+impl StoredCatalog {
     /// Returns the time since it was last used or first stored.
     fn idle(&self, now: WallTime) -> Duration {
         now.since(self.used_at.max(self.since).unwrap_or_default())
@@ -34,7 +34,7 @@ impl Holding {
         self.used_at.is_none() && self.idle(now) < CATALOG_TRIAL
     }
 
-    fn may_go(&self, now: WallTime) -> bool {
+    fn is_evictable(&self, now: WallTime) -> bool {
         self.idle(now) >= if self.is_silent { CATALOG_KEPT } else { CATALOG_TRIAL }
     }
 }
@@ -47,17 +47,17 @@ impl Holding {
 pub(super) fn give_way(
     now: WallTime,
     quota: u64,
-    wanted: &Holding,
+    wanted: &StoredCatalog,
     lacking: u64,
-    mut held: Vec<Holding>,
+    mut held: Vec<StoredCatalog>,
 ) -> Vec<ClusterId> {
-    let is_of_use = wanted.used_at.is_some();
+    let is_active = wanted.used_at.is_some();
     // An evictable catalog must not evict others, or one newcomer would make all idle catalogs
     // replace each other.
-    if is_of_use && wanted.may_go(now) {
+    if is_active && wanted.is_evictable(now) {
         return Vec::new();
     }
-    if !is_of_use {
+    if !is_active {
         let on_trial = held.iter().filter(|one| one.is_on_trial(now));
         let on_trial: u64 = on_trial.map(|one| one.entries).sum();
         // Always allow one catalog on trial, or a small quota would never admit any.
@@ -65,24 +65,24 @@ pub(super) fn give_way(
             return Vec::new();
         }
     }
-    held.retain(|one| one.may_go(now) || is_of_use && one.is_on_trial(now));
+    held.retain(|one| one.is_evictable(now) || is_active && one.is_on_trial(now));
     held.sort_by_key(|one| (!one.is_silent, core::cmp::Reverse(one.idle(now))));
-    let (mut gone, mut room) = (Vec::new(), 0_u64);
+    let (mut evicted, mut room) = (Vec::new(), 0_u64);
     for one in held {
         if room >= lacking {
             break;
         }
         room = room.saturating_add(one.entries);
-        gone.push(one.cluster);
+        evicted.push(one.cluster);
     }
-    if room >= lacking { gone } else { Vec::new() }
+    if room >= lacking { evicted } else { Vec::new() }
 }
 
 #[cfg(test)]
 mod tests {
     use core::time::Duration;
 
-    use super::{Holding, give_way};
+    use super::{StoredCatalog, give_way};
     use crate::limits::{CATALOG_KEPT, CATALOG_TRIAL, CATALOG_TRIAL_SHARE};
     use crate::{ClusterId, WallTime};
 
@@ -93,8 +93,8 @@ mod tests {
     }
 
     /// Returns a catalog with a thousand entries.
-    fn kept(number: u8, since: u64, used: Option<u64>) -> Holding {
-        Holding {
+    fn kept(number: u8, since: u64, used: Option<u64>) -> StoredCatalog {
+        StoredCatalog {
             cluster: ClusterId::from_bytes([number; 16]),
             entries: 1_000,
             used_at: used.map(days),
@@ -103,41 +103,48 @@ mod tests {
         }
     }
 
-    fn newcomer() -> Holding {
-        Holding { since: None, ..kept(99, 0, None) }
+    fn newcomer() -> StoredCatalog {
+        StoredCatalog { since: None, ..kept(99, 0, None) }
     }
 
-    fn gone(at: u64, lacking: u64, held: &[Holding]) -> Vec<u8> {
-        let gone = give_way(days(at), QUOTA, &newcomer(), lacking, held.to_vec());
-        gone.into_iter().map(|cluster| cluster.as_bytes()[0]).collect()
+    fn evicted(at: u64, lacking: u64, held: &[StoredCatalog]) -> Vec<u8> {
+        let evicted = give_way(days(at), QUOTA, &newcomer(), lacking, held.to_vec());
+        evicted.into_iter().map(|cluster| cluster.as_bytes()[0]).collect()
     }
 
     #[test]
-    fn the_one_that_was_of_no_use_for_longest_goes_first_and_no_more_than_needed() {
+    fn evicts_the_longest_unused_and_no_more_than_needed() {
         let held =
             [kept(1, 0, Some(50)), kept(2, 0, Some(20)), kept(3, 40, None), kept(4, 0, Some(99))];
-        assert_eq!(gone(100, 1_000, &held), [2]);
-        assert_eq!(gone(100, 1_001, &held), [2, 3]);
-        assert_eq!(gone(100, 3_000, &held), [2, 3, 1]);
-        assert_eq!(gone(100, 3_001, &held), [0_u8; 0], "not for nothing");
-        let silent = Holding { is_silent: true, ..kept(5, 0, Some(98)) };
-        assert_eq!(gone(100, 1_000, &[&held[..], &[silent]].concat()), [5]);
+        assert_eq!(evicted(100, 1_000, &held), [2]);
+        assert_eq!(evicted(100, 1_001, &held), [2, 3]);
+        assert_eq!(evicted(100, 3_000, &held), [2, 3, 1]);
+        assert_eq!(
+            evicted(100, 3_001, &held),
+            [0_u8; 0],
+            "nothing is evicted if that is not enough"
+        );
+        let silent = StoredCatalog { is_silent: true, ..kept(5, 0, Some(98)) };
+        assert_eq!(evicted(100, 1_000, &[&held[..], &[silent]].concat()), [5]);
     }
 
     #[test]
-    fn what_is_used_or_new_stays() {
+    fn keeps_used_and_new_catalogs() {
         assert_eq!(CATALOG_TRIAL, Duration::from_secs(7 * 24 * 3_600));
-        assert_eq!(gone(100, 1, &[kept(1, 0, Some(94))]), [0_u8; 0]);
-        assert_eq!(gone(100, 1, &[kept(1, 0, Some(93))]), [1]);
-        assert_eq!(gone(100, 1, &[kept(1, 94, None)]), [0_u8; 0]);
-        let silent = |used| Holding { is_silent: true, ..kept(1, 0, Some(used)) };
+        assert_eq!(evicted(100, 1, &[kept(1, 0, Some(94))]), [0_u8; 0]);
+        assert_eq!(evicted(100, 1, &[kept(1, 0, Some(93))]), [1]);
+        assert_eq!(evicted(100, 1, &[kept(1, 94, None)]), [0_u8; 0]);
+        let silent = |used| StoredCatalog { is_silent: true, ..kept(1, 0, Some(used)) };
         assert_eq!(CATALOG_KEPT, Duration::from_secs(24 * 3_600));
-        assert_eq!((gone(100, 1, &[silent(100)]), gone(100, 1, &[silent(99)])), (vec![], vec![1]));
+        assert_eq!(
+            (evicted(100, 1, &[silent(100)]), evicted(100, 1, &[silent(99)])),
+            (vec![], vec![1])
+        );
     }
 
     #[test]
-    fn whoever_founds_clusters_every_day_gets_a_small_part_and_nothing_that_is_used() {
-        let mut held: Vec<Holding> =
+    fn flood_of_new_clusters_gets_a_small_share_and_evicts_nothing_used() {
+        let mut held: Vec<StoredCatalog> =
             (0..8).map(|number| kept(number, 0, (number < 4).then_some(0))).collect();
         let mut newest = 100;
         for day in 7..100 {
@@ -145,9 +152,9 @@ mod tests {
                 one.used_at = Some(days(day - day % 5));
             }
             for _ in 0..10 {
-                let gone = give_way(days(day), QUOTA, &newcomer(), 1_000, held.clone());
-                held.retain(|one| !gone.contains(&one.cluster));
-                if !gone.is_empty() {
+                let evicted = give_way(days(day), QUOTA, &newcomer(), 1_000, held.clone());
+                held.retain(|one| !evicted.contains(&one.cluster));
+                if !evicted.is_empty() {
                     held.push(kept(newest, day, None));
                     newest += 1;
                 }
@@ -160,9 +167,9 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_used_may_grow_whoever_is_on_trial() {
+    fn used_catalog_can_displace_those_on_trial() {
         let held = [kept(1, 0, None), kept(2, 99, None), kept(3, 0, Some(99))];
-        assert_eq!(gone(100, 1_000, &held), [0_u8; 0]);
+        assert_eq!(evicted(100, 1_000, &held), [0_u8; 0]);
         let grows = |used, lacking| {
             give_way(days(100), QUOTA, &kept(9, 0, Some(used)), lacking, held.to_vec())
         };

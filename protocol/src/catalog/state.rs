@@ -6,7 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Head, Kept, PublicKey, Standing};
+use super::{CatalogVersion, ClusterRecord, Head, PublicKey};
 use crate::limits::{
     CATALOG_KEPT, CATALOG_RETRY, CATALOG_RETRY_HEARD, CATALOG_RETRY_MAX, CATALOG_TRIAL,
 };
@@ -15,7 +15,8 @@ use crate::{ClusterId, Instant, WallTime};
 
 /// The reachability of a remote cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Reach {
+#[serde(rename = "Reach")]
+pub enum Reachability {
     /// Its last pull succeeded, or none was needed.
     Reached,
     /// Its last pull failed, or no head has arrived for a while.
@@ -28,7 +29,7 @@ pub enum Reach {
 
 /// The status of a remote cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Known {
+pub struct ClusterStatus {
     pub cluster: ClusterId,
     /// The key that signs its entries.
     pub key: PublicKey,
@@ -42,51 +43,51 @@ pub struct Known {
     pub held: u64,
     /// When the stored entries were last known to be complete and current, if ever.
     pub current_at: Option<WallTime>,
-    pub reach: Reach,
+    pub reach: Reachability,
     /// Addresses of some of its peers.
     pub contacts: Vec<String>,
 }
 
 /// One remote cluster in the registry.
 #[derive(Clone, Debug)]
-pub(super) struct Page {
+pub(super) struct ClusterState {
     pub(super) head: Head,
     pub(super) signed: Bytes,
     pub(super) heard: Instant,
     /// When this peer last forwarded one of its heads.
     pub(super) told: Instant,
     /// The highest version forwarded.
-    pub(super) told_standing: Option<Standing>,
+    pub(super) forwarded_version: Option<CatalogVersion>,
     /// When this process first heard of the cluster.
     pub(super) met: Instant,
-    pub(super) standing: Option<Standing>,
+    pub(super) standing: Option<CatalogVersion>,
     pub(super) held: u64,
     pub(super) current_at: Option<WallTime>,
     pub(super) since: Option<WallTime>,
     pub(super) used_at: Option<WallTime>,
-    pub(super) is_pulled: bool,
+    pub(super) is_pulling: bool,
     /// When the last pull started.
     pub(super) asked_at: Instant,
     /// Whether the last successful pull took too long.
     pub(super) is_slow: bool,
     /// The entry quota reserved for the pull in progress.
-    pub(super) promised: u64,
+    pub(super) reserved: u64,
     /// Consecutive failed pulls.
     pub(super) failures: u32,
     /// Earliest time of the next pull.
     pub(super) next: Instant,
     /// When the time charged for all received entries will have elapsed.
-    pub(super) made_up_at: Instant,
+    pub(super) cost_repaid_at: Instant,
     /// No pull starts before this time, even if new heads arrive.
-    pub(super) rests_until: Instant,
+    pub(super) throttled_until: Instant,
     pub(super) faults: u32,
     pub(super) cut_off_until: Option<Instant>,
     pub(super) is_too_large: bool,
     /// The version of the stored summary. Only catalogs that do not fit have one.
-    pub(super) summed: Option<Standing>,
+    pub(super) summed: Option<CatalogVersion>,
 }
 
-impl Page {
+impl ClusterState {
     /// Returns the state for a newly discovered cluster.
     pub(super) const fn new(now: Instant, head: Head, signed: Bytes) -> Self {
         Self {
@@ -94,21 +95,21 @@ impl Page {
             signed,
             heard: now,
             told: Instant::ZERO,
-            told_standing: None,
+            forwarded_version: None,
             met: now,
             standing: None,
             held: 0,
             current_at: None,
             since: None,
             used_at: None,
-            is_pulled: false,
+            is_pulling: false,
             asked_at: now,
             is_slow: false,
-            promised: 0,
+            reserved: 0,
             failures: 0,
             next: now,
-            made_up_at: now,
-            rests_until: now,
+            cost_repaid_at: now,
+            throttled_until: now,
             faults: 0,
             cut_off_until: None,
             is_too_large: false,
@@ -117,7 +118,12 @@ impl Page {
     }
 
     /// Records a newer head and reschedules the next pull.
-    pub(super) fn heard_of(&mut self, (now, wall): (Instant, WallTime), head: Head, signed: Bytes) {
+    pub(super) fn update_head(
+        &mut self,
+        (now, wall): (Instant, WallTime),
+        head: Head,
+        signed: Bytes,
+    ) {
         if self.standing >= Some(head.standing) {
             // Use the issue time, so that a delayed head does not make the entries look fresher.
             self.current_at = self.current_at.max(Some(wall.min(head.issued)));
@@ -135,7 +141,7 @@ impl Page {
             // Its wait starts when it became outdated.
             self.next = if self.is_behind() { self.next.min(now) } else { now };
         }
-        self.next = self.next.max(self.rests_until);
+        self.next = self.next.max(self.throttled_until);
         (self.head, self.signed, self.heard) = (head, signed, now);
     }
 
@@ -166,7 +172,7 @@ impl Page {
 
     /// Returns the quota that must be free before the catalog is copied. One that did not fit needs
     /// a margin, or a catalog near the limit would be copied in full again and again.
-    pub(super) const fn wanted_room(&self) -> u64 {
+    pub(super) const fn required_capacity(&self) -> u64 {
         let more = if self.is_too_large { self.head.entries / 8 } else { 0 };
         self.head.entries.saturating_add(more)
     }
@@ -178,7 +184,7 @@ impl Page {
 
     /// Returns whether the cluster has data stored here and is not long silent, which protects it
     /// from eviction by an unknown cluster.
-    pub(super) fn is_of_use(&self, now: Instant) -> bool {
+    pub(super) fn is_active(&self, now: Instant) -> bool {
         (self.held > 0 || self.summed.is_some()) && now.since(self.heard) < CATALOG_KEPT
     }
 
@@ -188,28 +194,35 @@ impl Page {
     }
 
     /// Delays the next pull with exponential backoff.
-    pub(super) fn put_off(&mut self, now: Instant) {
+    pub(super) fn back_off(&mut self, now: Instant) {
         let pause = CATALOG_RETRY * 2_u32.saturating_pow(self.failures.min(16));
         self.next = now.after(pause.min(CATALOG_RETRY_MAX));
     }
 
     /// Returns the record to persist.
-    pub(super) fn kept(&self) -> Kept {
+    pub(super) fn kept(&self) -> ClusterRecord {
         let Self { signed, standing, held, current_at, since, used_at, .. } = self;
         let (head, standing, held) = (signed.clone(), *standing, *held);
-        Kept { head, standing, held, current_at: *current_at, since: *since, used_at: *used_at }
+        ClusterRecord {
+            head,
+            standing,
+            held,
+            current_at: *current_at,
+            since: *since,
+            used_at: *used_at,
+        }
     }
 
     /// Returns the cluster's status. It is unreachable if no head has arrived within `silent`.
-    pub(super) fn known(&self, now: Instant, silent: Duration) -> Known {
+    pub(super) fn known(&self, now: Instant, silent: Duration) -> ClusterStatus {
         let is_silent = now.since(self.heard) > silent;
         let reach = match self {
-            _ if self.is_cut_off(now) => Reach::CutOff,
-            Self { is_too_large: true, .. } if !is_silent => Reach::TooLarge,
-            Self { failures: 0, .. } if !is_silent => Reach::Reached,
-            _ => Reach::Unreached,
+            _ if self.is_cut_off(now) => Reachability::CutOff,
+            Self { is_too_large: true, .. } if !is_silent => Reachability::TooLarge,
+            Self { failures: 0, .. } if !is_silent => Reachability::Reached,
+            _ => Reachability::Unreached,
         };
-        Known {
+        ClusterStatus {
             cluster: self.head.cluster(),
             key: self.head.key,
             name: self.head.name.clone(),
