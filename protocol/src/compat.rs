@@ -132,3 +132,20 @@ pub(crate) mod catalog {
     pub use crate::catalog::SetDifference as Differs;
     pub use crate::catalog::SourceOutcome as Answered;
 }
+
+/// Earlier names in [`crate::raft`].
+pub(crate) mod raft {
+    pub use crate::raft::ANY_RAFT_ID as ANYBODY;
+    pub use crate::raft::LogId as Place;
+    pub use crate::raft::MarkerCheck as Standing;
+    pub use crate::raft::NoQuorum as OutOfTouch;
+    pub use crate::raft::QuorumContact as Touch;
+    pub use crate::raft::RaftEnvelope as Letter;
+    pub use crate::raft::RaftRequest as Ask;
+    pub use crate::raft::RaftResponse as Answer;
+    pub use crate::raft::StoredConfiguration as Configured;
+    pub use crate::raft::VoteRequest as Candidacy;
+    pub use crate::raft::check_markers as judge;
+    pub use crate::raft::has_marker_quorum as is_enough;
+    pub use crate::raft::should_pause_sending as keeps_quiet;
+}

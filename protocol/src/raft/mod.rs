@@ -6,17 +6,24 @@
 //! Source: D. Ongaro, Consensus: Bridging Theory and Practice, 2014.
 
 mod batch;
-mod letter;
-mod mark;
-mod touch;
+mod contact;
+mod incarnation;
+mod message;
 mod value;
 
+#[doc(hidden)]
+pub use crate::compat::raft::*;
 pub use batch::{BatchSize, is_snapshot_overdue};
-pub use letter::{ANYBODY, Answer, Appended, Ask, Candidacy, Letter, Voted, open, seal};
-pub use mark::{EARLIER_MARKS_MAX, Mark, Marks, Standing, is_enough, judge};
-pub use touch::{OutOfTouch, Touch, keeps_quiet, quorum_silence};
+pub use contact::{NoQuorum, QuorumContact, quorum_silence, should_pause_sending};
+pub use incarnation::{
+    EARLIER_MARKS_MAX, Mark, MarkerCheck, Marks, check_markers, has_marker_quorum,
+};
+pub use message::{
+    ANY_RAFT_ID, Appended, RaftEnvelope, RaftRequest, RaftResponse, VoteRequest, Voted, open, seal,
+};
 pub use value::{
-    Ballot, Configuration, Configured, Content, Identity, Place, Progress, Record, decode, encode,
+    Ballot, Configuration, Content, Identity, LogId, Progress, Record, StoredConfiguration, decode,
+    encode,
 };
 
 #[cfg(test)]

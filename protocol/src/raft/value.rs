@@ -33,7 +33,8 @@ pub fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T
 
 /// Identifies a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Place {
+#[serde(rename = "Place")]
+pub struct LogId {
     /// The term of the leader that created the entry.
     pub term: u64,
     /// That leader's Raft id.
@@ -63,9 +64,10 @@ pub struct Configuration {
 
 /// A membership configuration and the log entry that set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Configured {
+#[serde(rename = "Configured")]
+pub struct StoredConfiguration {
     /// `None` before the first configuration.
-    pub at: Option<Place>,
+    pub at: Option<LogId>,
     pub configuration: Configuration,
 }
 
@@ -83,7 +85,7 @@ pub enum Content {
 /// A Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    pub at: Place,
+    pub at: LogId,
     pub content: Content,
 }
 
@@ -93,9 +95,9 @@ pub struct Progress {
     /// The key prefix of the current metadata.
     pub generation: u32,
     /// The last entry applied.
-    pub applied: Option<Place>,
+    pub applied: Option<LogId>,
     /// The last configuration applied.
-    pub configured: Configured,
+    pub configured: StoredConfiguration,
 }
 
 /// The identity that a data directory gets when it is formatted.

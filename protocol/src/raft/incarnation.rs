@@ -49,7 +49,7 @@ impl Marks {
 
 /// How a peer's reported markers relate to the one remembered for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum MarkerCheck {
     /// The latest is the remembered marker.
     Current,
     /// They descend from the remembered marker, or there is no evidence against it.
@@ -60,19 +60,19 @@ pub enum Standing {
 
 /// Compares a peer's reported markers with the one remembered for it, if any.
 #[must_use]
-pub fn judge(remembered: Option<Mark>, shown: &Marks) -> Standing {
-    let Some(remembered) = remembered else { return Standing::Newer };
+pub fn check_markers(remembered: Option<Mark>, shown: &Marks) -> MarkerCheck {
+    let Some(remembered) = remembered else { return MarkerCheck::Newer };
     let Some(behind) = shown.latest.number.checked_sub(remembered.number) else {
-        return Standing::Outdated;
+        return MarkerCheck::Outdated;
     };
     let Some(behind) = behind.checked_sub(1) else {
         let is_same = shown.latest.nonce == remembered.nonce;
-        return if is_same { Standing::Current } else { Standing::Outdated };
+        return if is_same { MarkerCheck::Current } else { MarkerCheck::Outdated };
     };
     let same_number = usize::try_from(behind).ok().and_then(|behind| shown.earlier.get(behind));
     match same_number {
-        Some(nonce) if *nonce != remembered.nonce => Standing::Outdated,
-        Some(_) | None => Standing::Newer,
+        Some(nonce) if *nonce != remembered.nonce => MarkerCheck::Outdated,
+        Some(_) | None => MarkerCheck::Newer,
     }
 }
 
@@ -80,7 +80,7 @@ pub fn judge(remembered: Option<Mark>, shown: &Marks) -> Standing {
 /// That takes a majority of each voter set, counting this peer. Any two such majorities share a
 /// voter, which may be this peer.
 #[must_use]
-pub fn is_enough(voters: &[BTreeSet<u64>], own: u64, noted: &BTreeSet<u64>) -> bool {
+pub fn has_marker_quorum(voters: &[BTreeSet<u64>], own: u64, noted: &BTreeSet<u64>) -> bool {
     voters.iter().all(|set| {
         let counted = set.iter().filter(|id| **id == own || noted.contains(id)).count();
         2 * counted > set.len() || set.is_empty()
@@ -91,7 +91,7 @@ pub fn is_enough(voters: &[BTreeSet<u64>], own: u64, noted: &BTreeSet<u64>) -> b
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{EARLIER_MARKS_MAX, Mark, Marks, Standing, is_enough, judge};
+    use super::{EARLIER_MARKS_MAX, Mark, MarkerCheck, Marks, check_markers, has_marker_quorum};
 
     /// Returns the history of a directory that generated these nonces.
     fn marks(nonces: impl IntoIterator<Item = u64>) -> Marks {
@@ -101,60 +101,63 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_starts_again_is_believed() {
-        assert_eq!(judge(None, &marks([1])), Standing::Newer);
+    fn accepts_a_restarted_peer() {
+        assert_eq!(check_markers(None, &marks([1])), MarkerCheck::Newer);
         let mut remembered = marks([1]).latest;
-        assert_eq!(judge(Some(remembered), &marks([1])), Standing::Current);
+        assert_eq!(check_markers(Some(remembered), &marks([1])), MarkerCheck::Current);
         let later = marks([1, 2]);
-        assert_eq!(judge(Some(remembered), &later), Standing::Newer);
+        assert_eq!(check_markers(Some(remembered), &later), MarkerCheck::Newer);
         // Some restarts were not observed.
-        assert_eq!(judge(Some(remembered), &marks([1, 2, 3, 4])), Standing::Newer);
+        assert_eq!(check_markers(Some(remembered), &marks([1, 2, 3, 4])), MarkerCheck::Newer);
         remembered = later.latest;
-        assert_eq!(judge(Some(remembered), &marks([1, 2, 3])), Standing::Newer);
+        assert_eq!(check_markers(Some(remembered), &marks([1, 2, 3])), MarkerCheck::Newer);
     }
 
     #[test]
-    fn a_copy_that_was_put_back_is_outdated_however_often_it_starts() {
+    fn detects_a_restored_copy_after_any_number_of_restarts() {
         // The copy was made after the second start, and the original was seen at the third.
         let seen = Some(marks([1, 2, 3]).latest);
-        assert_eq!(judge(seen, &marks([1, 2])), Standing::Outdated);
+        assert_eq!(check_markers(seen, &marks([1, 2])), MarkerCheck::Outdated);
         for starts in 1..EARLIER_MARKS_MAX as u64 {
             let restored = marks([1, 2].into_iter().chain(100..100 + starts));
-            assert_eq!(judge(seen, &restored), Standing::Outdated, "{starts} starts");
+            assert_eq!(check_markers(seen, &restored), MarkerCheck::Outdated, "{starts} starts");
         }
         // An empty directory with the same id is outdated too.
-        assert_eq!(judge(seen, &marks([9])), Standing::Outdated);
+        assert_eq!(check_markers(seen, &marks([9])), MarkerCheck::Outdated);
     }
 
     #[test]
-    fn a_peer_with_the_marks_of_its_own_copy_is_not_outdated() {
+    fn accepts_a_restored_copy_that_lost_nothing() {
         // The directory was copied and restored before anything changed.
-        assert_eq!(judge(Some(marks([1, 2]).latest), &marks([1, 2, 3])), Standing::Newer);
+        assert_eq!(
+            check_markers(Some(marks([1, 2]).latest), &marks([1, 2, 3])),
+            MarkerCheck::Newer
+        );
     }
 
     #[test]
-    fn what_was_heard_too_long_ago_cannot_be_compared() {
+    fn trusts_a_peer_when_the_remembered_marker_is_too_old() {
         let all = marks(0..200);
         assert_eq!(all.earlier.len(), EARLIER_MARKS_MAX);
         let earliest = 199 - EARLIER_MARKS_MAX as u64;
         let at = |number, nonce| Some(Mark { number, nonce });
-        assert_eq!(judge(at(earliest, earliest), &all), Standing::Newer);
-        assert_eq!(judge(at(earliest, 7_777), &all), Standing::Outdated);
-        assert_eq!(judge(at(earliest - 1, 7_777), &all), Standing::Newer);
+        assert_eq!(check_markers(at(earliest, earliest), &all), MarkerCheck::Newer);
+        assert_eq!(check_markers(at(earliest, 7_777), &all), MarkerCheck::Outdated);
+        assert_eq!(check_markers(at(earliest - 1, 7_777), &all), MarkerCheck::Newer);
         // Inconsistent histories must not cause a panic.
         let odd = Marks { latest: Mark { number: 1, nonce: 1 }, earlier: vec![2; 5] };
-        assert_eq!(judge(at(0, 2), &odd), Standing::Newer);
+        assert_eq!(check_markers(at(0, 2), &odd), MarkerCheck::Newer);
         let last = Marks { latest: Mark { number: u64::MAX, nonce: 1 }, earlier: Vec::new() };
-        assert_eq!(judge(at(0, 2), &last), Standing::Newer);
+        assert_eq!(check_markers(at(0, 2), &last), MarkerCheck::Newer);
         assert_eq!(last.next(4).latest, Mark { number: u64::MAX, nonce: 4 });
     }
 
     #[test]
-    fn a_majority_of_each_set_of_voters_is_enough() {
+    fn needs_a_majority_of_each_voter_set() {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>();
         let enough = |voters: &[&[u64]], noted: &[u64]| {
             let voters: Vec<_> = voters.iter().map(|ids| set(ids)).collect();
-            is_enough(&voters, 1, &set(noted))
+            has_marker_quorum(&voters, 1, &set(noted))
         };
         assert!(enough(&[], &[]) && enough(&[&[]], &[]) && enough(&[&[1]], &[]));
         assert!(!enough(&[&[1, 2]], &[]) && enough(&[&[1, 2]], &[2]));

@@ -7,7 +7,7 @@ use core::time::Duration;
 
 /// A peer's recent contact with its leader or quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Touch {
+pub struct QuorumContact {
     /// Time since it heard from a leader, or `None` if it has not since startup.
     pub leader: Option<Duration>,
     /// On the leader, time since a quorum responded. `None` on other peers and before the first
@@ -19,7 +19,7 @@ pub struct Touch {
 
 /// The reason that a peer cannot reach consensus.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OutOfTouch {
+pub enum NoQuorum {
     /// It has not heard from a leader since startup.
     #[error("this peer has had no contact with a cluster leader since it started")]
     NoLeader,
@@ -31,23 +31,23 @@ pub enum OutOfTouch {
     Unanswered { unanswered: Duration },
 }
 
-impl Touch {
+impl QuorumContact {
     /// Checks that the peer can reach consensus. The timeout must exceed the duration of an
     /// election, so that an election does not count as a failure.
     ///
     /// # Errors
-    /// [`OutOfTouch`]
-    pub fn check(&self, patience: Duration) -> Result<(), OutOfTouch> {
+    /// [`NoQuorum`]
+    pub fn check(&self, timeout: Duration) -> Result<(), NoQuorum> {
         // A new leader may not have heard from its quorum yet, so its last leader contact counts
         // too.
         let heard = [self.leader, self.quorum].into_iter().flatten().min();
         match heard {
-            None => return Err(OutOfTouch::NoLeader),
-            Some(silent) if silent > patience => return Err(OutOfTouch::Silent { silent }),
+            None => return Err(NoQuorum::NoLeader),
+            Some(silent) if silent > timeout => return Err(NoQuorum::Silent { silent }),
             Some(_) => {}
         }
         match self.unanswered {
-            Some(unanswered) if unanswered > patience => Err(OutOfTouch::Unanswered { unanswered }),
+            Some(unanswered) if unanswered > timeout => Err(NoQuorum::Unanswered { unanswered }),
             Some(_) | None => Ok(()),
         }
     }
@@ -73,7 +73,7 @@ pub fn quorum_silence(voters: impl IntoIterator<Item = Option<Duration>>) -> Opt
 ///
 /// Source: D. Ongaro, Consensus: Bridging Theory and Practice, 2014, section 6.2.
 #[must_use]
-pub fn keeps_quiet(silence: Duration, election: Duration) -> bool {
+pub fn should_pause_sending(silence: Duration, election: Duration) -> bool {
     silence.as_nanos() / election.as_nanos().max(1) % 5 >= 2
 }
 
@@ -81,9 +81,9 @@ pub fn keeps_quiet(silence: Duration, election: Duration) -> bool {
 mod tests {
     use core::time::Duration;
 
-    use super::{OutOfTouch, Touch, keeps_quiet, quorum_silence};
+    use super::{NoQuorum, QuorumContact, quorum_silence, should_pause_sending};
 
-    const PATIENCE: Duration = Duration::from_secs(4);
+    const TIMEOUT: Duration = Duration::from_secs(4);
 
     fn s(seconds: u64) -> Duration {
         Duration::from_secs(seconds)
@@ -93,14 +93,15 @@ mod tests {
         leader: Option<u64>,
         quorum: Option<u64>,
         unanswered: Option<u64>,
-    ) -> Result<(), OutOfTouch> {
+    ) -> Result<(), NoQuorum> {
         let [leader, quorum, unanswered] = [leader, quorum, unanswered].map(|at| at.map(s));
-        Touch { leader, quorum, unanswered }.check(PATIENCE)
+        QuorumContact { leader, quorum, unanswered }.check(TIMEOUT)
     }
 
     #[test]
-    fn a_leader_without_answers_keeps_quiet_for_longer_than_an_election_and_then_tries_again() {
-        let quiet: Vec<u64> = (0..11).filter(|silence| keeps_quiet(s(*silence), s(1))).collect();
+    fn isolated_leader_pauses_for_an_election_and_then_retries() {
+        let quiet: Vec<u64> =
+            (0..11).filter(|silence| should_pause_sending(s(*silence), s(1))).collect();
         assert_eq!(quiet, [2, 3, 4, 7, 8, 9]);
     }
 
@@ -116,20 +117,20 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_in_touch_by_a_leader_or_as_one() {
-        assert_eq!(check(None, None, None), Err(OutOfTouch::NoLeader));
+    fn contact_comes_from_a_leader_or_a_quorum() {
+        assert_eq!(check(None, None, None), Err(NoQuorum::NoLeader));
         assert_eq!(check(Some(1), None, None), Ok(()));
         assert_eq!(check(None, Some(0), None), Ok(()));
-        assert_eq!(check(Some(5), None, None), Err(OutOfTouch::Silent { silent: s(5) }));
-        assert_eq!(check(Some(9), Some(5), None), Err(OutOfTouch::Silent { silent: s(5) }));
+        assert_eq!(check(Some(5), None, None), Err(NoQuorum::Silent { silent: s(5) }));
+        assert_eq!(check(Some(9), Some(5), None), Err(NoQuorum::Silent { silent: s(5) }));
         // A new leader whose followers have not responded yet.
         assert_eq!(check(Some(2), None, None), Ok(()));
     }
 
     #[test]
-    fn a_leader_without_a_quorum_answers_nobody() {
-        assert_eq!(check(Some(0), None, Some(4)), Ok(()), "an election takes as long");
+    fn unanswered_requests_reveal_a_leader_without_quorum() {
+        assert_eq!(check(Some(0), None, Some(4)), Ok(()), "an election can take this long");
         let unanswered = s(5);
-        assert_eq!(check(Some(0), None, Some(5)), Err(OutOfTouch::Unanswered { unanswered }));
+        assert_eq!(check(Some(0), None, Some(5)), Err(NoQuorum::Unanswered { unanswered }));
     }
 }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::mark::{Mark, Marks};
-use super::value::{Ballot, Configured, Place, Record, decode, encode};
+use super::incarnation::{Mark, Marks};
+use super::value::{Ballot, LogId, Record, StoredConfiguration, decode, encode};
 use crate::format::{Blob, FormatError, blob};
 use crate::metadata::FeatureLevel;
 use crate::record::checksum;
@@ -34,60 +34,63 @@ pub fn seal<T: Serialize>(what: &'static str, message: &T) -> Result<Bytes, Form
 /// # Errors
 /// As [`decode`], or if the checksum does not match.
 pub fn open<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, FormatError> {
-    let damaged = FormatError::Malformed { what, detail: "checksum mismatch".to_owned() };
-    let end = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or(damaged.clone())?;
+    let corrupt = FormatError::Malformed { what, detail: "checksum mismatch".to_owned() };
+    let end = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or(corrupt.clone())?;
     let (bytes, sum) = bytes.split_at(end);
     if checksum(bytes).to_be_bytes() != sum {
-        return Err(damaged);
+        return Err(corrupt);
     }
     decode(what, bytes)
 }
 
 /// A wildcard Raft id that addresses whichever directory the peer has now. It is valid only for
-/// [`Ask::Seats`].
-pub const ANYBODY: u64 = 0;
+/// [`RaftRequest::Seats`].
+pub const ANY_RAFT_ID: u64 = 0;
 
 /// A Raft request with its sender and receiver.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Letter {
+#[serde(rename = "Letter")]
+pub struct RaftEnvelope {
     /// The cluster id.
     pub cluster: [u8; 16],
     /// The sender's Raft id.
     pub from: u64,
-    /// The receiver's Raft id, or [`ANYBODY`].
+    /// The receiver's Raft id, or [`ANY_RAFT_ID`].
     pub to: u64,
     /// The request.
-    pub ask: Ask,
+    pub ask: RaftRequest,
 }
 
 /// The arguments of a vote or pre-vote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Candidacy {
+#[serde(rename = "Candidacy")]
+pub struct VoteRequest {
     /// The vote that the candidate requests.
     pub ballot: Ballot,
     /// The candidate's last log entry.
-    pub last: Option<Place>,
+    pub last: Option<LogId>,
     /// Whether the leader requested this election, which overrides its lease.
     pub transfer: bool,
 }
 
 /// A request between Raft members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ask {
+#[serde(rename = "Ask")]
+pub enum RaftRequest {
     /// Raft's AppendEntries. Without entries, it is a heartbeat.
     Append {
         /// The leader's vote.
         ballot: Ballot,
         /// The entry that must precede the new ones, or `None` at the start of the log.
-        previous: Option<Place>,
+        previous: Option<LogId>,
         entries: Vec<Record>,
         /// The last committed entry.
-        committed: Option<Place>,
+        committed: Option<LogId>,
     },
     /// Raft's RequestVote.
-    Vote(Candidacy),
+    Vote(VoteRequest),
     /// Checks whether the receiver would grant a vote, without changing its state.
-    PreVote(Candidacy),
+    PreVote(VoteRequest),
     /// Transfers leadership by making a member start an election.
     Transfer {
         /// The leader's vote.
@@ -95,7 +98,7 @@ pub enum Ask {
         /// The Raft id of the intended leader.
         to: u64,
         /// The last entry that its log must contain.
-        last: Option<Place>,
+        last: Option<LogId>,
     },
     /// Sends one page of a snapshot.
     Page {
@@ -115,9 +118,9 @@ pub enum Ask {
         /// The leader's vote.
         ballot: Ballot,
         /// The last log entry included in the snapshot.
-        applied: Option<Place>,
+        applied: Option<LogId>,
         /// The membership configuration as of that entry.
-        configured: Configured,
+        configured: StoredConfiguration,
     },
     /// Forwards a command to the leader, which stamps it with its own time.
     Propose(#[serde(with = "blob")] Bytes),
@@ -130,7 +133,7 @@ pub enum Ask {
     CheckIn(Marks),
     /// Requests the member's build. Version 0.1 cannot decode this and replies `invalid`.
     Version,
-    /// Like [`Ask::ReadIndex`], with the vote that the sender held after its read began. If the two
+    /// Like [`RaftRequest::ReadIndex`], with the vote that the sender held after its read began. If the two
     /// members form a quorum, that vote confirms the leadership. Needs feature level 2.
     ReadIndexAt(Ballot),
 }
@@ -141,7 +144,7 @@ pub enum Appended {
     /// All entries were appended.
     All,
     /// Only the entries up to this one were appended.
-    Part(Option<Place>),
+    Part(Option<LogId>),
     /// The log does not contain the preceding entry.
     Conflict,
     /// The receiver has seen this higher vote.
@@ -155,41 +158,42 @@ pub struct Voted {
     pub ballot: Ballot,
     pub granted: bool,
     /// The responder's last log entry.
-    pub last: Option<Place>,
+    pub last: Option<LogId>,
 }
 
-/// The response to an [`Ask`].
+/// The response to an [`RaftRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
-    /// Response to [`Ask::Append`].
+#[serde(rename = "Answer")]
+pub enum RaftResponse {
+    /// Response to [`RaftRequest::Append`].
     Appended(Appended),
-    /// Response to [`Ask::Vote`] and [`Ask::PreVote`].
+    /// Response to [`RaftRequest::Vote`] and [`RaftRequest::PreVote`].
     Voted(Voted),
-    /// Response to [`Ask::Transfer`]: whether the receiver can take over.
+    /// Response to [`RaftRequest::Transfer`]: whether the receiver can take over.
     Transfer(bool),
-    /// Response to [`Ask::Page`]: whether it was the expected page.
+    /// Response to [`RaftRequest::Page`]: whether it was the expected page.
     Page(bool),
-    /// Response to [`Ask::Finish`]: the receiver's vote, or `None` if pages are missing.
+    /// Response to [`RaftRequest::Finish`]: the receiver's vote, or `None` if pages are missing.
     Finished(Option<Ballot>),
-    /// Response to [`Ask::Propose`]: the encoded result of the command.
+    /// Response to [`RaftRequest::Propose`]: the encoded result of the command.
     Proposed(#[serde(with = "blob")] Bytes),
-    /// Response to [`Ask::Propose`]: the outcome is unknown. It is safe to retry the same request.
+    /// Response to [`RaftRequest::Propose`]: the outcome is unknown. It is safe to retry the same request.
     InDoubt,
-    /// Response to [`Ask::ReadIndex`].
+    /// Response to [`RaftRequest::ReadIndex`].
     ReadIndex(u64),
-    /// Response to [`Ask::Propose`] and [`Ask::ReadIndex`]: nothing was done. Includes the leader's
+    /// Response to [`RaftRequest::Propose`] and [`RaftRequest::ReadIndex`]: nothing was done. Includes the leader's
     /// Raft id and peer key, if known.
     NotLeader(Option<(u64, [u8; 32])>),
     /// The request was for another directory or cluster, or its sender id is wrong.
     Misdelivered,
-    /// Response to [`Ask::Seats`]: each member's Raft id and peer key.
+    /// Response to [`RaftRequest::Seats`]: each member's Raft id and peer key.
     Seats(Vec<(u64, [u8; 32])>),
-    /// Response to [`Ask::CheckIn`]: the marker is stored durably.
+    /// Response to [`RaftRequest::CheckIn`]: the marker is stored durably.
     Noted,
-    /// Response to [`Ask::CheckIn`]: the sender's markers do not descend from this earlier one, so
+    /// Response to [`RaftRequest::CheckIn`]: the sender's markers do not descend from this earlier one, so
     /// its directory was rolled back.
     Outdated(Mark),
-    /// Response to [`Ask::Version`].
+    /// Response to [`RaftRequest::Version`].
     Version {
         /// The daemon's version.
         version: String,
@@ -200,18 +204,18 @@ pub enum Answer {
 
 #[cfg(test)]
 mod tests {
-    use super::{Ask, Letter, open, seal};
+    use super::{RaftEnvelope, RaftRequest, open, seal};
 
     #[test]
-    fn a_message_with_any_bit_flipped_is_none() {
-        let letter = Letter { cluster: [1; 16], from: 2, to: 3, ask: Ask::ReadIndex };
+    fn rejects_any_flipped_bit() {
+        let letter = RaftEnvelope { cluster: [1; 16], from: 2, to: 3, ask: RaftRequest::ReadIndex };
         let sealed = seal("letter", &letter).unwrap();
-        assert_eq!(open::<Letter>("letter", &sealed), Ok(letter));
+        assert_eq!(open::<RaftEnvelope>("letter", &sealed), Ok(letter));
         for bit in 0..8 * sealed.len() {
             let mut bytes = sealed.to_vec();
             bytes[bit / 8] ^= 1 << (bit % 8);
-            assert!(open::<Letter>("letter", &bytes).is_err(), "bit {bit}");
+            assert!(open::<RaftEnvelope>("letter", &bytes).is_err(), "bit {bit}");
         }
-        assert!(open::<Letter>("letter", &sealed[..4]).is_err());
+        assert!(open::<RaftEnvelope>("letter", &sealed[..4]).is_err());
     }
 }
