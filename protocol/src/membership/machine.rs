@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::interface::{Config, Input, MemberFacts, Output};
-use super::table::{INCARNATION_MAX, Liveness, Merged, PeerInfo, Table};
+use super::table::{INCARNATION_MAX, Liveness, MergeResult, PeerInfo, Table};
 use crate::limits::PEER_ADDRESSES_MAX;
 use crate::topology::{Epoch, ReplicaCount, Topology, TopologyPeer};
 use crate::wire::{GossipEntry, GossipState, Notice, WireError, is_address};
@@ -18,10 +18,10 @@ const DIAL_PAUSE: Duration = Duration::from_secs(2);
 
 /// Limit on connected peers that are not in the table yet. They identify themselves within a round
 /// trip, or appear in the next member list.
-pub(super) const STRANGERS_MAX: usize = 256;
+pub(super) const UNIDENTIFIED_MAX: usize = 256;
 
 /// Peers notified directly of a departure. Gossip informs the rest.
-const FAREWELLS_MAX: usize = 16;
+const LEAVE_NOTICES_MAX: usize = 16;
 
 /// The failure detector and peer table of one peer.
 #[derive(Clone, Debug)]
@@ -33,7 +33,7 @@ pub struct Membership {
     /// The member list, once known. The table then holds exactly these peers and this one.
     pub(super) listed: Option<BTreeMap<PeerId, MemberFacts>>,
     /// Connected peers that are not in the table yet.
-    pub(super) strangers: BTreeSet<PeerId>,
+    pub(super) unidentified: BTreeSet<PeerId>,
     /// The last peer included in the rotating part of a message.
     pub(super) cursor: Option<PeerId>,
     /// When the next round is due.
@@ -57,9 +57,19 @@ impl Membership {
         own.incarnation = own.incarnation.min(INCARNATION_MAX);
         let mut table = Table::default();
         table.insert(now, PeerInfo::new(own, Liveness::Alive, now));
-        let (strangers, listed, cursor, last_round) = (BTreeSet::new(), None, None, None);
+        let (unidentified, listed, cursor, last_round) = (BTreeSet::new(), None, None, None);
         let round_at = now;
-        Ok(Self { own: id, config, prng, table, listed, strangers, cursor, round_at, last_round })
+        Ok(Self {
+            own: id,
+            config,
+            prng,
+            table,
+            listed,
+            unidentified,
+            cursor,
+            round_at,
+            last_round,
+        })
     }
 
     /// Replaces the configuration, from the next round on.
@@ -71,7 +81,7 @@ impl Membership {
     /// if it is already known, has left, is not a member or fails [`GossipEntry::validate`].
     pub fn remember(&mut self, now: Instant, entry: GossipEntry) {
         let known = self.table.records.contains_key(&entry.peer);
-        let Some(entry) = self.agreed(entry) else { return };
+        let Some(entry) = self.apply_member_list(entry) else { return };
         if !known && entry.state == GossipState::Alive && entry.validate().is_ok() {
             self.table.merge(now, entry, false);
         }
@@ -86,9 +96,9 @@ impl Membership {
         match input {
             Input::Tick => self.tick(now, out),
             Input::Gossip { from, entries, answer } => {
-                self.listen(now, from, entries, answer, out);
+                self.on_gossip(now, from, entries, answer, out);
             }
-            Input::Contact { peer } => self.greet(now, peer, out),
+            Input::Contact { peer } => self.on_contact(now, peer, out),
             Input::Disconnected { peer } => {
                 self.disconnect(peer);
                 self.dial(now, peer, out);
@@ -104,8 +114,8 @@ impl Membership {
                 own.addresses = addresses;
                 own.addresses.retain(|address| is_address(address));
                 own.addresses.truncate(PEER_ADDRESSES_MAX);
-                let own = self.agreed(own.clone()).unwrap_or(own);
-                self.restate(now, own, out);
+                let own = self.apply_member_list(own.clone()).unwrap_or(own);
+                self.update_own(now, own, out);
             }
             Input::Members { members } => self.set_members(now, members, out),
             Input::Leave => self.leave(now, out),
@@ -155,9 +165,9 @@ impl Membership {
         Topology::new(Epoch(twox_hash::XxHash3_64::oneshot(&bytes) >> 11), replicas, peers)
     }
 
-    // ---- What others do --------------------------------------------------------------------
+    // ---- Remote events ---------------------------------------------------------------------
 
-    fn listen(
+    fn on_gossip(
         &mut self,
         now: Instant,
         from: PeerId,
@@ -165,7 +175,7 @@ impl Membership {
         answer: bool,
         out: &mut Vec<Output>,
     ) {
-        if from == self.own || !self.may_be_heard(from) {
+        if from == self.own || !self.may_gossip(from) {
             return;
         }
         let incarnation_of = |table: &Table| table.records.get(&from).map(|r| r.info.incarnation);
@@ -177,16 +187,16 @@ impl Membership {
                 self.refute(&entry);
                 continue;
             }
-            let Some(entry) = self.agreed(entry) else { continue };
+            let Some(entry) = self.apply_member_list(entry) else { continue };
             let merged = self.table.merge(now, entry, peer == from);
             if let Some(record) = self.table.records.get_mut(&peer)
-                && self.strangers.remove(&peer)
+                && self.unidentified.remove(&peer)
             {
                 record.connected = true;
             }
             topology |= merged.topology;
             outdated |= merged.outdated && peer == from;
-            report(peer, Merged { topology: false, ..merged }, out);
+            report(peer, MergeResult { topology: false, ..merged }, out);
         }
         if topology && self.listed.is_none() {
             out.push(Output::TopologyChanged);
@@ -198,7 +208,7 @@ impl Membership {
         }
         let after = incarnation_of(&self.table);
         if answer && after.is_some() && after != before {
-            self.welcome(now, from, out);
+            self.send_full_table(now, from, out);
         } else if answer {
             let notice = Notice::Gossip { entries: self.select(now, 1), answer: false };
             out.push(Output::Send { to: from, notice });
@@ -206,25 +216,25 @@ impl Membership {
     }
 
     /// Raises this peer's incarnation above a gossiped entry for it that it did not produce.
-    fn refute(&mut self, told: &GossipEntry) {
+    fn refute(&mut self, gossiped: &GossipEntry) {
         let Some(record) = self.table.records.get_mut(&self.own) else { return };
         let own = &mut record.info;
-        let foreign = told.state == GossipState::Left || told.heartbeat > own.heartbeat;
-        let later = told.incarnation > own.incarnation;
+        let foreign = gossiped.state == GossipState::Left || gossiped.heartbeat > own.heartbeat;
+        let later = gossiped.incarnation > own.incarnation;
         // Every peer would reject an incarnation above the maximum.
-        let believed = told.incarnation < INCARNATION_MAX;
-        if believed && (later || (told.incarnation == own.incarnation && foreign)) {
-            own.incarnation = told.incarnation.saturating_add(1);
+        let is_in_range = gossiped.incarnation < INCARNATION_MAX;
+        if is_in_range && (later || (gossiped.incarnation == own.incarnation && foreign)) {
+            own.incarnation = gossiped.incarnation.saturating_add(1);
         }
     }
 
-    pub(super) fn greet(&mut self, now: Instant, peer: PeerId, out: &mut Vec<Output>) {
+    pub(super) fn on_contact(&mut self, now: Instant, peer: PeerId, out: &mut Vec<Output>) {
         if peer == self.own {
             return;
         }
-        if !self.may_be_heard(peer) {
-            if self.strangers.len() < STRANGERS_MAX {
-                self.strangers.insert(peer);
+        if !self.may_gossip(peer) {
+            if self.unidentified.len() < UNIDENTIFIED_MAX {
+                self.unidentified.insert(peer);
             }
             return;
         }
@@ -239,8 +249,8 @@ impl Membership {
                     }
                 }
             }
-            None if self.strangers.len() < STRANGERS_MAX => {
-                self.strangers.insert(peer);
+            None if self.unidentified.len() < UNIDENTIFIED_MAX => {
+                self.unidentified.insert(peer);
             }
             None => {}
         }
@@ -249,7 +259,7 @@ impl Membership {
     }
 
     fn disconnect(&mut self, peer: PeerId) {
-        self.strangers.remove(&peer);
+        self.unidentified.remove(&peer);
         if let Some(record) = self.table.records.get_mut(&peer) {
             record.connected = false;
         }
@@ -265,19 +275,19 @@ impl Membership {
 
     pub(super) fn dial(&mut self, now: Instant, peer: PeerId, out: &mut Vec<Output>) {
         let Some(record) = self.table.records.get_mut(&peer) else { return };
-        let lately = record.dialled.is_some_and(|at| now.since(at) < DIAL_PAUSE);
-        if peer != self.own && !lately && record.info.liveness != Liveness::Left {
+        let is_recent = record.dialled.is_some_and(|at| now.since(at) < DIAL_PAUSE);
+        if peer != self.own && !is_recent && record.info.liveness != Liveness::Left {
             record.dialled = Some(now);
             out.push(Output::Dial { peer, addresses: record.info.addresses.clone() });
         }
     }
 
-    // ---- This peer itself ------------------------------------------------------------------
+    // ---- Local changes ---------------------------------------------------------------------
 
     fn leave(&mut self, now: Instant, out: &mut Vec<Output>) {
         let mut own = self.own_info().to_entry();
         own.state = GossipState::Left;
-        self.restate(now, own.clone(), out);
+        self.update_own(now, own.clone(), out);
         let mut connected: Vec<PeerId> = self
             .table
             .records
@@ -286,14 +296,19 @@ impl Membership {
             .map(|record| record.info.id)
             .collect();
         self.prng.shuffle(&mut connected);
-        for to in connected.into_iter().take(FAREWELLS_MAX) {
+        for to in connected.into_iter().take(LEAVE_NOTICES_MAX) {
             let notice = Notice::Gossip { entries: vec![own.clone()], answer: false };
             out.push(Output::Send { to, notice });
         }
     }
 
     /// Replaces this peer's own gossip entry.
-    pub(super) fn restate(&mut self, now: Instant, mut entry: GossipEntry, out: &mut Vec<Output>) {
+    pub(super) fn update_own(
+        &mut self,
+        now: Instant,
+        mut entry: GossipEntry,
+        out: &mut Vec<Output>,
+    ) {
         entry.heartbeat = entry.heartbeat.saturating_add(1);
         let liveness = match entry.state {
             GossipState::Alive => Liveness::Alive,
@@ -302,12 +317,16 @@ impl Membership {
         let is_listed = self.listed.is_some();
         if let Some(record) = self.table.records.get_mut(&self.own) {
             let merged = record.update(now, PeerInfo::new(entry, liveness, now));
-            report(self.own, Merged { topology: merged.topology && !is_listed, ..merged }, out);
+            report(
+                self.own,
+                MergeResult { topology: merged.topology && !is_listed, ..merged },
+                out,
+            );
         }
     }
 
     pub(super) fn own_info(&self) -> &PeerInfo {
-        self.get(self.own).expect("a machine's table holds its own peer")
+        self.get(self.own).expect("the table always contains this peer")
     }
 
     fn has_left(&self) -> bool {
@@ -315,7 +334,7 @@ impl Membership {
     }
 }
 
-fn report(peer: PeerId, merged: Merged, out: &mut Vec<Output>) {
+fn report(peer: PeerId, merged: MergeResult, out: &mut Vec<Output>) {
     if merged.changed {
         out.push(Output::Changed { peer });
     }

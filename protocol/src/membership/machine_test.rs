@@ -24,7 +24,7 @@ fn step(machine: &mut Membership, now: Instant, input: Input) -> Vec<Output> {
     out
 }
 
-fn told(from: u32, entries: Vec<GossipEntry>) -> Input {
+fn gossip(from: u32, entries: Vec<GossipEntry>) -> Input {
     Input::Gossip { from: id(from), entries, answer: false }
 }
 
@@ -46,37 +46,37 @@ fn run(machine: &mut Membership, end: Instant) -> Vec<Output> {
 }
 
 #[test]
-fn a_peer_told_of_by_others_is_suspected_until_its_heartbeat_rises() {
+fn indirectly_known_peer_is_suspect_until_its_heartbeat_rises() {
     let mut machine = machine();
-    let out = step(&mut machine, ms(1), told(1, vec![beat(1, 1), beat(2, 1)]));
+    let out = step(&mut machine, ms(1), gossip(1, vec![beat(1, 1), beat(2, 1)]));
     assert_eq!(liveness(&machine, 1), Some(Liveness::Alive));
     assert_eq!(liveness(&machine, 2), Some(Liveness::Suspect));
     let changed = |number| Output::Changed { peer: id(number) };
     assert_eq!(out, [changed(1), changed(2), Output::TopologyChanged]);
 
-    assert_eq!(step(&mut machine, ms(2), told(1, vec![beat(2, 1)])), []);
-    assert_eq!(step(&mut machine, ms(3), told(1, vec![beat(2, 2)])), [changed(2)]);
+    assert_eq!(step(&mut machine, ms(2), gossip(1, vec![beat(2, 1)])), []);
+    assert_eq!(step(&mut machine, ms(3), gossip(1, vec![beat(2, 2)])), [changed(2)]);
     assert_eq!(liveness(&machine, 2), Some(Liveness::Alive));
 }
 
 #[test]
-fn a_peer_that_cannot_be_reached_is_suspected_at_once_and_cleared_by_its_heartbeat() {
+fn unreachable_peer_is_suspect_until_its_next_heartbeat() {
     let mut machine = machine();
-    step(&mut machine, ms(1), told(1, vec![beat(1, 1)]));
+    step(&mut machine, ms(1), gossip(1, vec![beat(1, 1)]));
     let out = step(&mut machine, ms(2), Input::Disconnected { peer: id(1) });
     assert!(matches!(out[..], [Output::Dial { peer, .. }] if peer == id(1)), "{out:?}");
     assert_eq!(liveness(&machine, 1), Some(Liveness::Alive));
     let out = step(&mut machine, ms(3), Input::Unreachable { peer: id(1) });
     assert_eq!(out, [Output::Changed { peer: id(1) }]);
     assert_eq!(liveness(&machine, 1), Some(Liveness::Suspect));
-    step(&mut machine, ms(4), told(2, vec![beat(1, 2)]));
+    step(&mut machine, ms(4), gossip(2, vec![beat(1, 2)]));
     assert_eq!(liveness(&machine, 1), Some(Liveness::Alive));
 }
 
 #[test]
 fn silence_leads_from_alive_to_suspect_to_dead_to_forgotten() {
     let mut machine = machine();
-    step(&mut machine, ms(0), told(1, vec![beat(1, 1)]));
+    step(&mut machine, ms(0), gossip(1, vec![beat(1, 1)]));
     for (millis, expected) in [
         (2_900, Some(Liveness::Alive)),
         (3_600, Some(Liveness::Suspect)),
@@ -91,10 +91,10 @@ fn silence_leads_from_alive_to_suspect_to_dead_to_forgotten() {
 }
 
 #[test]
-fn a_peer_that_was_suspended_blames_nobody_for_its_own_silence() {
+fn local_suspension_does_not_count_as_remote_silence() {
     let mut machine = machine();
     run(&mut machine, ms(1_000));
-    step(&mut machine, ms(1_000), told(1, vec![beat(1, 1)]));
+    step(&mut machine, ms(1_000), gossip(1, vec![beat(1, 1)]));
     // Given that this peer is suspended for an hour.
     step(&mut machine, ms(3_600_000), Input::Tick);
     assert_eq!(liveness(&machine, 1), Some(Liveness::Alive));
@@ -103,7 +103,7 @@ fn a_peer_that_was_suspended_blames_nobody_for_its_own_silence() {
 }
 
 #[test]
-fn nothing_is_sent_where_there_is_no_connection() {
+fn dials_before_sending() {
     let mut machine = machine();
     machine.remember(ms(0), entry(1, 50));
     assert_eq!(liveness(&machine, 1), Some(Liveness::Suspect));
@@ -118,7 +118,7 @@ fn nothing_is_sent_where_there_is_no_connection() {
 }
 
 #[test]
-fn a_stranger_is_asked_until_it_says_who_it_is() {
+fn unidentified_peer_is_queried_until_it_identifies_itself() {
     let mut machine = machine();
     step(&mut machine, ms(0), Input::Contact { peer: id(1) });
     assert!(matches!(step(&mut machine, ms(0), Input::Tick)[..], [Output::Send { .. }]));
@@ -126,7 +126,7 @@ fn a_stranger_is_asked_until_it_says_who_it_is() {
     assert!(matches!(step(&mut machine, next, Input::Tick)[..], [Output::Send { .. }]));
     // Once it does, the existing connection is reused.
     let mut known = machine.clone();
-    step(&mut known, next, told(1, vec![beat(1, 1)]));
+    step(&mut known, next, gossip(1, vec![beat(1, 1)]));
     let out = step(&mut known, machine.next_deadline(), Input::Tick);
     assert!(matches!(out[..], [Output::Send { .. }]), "{out:?}");
     // If it disconnects instead, it is forgotten.
@@ -136,10 +136,10 @@ fn a_stranger_is_asked_until_it_says_who_it_is() {
 }
 
 #[test]
-fn a_newcomer_is_told_of_everybody_and_an_acquaintance_of_some() {
+fn new_peer_gets_the_full_table_and_known_peers_a_part() {
     let mut machine = machine();
     for number in 10..110 {
-        step(&mut machine, ms(1), told(number, vec![beat(number, 1)]));
+        step(&mut machine, ms(1), gossip(number, vec![beat(number, 1)]));
     }
     let ask =
         |heartbeat| Input::Gossip { from: id(1), entries: vec![beat(1, heartbeat)], answer: true };
@@ -150,9 +150,9 @@ fn a_newcomer_is_told_of_everybody_and_an_acquaintance_of_some() {
         });
         notices.collect::<Vec<_>>()
     };
-    let welcome = sent(step(&mut machine, ms(2), ask(1)));
-    assert_eq!(welcome.len(), 3);
-    let mut peers: Vec<PeerId> = welcome.iter().flatten().map(|entry| entry.peer).collect();
+    let send_full_table = sent(step(&mut machine, ms(2), ask(1)));
+    assert_eq!(send_full_table.len(), 3);
+    let mut peers: Vec<PeerId> = send_full_table.iter().flatten().map(|entry| entry.peer).collect();
     peers.sort_unstable();
     peers.dedup();
     assert_eq!(peers.len(), 102);
@@ -165,56 +165,56 @@ fn a_newcomer_is_told_of_everybody_and_an_acquaintance_of_some() {
         assert_eq!(answer[0][0].peer, id(0));
         heard.extend(answer[0].iter().map(|entry| entry.peer));
     }
-    assert_eq!(heard.len(), 102, "four answers of forty tell of all hundred and two");
+    assert_eq!(heard.len(), 102, "four responses of 40 cover all 102 peers");
 }
 
 #[test]
-fn a_silent_peer_is_told_of_however_much_news_there_is() {
+fn silent_peer_is_gossiped_despite_many_updates() {
     let mut machine = machine();
     let mut numbers: Vec<u32> = (10..111).collect();
     numbers.sort_unstable_by_key(|number| id(*number));
     let silent = numbers.pop().unwrap();
-    step(&mut machine, ms(1), told(silent, vec![beat(silent, 1)]));
-    let mut told_of_it = 0;
+    step(&mut machine, ms(1), gossip(silent, vec![beat(silent, 1)]));
+    let mut mentions = 0;
     for heartbeat in 1..41 {
         for number in &numbers {
-            step(&mut machine, ms(2), told(*number, vec![beat(*number, heartbeat)]));
+            step(&mut machine, ms(2), gossip(*number, vec![beat(*number, heartbeat)]));
         }
         let mut out = Vec::new();
         let from = id(numbers[0]);
         machine.handle(ms(2), Input::Gossip { from, entries: vec![], answer: true }, &mut out);
         let Some(Output::Send { notice: Notice::Gossip { entries, .. }, .. }) = out.pop() else {
-            panic!("no answer");
+            panic!("no response");
         };
-        told_of_it += u32::from(entries.iter().any(|entry| entry.peer == id(silent)));
+        mentions += u32::from(entries.iter().any(|entry| entry.peer == id(silent)));
     }
     // Ten entries of each response rotate through the 101 peers.
-    assert!(told_of_it >= 3, "{told_of_it}");
+    assert!(mentions >= 3, "{mentions}");
 }
 
 #[test]
-fn words_put_into_its_mouth_make_a_peer_take_a_higher_incarnation() {
+fn refutes_false_gossip_with_a_higher_incarnation() {
     let foreign = [
         GossipEntry { heartbeat: 1_000_000, ..entry(0, 100) },
         entry(0, 150),
         GossipEntry { state: GossipState::Left, ..entry(0, 100) },
     ];
-    for words in foreign {
+    for claim in foreign {
         let mut machine = machine();
-        let expected = words.incarnation + 1;
-        step(&mut machine, ms(1), told(1, vec![words]));
+        let expected = claim.incarnation + 1;
+        step(&mut machine, ms(1), gossip(1, vec![claim]));
         assert_eq!(machine.get(id(0)).unwrap().incarnation, expected);
         assert_eq!(liveness(&machine, 0), Some(Liveness::Alive));
     }
     let mut machine = machine();
-    step(&mut machine, ms(1), told(1, vec![entry(0, 99), entry(0, 100), entry(0, u64::MAX)]));
+    step(&mut machine, ms(1), gossip(1, vec![entry(0, 99), entry(0, 100), entry(0, u64::MAX)]));
     assert_eq!(machine.get(id(0)).unwrap().incarnation, 100);
 }
 
 #[test]
-fn invented_peers_fill_no_more_than_the_table() {
+fn table_size_is_bounded() {
     let mut machine = machine();
-    step(&mut machine, ms(0), told(1, vec![entry(1, u64::MAX)]));
+    step(&mut machine, ms(0), gossip(1, vec![entry(1, u64::MAX)]));
     assert_eq!(liveness(&machine, 1), None);
     // Given more peers than the limit, one of which has left.
     let invent = |number| {
@@ -226,15 +226,15 @@ fn invented_peers_fill_no_more_than_the_table() {
     };
     let most = u32::try_from(CLUSTER_PEERS_MAX).unwrap();
     for number in 1..most + 50 {
-        step(&mut machine, ms(1), told(1, vec![invent(number)]));
+        step(&mut machine, ms(1), gossip(1, vec![invent(number)]));
     }
     assert_eq!(machine.peers().count(), CLUSTER_PEERS_MAX);
-    assert_eq!(liveness(&machine, 5), None, "room is made by forgetting who left");
+    assert_eq!(liveness(&machine, 5), None, "a departed peer is evicted first");
     assert!(machine.get(id(0)).is_some());
 }
 
 #[test]
-fn facts_of_its_own_are_checked_and_told() {
+fn own_attributes_are_validated_and_reported() {
     let mut machine = machine();
     let before = machine.topology(ReplicaCount::new(3).unwrap()).epoch();
     let addresses = vec!["nonsense".to_owned(), "/ip4/1.2.3.4/udp/1/quic-v1".to_owned()];
@@ -246,19 +246,23 @@ fn facts_of_its_own_are_checked_and_told() {
 }
 
 #[test]
-fn who_starts_again_with_its_clock_set_back_is_told_of_its_past() {
+fn peer_with_an_older_incarnation_is_told_the_newer_one() {
     let mut machine = machine();
-    step(&mut machine, ms(1), told(1, vec![beat(1, 9)]));
-    assert_eq!(step(&mut machine, ms(2), told(1, vec![beat(1, 8)])), [], "overtaken, no more");
-    let out = step(&mut machine, ms(3), told(1, vec![entry(1, 50)]));
+    step(&mut machine, ms(1), gossip(1, vec![beat(1, 9)]));
+    assert_eq!(
+        step(&mut machine, ms(2), gossip(1, vec![beat(1, 8)])),
+        [],
+        "a reordered message needs no reply"
+    );
+    let out = step(&mut machine, ms(3), gossip(1, vec![entry(1, 50)]));
     let notice = Notice::Gossip { entries: vec![beat(1, 9)], answer: false };
     assert_eq!(out, [Output::Send { to: id(1), notice }]);
 }
 
 #[test]
-fn who_left_is_silent() {
+fn departed_peer_stops_gossiping() {
     let mut machine = machine();
-    step(&mut machine, ms(1), told(1, vec![beat(1, 1)]));
+    step(&mut machine, ms(1), gossip(1, vec![beat(1, 1)]));
     step(&mut machine, ms(1), Input::Contact { peer: id(1) });
     let out = step(&mut machine, ms(2), Input::Leave);
     assert!(out.iter().any(|output| matches!(output, Output::Send { .. })));
@@ -288,7 +292,7 @@ fn inputs() -> impl Strategy<Value = Input> {
 
 proptest! {
     #[test]
-    fn no_order_of_inputs_breaks_the_table(
+    fn invariants_hold_for_any_input_order(
         steps in prop::collection::vec((0u64..4_000, inputs()), 0..60),
     ) {
         let mut machine = machine();

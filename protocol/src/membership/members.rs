@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::interface::{MemberFacts, Output};
-use super::machine::{Membership, STRANGERS_MAX};
+use super::machine::{Membership, UNIDENTIFIED_MAX};
 use super::table::{Liveness, PeerInfo};
 use crate::limits::{CLUSTER_PEERS_MAX, PEER_ADDRESSES_MAX};
 use crate::wire::{GossipEntry, GossipState, is_address};
@@ -27,18 +27,18 @@ impl Membership {
         for (peer, record) in self.table.records.extract_if(.., |peer, _| removed(peer)) {
             out.push(Output::Changed { peer });
             // Remember the connection, in case the peer is added again before it closes.
-            if record.connected && self.strangers.len() < STRANGERS_MAX {
-                self.strangers.insert(peer);
+            if record.connected && self.unidentified.len() < UNIDENTIFIED_MAX {
+                self.unidentified.insert(peer);
             }
         }
         for facts in listed.values() {
             self.set_member(now, facts, out);
         }
         let met: Vec<PeerId> =
-            self.strangers.extract_if(.., |peer| listed.contains_key(peer)).collect();
+            self.unidentified.extract_if(.., |peer| listed.contains_key(peer)).collect();
         self.listed = Some(listed);
         for peer in met {
-            self.greet(now, peer, out);
+            self.on_contact(now, peer, out);
         }
     }
 
@@ -47,14 +47,14 @@ impl Membership {
         let mut is_changed = false;
         if peer == self.own {
             let mut own = self.own_info().to_entry();
-            facts.overrule(&mut own);
+            facts.override_entry(&mut own);
             if own != self.own_info().to_entry() {
                 // Gossip the corrected entry.
-                self.restate_silently(now, own);
+                self.update_own_silently(now, own);
                 is_changed = true;
             }
         } else if !self.table.records.contains_key(&peer) {
-            self.table.insert(now, facts.unheard(now));
+            self.table.insert(now, facts.initial_info(now));
             is_changed = true;
         }
         let Some(record) = self.table.records.get_mut(&peer) else { return };
@@ -76,29 +76,29 @@ impl Membership {
         }
     }
 
-    fn restate_silently(&mut self, now: Instant, entry: GossipEntry) {
+    fn update_own_silently(&mut self, now: Instant, entry: GossipEntry) {
         // The caller reports the change.
-        self.restate(now, entry, &mut Vec::new());
+        self.update_own(now, entry, &mut Vec::new());
     }
 
     /// Returns whether a peer may take part in the gossip.
-    pub(super) fn may_be_heard(&self, peer: PeerId) -> bool {
+    pub(super) fn may_gossip(&self, peer: PeerId) -> bool {
         self.listed.as_ref().is_none_or(|listed| listed.contains_key(&peer))
     }
 
     /// Filters a gossiped entry. Without a member list, it is accepted as it is. With one, only
     /// members' entries are accepted, and only for their state and addresses.
-    pub(super) fn agreed(&self, mut entry: GossipEntry) -> Option<GossipEntry> {
+    pub(super) fn apply_member_list(&self, mut entry: GossipEntry) -> Option<GossipEntry> {
         let Some(listed) = &self.listed else { return Some(entry) };
         let facts = listed.get(&entry.peer)?;
-        facts.overrule(&mut entry);
+        facts.override_entry(&mut entry);
         (entry.state == GossipState::Alive).then_some(entry)
     }
 }
 
 impl MemberFacts {
     /// Replaces the gossiped attributes with the committed ones.
-    fn overrule(&self, entry: &mut GossipEntry) {
+    fn override_entry(&self, entry: &mut GossipEntry) {
         entry.name.clone_from(&self.name);
         entry.zone.clone_from(&self.zone);
         entry.capacity_bytes = self.capacity_bytes;
@@ -113,7 +113,7 @@ impl MemberFacts {
     }
 
     /// Returns the record of a member that has not been heard from. Any gossip supersedes it.
-    fn unheard(&self, now: Instant) -> PeerInfo {
+    fn initial_info(&self, now: Instant) -> PeerInfo {
         let entry = GossipEntry {
             peer: self.peer,
             incarnation: 0,

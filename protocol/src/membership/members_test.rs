@@ -42,7 +42,7 @@ fn known(machine: &Membership) -> BTreeSet<PeerId> {
     machine.peers().map(|info| info.id).collect()
 }
 
-fn told(from: u32, entries: Vec<GossipEntry>) -> Input {
+fn gossip(from: u32, entries: Vec<GossipEntry>) -> Input {
     Input::Gossip { from: id(from), entries, answer: true }
 }
 
@@ -51,7 +51,7 @@ fn beat(number: u32, heartbeat: u64) -> GossipEntry {
 }
 
 #[test]
-fn members_are_known_by_what_is_agreed_and_dialled_before_they_are_heard_of() {
+fn listed_members_are_added_and_dialled_before_any_gossip() {
     let mut machine = machine();
     let out = step(&mut machine, ms(1), list([0, 1, 2]));
     let changed = [0, 1, 2].map(|number| Output::Changed { peer: id(number) });
@@ -72,11 +72,11 @@ fn members_are_known_by_what_is_agreed_and_dialled_before_they_are_heard_of() {
 }
 
 #[test]
-fn gossip_tells_of_members_how_they_are_and_where_and_nothing_of_others() {
+fn gossip_updates_only_the_state_and_addresses_of_members() {
     let mut machine = machine();
     step(&mut machine, ms(1), list([0, 1, 2]));
     let lie = GossipEntry { capacity_bytes: 1, used_bytes: 77, ..beat(1, 5) };
-    let out = step(&mut machine, ms(2), told(1, vec![lie, beat(3, 9)]));
+    let out = step(&mut machine, ms(2), gossip(1, vec![lie, beat(3, 9)]));
     assert!(!out.contains(&Output::TopologyChanged));
     let info = machine.get(id(1)).unwrap();
     assert_eq!((info.liveness, info.used_bytes), (Liveness::Alive, 77));
@@ -84,25 +84,25 @@ fn gossip_tells_of_members_how_they_are_and_where_and_nothing_of_others() {
     assert_eq!(info.addresses, entry(1, 100).addresses);
     assert_eq!(machine.get(id(3)), None);
     // Gossip from non-members and leave notices are ignored.
-    assert_eq!(step(&mut machine, ms(3), told(3, vec![beat(3, 9), beat(2, 9)])), []);
+    assert_eq!(step(&mut machine, ms(3), gossip(3, vec![beat(3, 9), beat(2, 9)])), []);
     assert_eq!(machine.get(id(2)).unwrap().liveness, Liveness::Suspect);
     let bye = GossipEntry { state: GossipState::Left, ..beat(1, 6) };
-    step(&mut machine, ms(4), told(1, vec![bye]));
+    step(&mut machine, ms(4), gossip(1, vec![bye]));
     assert_eq!(machine.get(id(1)).unwrap().liveness, Liveness::Alive);
 }
 
 #[test]
-fn a_removed_member_is_forgotten_at_once_and_not_told_of() {
+fn removed_member_is_forgotten_and_not_gossiped() {
     let mut machine = machine();
     step(&mut machine, ms(1), list([0, 1, 2]));
     for number in [1, 2] {
         step(&mut machine, ms(2), Input::Contact { peer: id(number) });
-        step(&mut machine, ms(3), told(number, vec![beat(number, 1)]));
+        step(&mut machine, ms(3), gossip(number, vec![beat(number, 1)]));
     }
     let out = step(&mut machine, ms(4), list([0, 1]));
     assert_eq!(out, [Output::Changed { peer: id(2) }]);
     assert_eq!(machine.get(id(2)), None);
-    step(&mut machine, ms(5), told(1, vec![beat(2, 9)]));
+    step(&mut machine, ms(5), gossip(1, vec![beat(2, 9)]));
     let mut out = Vec::new();
     for _ in 0..100 {
         machine.handle(machine.next_deadline(), Input::Tick, &mut out);
@@ -116,7 +116,7 @@ fn a_removed_member_is_forgotten_at_once_and_not_told_of() {
 }
 
 #[test]
-fn a_member_whose_connection_was_there_before_it_was_listed_is_greeted() {
+fn connected_peer_gets_gossip_once_it_is_listed() {
     let mut machine = machine();
     step(&mut machine, ms(1), list([0]));
     assert_eq!(step(&mut machine, ms(2), Input::Contact { peer: id(1) }), []);
@@ -138,7 +138,7 @@ fn a_member_whose_connection_was_there_before_it_was_listed_is_greeted() {
 }
 
 #[test]
-fn a_member_is_never_forgotten_however_long_it_is_away() {
+fn offline_member_is_never_forgotten() {
     let mut machine = machine();
     step(&mut machine, ms(1), list([0, 1]));
     let end = Config::default().forget_after * 3;
@@ -186,7 +186,7 @@ fn input(prng: &mut Prng) -> Input {
 }
 
 #[test]
-fn whatever_is_told_the_table_holds_the_members_and_the_facts_agreed_on() {
+fn table_matches_the_member_list_for_any_input() {
     for seed in 0..300 {
         let (mut prng, mut machine, mut now) = (Prng::new(seed), machine(), ms(0));
         let mut listed: Option<BTreeMap<PeerId, MemberFacts>> = None;
@@ -213,7 +213,7 @@ fn whatever_is_told_the_table_holds_the_members_and_the_facts_agreed_on() {
             }
             for output in out {
                 if let Output::Send { to, .. } | Output::Dial { peer: to, .. } = output {
-                    assert!(listed.contains_key(&to), "seed {seed}: told a stranger");
+                    assert!(listed.contains_key(&to), "seed {seed}: contacted a non-member");
                 }
             }
         }

@@ -183,7 +183,7 @@ impl Network {
     }
 
     /// Returns whether every other running peer reports this liveness for `number`.
-    fn all_think(&self, number: u32, liveness: Liveness) -> bool {
+    fn all_report(&self, number: u32, liveness: Liveness) -> bool {
         let others = self.machines.iter().filter(|(peer, _)| **peer != id(number));
         others.into_iter().all(|(_, machine)| {
             machine.get(id(number)).is_some_and(|info| info.liveness == liveness)
@@ -214,7 +214,7 @@ const fn secs(count: u64) -> Duration {
 }
 
 #[test]
-fn twenty_peers_that_know_one_other_each_know_all_within_ten_seconds() {
+fn twenty_peers_converge_within_ten_seconds() {
     for (seed, loss_percent) in [(1, 0), (2, 0), (3, 10), (4, 10)] {
         let mut network = Network::new(seed, loss_percent);
         for number in 0..20 {
@@ -250,7 +250,7 @@ fn a_large_cluster_learns_of_all_members_in_few_rounds() {
 }
 
 #[test]
-#[ignore = "minutes, with optimisation"]
+#[ignore = "takes minutes even when optimised"]
 fn a_thousand_peers_learn_of_each_other_within_sixty_rounds() {
     let (mut network, took) = convergence(1, 1000);
     assert!(took <= secs(30), "{took:?}");
@@ -259,12 +259,12 @@ fn a_thousand_peers_learn_of_each_other_within_sixty_rounds() {
 }
 
 #[test]
-fn a_frozen_peer_is_suspected_and_dead_everywhere_in_the_stated_time() {
+fn frozen_peer_is_detected_within_the_timeouts() {
     for seed in 0..3 {
         let mut network = settled(seed, 20, 10);
         network.freeze(7);
-        network.run_until(secs(6), |network| network.all_think(7, Liveness::Suspect));
-        network.run_until(secs(8), |network| network.all_think(7, Liveness::Dead));
+        network.run_until(secs(6), |network| network.all_report(7, Liveness::Suspect));
+        network.run_until(secs(8), |network| network.all_report(7, Liveness::Dead));
         // It is still a member, and no other peer was declared dead.
         assert!(network.machines.values().all(|m| m.topology(three()).peers().len() == 20));
         assert!(network.deaths.iter().all(|(_, dead)| *dead == id(7)));
@@ -279,15 +279,15 @@ fn false_deaths(seed: u64, count: u32, duration: Duration) -> usize {
 }
 
 #[test]
-fn no_live_peer_is_taken_for_dead_while_a_tenth_of_the_messages_is_lost() {
+fn no_false_deaths_with_ten_percent_loss() {
     for seed in 0..2 {
         assert_eq!(false_deaths(seed, 50, secs(60)), 0, "seed {seed}");
     }
 }
 
 #[test]
-#[ignore = "minutes, with optimisation"]
-fn no_live_peer_of_fifty_is_taken_for_dead_in_ten_minutes() {
+#[ignore = "takes minutes even when optimised"]
+fn no_false_deaths_among_fifty_peers_in_ten_minutes() {
     for seed in 0..4 {
         assert_eq!(false_deaths(seed, 50, secs(600)), 0, "seed {seed}");
     }
@@ -298,7 +298,7 @@ fn a_restarted_peer_is_alive_again_even_with_its_clock_set_back() {
     for incarnation in [200, 50] {
         let mut network = settled(1, 10, 10);
         network.freeze(3);
-        network.run_until(secs(20), |network| network.all_think(3, Liveness::Dead));
+        network.run_until(secs(20), |network| network.all_report(3, Liveness::Dead));
         network.start(3, incarnation, Some(8));
         network.run_until(secs(10), |network| network.all_know_all(10));
         let heard_of = |m: &Membership| m.get(id(3)).is_some_and(|info| info.incarnation > 100);
@@ -327,19 +327,19 @@ fn a_restarted_peer_finds_the_rest_without_its_bootstrap_peer() {
 }
 
 #[test]
-fn a_good_bye_spreads_and_is_not_undone_by_old_gossip() {
+fn leave_notice_spreads_and_survives_stale_gossip() {
     for seed in 0..3 {
         let mut network = settled(seed, 20, 10);
         let old = network.machines[&id(1)].get(id(4)).unwrap().to_entry();
         network.handle(id(4), Input::Leave);
         network.run(Duration::from_millis(100));
         network.freeze(4);
-        network.run_until(secs(5), |network| network.all_think(4, Liveness::Left));
+        network.run_until(secs(5), |network| network.all_report(4, Liveness::Left));
         let stale = GossipEntry { heartbeat: old.heartbeat + 1000, ..old };
         let gossip = Input::Gossip { from: id(2), entries: vec![stale], answer: false };
         network.handle(id(1), gossip);
         network.run(secs(5));
-        assert!(network.all_think(4, Liveness::Left));
+        assert!(network.all_report(4, Liveness::Left));
         assert!(network.machines.values().all(|m| m.topology(three()).peer(id(4)).is_none()));
     }
 }

@@ -16,11 +16,11 @@ use core::time::Duration;
 /// regularly however many updates there are.
 const ROTATING_ENTRIES: usize = 10;
 /// Entries per message for recent updates. The first entry is always the sender's own.
-const NEWS_ENTRIES: usize = GOSSIP_ENTRIES_MAX - 1 - ROTATING_ENTRIES;
+const FRESH_ENTRIES: usize = GOSSIP_ENTRIES_MAX - 1 - ROTATING_ENTRIES;
 
 /// Messages used to send the whole table to a new peer. This bounds the traffic that one request
 /// can cause. Beyond a thousand peers, later rounds supply the rest.
-const WELCOME_MESSAGES_MAX: usize = 26;
+const FULL_TABLE_MESSAGES_MAX: usize = 26;
 
 /// One round in this many also contacts a dead peer, so that partitions heal. That costs one small
 /// message or dial every two seconds.
@@ -36,7 +36,7 @@ impl Membership {
         if let Some(last) = self.last_round {
             // Time in which this peer was suspended does not count as silence of the others.
             let lost = now.since(last).saturating_sub(interval * 2);
-            self.table.forgive(now, lost);
+            self.table.discount_silence(now, lost);
         }
         self.last_round = Some(now);
         // Add 10% jitter, so that peers that started together do not gossip in lockstep.
@@ -49,7 +49,7 @@ impl Membership {
         }
         let mut changed = Vec::new();
         let forgets = self.listed.is_none();
-        if self.table.judge(now, &self.config, self.own, forgets, &mut changed) {
+        if self.table.update_liveness(now, &self.config, self.own, forgets, &mut changed) {
             out.push(Output::TopologyChanged);
         }
         out.extend(changed.into_iter().map(|peer| Output::Changed { peer }));
@@ -57,11 +57,14 @@ impl Membership {
         let targets = self.targets();
         let entries = self.select(now, targets.len());
         for (index, to) in targets.into_iter().enumerate() {
-            let stranger = self.strangers.contains(&to);
-            if stranger || self.table.records.get(&to).is_some_and(|record| record.connected) {
+            let is_unidentified = self.unidentified.contains(&to);
+            if is_unidentified || self.table.records.get(&to).is_some_and(|record| record.connected)
+            {
                 // Request one response per round, so that updates also travel the other way.
-                let notice =
-                    Notice::Gossip { entries: entries.clone(), answer: index == 0 || stranger };
+                let notice = Notice::Gossip {
+                    entries: entries.clone(),
+                    answer: index == 0 || is_unidentified,
+                };
                 out.push(Output::Send { to, notice });
             } else {
                 self.dial(now, to, out);
@@ -87,9 +90,10 @@ impl Membership {
         if self.prng.chance(1, DEAD_TRIED_ONE_IN) {
             targets.extend(self.prng.index(dead.len()).and_then(|index| dead.get(index)));
         }
-        let strangers = self.strangers.iter().copied().filter(|peer| self.may_be_heard(*peer));
-        let strangers: Vec<PeerId> = strangers.collect();
-        targets.extend(self.prng.index(strangers.len()).and_then(|index| strangers.get(index)));
+        let unidentified = self.unidentified.iter().copied().filter(|peer| self.may_gossip(*peer));
+        let unidentified: Vec<PeerId> = unidentified.collect();
+        targets
+            .extend(self.prng.index(unidentified.len()).and_then(|index| unidentified.get(index)));
         targets
     }
 
@@ -98,15 +102,15 @@ impl Membership {
     pub(super) fn select(&mut self, now: Instant, copies: usize) -> Vec<GossipEntry> {
         let mut ranked: Vec<(u32, u64, PeerId)> = Vec::with_capacity(self.table.records.len());
         for (id, record) in &self.table.records {
-            if *id != self.own && record.is_told(now, &self.config) {
-                ranked.push((record.told, self.prng.next_u64(), *id));
+            if *id != self.own && record.is_gossiped(now, &self.config) {
+                ranked.push((record.times_sent, self.prng.next_u64(), *id));
             }
         }
-        if ranked.len() > NEWS_ENTRIES + ROTATING_ENTRIES {
-            ranked.select_nth_unstable(NEWS_ENTRIES);
-            ranked.truncate(NEWS_ENTRIES);
-            let news: BTreeSet<PeerId> = ranked.iter().map(|(_, _, id)| *id).collect();
-            for id in self.walk(now, &news) {
+        if ranked.len() > FRESH_ENTRIES + ROTATING_ENTRIES {
+            ranked.select_nth_unstable(FRESH_ENTRIES);
+            ranked.truncate(FRESH_ENTRIES);
+            let fresh: BTreeSet<PeerId> = ranked.iter().map(|(_, _, id)| *id).collect();
+            for id in self.walk(now, &fresh) {
                 self.cursor = Some(id);
                 ranked.push((0, 0, id));
             }
@@ -115,7 +119,7 @@ impl Membership {
         let mut entries = vec![self.own_info().to_entry()];
         for (_, _, id) in ranked {
             if let Some(record) = self.table.records.get_mut(&id) {
-                record.told = record.told.saturating_add(copies);
+                record.times_sent = record.times_sent.saturating_add(copies);
                 entries.push(record.info.to_entry());
             }
         }
@@ -134,7 +138,7 @@ impl Membership {
         };
         ahead
             .chain(behind)
-            .filter(|(id, record)| **id != self.own && record.is_told(now, &self.config))
+            .filter(|(id, record)| **id != self.own && record.is_gossiped(now, &self.config))
             .map(|(id, _)| *id)
             .filter(|id| !without.contains(id))
             .take(ROTATING_ENTRIES)
@@ -142,16 +146,16 @@ impl Membership {
     }
 
     /// Sends the whole table to a new or restarted peer.
-    pub(super) fn welcome(&self, now: Instant, to: PeerId, out: &mut Vec<Output>) {
+    pub(super) fn send_full_table(&self, now: Instant, to: PeerId, out: &mut Vec<Output>) {
         let own = self.own_info().to_entry();
         let others: Vec<&PeerInfo> = self
             .table
             .records
             .values()
-            .filter(|record| record.info.id != self.own && record.is_told(now, &self.config))
+            .filter(|record| record.info.id != self.own && record.is_gossiped(now, &self.config))
             .map(|record| &record.info)
             .collect();
-        for some in others.chunks(GOSSIP_ENTRIES_MAX - 1).take(WELCOME_MESSAGES_MAX) {
+        for some in others.chunks(GOSSIP_ENTRIES_MAX - 1).take(FULL_TABLE_MESSAGES_MAX) {
             let others = some.iter().map(|info| info.to_entry());
             let entries = core::iter::once(own.clone()).chain(others).collect();
             out.push(Output::Send { to, notice: Notice::Gossip { entries, answer: false } });

@@ -95,7 +95,7 @@ impl PeerInfo {
     }
 
     /// Orders the entries of one peer; higher is newer. A leave notice ends its incarnation.
-    const fn age(&self) -> (u64, bool, u64) {
+    const fn version(&self) -> (u64, bool, u64) {
         (self.incarnation, matches!(self.liveness, Liveness::Left), self.heartbeat)
     }
 }
@@ -107,7 +107,7 @@ pub(super) struct Record {
     /// When its heartbeat last rose, or it last connected.
     pub(super) heard: Instant,
     /// Messages that have carried the entry since it changed. The least sent go first.
-    pub(super) told: u32,
+    pub(super) times_sent: u32,
     /// Whether the driver has a connection to it.
     pub(super) connected: bool,
     /// When it was last dialled.
@@ -116,7 +116,7 @@ pub(super) struct Record {
 
 /// The effect of merging a gossip entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Merged {
+pub(super) struct MergeResult {
     /// The peer's liveness or attributes changed.
     pub(super) changed: bool,
     /// The members, zones or capacities changed.
@@ -133,11 +133,16 @@ pub(super) struct Table {
 
 impl Table {
     /// Merges a gossiped entry. `firsthand` means that it came from the peer that it describes.
-    pub(super) fn merge(&mut self, now: Instant, entry: GossipEntry, firsthand: bool) -> Merged {
+    pub(super) fn merge(
+        &mut self,
+        now: Instant,
+        entry: GossipEntry,
+        firsthand: bool,
+    ) -> MergeResult {
         if entry.incarnation > INCARNATION_MAX {
-            return Merged::default();
+            return MergeResult::default();
         }
-        let told = match entry.state {
+        let gossiped = match entry.state {
             GossipState::Left => Liveness::Left,
             // A second-hand entry for an unknown peer may be stale, so wait for its next heartbeat.
             GossipState::Alive if firsthand || self.records.contains_key(&entry.peer) => {
@@ -145,35 +150,40 @@ impl Table {
             }
             GossipState::Alive => Liveness::Suspect,
         };
-        let told = PeerInfo::new(entry, told, now);
-        match self.records.get_mut(&told.id) {
-            None => self.insert(now, told),
-            Some(record) if told.age() > record.info.age() => record.update(now, told),
+        let gossiped = PeerInfo::new(entry, gossiped, now);
+        match self.records.get_mut(&gossiped.id) {
+            None => self.insert(now, gossiped),
+            Some(record) if gossiped.version() > record.info.version() => {
+                record.update(now, gossiped)
+            }
             Some(record) => {
                 // An older heartbeat alone only means that messages were reordered.
-                let ((told, told_left, _), (known, known_left, _)) =
-                    (told.age(), record.info.age());
-                Merged { outdated: (told, told_left) < (known, known_left), ..Merged::default() }
+                let ((gossiped, gossiped_left, _), (known, known_left, _)) =
+                    (gossiped.version(), record.info.version());
+                MergeResult {
+                    outdated: (gossiped, gossiped_left) < (known, known_left),
+                    ..MergeResult::default()
+                }
             }
         }
     }
 
     /// Adds a peer. A full table evicts a departed peer, or else ignores the new one.
-    pub(super) fn insert(&mut self, now: Instant, info: PeerInfo) -> Merged {
+    pub(super) fn insert(&mut self, now: Instant, info: PeerInfo) -> MergeResult {
         if self.records.len() >= CLUSTER_PEERS_MAX {
             let gone = self.records.values().filter(|r| r.info.liveness == Liveness::Left);
             let Some(oldest) = gone.min_by_key(|record| record.info.since).map(|r| r.info.id)
             else {
-                return Merged::default();
+                return MergeResult::default();
             };
             self.records.remove(&oldest);
         }
         let topology = info.liveness != Liveness::Left;
         match self.records.entry(info.id) {
-            Entry::Occupied(_) => Merged::default(),
+            Entry::Occupied(_) => MergeResult::default(),
             Entry::Vacant(place) => {
                 place.insert(Record::new(info, now));
-                Merged { changed: true, topology, outdated: false }
+                MergeResult { changed: true, topology, outdated: false }
             }
         }
     }
@@ -181,7 +191,7 @@ impl Table {
     /// Updates the liveness of every peer but `own` from its silence, and appends those that
     /// changed. With `forgets`, it also removes long-dead and departed peers. Returns whether a
     /// member was removed. Cost: O(peers).
-    pub(super) fn judge(
+    pub(super) fn update_liveness(
         &mut self,
         now: Instant,
         config: &Config,
@@ -190,8 +200,8 @@ impl Table {
         changed: &mut Vec<PeerId>,
     ) -> bool {
         let members = self.members().count();
-        let suspect_after = patience(config.suspect_after, members);
-        let dead_after = patience(config.dead_after, members);
+        let suspect_after = scaled_timeout(config.suspect_after, members);
+        let dead_after = scaled_timeout(config.dead_after, members);
         let mut topology = false;
         self.records.retain(|id, record| {
             if *id == own {
@@ -221,7 +231,7 @@ impl Table {
     }
 
     /// Subtracts `by` from every peer's silence, because this peer was not listening.
-    pub(super) fn forgive(&mut self, now: Instant, by: Duration) {
+    pub(super) fn discount_silence(&mut self, now: Instant, by: Duration) {
         for record in self.records.values_mut() {
             record.heard = record.heard.after(by).min(now);
         }
@@ -236,12 +246,12 @@ impl Table {
 
 impl Record {
     pub(super) const fn new(info: PeerInfo, now: Instant) -> Self {
-        Self { info, heard: now, told: 0, connected: false, dialled: None }
+        Self { info, heard: now, times_sent: 0, connected: false, dialled: None }
     }
 
     /// Returns whether this peer is still gossiped. That stops well before it is forgotten, or
     /// peers would keep reminding each other of it.
-    pub(super) fn is_told(&self, now: Instant, config: &Config) -> bool {
+    pub(super) fn is_gossiped(&self, now: Instant, config: &Config) -> bool {
         match self.info.liveness {
             Liveness::Alive | Liveness::Suspect => true,
             Liveness::Dead | Liveness::Left => now.since(self.info.since) < config.forget_after / 2,
@@ -249,21 +259,21 @@ impl Record {
     }
 
     /// Replaces the entry with a newer one.
-    pub(super) fn update(&mut self, now: Instant, told: PeerInfo) -> Merged {
+    pub(super) fn update(&mut self, now: Instant, gossiped: PeerInfo) -> MergeResult {
         let known = &mut self.info;
-        let topology = known.zone != told.zone
-            || known.capacity_bytes != told.capacity_bytes
-            || (known.liveness == Liveness::Left) != (told.liveness == Liveness::Left);
+        let topology = known.zone != gossiped.zone
+            || known.capacity_bytes != gossiped.capacity_bytes
+            || (known.liveness == Liveness::Left) != (gossiped.liveness == Liveness::Left);
         let changed = topology
-            || known.liveness != told.liveness
-            || known.incarnation != told.incarnation
-            || known.name != told.name
-            || known.addresses != told.addresses;
-        let since = if known.liveness == told.liveness { known.since } else { now };
-        *known = PeerInfo { since, draining: known.draining, ..told };
+            || known.liveness != gossiped.liveness
+            || known.incarnation != gossiped.incarnation
+            || known.name != gossiped.name
+            || known.addresses != gossiped.addresses;
+        let since = if known.liveness == gossiped.liveness { known.since } else { now };
+        *known = PeerInfo { since, draining: known.draining, ..gossiped };
         self.heard = now;
-        self.told = 0;
-        Merged { changed, topology, outdated: false }
+        self.times_sent = 0;
+        MergeResult { changed, topology, outdated: false }
     }
 }
 
@@ -280,7 +290,7 @@ impl PeerInfo {
 }
 
 /// Scales a timeout to a cluster of `members` peers.
-fn patience(base: Duration, members: usize) -> Duration {
+fn scaled_timeout(base: Duration, members: usize) -> Duration {
     let members = members.clamp(PEERS_AT_FULL_SPEED, CLUSTER_PEERS_MAX);
     let (members, speed) = (u32::try_from(members), u32::try_from(PEERS_AT_FULL_SPEED));
     base.saturating_mul(members.unwrap_or(u32::MAX)) / speed.unwrap_or(1)
