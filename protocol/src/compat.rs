@@ -149,3 +149,11 @@ pub(crate) mod raft {
     pub use crate::raft::has_marker_quorum as is_enough;
     pub use crate::raft::should_pause_sending as keeps_quiet;
 }
+
+/// Earlier names in [`crate::transfer`].
+pub(crate) mod transfer {
+    pub use crate::transfer::ForwardJob as Bring;
+    pub use crate::transfer::ForwardPolicy as SpreadRule;
+    pub use crate::transfer::ForwardTimeouts as Patience;
+    pub use crate::transfer::LatencyTracker as Pace;
+}

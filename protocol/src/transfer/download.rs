@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::candidate::Candidate;
 use super::fetch::{Fetch, Step};
-use super::pace::Pace;
+use super::latency::LatencyTracker;
 
 use crate::dag::{BlockRequest, ByteRange, DagError, Reader};
 use crate::limits::{
@@ -191,7 +191,7 @@ impl Download {
     ///
     /// Cost: O(blocks in flight · candidates).
     #[must_use]
-    pub fn next_deadline(&self, pace: &Pace) -> Option<Instant> {
+    pub fn next_deadline(&self, pace: &LatencyTracker) -> Option<Instant> {
         let timeout = self.config.request_timeout;
         self.fetches.values().filter_map(|fetch| fetch.next_deadline(timeout, pace)).min()
     }
@@ -204,13 +204,13 @@ impl Download {
         &mut self,
         now: Instant,
         input: DownloadInput,
-        pace: &mut Pace,
+        pace: &mut LatencyTracker,
         out: &mut Vec<DownloadOutput>,
     ) {
         if self.is_over {
             return;
         }
-        let mut call = Call { now, pace, out };
+        let mut call = Context { now, pace, out };
         match input {
             DownloadInput::Start => {}
             DownloadInput::Holders { cid, candidates } => {
@@ -243,7 +243,7 @@ impl Download {
             DownloadInput::Tick => self.tick(&mut call),
             DownloadInput::Abandon => self.stop(&mut call),
         }
-        self.pass_on(&mut call);
+        self.deliver(&mut call);
         self.fetch_ahead(&mut call);
     }
 
@@ -252,8 +252,8 @@ impl Download {
         &mut self,
         cid: Cid,
         peer: PeerId,
-        call: &mut Call<'_>,
-        note: impl FnOnce(&mut Fetch, &mut Pace),
+        call: &mut Context<'_>,
+        note: impl FnOnce(&mut Fetch, &mut LatencyTracker),
     ) {
         let Some(fetch) = self.fetches.get_mut(&cid) else { return };
         if fetch.asked_since(peer).is_none() {
@@ -264,16 +264,16 @@ impl Download {
         self.drive(cid, call);
     }
 
-    fn fail_get(&mut self, cid: Cid, peer: PeerId, kind: Kind, call: &mut Call<'_>) {
+    fn fail_get(&mut self, cid: Cid, peer: PeerId, kind: Kind, call: &mut Context<'_>) {
         let now = call.now;
         self.answer(cid, peer, call, |fetch, pace| match fetch.failed(now, peer, kind) {
-            Some(until) => pace.set_aside(peer, until),
+            Some(until) => pace.mark_busy(peer, until),
             // A peer that fails quickly must not look fast.
-            None => pace.lagged(now, peer, HEDGE_AFTER_MAX),
+            None => pace.record_lag(now, peer, HEDGE_AFTER_MAX),
         });
     }
 
-    fn receive(&mut self, cid: Cid, peer: PeerId, bytes: Bytes, call: &mut Call<'_>) {
+    fn receive(&mut self, cid: Cid, peer: PeerId, bytes: Bytes, call: &mut Context<'_>) {
         // Another replica may already have supplied the block.
         let Some(fetch) = self.fetches.remove(&cid) else { return };
         let now = call.now;
@@ -290,7 +290,7 @@ impl Download {
         for other in fetch.open().filter(|other| *other != peer) {
             call.pace.closed(other, fetch.bytes_expected);
             let since = fetch.asked_since(other).unwrap_or(now);
-            call.pace.lagged(now, other, now.since(since));
+            call.pace.record_lag(now, other, now.since(since));
             call.out.push(DownloadOutput::Cancel { cid, peer: other });
         }
         for corrupt in fetch.corrupt().iter().filter(|corrupt| **corrupt != peer) {
@@ -304,10 +304,10 @@ impl Download {
         }
     }
 
-    fn tick(&mut self, call: &mut Call<'_>) {
+    fn tick(&mut self, call: &mut Context<'_>) {
         let (timeout, now) = (self.config.request_timeout, call.now);
         for fetch in self.fetches.values_mut() {
-            fetch.expire(now, timeout, |peer| call.pace.lagged(now, peer, timeout));
+            fetch.expire(now, timeout, |peer| call.pace.record_lag(now, peer, timeout));
         }
         // Go in delivery order, so that the block needed soonest gets the hedge budget first.
         let mut wanted: Vec<(u64, Cid)> =
@@ -323,7 +323,7 @@ impl Download {
                 for slow in slow {
                     // Record the delay now, so that other downloads avoid this peer.
                     let since = fetch.asked_since(slow).unwrap_or(now);
-                    call.pace.lagged(now, slow, now.since(since));
+                    call.pace.record_lag(now, slow, now.since(since));
                 }
                 call.pace.asked(peer, fetch.bytes_expected, true);
                 call.out.push(DownloadOutput::Get { cid, peer, is_hedge: true });
@@ -332,7 +332,7 @@ impl Download {
     }
 
     /// Takes the next step for one block.
-    fn drive(&mut self, cid: Cid, call: &mut Call<'_>) {
+    fn drive(&mut self, cid: Cid, call: &mut Context<'_>) {
         let Some(fetch) = self.fetches.get_mut(&cid) else { return };
         let open: Vec<PeerId> = fetch.open().collect();
         match fetch.step(call.now, cid, self.config.local, call.pace, &mut self.prng) {
@@ -360,7 +360,7 @@ impl Download {
     }
 
     /// Emits the size once known, the bytes that are next in order, and finally `Done`.
-    fn pass_on(&mut self, call: &mut Call<'_>) {
+    fn deliver(&mut self, call: &mut Context<'_>) {
         if self.is_over {
             return;
         }
@@ -381,7 +381,7 @@ impl Download {
     }
 
     /// Starts fetching the blocks that fit in the window.
-    fn fetch_ahead(&mut self, call: &mut Call<'_>) {
+    fn fetch_ahead(&mut self, call: &mut Context<'_>) {
         while !self.is_over {
             let Some(wanted) = self.next.take().or_else(|| self.reader.next_wanted()) else {
                 return;
@@ -396,7 +396,7 @@ impl Download {
             }
             let cid = wanted.cid;
             match self.fetches.entry(cid) {
-                Entry::Occupied(mut entry) => entry.get_mut().want_again(bytes),
+                Entry::Occupied(mut entry) => entry.get_mut().add_occurrence(bytes),
                 Entry::Vacant(entry) => {
                     entry.insert(Fetch::new(self.wanted_count, bytes, cid == self.root));
                     self.wanted_count += 1;
@@ -412,17 +412,17 @@ impl Download {
         if self.fetches.is_empty() && self.bytes_untaken == 0 {
             return true;
         }
-        let places: usize = self.fetches.values().map(|fetch| fetch.places).sum();
-        places < DOWNLOAD_BLOCKS_MAX
+        let occurrences: usize = self.fetches.values().map(|fetch| fetch.occurrences).sum();
+        occurrences < DOWNLOAD_BLOCKS_MAX
             && self.bytes_held().saturating_add(bytes) <= u64::from(self.config.window_bytes)
     }
 
-    fn fail(&mut self, fault: Fault, call: &mut Call<'_>) {
+    fn fail(&mut self, fault: Fault, call: &mut Context<'_>) {
         self.stop(call);
         call.out.push(DownloadOutput::FailedDownload { fault });
     }
 
-    fn stop(&mut self, call: &mut Call<'_>) {
+    fn stop(&mut self, call: &mut Context<'_>) {
         self.is_over = true;
         for (cid, fetch) in core::mem::take(&mut self.fetches) {
             for peer in fetch.open() {
@@ -434,9 +434,9 @@ impl Download {
 }
 
 /// The arguments of one [`Download::handle`] call.
-struct Call<'a> {
+struct Context<'a> {
     now: Instant,
-    pace: &'a mut Pace,
+    pace: &'a mut LatencyTracker,
     out: &'a mut Vec<DownloadOutput>,
 }
 

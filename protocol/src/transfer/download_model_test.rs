@@ -7,14 +7,14 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::testing::{Object, Reading, ms, object, peer, random_bytes};
+use super::testing::{Harness, Object, ms, object, peer, random_bytes};
 use super::{Candidate, DownloadConfig, DownloadInput, DownloadOutput, ZoneIndex};
 use crate::dag::ByteRange;
 use crate::{Cid, Instant, Kind, PeerId, Prng};
 
 /// Virtual time after which a download counts as hung. Each of 8 replicas may time out in each of
 /// three passes, but blocks are fetched concurrently.
-const PATIENCE: Duration = Duration::from_secs(1_500);
+const TIME_LIMIT: Duration = Duration::from_secs(1_500);
 
 #[derive(Clone, Debug)]
 struct Holder {
@@ -30,7 +30,7 @@ struct Holder {
 #[derive(Debug)]
 enum Event {
     Ask(Cid, PeerId),
-    Tell(DownloadInput),
+    Input(DownloadInput),
     Take(u32),
     Crash(PeerId),
     Restart(PeerId),
@@ -138,7 +138,7 @@ impl World {
         } else {
             DownloadInput::Got { cid, peer: target, bytes: self.object.blocks[&cid].clone() }
         };
-        self.send(now, latency_ms, || Event::Tell(input.clone()));
+        self.send(now, latency_ms, || Event::Input(input.clone()));
     }
 
     fn candidates(&mut self) -> Vec<Candidate> {
@@ -170,7 +170,7 @@ impl World {
         let ((at, _), event) = self.events.pop_first()?;
         *now = at.max(*now);
         match event {
-            Event::Tell(input) => Some(input),
+            Event::Input(input) => Some(input),
             Event::Take(bytes) => Some(DownloadInput::Taken { bytes }),
             Event::Ask(cid, target) => {
                 self.ask(*now, cid, target);
@@ -180,7 +180,7 @@ impl World {
                 self.holders.get_mut(&target).unwrap().is_up = false;
                 if self.prng.chance(1, 2) {
                     let noticed = now.after(Duration::from_millis(self.prng.below(2_000)));
-                    self.schedule(noticed, Event::Tell(DownloadInput::PeerLost(target)));
+                    self.schedule(noticed, Event::Input(DownloadInput::PeerLost(target)));
                 }
                 None
             }
@@ -200,7 +200,7 @@ enum End {
 
 /// What the caller and the consumer have observed of one download.
 #[derive(Default)]
-struct Seen {
+struct Observer {
     delivered: Vec<u8>,
     untaken: u64,
     open: BTreeSet<(Cid, PeerId)>,
@@ -209,7 +209,7 @@ struct Seen {
     last: Option<End>,
 }
 
-impl Seen {
+impl Observer {
     /// Checks one output and performs it.
     fn perform(
         &mut self,
@@ -226,18 +226,18 @@ impl Seen {
                 let candidates = world.candidates();
                 let delay = Duration::from_millis(world.prng.below(3));
                 let input = DownloadInput::Holders { cid, candidates };
-                world.schedule(now.after(delay), Event::Tell(input));
+                world.schedule(now.after(delay), Event::Input(input));
             }
             DownloadOutput::Get { cid, peer, .. } => {
                 if !self.open.insert((cid, peer)) {
-                    return Err(format!("asks {peer} twice at once"));
+                    return Err(format!("two concurrent requests to {peer}"));
                 }
                 let latency_ms = world.holders[&peer].latency_ms;
                 world.send(now, latency_ms, || Event::Ask(cid, peer));
             }
             DownloadOutput::Cancel { cid, peer } => {
                 if !self.open.remove(&(cid, peer)) {
-                    return Err("cancels what was not asked".to_owned());
+                    return Err("cancelled a request that was not open".to_owned());
                 }
             }
             DownloadOutput::Opened { size } => {
@@ -267,7 +267,7 @@ impl Seen {
             }
             DownloadOutput::FailedDownload { fault } => {
                 if world.has_sound_holder() {
-                    return Err(format!("failed with a sound holder there: {fault}"));
+                    return Err(format!("failed despite a healthy replica: {fault}"));
                 }
                 self.last = Some(End::Failed(fault.kind));
             }
@@ -275,7 +275,7 @@ impl Seen {
         Ok(())
     }
 
-    fn hear(&mut self, input: &DownloadInput) {
+    fn observe(&mut self, input: &DownloadInput) {
         match input {
             DownloadInput::Got { cid, peer, .. }
             | DownloadInput::Missing { cid, peer }
@@ -316,14 +316,14 @@ fn run(seed: u64) -> Result<End, String> {
     let window_bytes = 3_000 + u32::try_from(world.prng.below(40_000)).unwrap();
     let config = DownloadConfig { window_bytes, ..DownloadConfig::new(local) };
     let range = ByteRange { start, end };
-    let mut download = Reading::new(config, world.object.root, range, world.prng.fork());
+    let mut download = Harness::new(config, world.object.root, range, world.prng.fork());
 
-    let mut seen = Seen::default();
+    let mut seen = Observer::default();
     let mut now = Instant::ZERO;
     let mut input = Some(DownloadInput::Start);
     for _ in 0..200_000 {
         if let Some(input) = input.take() {
-            seen.hear(&input);
+            seen.observe(&input);
             let ticked = input == DownloadInput::Tick;
             let mut out = Vec::new();
             download.handle(now, input, &mut out);
@@ -341,14 +341,14 @@ fn run(seed: u64) -> Result<End, String> {
         {
             return Err(format!("{} bytes held", download.download.bytes_held()));
         }
-        if now.since(Instant::ZERO) > PATIENCE {
+        if now.since(Instant::ZERO) > TIME_LIMIT {
             return Err(format!("still going at {now:?}"));
         }
         if let Some(last) = seen.last {
             if last == End::Failed(Kind::NotFound)
                 && world.object.blocks.keys().all(|cid| world.good_copies(cid) > 0)
             {
-                return Err("not found, but there".to_owned());
+                return Err("reported not found for an object that exists".to_owned());
             }
             return Ok(last);
         }
@@ -366,7 +366,7 @@ fn run(seed: u64) -> Result<End, String> {
 }
 
 #[test]
-fn every_download_delivers_exactly_the_range_or_says_why_not() {
+fn downloads_deliver_the_exact_range_or_a_correct_error() {
     let mut ends: BTreeMap<String, u32> = BTreeMap::new();
     for seed in 0..1_000 {
         match run(seed) {
@@ -408,13 +408,13 @@ fn read_from(latencies_ms: [u64; 3], leaves: usize, seed: u64) -> (usize, Durati
     }
     let wanted = world.object.bytes.clone();
     let config = DownloadConfig { window_bytes: 16 * 100, ..DownloadConfig::new(None) };
-    let mut download = Reading::new(config, world.object.root, ByteRange::default(), prng);
-    let mut seen = Seen::default();
+    let mut download = Harness::new(config, world.object.root, ByteRange::default(), prng);
+    let mut seen = Observer::default();
     let (mut now, mut gets) = (Instant::ZERO, 0);
     let mut input = Some(DownloadInput::Start);
     while seen.last.is_none() {
         if let Some(input) = input.take() {
-            seen.hear(&input);
+            seen.observe(&input);
             let mut out = Vec::new();
             download.handle(now, input, &mut out);
             for output in out {
@@ -439,7 +439,7 @@ fn read_from(latencies_ms: [u64; 3], leaves: usize, seed: u64) -> (usize, Durati
 }
 
 #[test]
-fn one_slow_holder_costs_at_most_five_per_cent_of_extra_reads_and_little_time() {
+fn slow_replica_costs_few_extra_reads_and_little_time() {
     const SLOW_MS: u64 = 1_500;
     for seed in 0..10 {
         let (leaves, blocks) = (1_000, 1_001);

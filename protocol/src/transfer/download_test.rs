@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::testing::{
-    A, B, C, D, Object, Reading, apart, candidate, dead, ms, object, peer, random_bytes,
+    A, B, C, D, Harness, Object, candidate, dead, in_distinct_zones, ms, object, peer, random_bytes,
 };
 use super::{Candidate, DownloadConfig, DownloadInput as In, DownloadOutput as Out};
 use crate::dag::ByteRange;
@@ -11,30 +11,30 @@ use crate::limits::CANDIDATES_MAX;
 use crate::{Cid, Codec, Fault, Instant, Kind, PeerId, Prng};
 
 /// Returns a download of one small block, and that block.
-fn one_block() -> (Reading, Cid, Bytes) {
+fn one_block() -> (Harness, Cid, Bytes) {
     let bytes = Bytes::from_static(b"one block");
     let cid = Cid::of(Codec::Raw, &bytes);
     (download(cid), cid, bytes)
 }
 
-fn download(root: Cid) -> Reading {
-    Reading::new(DownloadConfig::new(Some(A)), root, ByteRange::default(), Prng::new(1))
+fn download(root: Cid) -> Harness {
+    Harness::new(DownloadConfig::new(Some(A)), root, ByteRange::default(), Prng::new(1))
 }
 
-fn step(download: &mut Reading, now: Instant, input: In) -> Vec<Out> {
+fn step(download: &mut Harness, now: Instant, input: In) -> Vec<Out> {
     let mut out = Vec::new();
     download.handle(now, input, &mut out);
     out
 }
 
 /// Starts the download and supplies the root's candidates. `A` is the local peer.
-fn open(download: &mut Reading, root: Cid, candidates: Vec<Candidate>) -> Vec<Out> {
+fn open(download: &mut Harness, root: Cid, candidates: Vec<Candidate>) -> Vec<Out> {
     assert_eq!(step(download, ms(0), In::Start), [Out::Locate { cid: root }]);
     step(download, ms(0), In::Holders { cid: root, candidates })
 }
 
 /// Ticks at the next deadline, and returns that time and the outputs.
-fn tick(download: &mut Reading) -> (Instant, Vec<Out>) {
+fn tick(download: &mut Harness) -> (Instant, Vec<Out>) {
     let at = download.next_deadline().unwrap();
     let out = step(download, at, In::Tick);
     assert!(download.next_deadline().is_none_or(|next| next > at));
@@ -70,15 +70,15 @@ fn fault(out: &[Out]) -> Fault {
 }
 
 #[test]
-fn the_local_copy_is_read_first_and_is_enough() {
+fn reads_the_local_replica_first() {
     let (mut download, cid, bytes) = one_block();
-    assert_eq!(open(&mut download, cid, apart(&[B, C, A])), [get(cid, A)]);
+    assert_eq!(open(&mut download, cid, in_distinct_zones(&[B, C, A])), [get(cid, A)]);
     assert_eq!(step(&mut download, ms(1), got(cid, A, &bytes)), end(&bytes));
     assert!(download.is_over());
 }
 
 #[test]
-fn a_block_that_is_at_hand_is_asked_of_nobody() {
+fn cached_blocks_need_no_request() {
     let object = object(random_bytes(&mut Prng::new(1), 5_000), 1_000);
     let mut download = download(object.root);
     let (mut asked, mut delivered) = (step(&mut download, ms(0), In::Start), Vec::new());
@@ -105,9 +105,9 @@ fn a_block_that_is_at_hand_is_asked_of_nobody() {
 }
 
 #[test]
-fn a_block_at_hand_also_ends_a_later_round_and_repairs_the_corrupt_copy() {
+fn cached_block_ends_a_later_pass_and_repairs_the_corrupt_replica() {
     let (mut download, cid, bytes) = one_block();
-    open(&mut download, cid, apart(&[B]));
+    open(&mut download, cid, in_distinct_zones(&[B]));
     step(&mut download, ms(1), In::Corrupt { cid, peer: B });
     assert_eq!(tick(&mut download).1, [Out::Locate { cid }]);
     let out = step(&mut download, ms(3_000), got(cid, A, &bytes));
@@ -116,16 +116,16 @@ fn a_block_at_hand_also_ends_a_later_round_and_repairs_the_corrupt_copy() {
 }
 
 #[test]
-fn a_stray_copy_is_looked_for_once_where_a_full_list_of_candidates_has_none() {
+fn looks_for_stray_replicas_once_after_a_full_candidate_list() {
     let asked: Vec<PeerId> = (100..).take(CANDIDATES_MAX).map(peer).collect();
     for has_stray in [true, false] {
         let (mut download, cid, bytes) = one_block();
-        let mut out = open(&mut download, cid, apart(&asked));
+        let mut out = open(&mut download, cid, in_distinct_zones(&asked));
         while let [Out::Get { peer, .. }] = out[..] {
             out = step(&mut download, ms(1), In::Missing { cid, peer });
         }
         assert_eq!(out, [Out::LocateStray { cid, asked: asked.clone() }]);
-        let candidates = apart(&[if has_stray { B } else { asked[0] }]);
+        let candidates = in_distinct_zones(&[if has_stray { B } else { asked[0] }]);
         let out = step(&mut download, ms(2), In::Holders { cid, candidates });
         if has_stray {
             assert_eq!(out, [get(cid, B)]);
@@ -140,13 +140,13 @@ fn a_stray_copy_is_looked_for_once_where_a_full_list_of_candidates_has_none() {
 fn an_empty_object_is_opened_and_done() {
     let cid = Cid::of(Codec::Raw, b"");
     let mut download = download(cid);
-    open(&mut download, cid, apart(&[A]));
+    open(&mut download, cid, in_distinct_zones(&[A]));
     let out = step(&mut download, ms(1), got(cid, A, &Bytes::new()));
     assert_eq!(out, [Out::Opened { size: 0 }, Out::Done]);
 }
 
 #[test]
-fn each_bad_answer_leads_to_the_next_holder() {
+fn each_failure_moves_to_the_next_replica() {
     for bad in [
         |cid| In::Missing { cid, peer: A },
         |cid| In::Corrupt { cid, peer: A },
@@ -154,7 +154,7 @@ fn each_bad_answer_leads_to_the_next_holder() {
         |_| In::PeerLost(A),
     ] {
         let (mut download, cid, _) = one_block();
-        assert_eq!(open(&mut download, cid, apart(&[A, B])), [get(cid, A)]);
+        assert_eq!(open(&mut download, cid, in_distinct_zones(&[A, B])), [get(cid, A)]);
         assert_eq!(step(&mut download, ms(1), bad(cid)), [get(cid, B)]);
     }
 }
@@ -162,7 +162,7 @@ fn each_bad_answer_leads_to_the_next_holder() {
 #[test]
 fn a_corrupt_copy_is_repaired_from_the_good_one() {
     let (mut download, cid, bytes) = one_block();
-    open(&mut download, cid, apart(&[A, B]));
+    open(&mut download, cid, in_distinct_zones(&[A, B]));
     step(&mut download, ms(1), In::Corrupt { cid, peer: A });
     let out = step(&mut download, ms(2), got(cid, B, &bytes));
     assert_eq!(out.first(), Some(&Out::Repair { cid, peer: A, bytes: bytes.clone() }));
@@ -170,7 +170,7 @@ fn a_corrupt_copy_is_repaired_from_the_good_one() {
 }
 
 #[test]
-fn a_holder_that_is_late_is_overtaken_and_its_answer_is_still_used() {
+fn timeout_tries_another_replica_and_still_accepts_the_late_response() {
     let (mut download, cid, bytes) = one_block();
     open(&mut download, cid, vec![candidate(A, 1), dead(candidate(B, 2))]);
     assert_eq!(download.next_deadline(), Some(ms(10_000)));
@@ -181,9 +181,9 @@ fn a_holder_that_is_late_is_overtaken_and_its_answer_is_still_used() {
 }
 
 #[test]
-fn a_second_holder_is_asked_when_the_first_is_slow_and_the_first_answer_wins() {
+fn hedges_a_slow_request_and_uses_the_first_response() {
     let (mut download, cid, bytes) = one_block();
-    open(&mut download, cid, apart(&[A, B, C]));
+    open(&mut download, cid, in_distinct_zones(&[A, B, C]));
     let (at, out) = tick(&mut download);
     assert_eq!(at, ms(2_000));
     let [Out::Get { peer: second, is_hedge: true, .. }] = out[..] else {
@@ -197,9 +197,9 @@ fn a_second_holder_is_asked_when_the_first_is_slow_and_the_first_answer_wins() {
 }
 
 #[test]
-fn a_busy_holder_is_asked_again_after_a_pause() {
+fn retries_a_busy_replica_with_backoff() {
     let (mut download, cid, bytes) = one_block();
-    open(&mut download, cid, apart(&[B]));
+    open(&mut download, cid, in_distinct_zones(&[B]));
     let mut pauses = Vec::new();
     let mut now = ms(1);
     for _ in 0..3 {
@@ -214,7 +214,7 @@ fn a_busy_holder_is_asked_again_after_a_pause() {
 }
 
 #[test]
-fn a_busy_holder_is_waited_for_before_the_dead_are_asked() {
+fn waits_for_a_busy_replica_before_trying_a_dead_one() {
     let (mut download, cid, _) = one_block();
     open(&mut download, cid, vec![candidate(B, 1), dead(candidate(C, 2))]);
     step(&mut download, ms(1), failed(cid, B, Kind::Busy));
@@ -223,9 +223,9 @@ fn a_busy_holder_is_waited_for_before_the_dead_are_asked() {
 }
 
 #[test]
-fn a_holder_that_stays_busy_counts_as_failed_in_the_end() {
+fn persistently_busy_replica_eventually_fails() {
     let (mut download, cid, _) = one_block();
-    open(&mut download, cid, apart(&[B]));
+    open(&mut download, cid, in_distinct_zones(&[B]));
     let mut gets = 1;
     let mut now = ms(0);
     let mut out = Vec::new();
@@ -235,7 +235,8 @@ fn a_holder_that_stays_busy_counts_as_failed_in_the_end() {
             (now, out) = tick(&mut download);
         }
         if out == [Out::Locate { cid }] {
-            out = step(&mut download, now, In::Holders { cid, candidates: apart(&[B]) });
+            out =
+                step(&mut download, now, In::Holders { cid, candidates: in_distinct_zones(&[B]) });
         }
         gets += usize::from(out == [get(cid, B)]);
     }
@@ -245,9 +246,9 @@ fn a_holder_that_stays_busy_counts_as_failed_in_the_end() {
 }
 
 #[test]
-fn holders_get_three_rounds_before_the_download_fails() {
+fn fails_after_three_passes() {
     let (mut download, cid, _) = one_block();
-    let mut out = open(&mut download, cid, apart(&[B]));
+    let mut out = open(&mut download, cid, in_distinct_zones(&[B]));
     let mut now = ms(0);
     for round in 1..=3 {
         assert_eq!(out, [get(cid, B)], "round {round}");
@@ -256,7 +257,8 @@ fn holders_get_three_rounds_before_the_download_fails() {
             assert_eq!(out, []);
             (now, out) = tick(&mut download);
             assert_eq!(out, [Out::Locate { cid }]);
-            out = step(&mut download, now, In::Holders { cid, candidates: apart(&[B]) });
+            out =
+                step(&mut download, now, In::Holders { cid, candidates: in_distinct_zones(&[B]) });
         }
     }
     assert_eq!(fault(&out).kind, Kind::Unavailable);
@@ -265,9 +267,9 @@ fn holders_get_three_rounds_before_the_download_fails() {
 }
 
 #[test]
-fn a_new_round_cancels_what_was_late_before_it_asks_again() {
+fn new_pass_cancels_overdue_requests_first() {
     let (mut download, cid, bytes) = one_block();
-    open(&mut download, cid, apart(&[B]));
+    open(&mut download, cid, in_distinct_zones(&[B]));
     assert_eq!(tick(&mut download), (ms(10_000), vec![]));
     assert_eq!(tick(&mut download).1, [cancel(cid, B), Out::Locate { cid }]);
     // A response that races with the cancellation is still used.
@@ -275,28 +277,30 @@ fn a_new_round_cancels_what_was_late_before_it_asks_again() {
 }
 
 #[test]
-fn an_object_that_everybody_denies_is_not_found_at_once() {
+fn root_missing_everywhere_is_not_found_at_once() {
     let (mut download, cid, _) = one_block();
-    open(&mut download, cid, apart(&[A, B]));
+    open(&mut download, cid, in_distinct_zones(&[A, B]));
     assert_eq!(step(&mut download, ms(1), In::Missing { cid, peer: A }), [get(cid, B)]);
     let out = step(&mut download, ms(2), In::Missing { cid, peer: B });
     assert_eq!(fault(&out).kind, Kind::NotFound);
 }
 
 #[test]
-fn an_object_that_is_denied_by_some_and_unreachable_on_others_is_unavailable() {
+fn root_missing_or_unreachable_is_unavailable() {
     let (mut download, cid, _) = one_block();
     let mut now = ms(0);
-    let mut out = open(&mut download, cid, apart(&[A, B]));
+    let mut out = open(&mut download, cid, in_distinct_zones(&[A, B]));
     while !download.is_over() {
         out = match out[..] {
             [Out::Get { peer: A, .. }] => step(&mut download, now, In::Missing { cid, peer: A }),
             [Out::Get { peer: B, .. }] => {
                 step(&mut download, now, failed(cid, B, Kind::Unavailable))
             }
-            [Out::Locate { .. }] => {
-                step(&mut download, now, In::Holders { cid, candidates: apart(&[A, B]) })
-            }
+            [Out::Locate { .. }] => step(
+                &mut download,
+                now,
+                In::Holders { cid, candidates: in_distinct_zones(&[A, B]) },
+            ),
             _ => {
                 let (at, out) = tick(&mut download);
                 now = at;
@@ -308,9 +312,9 @@ fn an_object_that_is_denied_by_some_and_unreachable_on_others_is_unavailable() {
 }
 
 #[test]
-fn an_object_of_which_only_corrupt_copies_exist_is_corrupt() {
+fn reports_corrupt_when_every_replica_is() {
     let (mut download, cid, _) = one_block();
-    open(&mut download, cid, apart(&[A, B]));
+    open(&mut download, cid, in_distinct_zones(&[A, B]));
     step(&mut download, ms(1), In::Corrupt { cid, peer: A });
     step(&mut download, ms(2), In::Missing { cid, peer: B });
     let mut last = Vec::new();
@@ -318,7 +322,7 @@ fn an_object_of_which_only_corrupt_copies_exist_is_corrupt() {
         let (at, out) = tick(&mut download);
         assert_eq!(out, [Out::Locate { cid }]);
         // A's corrupt replica is not read again.
-        last = step(&mut download, at, In::Holders { cid, candidates: apart(&[A, B]) });
+        last = step(&mut download, at, In::Holders { cid, candidates: in_distinct_zones(&[A, B]) });
         assert_eq!(last, [get(cid, B)]);
         last = step(&mut download, at, In::Missing { cid, peer: B });
     }
@@ -326,14 +330,14 @@ fn an_object_of_which_only_corrupt_copies_exist_is_corrupt() {
 }
 
 #[test]
-fn a_corrupt_copy_beside_a_holder_out_of_reach_is_unavailable() {
+fn corrupt_and_unreachable_replicas_are_unavailable() {
     let (mut download, cid, _) = one_block();
-    open(&mut download, cid, apart(&[A, B]));
+    open(&mut download, cid, in_distinct_zones(&[A, B]));
     step(&mut download, ms(1), In::Corrupt { cid, peer: A });
     let mut last = step(&mut download, ms(2), failed(cid, B, Kind::Unavailable));
     while !download.is_over() {
         let (at, _) = tick(&mut download);
-        step(&mut download, at, In::Holders { cid, candidates: apart(&[A, B]) });
+        step(&mut download, at, In::Holders { cid, candidates: in_distinct_zones(&[A, B]) });
         last = step(&mut download, at, failed(cid, B, Kind::Unavailable));
     }
     // The unreachable peer may have an intact replica.
@@ -341,7 +345,7 @@ fn a_corrupt_copy_beside_a_holder_out_of_reach_is_unavailable() {
 }
 
 #[test]
-fn nobody_to_ask_is_unavailable_after_all_rounds() {
+fn no_candidates_is_unavailable_after_all_passes() {
     let (mut download, cid, _) = one_block();
     let mut out = open(&mut download, cid, vec![]);
     while !download.is_over() {
@@ -352,11 +356,11 @@ fn nobody_to_ask_is_unavailable_after_all_rounds() {
 }
 
 #[test]
-fn genuine_blocks_that_make_no_file_are_invalid() {
+fn malformed_dag_is_invalid() {
     let bytes = Bytes::from_static(b"\xff\xff not a node");
     let cid = Cid::of(Codec::DagPb, &bytes);
     let mut download = download(cid);
-    open(&mut download, cid, apart(&[A]));
+    open(&mut download, cid, in_distinct_zones(&[A]));
     let out = step(&mut download, ms(1), got(cid, A, &bytes));
     assert_eq!(fault(&out).kind, Kind::Invalid);
 }
@@ -366,17 +370,17 @@ fn a_range_outside_the_object_is_invalid() {
     let bytes = Bytes::from_static(b"one block");
     let cid = Cid::of(Codec::Raw, &bytes);
     let range = ByteRange { start: 10, end: None };
-    let mut download = Reading::new(DownloadConfig::new(None), cid, range, Prng::new(1));
-    open(&mut download, cid, apart(&[A]));
+    let mut download = Harness::new(DownloadConfig::new(None), cid, range, Prng::new(1));
+    open(&mut download, cid, in_distinct_zones(&[A]));
     let out = step(&mut download, ms(1), got(cid, A, &bytes));
     assert_eq!(fault(&out).kind, Kind::Invalid);
 }
 
 /// Returns a download that has received its root, and the blocks that it then located.
-fn opened(object: &Object, window_bytes: u32) -> (Reading, Vec<Cid>) {
+fn opened(object: &Object, window_bytes: u32) -> (Harness, Vec<Cid>) {
     let config = DownloadConfig { window_bytes, ..DownloadConfig::new(None) };
-    let mut download = Reading::new(config, object.root, ByteRange::default(), Prng::new(1));
-    open(&mut download, object.root, apart(&[B]));
+    let mut download = Harness::new(config, object.root, ByteRange::default(), Prng::new(1));
+    open(&mut download, object.root, in_distinct_zones(&[B]));
     let out = step(&mut download, ms(1), got(object.root, B, &object.blocks[&object.root]));
     (download, located(&out))
 }
@@ -393,9 +397,9 @@ fn blocks_are_delivered_in_order_and_fetched_as_the_consumer_takes_them() {
     let (mut download, asked) = opened(&object, 3_000);
     assert_eq!(asked.len(), 3);
     let leaf = |at: usize| Bytes::copy_from_slice(&object.bytes[at * 1_000..(at + 1) * 1_000]);
-    let receive = |download: &mut Reading, at: usize| {
+    let receive = |download: &mut Harness, at: usize| {
         let cid = Cid::of(Codec::Raw, &leaf(at));
-        step(download, ms(2), In::Holders { cid, candidates: apart(&[B]) });
+        step(download, ms(2), In::Holders { cid, candidates: in_distinct_zones(&[B]) });
         step(download, ms(2), got(cid, B, &leaf(at)))
     };
     assert_eq!(receive(&mut download, 1), []);
@@ -410,13 +414,13 @@ fn blocks_are_delivered_in_order_and_fetched_as_the_consumer_takes_them() {
 }
 
 #[test]
-fn one_block_that_occurs_in_many_places_is_fetched_once_for_those_in_the_window() {
+fn repeated_block_is_fetched_once_per_window() {
     let object = object(vec![0; 10_000], 1_000);
     let (mut download, asked) = opened(&object, 4_000);
     let leaf = Bytes::from(vec![0; 1_000]);
     let cid = Cid::of(Codec::Raw, &leaf);
     assert_eq!(asked, [cid]);
-    step(&mut download, ms(2), In::Holders { cid, candidates: apart(&[B]) });
+    step(&mut download, ms(2), In::Holders { cid, candidates: in_distinct_zones(&[B]) });
     let out = step(&mut download, ms(2), got(cid, B, &leaf));
     // One more than fits, because the occurrence waiting for room needs no extra memory.
     assert_eq!(out.len(), 5);
@@ -424,7 +428,7 @@ fn one_block_that_occurs_in_many_places_is_fetched_once_for_those_in_the_window(
     assert_eq!(download.download.bytes_held(), 5_000);
     assert_eq!(step(&mut download, ms(3), In::Taken { bytes: 5_000 }), [Out::Locate { cid }]);
     // The second fetch serves exactly the remaining occurrences.
-    step(&mut download, ms(4), In::Holders { cid, candidates: apart(&[B]) });
+    step(&mut download, ms(4), In::Holders { cid, candidates: in_distinct_zones(&[B]) });
     let out = step(&mut download, ms(4), got(cid, B, &leaf));
     assert_eq!((out.len(), out.last()), (6, Some(&Out::Done)));
 }
@@ -445,9 +449,9 @@ fn a_lost_peer_is_replaced_for_every_block_at_once() {
 }
 
 #[test]
-fn an_abandoned_download_cancels_what_is_under_way_and_is_silent() {
+fn abandoning_cancels_requests_and_ends_output() {
     let (mut download, cid, bytes) = one_block();
-    open(&mut download, cid, apart(&[B]));
+    open(&mut download, cid, in_distinct_zones(&[B]));
     assert_eq!(step(&mut download, ms(1), In::Abandon), [cancel(cid, B)]);
     assert_eq!(step(&mut download, ms(2), got(cid, B, &bytes)), []);
     assert_eq!(download.next_deadline(), None);
@@ -459,7 +463,7 @@ fn load_spreads_over_equal_holders() {
     let (mut download, asked) = opened(&object, 1 << 20);
     let mut counts = [0; 3];
     for cid in asked {
-        let candidates = apart(&[B, C, D]);
+        let candidates = in_distinct_zones(&[B, C, D]);
         let out = step(&mut download, ms(2), In::Holders { cid, candidates });
         let [Out::Get { peer, .. }] = out[..] else { panic!("no get in {out:?}") };
         counts[[B, C, D].iter().position(|other| *other == peer).unwrap()] += 1;

@@ -1,16 +1,16 @@
 //! Tracks the replicas of one block during a download, and decides which to try next.
 //!
-//! [`super::Download`] sends the requests, and [`super::pace`] ranks the replicas by latency.
+//! [`super::Download`] sends the requests, and [`super::latency`] ranks the replicas by latency.
 
 use super::candidate::{Candidate, distinct};
-use super::pace::Pace;
+use super::latency::LatencyTracker;
 use crate::limits::{
     BUSY_PAUSE, BUSY_RETRIES_MAX, CANDIDATES_MAX, HOLDER_ROUND_PAUSE, HOLDER_ROUNDS_MAX,
 };
 use crate::{Cid, Fault, Instant, Kind, PeerId, Prng};
 
 /// When no assigned replica is left, this many leading candidates are compared by latency.
-const BEST_FEW: usize = 4;
+const FALLBACK_CHOICES: usize = 4;
 
 /// Hedged requests per block and pass.
 const HEDGES_MAX: u8 = 3;
@@ -79,7 +79,7 @@ pub(super) struct Fetch {
     /// The bytes that it will deliver, over all its occurrences.
     pub bytes_reserved: u64,
     /// Occurrences in the object that are waiting for it.
-    pub places: usize,
+    pub occurrences: usize,
     is_root: bool,
     stage: Stage,
     rounds: u8,
@@ -96,7 +96,7 @@ impl Fetch {
             order,
             bytes_expected,
             bytes_reserved: bytes_expected,
-            places: 1,
+            occurrences: 1,
             is_root,
             stage: Stage::Locating,
             rounds: 0,
@@ -108,9 +108,9 @@ impl Fetch {
     }
 
     /// Adds another occurrence of the block, which delivers `bytes`.
-    pub(super) const fn want_again(&mut self, bytes: u64) {
+    pub(super) const fn add_occurrence(&mut self, bytes: u64) {
         self.bytes_reserved = self.bytes_reserved.saturating_add(bytes);
-        self.places += 1;
+        self.occurrences += 1;
     }
 
     /// Starts a pass with `candidates`, or adds stray holders to the current one. Ignored unless
@@ -212,19 +212,19 @@ impl Fetch {
         &mut self,
         now: Instant,
         local: Option<PeerId>,
-        pace: &Pace,
+        pace: &LatencyTracker,
         prng: &mut Prng,
     ) -> Option<PeerId> {
         if self.hedge_at(pace)? > now {
             return None;
         }
-        let peer = self.choose(now, local, pace, prng, Reach::Willing)?;
+        let peer = self.choose(now, local, pace, prng, Eligibility::Preferred)?;
         self.hedges += 1;
         self.answer(peer, State::Asked { since: now });
         Some(peer)
     }
 
-    fn hedge_at(&self, pace: &Pace) -> Option<Instant> {
+    fn hedge_at(&self, pace: &LatencyTracker) -> Option<Instant> {
         if self.hedges >= HEDGES_MAX || !pace.may_hedge() {
             return None;
         }
@@ -235,9 +235,9 @@ impl Fetch {
     }
 
     /// Returns the earliest request time of each live, untried candidate.
-    fn spares_from(&self, pace: &Pace) -> impl Iterator<Item = Instant> {
+    fn spares_from(&self, pace: &LatencyTracker) -> impl Iterator<Item = Instant> {
         let spare = |slot: &&Slot| slot.state == State::Untried && slot.candidate.usable;
-        self.slots.iter().filter(spare).map(|slot| pace.aside_until(slot.candidate.peer))
+        self.slots.iter().filter(spare).map(|slot| pace.backoff_until(slot.candidate.peer))
     }
 
     /// Decides the next action, and marks a selected peer as requested.
@@ -246,7 +246,7 @@ impl Fetch {
         now: Instant,
         cid: Cid,
         local: Option<PeerId>,
-        pace: &Pace,
+        pace: &LatencyTracker,
         prng: &mut Prng,
     ) -> Step {
         match self.stage {
@@ -261,12 +261,15 @@ impl Fetch {
         if self.asked().next().is_some() {
             return Step::Wait;
         }
-        for reach in [Reach::Willing, Reach::Returning, Reach::Anybody] {
+        for eligibility in [Eligibility::Preferred, Eligibility::RetryBusy, Eligibility::LastResort]
+        {
             // A busy peer is known to be alive, so wait for it before trying one that seems dead.
-            if reach == Reach::Anybody && self.return_at(pace).is_some_and(|at| at > now) {
+            if eligibility == Eligibility::LastResort
+                && self.return_at(pace).is_some_and(|at| at > now)
+            {
                 return Step::Wait;
             }
-            if let Some(peer) = self.choose(now, local, pace, prng, reach) {
+            if let Some(peer) = self.choose(now, local, pace, prng, eligibility) {
                 self.answer(peer, State::Asked { since: now });
                 return Step::Ask(peer);
             }
@@ -290,7 +293,7 @@ impl Fetch {
     pub(super) fn next_deadline(
         &self,
         timeout: core::time::Duration,
-        pace: &Pace,
+        pace: &LatencyTracker,
     ) -> Option<Instant> {
         match self.stage {
             Stage::Locating | Stage::LocatingStray => None,
@@ -305,7 +308,7 @@ impl Fetch {
     }
 
     /// Returns when the first busy candidate may be retried, whichever block it was busy for.
-    fn return_at(&self, pace: &Pace) -> Option<Instant> {
+    fn return_at(&self, pace: &LatencyTracker) -> Option<Instant> {
         self.slots.iter().filter_map(Slot::busy_until).chain(self.spares_from(pace)).min()
     }
 
@@ -326,18 +329,18 @@ impl Fetch {
         &self,
         now: Instant,
         local: Option<PeerId>,
-        pace: &Pace,
+        pace: &LatencyTracker,
         prng: &mut Prng,
-        reach: Reach,
+        eligibility: Eligibility,
     ) -> Option<PeerId> {
         let fits = |slot: &&Slot| {
             let (peer, usable) = (slot.candidate.peer, slot.candidate.usable);
-            match reach {
-                Reach::Willing => {
-                    slot.state == State::Untried && usable && pace.aside_until(peer) <= now
+            match eligibility {
+                Eligibility::Preferred => {
+                    slot.state == State::Untried && usable && pace.backoff_until(peer) <= now
                 }
-                Reach::Returning => slot.busy_until().is_some_and(|until| until <= now),
-                Reach::Anybody => slot.state == State::Untried,
+                Eligibility::RetryBusy => slot.busy_until().is_some_and(|until| until <= now),
+                Eligibility::LastResort => slot.state == State::Untried,
             }
         };
         let fitting = || self.slots.iter().filter(fits).map(|slot| slot.candidate);
@@ -347,14 +350,14 @@ impl Fetch {
             others.map(|fit| fit.peer)
         };
         if let Some(local) = local.filter(|local| fitting().any(|fit| fit.peer == *local))
-            && !pace.is_outrun(now, local, others())
+            && !pace.is_much_slower(now, local, others())
         {
             return Some(local);
         }
         let mut peers: Vec<PeerId> =
             fitting().filter(|fit| fit.belongs).map(|fit| fit.peer).collect();
         if peers.is_empty() {
-            peers = fitting().map(|fit| fit.peer).take(BEST_FEW).collect();
+            peers = fitting().map(|fit| fit.peer).take(FALLBACK_CHOICES).collect();
         }
         pace.better_of_two(now, &peers, prng)
     }
@@ -392,13 +395,13 @@ impl Fetch {
 
 /// The candidates that a selection may use.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Reach {
+enum Eligibility {
     /// Untried, alive and not busy.
-    Willing,
+    Preferred,
     /// Busy earlier, and due for a retry.
-    Returning,
+    RetryBusy,
     /// Untried, even if dead or busy.
-    Anybody,
+    LastResort,
 }
 
 impl Slot {

@@ -5,20 +5,22 @@
 //! the I/O. It also keeps an upload's block data until `BlockDone`.
 
 mod candidate;
-mod copies;
 mod download;
 mod fetch;
-mod pace;
-mod patience;
-mod spread;
+mod forward;
+mod latency;
+mod replicas;
+mod timeout;
 mod upload;
 mod window;
 
+#[doc(hidden)]
+pub use crate::compat::transfer::*;
 pub use candidate::{Candidate, ZoneIndex};
 pub use download::{Download, DownloadConfig, DownloadInput, DownloadOutput, fault_of};
-pub use pace::Pace;
-pub use patience::Patience;
-pub use spread::{Bring, SpreadRule};
+pub use forward::{ForwardJob, ForwardPolicy};
+pub use latency::LatencyTracker;
+pub use timeout::ForwardTimeouts;
 pub use upload::{Upload, UploadConfig, UploadInput, UploadOutput};
 pub use window::{window_bytes, window_bytes_within};
 
@@ -27,7 +29,7 @@ mod download_model_test;
 #[cfg(test)]
 mod download_test;
 #[cfg(test)]
-mod pace_test;
+mod latency_test;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::candidate::{Candidate, ZoneIndex};
-use super::{Download, DownloadConfig, DownloadInput, DownloadOutput, Pace};
+use super::{Download, DownloadConfig, DownloadInput, DownloadOutput, LatencyTracker};
 use crate::dag::{ByteRange, FileBuilder};
 use crate::{Cid, Codec, Instant, PeerId, Prng};
 
@@ -30,7 +30,7 @@ pub(super) fn block(number: u64) -> Cid {
 }
 
 /// Returns live candidates, each in its own zone.
-pub(super) fn apart(peers: &[PeerId]) -> Vec<Candidate> {
+pub(super) fn in_distinct_zones(peers: &[PeerId]) -> Vec<Candidate> {
     let zone = |peer: &PeerId| u16::from(peer.public_key()[0]);
     peers.iter().map(|peer| candidate(*peer, zone(peer))).collect()
 }
@@ -52,14 +52,14 @@ pub(super) const fn spare(candidate: Candidate) -> Candidate {
 
 /// A download with its own latency estimates.
 #[derive(Debug)]
-pub(super) struct Reading {
+pub(super) struct Harness {
     pub download: Download,
-    pub pace: Pace,
+    pub pace: LatencyTracker,
 }
 
-impl Reading {
+impl Harness {
     pub(super) fn new(config: DownloadConfig, root: Cid, range: ByteRange, prng: Prng) -> Self {
-        Self { download: Download::new(config, root, range, prng), pace: Pace::default() }
+        Self { download: Download::new(config, root, range, prng), pace: LatencyTracker::default() }
     }
 
     pub(super) fn handle(

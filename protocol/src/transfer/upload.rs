@@ -8,7 +8,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::candidate::{Candidate, distinct};
-use super::copies::{Copies, Rule, Shunned};
+use super::replicas::{AvoidedPeers, BlockReplicas, WritePolicy};
 use crate::fault_injection::Bugs;
 use crate::limits::{
     BLOCK_BYTES_MAX, BLOCK_REQUEST_TIMEOUT, LATE_COPY_GRACE, UPLOAD_BLOCKS_MAX,
@@ -138,18 +138,18 @@ enum Phase {
 #[derive(Debug)]
 pub struct Upload {
     config: UploadConfig,
-    rule: Rule,
+    rule: WritePolicy,
     phase: Phase,
-    blocks: BTreeMap<Cid, Copies>,
-    recent: Recent,
-    shunned: Shunned,
+    blocks: BTreeMap<Cid, BlockReplicas>,
+    recent: RecentBlocks,
+    avoided: AvoidedPeers,
 }
 
 impl Upload {
     /// Returns an upload with no blocks.
     #[must_use]
     pub fn new(config: UploadConfig) -> Self {
-        let rule = Rule {
+        let rule = WritePolicy {
             replicas: config.replicas,
             request_timeout: config.request_timeout,
             bugs: config.bugs(),
@@ -159,8 +159,8 @@ impl Upload {
             rule,
             phase: Phase::Open,
             blocks: BTreeMap::new(),
-            recent: Recent::default(),
-            shunned: BTreeMap::new(),
+            recent: RecentBlocks::default(),
+            avoided: BTreeMap::new(),
         }
     }
 
@@ -218,13 +218,13 @@ impl Upload {
             }
             UploadInput::Stored { cid, peer } => {
                 if self.blocks.get_mut(&cid).is_some_and(|copies| copies.stored(peer)) {
-                    self.shunned.remove(&peer);
+                    self.avoided.remove(&peer);
                     self.advance(now, cid, out);
                 }
             }
             UploadInput::Failed { cid, peer, kind } => {
                 if self.blocks.get_mut(&cid).is_some_and(|copies| copies.failed(now, peer, kind)) {
-                    self.shun(now, peer, shun_time(kind, self.config.request_timeout));
+                    self.avoid(now, peer, avoid_duration(kind, self.config.request_timeout));
                     self.advance(now, cid, out);
                 }
             }
@@ -237,7 +237,7 @@ impl Upload {
             }
             UploadInput::Abandon => self.stop(out),
         }
-        self.conclude(now, out);
+        self.advance_phase(now, out);
     }
 
     /// Ends a durable upload without its remaining replicas, which are reported as
@@ -247,7 +247,7 @@ impl Upload {
             while let Some(cid) = self.blocks.keys().next().copied() {
                 self.finish(cid, out);
             }
-            self.conclude(now, out);
+            self.advance_phase(now, out);
         }
     }
 
@@ -285,7 +285,7 @@ impl Upload {
             );
             return self.fail(Fault::new(Kind::Unavailable, detail), out);
         }
-        self.blocks.insert(cid, Copies::new(bytes_len, candidates));
+        self.blocks.insert(cid, BlockReplicas::new(bytes_len, candidates));
         self.advance(now, cid, out);
     }
 
@@ -293,17 +293,17 @@ impl Upload {
     fn advance(&mut self, now: Instant, cid: Cid, out: &mut Vec<UploadOutput>) {
         let Some(copies) = self.blocks.get_mut(&cid) else { return };
         let mut targets = Vec::new();
-        copies.choose(now, &self.rule, &self.shunned, &mut targets);
+        copies.choose(now, &self.rule, &self.avoided, &mut targets);
         out.extend(targets.into_iter().map(|peer| UploadOutput::Put { cid, peer }));
         // Durability is permanent: a zone that becomes available again must not revoke it.
-        if copies.late_since.is_none() && copies.is_durable(now, &self.rule, &self.shunned) {
+        if copies.late_since.is_none() && copies.is_durable(now, &self.rule, &self.avoided) {
             copies.late_since = Some(now);
         }
         if copies.late_since.is_some() {
             if copies.is_settled(&self.rule) {
                 self.finish(cid, out);
             }
-        } else if copies.is_hopeless(&self.rule) {
+        } else if copies.is_quorum_impossible(&self.rule) {
             let fault = copies.fault(cid, &self.rule);
             self.fail(fault, out);
         }
@@ -321,7 +321,7 @@ impl Upload {
     }
 
     fn lose(&mut self, now: Instant, peer: PeerId, out: &mut Vec<UploadOutput>) {
-        self.shun(now, peer, self.config.request_timeout);
+        self.avoid(now, peer, self.config.request_timeout);
         let mut affected = Vec::new();
         for (cid, copies) in &mut self.blocks {
             if copies.lost(now, peer) {
@@ -339,7 +339,7 @@ impl Upload {
             copies.expire(now, self.config.request_timeout, &mut overdue);
         }
         for peer in overdue {
-            self.shun(now, peer, self.config.request_timeout);
+            self.avoid(now, peer, self.config.request_timeout);
         }
         let cids: Vec<Cid> = self.blocks.keys().copied().collect();
         for cid in cids {
@@ -361,7 +361,7 @@ impl Upload {
         copies.give_up_busy();
         copies.late_since = Some(now);
         for peer in overdue {
-            self.shun(now, peer, self.config.request_timeout);
+            self.avoid(now, peer, self.config.request_timeout);
         }
         self.advance(now, cid, out);
     }
@@ -378,7 +378,7 @@ impl Upload {
         late.min().map(|(since, cid)| (since.after(self.config.late_copy_grace), cid))
     }
 
-    fn conclude(&mut self, now: Instant, out: &mut Vec<UploadOutput>) {
+    fn advance_phase(&mut self, now: Instant, out: &mut Vec<UploadOutput>) {
         if self.phase == Phase::Ended && self.below_quorum().next().is_none() {
             self.phase = Phase::Durable { since: now };
             out.push(UploadOutput::Durable);
@@ -410,23 +410,23 @@ impl Upload {
         }
     }
 
-    fn shun(&mut self, now: Instant, peer: PeerId, time: Duration) {
-        self.shunned.retain(|_, until| *until > now);
-        let until = self.shunned.entry(peer).or_insert(now);
+    fn avoid(&mut self, now: Instant, peer: PeerId, time: Duration) {
+        self.avoided.retain(|_, until| *until > now);
+        let until = self.avoided.entry(peer).or_insert(now);
         *until = (*until).max(now.after(time));
     }
 
-    fn below_quorum(&self) -> impl Iterator<Item = &Copies> {
+    fn below_quorum(&self) -> impl Iterator<Item = &BlockReplicas> {
         self.blocks.values().filter(|copies| copies.late_since.is_none())
     }
 
-    fn late(&self) -> impl Iterator<Item = &Copies> {
+    fn late(&self) -> impl Iterator<Item = &BlockReplicas> {
         self.blocks.values().filter(|copies| copies.late_since.is_some())
     }
 
     /// Returns whether the window has room for a maximum-size block beside `blocks`. An empty
     /// window always does.
-    fn has_room<'a>(&self, blocks: impl Iterator<Item = &'a Copies>) -> bool {
+    fn has_room<'a>(&self, blocks: impl Iterator<Item = &'a BlockReplicas>) -> bool {
         let (mut count, mut bytes) = (0, 0u64);
         for copies in blocks {
             count += 1;
@@ -438,7 +438,7 @@ impl Upload {
 }
 
 /// Returns how long the upload's other blocks avoid a peer after this kind of failure.
-const fn shun_time(kind: Kind, request_timeout: Duration) -> Duration {
+const fn avoid_duration(kind: Kind, request_timeout: Duration) -> Duration {
     match kind {
         // These conditions, such as a full disk, are unlikely to clear during the upload.
         Kind::Full
@@ -455,12 +455,12 @@ const fn shun_time(kind: Kind, request_timeout: Duration) -> Duration {
 
 /// The last [`UPLOAD_RECENT_BLOCKS_MAX`] finished blocks, for deduplication.
 #[derive(Debug, Default)]
-struct Recent {
+struct RecentBlocks {
     copies: BTreeMap<Cid, usize>,
     order: VecDeque<Cid>,
 }
 
-impl Recent {
+impl RecentBlocks {
     fn insert(&mut self, cid: Cid, copies: usize) {
         if self.order.len() == UPLOAD_RECENT_BLOCKS_MAX
             && let Some(oldest) = self.order.pop_front()

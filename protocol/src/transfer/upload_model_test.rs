@@ -14,7 +14,7 @@ use crate::{Cid, Instant, Kind, PeerId, Prng};
 
 /// Virtual time after which an upload counts as hung. For the last block, each of 8 candidates may
 /// time out three times in sequence.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIME_LIMIT: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug)]
 struct Holder {
@@ -30,7 +30,7 @@ enum Event {
     /// A put arrives at its target.
     Arrive(Cid, PeerId),
     /// A response or a connection event reaches the uploader.
-    Tell(UploadInput),
+    Input(UploadInput),
     Crash(PeerId),
     Restart(PeerId),
     Hang(PeerId),
@@ -43,7 +43,7 @@ struct World {
     events_made: u64,
     lost_percent: u64,
     repeated_percent: u64,
-    damaged_percent: u64,
+    corrupt_percent: u64,
     busy_percent: u64,
     has_faults: bool,
 }
@@ -56,14 +56,14 @@ impl World {
         let has_faults = prng.chance(4, 5);
         let mut percent = |most: u64| if has_faults { prng.below(most + 1) } else { 0 };
         let (lost_percent, repeated_percent) = (percent(10), percent(30));
-        let (damaged_percent, busy_percent) = (percent(5), percent(20));
+        let (corrupt_percent, busy_percent) = (percent(5), percent(20));
         let mut world = Self {
             holders: BTreeMap::new(),
             events: BTreeMap::new(),
             events_made: 0,
             lost_percent,
             repeated_percent,
-            damaged_percent,
+            corrupt_percent,
             busy_percent,
             has_faults,
             prng,
@@ -128,14 +128,14 @@ impl World {
     }
 
     fn arrive(&mut self, now: Instant, cid: Cid, target: PeerId) {
-        let is_damaged = self.prng.chance(self.damaged_percent, 100);
+        let is_corrupt = self.prng.chance(self.corrupt_percent, 100);
         let is_busy = self.prng.chance(self.busy_percent, 100);
-        let Some(holder) = self.holders.get_mut(&target) else { panic!("put to a stranger") };
+        let Some(holder) = self.holders.get_mut(&target) else { panic!("put to an unknown peer") };
         let latency_ms = holder.latency_ms;
         if !holder.is_up {
             return;
         }
-        let input = if is_damaged {
+        let input = if is_corrupt {
             UploadInput::Failed { cid, peer: target, kind: Kind::Corrupt }
         } else if is_busy {
             UploadInput::Failed { cid, peer: target, kind: Kind::Busy }
@@ -145,7 +145,7 @@ impl World {
         } else {
             UploadInput::Failed { cid, peer: target, kind: Kind::Full }
         };
-        self.send(now, latency_ms, || Event::Tell(input.clone()));
+        self.send(now, latency_ms, || Event::Input(input.clone()));
     }
 
     fn holder_count(&self, cid: &Cid) -> usize {
@@ -166,10 +166,7 @@ enum End {
 }
 
 /// Runs one seeded upload. Returns its result, or the property that it violated.
-#[expect(
-    clippy::too_many_lines,
-    reason = "one loop, in which every property is checked where it may break"
-)]
+#[expect(clippy::too_many_lines, reason = "one event loop checks each property where it can break")]
 fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
     let mut world = World::new(seed);
     let replicas = ReplicaCount::new(1 + u8::try_from(world.prng.below(5)).unwrap()).unwrap();
@@ -190,7 +187,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
     let mut upload = Upload::new(config);
     let mut has_ended = false;
     let mut now = Instant::ZERO;
-    let mut said: Vec<UploadOutput> = Vec::new();
+    let mut milestones: Vec<UploadOutput> = Vec::new();
     let mut block_done: BTreeSet<Cid> = BTreeSet::new();
     let mut lacking: BTreeSet<Cid> = BTreeSet::new();
     for _ in 0..200_000 {
@@ -216,7 +213,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
                     let ((at, _), event) = world.events.pop_first().unwrap();
                     now = now.max(at);
                     match event {
-                        Event::Tell(input) => input,
+                        Event::Input(input) => input,
                         Event::Arrive(cid, target) => {
                             world.arrive(now, cid, target);
                             continue;
@@ -224,7 +221,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
                         Event::Crash(target) => {
                             world.holders.get_mut(&target).unwrap().is_up = false;
                             let noticed = now.after(Duration::from_millis(world.prng.below(4_000)));
-                            world.schedule(noticed, Event::Tell(UploadInput::PeerLost(target)));
+                            world.schedule(noticed, Event::Input(UploadInput::PeerLost(target)));
                             continue;
                         }
                         Event::Hang(target) => {
@@ -248,7 +245,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
         if upload.bytes_held() > bytes_most {
             return Err(format!("{} bytes held", upload.bytes_held()));
         }
-        if now.since(Instant::ZERO) > PATIENCE {
+        if now.since(Instant::ZERO) > TIME_LIMIT {
             return Err(format!("still going at {now:?}: {upload:?}"));
         }
         for output in out {
@@ -263,7 +260,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
                     if let Some(peer) =
                         stored.iter().find(|peer| !world.holders[*peer].stored.contains(cid))
                     {
-                        return Err(format!("{peer} is said to hold what it does not"));
+                        return Err(format!("{peer} is reported to hold a block that it lacks"));
                     }
                 }
                 UploadOutput::BlockDone { cid, copies } => {
@@ -273,10 +270,10 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
                         return Err(format!("BlockDone with {holders} of {quorum} holders"));
                     }
                     if holders < *copies {
-                        return Err(format!("{copies} copies told, {holders} there"));
+                        return Err(format!("{copies} replicas reported, {holders} stored"));
                     }
                     if (*copies < replicas.get()) != lacking.contains(cid) {
-                        return Err(format!("{copies} copies, and not told that some lack"));
+                        return Err(format!("CopiesLack does not match {copies} replicas"));
                     }
                 }
                 UploadOutput::Durable | UploadOutput::Acknowledge => {
@@ -299,11 +296,11 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
                     | UploadOutput::CopiesLack { .. }
                     | UploadOutput::BlockDone { .. }
             ) {
-                said.push(output);
+                milestones.push(output);
             }
         }
         if upload.is_over() {
-            return match said.as_slice() {
+            return match milestones.as_slice() {
                 [UploadOutput::Durable, UploadOutput::Acknowledge, UploadOutput::Complete] => {
                     if block_done != all {
                         return Err("complete without all blocks done".to_owned());
@@ -324,7 +321,7 @@ fn run(seed: u64, counts_duplicates: bool) -> Result<End, String> {
 }
 
 #[test]
-fn an_acknowledged_object_is_held_by_a_quorum_whatever_the_network_does() {
+fn acknowledged_blocks_have_a_quorum_under_any_faults() {
     let mut ends: BTreeMap<String, u32> = BTreeMap::new();
     for seed in 0..1_000 {
         match run(seed, false) {
@@ -340,7 +337,7 @@ fn an_acknowledged_object_is_held_by_a_quorum_whatever_the_network_does() {
 }
 
 #[test]
-fn counting_one_holder_twice_is_found() {
+fn detects_a_replica_counted_twice() {
     let mut found = 0;
     for seed in 0..300 {
         let Err(broken) = run(seed, true) else { continue };

@@ -1,6 +1,6 @@
 //! Tests of the upload state machine, one input at a time.
 
-use super::testing::{A, B, C, D, E, apart, block, candidate, dead, ms};
+use super::testing::{A, B, C, D, E, block, candidate, dead, in_distinct_zones, ms};
 use super::{Candidate, Upload, UploadConfig, UploadInput as In, UploadOutput as Out};
 use crate::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES, UPLOAD_BLOCKS_MAX};
 use crate::topology::ReplicaCount;
@@ -55,7 +55,7 @@ fn a_block_goes_to_its_replica_set_at_once() {
     let mut upload = upload(3);
     let b = block(1);
     assert_eq!(
-        step(&mut upload, ms(0), feed(b, apart(&[A, B, C, D]))),
+        step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B, C, D]))),
         [put(b, A), put(b, B), put(b, C)]
     );
     assert_eq!(step(&mut upload, ms(1), stored(b, B)), []);
@@ -75,17 +75,17 @@ fn an_upload_without_blocks_is_complete_at_its_end() {
 fn a_failed_target_is_replaced_by_a_spare() {
     let mut upload = upload(3);
     let b = block(1);
-    step(&mut upload, ms(0), feed(b, apart(&[A, B, C, D, E])));
+    step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B, C, D, E])));
     assert_eq!(step(&mut upload, ms(9), failed(b, B, Kind::Unavailable)), [put(b, D)]);
     assert_eq!(step(&mut upload, ms(9), failed(b, C, Kind::Corrupt)), [put(b, E)]);
     assert_eq!(step(&mut upload, ms(9), failed(b, D, Kind::Invalid)), []);
 }
 
 #[test]
-fn a_target_that_does_not_answer_is_replaced_and_its_late_answer_still_counts() {
+fn timed_out_target_is_replaced_and_its_late_ack_still_counts() {
     let mut upload = upload(3);
     let b = block(1);
-    step(&mut upload, ms(0), feed(b, apart(&[A, B, C, D])));
+    step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B, C, D])));
     step(&mut upload, ms(1), stored(b, A));
     assert_eq!(upload.next_deadline(), Some(ms(10_000)));
     // B and C are late, and there is one spare.
@@ -99,10 +99,10 @@ fn a_target_that_does_not_answer_is_replaced_and_its_late_answer_still_counts() 
 }
 
 #[test]
-fn answers_of_one_holder_count_once() {
+fn duplicate_acks_count_once() {
     let mut upload = upload(3);
     let b = block(1);
-    step(&mut upload, ms(0), feed(b, apart(&[A, B, C])));
+    step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B, C])));
     step(&mut upload, ms(0), In::End);
     for now in 1..9 {
         assert_eq!(step(&mut upload, ms(now), stored(b, A)), []);
@@ -111,10 +111,10 @@ fn answers_of_one_holder_count_once() {
 }
 
 #[test]
-fn answers_of_strangers_do_not_count() {
+fn acks_from_non_candidates_do_not_count() {
     let mut upload = upload(3);
     let b = block(1);
-    step(&mut upload, ms(0), feed(b, apart(&[A, B, C])));
+    step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B, C])));
     step(&mut upload, ms(0), In::End);
     assert_eq!(step(&mut upload, ms(1), stored(b, D)), []);
     assert_eq!(step(&mut upload, ms(2), stored(b, E)), []);
@@ -122,7 +122,7 @@ fn answers_of_strangers_do_not_count() {
 }
 
 #[test]
-fn the_quorum_needs_distinct_zones_while_zones_last() {
+fn quorum_needs_distinct_zones_while_available() {
     // Given two peers in one zone and a third in another.
     let b = block(1);
     let candidates = vec![candidate(A, 1), candidate(B, 1), candidate(C, 2)];
@@ -140,7 +140,7 @@ fn the_quorum_needs_distinct_zones_while_zones_last() {
 }
 
 #[test]
-fn a_zone_without_a_copy_goes_before_a_better_rank() {
+fn prefers_a_new_zone_to_a_better_rank() {
     let b = block(1);
     let candidates = vec![candidate(A, 1), candidate(B, 1), candidate(C, 2), candidate(D, 3)];
     let mut upload = upload(2);
@@ -149,7 +149,7 @@ fn a_zone_without_a_copy_goes_before_a_better_rank() {
 }
 
 #[test]
-fn the_dead_are_asked_only_when_the_quorum_needs_them() {
+fn dead_peers_are_tried_only_when_needed_for_quorum() {
     let b = block(1);
     let [a, c, d] = [candidate(A, 1), candidate(C, 3), candidate(D, 4)];
     // With a quorum of live peers, the dead one is skipped.
@@ -164,9 +164,9 @@ fn the_dead_are_asked_only_when_the_quorum_needs_them() {
 }
 
 #[test]
-fn too_few_peers_for_a_quorum_are_refused_by_number() {
+fn too_few_peers_for_a_quorum_fails_with_the_counts() {
     let mut upload = upload(3);
-    let out = step(&mut upload, ms(0), feed(block(1), apart(&[A, A])));
+    let out = step(&mut upload, ms(0), feed(block(1), in_distinct_zones(&[A, A])));
     let fault = fault(&out);
     assert_eq!(fault.kind, Kind::Unavailable);
     assert!(fault.detail.contains("at least 2 peers") && fault.detail.contains("cluster has 1"));
@@ -174,10 +174,10 @@ fn too_few_peers_for_a_quorum_are_refused_by_number() {
 }
 
 #[test]
-fn full_peers_are_replaced_and_named_when_nobody_has_room() {
+fn full_peers_are_replaced_until_none_has_room() {
     let mut upload = upload(3);
     let b = block(1);
-    step(&mut upload, ms(0), feed(b, apart(&[A, B, C, D])));
+    step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B, C, D])));
     assert_eq!(step(&mut upload, ms(1), failed(b, A, Kind::Full)), [put(b, D)]);
     assert_eq!(step(&mut upload, ms(2), failed(b, B, Kind::Full)), []);
     let out = step(&mut upload, ms(3), failed(b, D, Kind::Full));
@@ -189,20 +189,20 @@ fn full_peers_are_replaced_and_named_when_nobody_has_room() {
 #[test]
 fn a_full_peer_is_not_sent_the_next_block() {
     let mut upload = upload(3);
-    step(&mut upload, ms(0), feed(block(1), apart(&[A, B, C, D])));
+    step(&mut upload, ms(0), feed(block(1), in_distinct_zones(&[A, B, C, D])));
     step(&mut upload, ms(1), failed(block(1), A, Kind::Full));
     let b = block(2);
     assert_eq!(
-        step(&mut upload, ms(2), feed(b, apart(&[A, B, C, D]))),
+        step(&mut upload, ms(2), feed(b, in_distinct_zones(&[A, B, C, D]))),
         [put(b, B), put(b, C), put(b, D)]
     );
 }
 
 #[test]
-fn a_busy_peer_is_asked_again_when_the_quorum_needs_it() {
+fn retries_a_busy_peer_when_the_quorum_needs_it() {
     let mut upload = upload(3);
     let b = block(1);
-    step(&mut upload, ms(0), feed(b, apart(&[A, B, C])));
+    step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B, C])));
     step(&mut upload, ms(0), stored(b, A));
     assert_eq!(step(&mut upload, ms(0), failed(b, B, Kind::Busy)), []);
     assert_eq!(step(&mut upload, ms(0), failed(b, C, Kind::Full)), []);
@@ -221,7 +221,7 @@ fn a_busy_peer_is_asked_again_when_the_quorum_needs_it() {
 fn the_last_copy_waits_for_a_busy_peer() {
     let mut upload = upload(3);
     let b = block(1);
-    step(&mut upload, ms(0), feed(b, apart(&[A, B, C])));
+    step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B, C])));
     step(&mut upload, ms(0), In::End);
     step(&mut upload, ms(0), stored(b, A));
     assert_eq!(step(&mut upload, ms(0), failed(b, C, Kind::Busy)), []);
@@ -234,7 +234,7 @@ fn the_last_copy_waits_for_a_busy_peer() {
 }
 
 #[test]
-fn a_busy_zone_still_lasts() {
+fn busy_zone_counts_as_available() {
     let mut upload = upload(3);
     let b = block(1);
     let candidates = vec![candidate(A, 1), candidate(B, 1), candidate(C, 2)];
@@ -250,7 +250,7 @@ fn a_busy_zone_still_lasts() {
 fn a_lost_peer_fails_all_its_puts_at_once() {
     let mut upload = upload(2);
     for number in 1..=3 {
-        step(&mut upload, ms(0), feed(block(number), apart(&[A, B, C])));
+        step(&mut upload, ms(0), feed(block(number), in_distinct_zones(&[A, B, C])));
     }
     let mut out = step(&mut upload, ms(1), In::PeerLost(B));
     out.sort_by_key(|out| format!("{out:?}"));
@@ -263,8 +263,8 @@ fn a_lost_peer_fails_all_its_puts_at_once() {
 fn nothing_is_acknowledged_when_one_block_lacks_its_quorum() {
     let mut upload = upload(3);
     let (one, two) = (block(1), block(2));
-    step(&mut upload, ms(0), feed(one, apart(&[A, B, C])));
-    step(&mut upload, ms(0), feed(two, apart(&[A, B, C])));
+    step(&mut upload, ms(0), feed(one, in_distinct_zones(&[A, B, C])));
+    step(&mut upload, ms(0), feed(two, in_distinct_zones(&[A, B, C])));
     for peer in [A, B, C] {
         step(&mut upload, ms(1), stored(one, peer));
     }
@@ -281,7 +281,7 @@ fn nothing_is_acknowledged_when_one_block_lacks_its_quorum() {
 fn late_copies_delay_the_acknowledgement_by_the_grace_and_no_more() {
     let mut upload = upload(3);
     let b = block(1);
-    step(&mut upload, ms(0), feed(b, apart(&[A, B, C])));
+    step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B, C])));
     step(&mut upload, ms(0), In::End);
     step(&mut upload, ms(1), stored(b, A));
     assert_eq!(step(&mut upload, ms(2), stored(b, B)), [Out::Durable]);
@@ -299,7 +299,7 @@ fn the_window_closes_on_blocks_below_their_quorum() {
     let mut upload = upload(3);
     let mut number = 0;
     while upload.wants_more() {
-        step(&mut upload, ms(0), feed(block(number), apart(&[A, B, C])));
+        step(&mut upload, ms(0), feed(block(number), in_distinct_zones(&[A, B, C])));
         number += 1;
     }
     assert_eq!(number, 15);
@@ -317,7 +317,7 @@ fn a_hung_target_stalls_the_stream_for_the_grace_and_no_longer() {
     let mut feed_all = |upload: &mut Upload, now: Instant| {
         let before = number;
         while upload.wants_more() && number < 100 {
-            let puts = step(upload, now, feed(block(number), apart(&[A, B, C, D])));
+            let puts = step(upload, now, feed(block(number), in_distinct_zones(&[A, B, C, D])));
             for put in puts {
                 let Out::Put { cid, peer } = put else { continue };
                 if peer != C {
@@ -349,7 +349,8 @@ fn small_blocks_close_the_window_by_their_number() {
     let mut upload = upload(1);
     let mut number = 0;
     while upload.wants_more() {
-        let input = In::Block { cid: block(number), bytes_len: 1, candidates: apart(&[A]) };
+        let input =
+            In::Block { cid: block(number), bytes_len: 1, candidates: in_distinct_zones(&[A]) };
         step(&mut upload, ms(0), input);
         number += 1;
     }
@@ -357,30 +358,30 @@ fn small_blocks_close_the_window_by_their_number() {
 }
 
 #[test]
-fn a_block_that_comes_again_is_stored_once() {
+fn repeated_block_is_stored_once() {
     let mut upload = upload(1);
     let b = block(0);
-    assert_eq!(step(&mut upload, ms(0), feed(b, apart(&[A]))), [put(b, A)]);
-    assert_eq!(step(&mut upload, ms(0), feed(b, apart(&[B]))), []);
+    assert_eq!(step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A]))), [put(b, A)]);
+    assert_eq!(step(&mut upload, ms(0), feed(b, in_distinct_zones(&[B]))), []);
     assert_eq!(step(&mut upload, ms(1), stored(b, A)), [done(b, 1)]);
-    assert_eq!(step(&mut upload, ms(2), feed(b, apart(&[B]))), [done(b, 1)]);
+    assert_eq!(step(&mut upload, ms(2), feed(b, in_distinct_zones(&[B]))), [done(b, 1)]);
     assert_eq!(upload.bytes_held(), 0);
 }
 
 #[test]
 fn a_block_after_the_end_fails_the_upload() {
     let mut upload = upload(2);
-    step(&mut upload, ms(0), feed(block(1), apart(&[A, B])));
+    step(&mut upload, ms(0), feed(block(1), in_distinct_zones(&[A, B])));
     step(&mut upload, ms(0), In::End);
-    let out = step(&mut upload, ms(1), feed(block(2), apart(&[A, B])));
+    let out = step(&mut upload, ms(1), feed(block(2), in_distinct_zones(&[A, B])));
     assert_eq!(fault(&out).kind, Kind::Internal);
 }
 
 #[test]
-fn an_abandoned_upload_cancels_what_is_under_way_and_is_silent() {
+fn abandoning_cancels_puts_and_ends_output() {
     let mut upload = upload(2);
     let b = block(1);
-    step(&mut upload, ms(0), feed(b, apart(&[A, B])));
+    step(&mut upload, ms(0), feed(b, in_distinct_zones(&[A, B])));
     step(&mut upload, ms(1), stored(b, A));
     assert_eq!(step(&mut upload, ms(2), In::Abandon), [cancel(b, B)]);
     assert_eq!(step(&mut upload, ms(3), stored(b, B)), []);

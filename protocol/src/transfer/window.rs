@@ -15,8 +15,8 @@ pub fn window_bytes(transfers: u32, taken: u64) -> u32 {
 #[must_use]
 pub fn window_bytes_within(budget_bytes: u32, transfers: u32, taken: u64) -> u32 {
     let share = budget_bytes / transfers.max(1);
-    let shown = u32::try_from(taken).unwrap_or(u32::MAX).saturating_add(CHUNK_BYTES);
-    share.min(shown).clamp(CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES)
+    let earned = u32::try_from(taken).unwrap_or(u32::MAX).saturating_add(CHUNK_BYTES);
+    share.min(earned).clamp(CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES)
 }
 
 #[cfg(test)]
@@ -25,7 +25,7 @@ mod tests {
     use crate::limits::TRANSFERS_MAX;
 
     #[test]
-    fn what_was_read_opens_the_window_up_to_its_bound() {
+    fn window_grows_with_consumed_bytes() {
         assert_eq!(window_bytes(1, 0), CHUNK_BYTES);
         assert_eq!(window_bytes(1, 3 << 20), CHUNK_BYTES + (3 << 20));
         assert_eq!(window_bytes(0, u64::MAX), DOWNLOAD_WINDOW_BYTES);
@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn all_together_hold_no_more_than_their_bound_and_a_chunk_each() {
+    fn total_is_bounded_by_the_budget_or_one_chunk_each() {
         for transfers in 1..=TRANSFERS_MAX {
             let window = window_bytes(transfers, u64::MAX);
             assert!(window >= CHUNK_BYTES);

@@ -6,14 +6,14 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
-use super::SpreadRule;
+use super::ForwardPolicy;
 use crate::{Instant, PeerId};
 
 /// Write times from which the median is taken, a few more than are in flight at once.
 const SAMPLES_MAX: usize = 32;
 
 /// A write may take this many times the median.
-const USUAL_TIMES: u32 = 4;
+const MEDIAN_MULTIPLE: u32 = 4;
 
 /// Maximum factor on the timeouts. Both together must end before the upload gives up on the target;
 /// see [`crate::limits::BLOCK_REQUEST_TIMEOUT`].
@@ -25,16 +25,16 @@ const SLOW_FOR: Duration = Duration::from_secs(10);
 
 /// One upload's recent write times and slow peers.
 #[derive(Clone, Debug)]
-pub struct Patience {
-    rule: SpreadRule,
+pub struct ForwardTimeouts {
+    rule: ForwardPolicy,
     took: VecDeque<Duration>,
     slow_until: BTreeMap<PeerId, Instant>,
 }
 
-impl Patience {
+impl ForwardTimeouts {
     /// Returns a tracker with no samples.
     #[must_use]
-    pub const fn new(rule: SpreadRule) -> Self {
+    pub const fn new(rule: ForwardPolicy) -> Self {
         Self { rule, took: VecDeque::new(), slow_until: BTreeMap::new() }
     }
 
@@ -73,8 +73,8 @@ impl Patience {
     fn growth(&self) -> u32 {
         let mut took: Vec<Duration> = self.took.iter().copied().collect();
         took.sort_unstable();
-        let usual = took.get(took.len() / 2).copied().unwrap_or_default() * USUAL_TIMES;
-        let growth = usual.as_millis().div_ceil(self.rule.first_patience.as_millis().max(1));
+        let limit = took.get(took.len() / 2).copied().unwrap_or_default() * MEDIAN_MULTIPLE;
+        let growth = limit.as_millis().div_ceil(self.rule.first_patience.as_millis().max(1));
         u32::try_from(growth).unwrap_or(u32::MAX).clamp(1, GROWTH_MAX)
     }
 }
@@ -83,9 +83,9 @@ impl Patience {
 mod tests {
     use core::time::Duration;
 
-    use super::{GROWTH_MAX, Patience, SAMPLES_MAX, SLOW_FOR};
+    use super::{ForwardTimeouts, GROWTH_MAX, SAMPLES_MAX, SLOW_FOR};
     use crate::limits::BLOCK_REQUEST_TIMEOUT;
-    use crate::transfer::SpreadRule;
+    use crate::transfer::ForwardPolicy;
     use crate::{Instant, PeerId};
 
     const fn millis(millis: u64) -> Duration {
@@ -93,29 +93,29 @@ mod tests {
     }
 
     #[test]
-    fn patience_grows_where_everybody_takes_long_and_not_for_a_few() {
-        let rule = SpreadRule::default();
-        let mut patience = Patience::new(rule);
-        assert_eq!((patience.for_first(), patience.for_brought()), (millis(500), millis(1_000)));
-        (0..20).for_each(|_| patience.took(millis(20)));
-        (0..10).for_each(|_| patience.took(millis(5_000)));
-        assert_eq!(patience.for_first(), rule.first_patience, "most are fast");
-        (0..SAMPLES_MAX).for_each(|_| patience.took(millis(300)));
-        assert_eq!((patience.for_first(), patience.for_brought()), (millis(1_500), millis(3_000)));
-        (0..SAMPLES_MAX).for_each(|_| patience.took(millis(60_000)));
-        assert!(patience.for_first() + patience.for_brought() < BLOCK_REQUEST_TIMEOUT);
-        assert_eq!(patience.for_first(), rule.first_patience * GROWTH_MAX);
-        (0..SAMPLES_MAX).for_each(|_| patience.took(millis(20)));
-        assert_eq!(patience.for_first(), rule.first_patience, "it is forgotten");
+    fn timeouts_follow_the_median_write_time() {
+        let rule = ForwardPolicy::default();
+        let mut timeout = ForwardTimeouts::new(rule);
+        assert_eq!((timeout.for_first(), timeout.for_brought()), (millis(500), millis(1_000)));
+        (0..20).for_each(|_| timeout.took(millis(20)));
+        (0..10).for_each(|_| timeout.took(millis(5_000)));
+        assert_eq!(timeout.for_first(), rule.first_patience, "most are fast");
+        (0..SAMPLES_MAX).for_each(|_| timeout.took(millis(300)));
+        assert_eq!((timeout.for_first(), timeout.for_brought()), (millis(1_500), millis(3_000)));
+        (0..SAMPLES_MAX).for_each(|_| timeout.took(millis(60_000)));
+        assert!(timeout.for_first() + timeout.for_brought() < BLOCK_REQUEST_TIMEOUT);
+        assert_eq!(timeout.for_first(), rule.first_patience * GROWTH_MAX);
+        (0..SAMPLES_MAX).for_each(|_| timeout.took(millis(20)));
+        assert_eq!(timeout.for_first(), rule.first_patience, "old samples expire");
     }
 
     #[test]
-    fn who_was_slow_once_is_waited_for_again_after_a_while() {
+    fn slow_mark_expires() {
         let [slow, other] = [1, 2].map(|byte| PeerId::from_public_key([byte; 32]));
-        let mut patience = Patience::new(SpreadRule::default());
+        let mut timeout = ForwardTimeouts::new(ForwardPolicy::default());
         let now = Instant::from_millis(1_000);
-        patience.ran_out(now, slow);
-        assert!(patience.is_slow(now, slow) && !patience.is_slow(now, other));
-        assert!(!patience.is_slow(now.after(SLOW_FOR), slow));
+        timeout.ran_out(now, slow);
+        assert!(timeout.is_slow(now, slow) && !timeout.is_slow(now, other));
+        assert!(!timeout.is_slow(now.after(SLOW_FOR), slow));
     }
 }

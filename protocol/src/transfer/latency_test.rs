@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::testing::{A, B, C, D, apart, block, candidate, dead, ms, spare};
+use super::testing::{A, B, C, D, block, candidate, dead, in_distinct_zones, ms, spare};
 use super::{
-    Candidate, Download, DownloadConfig, DownloadInput as In, DownloadOutput as Out, Pace,
+    Candidate, Download, DownloadConfig, DownloadInput as In, DownloadOutput as Out, LatencyTracker,
 };
 use crate::dag::ByteRange;
 use crate::limits::HEDGE_PRICE;
@@ -14,7 +14,7 @@ use crate::{Cid, Codec, Instant, PeerId, Prng};
 struct Reader {
     /// The reading peer, if it may hold replicas.
     local: Option<PeerId>,
-    pace: Pace,
+    pace: LatencyTracker,
     prng: Prng,
     now: Instant,
     /// Total requests sent. `hedges` counts the extra ones to peers that had the block.
@@ -30,7 +30,7 @@ struct Read {
 
 impl Reader {
     fn new(seed: u64) -> Self {
-        let (pace, prng) = (Pace::default(), Prng::new(seed));
+        let (pace, prng) = (LatencyTracker::default(), Prng::new(seed));
         Self { local: None, pace, prng, now: ms(0), gets: 0, hedges: 0 }
     }
 
@@ -91,28 +91,28 @@ fn c_is_late(peer: PeerId) -> (u64, bool) {
 }
 
 #[test]
-fn who_is_slow_is_known_to_all_downloads_and_tried_again_after_a_while() {
+fn slow_replica_is_avoided_by_later_downloads_and_retried() {
     for seed in 0..20 {
         let mut reader = Reader::new(seed);
-        let holders = apart(&[B, C, D]);
+        let holders = in_distinct_zones(&[B, C, D]);
         for _ in 0..30 {
             reader.read(&holders, c_is_late);
         }
         let late = (0..200).filter(|_| reader.read(&holders, c_is_late).asked.contains(&C)).count();
-        assert!(late <= 1, "seed {seed}: asked {late} times again");
+        assert!(late <= 1, "seed {seed}: the slow replica was used {late} times");
         // The replica has recovered.
         reader.now = reader.now.after(core::time::Duration::from_secs(60));
         let asked =
             (0..30).filter(|_| reader.read(&holders, |_| (5, true)).asked.contains(&C)).count();
-        assert!(asked >= 5, "seed {seed}: asked {asked} times after it got better");
+        assert!(asked >= 5, "seed {seed}: used {asked} times after it recovered");
     }
 }
 
 #[test]
-fn a_slow_answer_is_not_waited_for_where_others_have_the_block() {
+fn hedging_hides_a_slow_replica() {
     for seed in 0..20 {
         let mut reader = Reader::new(seed);
-        let holders = apart(&[B, C, D]);
+        let holders = in_distinct_zones(&[B, C, D]);
         for _ in 0..100 {
             reader.read(&holders, |_| (5, true));
         }
@@ -125,7 +125,7 @@ fn a_slow_answer_is_not_waited_for_where_others_have_the_block() {
 fn extra_reads_stay_below_five_per_cent_over_all_downloads() {
     for seed in 0..20 {
         let mut reader = Reader::new(seed);
-        let holders = apart(&[A, B, C, D]);
+        let holders = in_distinct_zones(&[A, B, C, D]);
         for _ in 0..200 {
             reader.read(&holders, |_| (5, true));
         }
@@ -145,10 +145,10 @@ fn extra_reads_stay_below_five_per_cent_over_all_downloads() {
 }
 
 #[test]
-fn nobody_is_asked_twice_while_everybody_is_slow() {
+fn does_not_hedge_while_all_replicas_are_slow() {
     for seed in 0..20 {
         let mut reader = Reader::new(seed);
-        let holders = apart(&[A, B, C, D]);
+        let holders = in_distinct_zones(&[A, B, C, D]);
         let mut read = |count: u64, slow: u64| {
             let before = reader.hedges;
             for _ in 0..count {
@@ -159,18 +159,18 @@ fn nobody_is_asked_twice_while_everybody_is_slow() {
             }
             reader.hedges - before
         };
-        assert!(read(400, 5) > 0, "seed {seed}: while they are quick");
+        assert!(read(400, 5) > 0, "seed {seed}: while replicas are fast");
         read(40, 3_000);
         assert_eq!(read(400, 3_000), 0, "seed {seed}");
         read(40, 5);
-        assert!(read(400, 5) > 0, "seed {seed}: once they are quick again");
+        assert!(read(400, 5) > 0, "seed {seed}: once replicas are fast again");
     }
 }
 
 #[test]
-fn one_that_has_nothing_is_no_help_and_costs_nothing() {
+fn hedge_to_a_peer_without_the_block_is_refunded() {
     let mut reader = Reader::new(1);
-    let holders = apart(&[B, C]);
+    let holders = in_distinct_zones(&[B, C]);
     for _ in 0..100 {
         reader.read(&holders, |_| (5, true));
     }
@@ -179,7 +179,7 @@ fn one_that_has_nothing_is_no_help_and_costs_nothing() {
     let holders = [holders, vec![spare(candidate(A, 1))]].concat();
     let before = reader.gets;
     let read = reader.read(&holders, |peer| (if peer == B { 1_000 } else { 5 }, peer != A));
-    assert_eq!(read.asked.first(), Some(&B), "it is there that the block belongs");
+    assert_eq!(read.asked.first(), Some(&B), "the assigned replica is tried first");
     assert!(read.took_ms <= 70, "{} ms through {:?}", read.took_ms, read.asked);
     assert!(reader.gets - before <= 3);
 
@@ -193,7 +193,7 @@ fn one_that_has_nothing_is_no_help_and_costs_nothing() {
 }
 
 #[test]
-fn where_a_block_does_not_belong_is_asked_last() {
+fn unassigned_candidates_are_tried_last() {
     let mut reader = Reader::new(1);
     let holders =
         vec![spare(candidate(A, 1)), candidate(B, 2), spare(candidate(C, 3)), candidate(D, 4)];
@@ -206,8 +206,8 @@ fn where_a_block_does_not_belong_is_asked_last() {
 }
 
 #[test]
-fn what_an_abandoned_download_asked_for_is_open_no_more() {
-    let (mut pace, mut prng) = (Pace::default(), Prng::new(1));
+fn abandoned_requests_no_longer_count_as_load() {
+    let (mut pace, mut prng) = (LatencyTracker::default(), Prng::new(1));
     let mut asked = [0, 0];
     for number in 0..100 {
         let cid = block(number);
@@ -215,7 +215,7 @@ fn what_an_abandoned_download_asked_for_is_open_no_more() {
         let mut download = Download::new(config, cid, ByteRange::default(), prng.fork());
         let mut out = Vec::new();
         download.handle(ms(0), In::Start, &mut pace, &mut out);
-        let candidates = apart(&[A, B]);
+        let candidates = in_distinct_zones(&[A, B]);
         download.handle(ms(0), In::Holders { cid, candidates }, &mut pace, &mut out);
         let to_a = out.iter().any(|output| matches!(output, Out::Get { peer, .. } if *peer == A));
         asked[usize::from(to_a)] += 1;
@@ -228,14 +228,14 @@ fn what_an_abandoned_download_asked_for_is_open_no_more() {
 }
 
 #[test]
-fn a_copy_of_its_own_is_read_first_unless_its_disk_is_the_slow_one() {
+fn prefers_the_local_replica_unless_its_disk_is_slow() {
     let asks_itself = |own_ms: u64| {
         let mut reader = Reader { local: Some(A), ..Reader::new(9) };
         let answer = |peer| (if peer == A { own_ms } else { 5 }, true);
-        let reads = (0..100).map(|_| reader.read(&apart(&[B, A, C]), answer));
+        let reads = (0..100).map(|_| reader.read(&in_distinct_zones(&[B, A, C]), answer));
         reads.filter(|read| read.asked.first() == Some(&A)).count()
     };
-    assert_eq!(asks_itself(12), 100, "no network is quicker by so much");
+    assert_eq!(asks_itself(12), 100, "a slightly slower local disk is still preferred");
     // A slow local disk is retried occasionally.
     assert!((1..10).contains(&asks_itself(400)), "{}", asks_itself(400));
     // An unassigned peer is never preferred to the local replica.

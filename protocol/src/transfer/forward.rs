@@ -11,7 +11,7 @@ use crate::{Cid, OwnerId, PeerId};
 
 /// Decides which blocks of an upload are forwarded between replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SpreadRule {
+pub struct ForwardPolicy {
     /// The gateway sends this many initial bytes to all replicas itself, because small uploads are
     /// sensitive to latency.
     pub after_bytes: u64,
@@ -23,7 +23,7 @@ pub struct SpreadRule {
     pub bring_patience: Duration,
 }
 
-impl Default for SpreadRule {
+impl Default for ForwardPolicy {
     fn default() -> Self {
         Self {
             after_bytes: 8 << 20,
@@ -34,7 +34,7 @@ impl Default for SpreadRule {
     }
 }
 
-impl SpreadRule {
+impl ForwardPolicy {
     /// Returns this rule with its timeouts converted to a preset.
     #[must_use]
     pub const fn scaled(self, preset: TimeoutPreset) -> Self {
@@ -54,14 +54,14 @@ impl SpreadRule {
 
 /// The arguments of a job that forwards a newly uploaded block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bring {
+pub struct ForwardJob {
     /// The owner of the reference to add.
     pub owner: OwnerId,
     /// The peer that receives the block.
     pub target: PeerId,
 }
 
-impl Bring {
+impl ForwardJob {
     /// Returns the job, reserved for `holder`, which has the block.
     #[must_use]
     pub fn job(self, cid: Cid, bytes_len: u32, holder: PeerId) -> JobSpec {
@@ -86,29 +86,30 @@ impl Bring {
 
 #[cfg(test)]
 mod tests {
-    use super::{Bring, SpreadRule};
+    use super::{ForwardJob, ForwardPolicy};
     use crate::work::{JobKind, JobSpec};
     use crate::{Cid, Codec, OwnerId, PeerId};
 
     #[test]
-    fn a_job_says_what_is_to_be_brought_where() {
+    fn job_round_trips_and_rejects_other_jobs() {
         let cid = Cid::of(Codec::Raw, b"block");
         let [holder, target] = [1, 2].map(|byte| PeerId::from_public_key([byte; 32]));
-        let bring = Bring { owner: OwnerId::from_bytes([3; 16]), target };
+        let bring = ForwardJob { owner: OwnerId::from_bytes([3; 16]), target };
         let job = bring.job(cid, 5, holder);
         assert!(job.is_valid() && job.holder == Some(holder) && job.bytes == 5);
-        assert_eq!((Bring::of(&job), job.target()), (Some((cid, bring)), Some(target)));
+        assert_eq!((ForwardJob::of(&job), job.target()), (Some((cid, bring)), Some(target)));
         let mut short = job.clone();
         short.payload.pop();
         let mut long = job.clone();
         long.payload.push(0);
         let other = JobSpec { kind: JobKind::Repair, ..job };
-        assert!([short, long, other].iter().all(|job| Bring::of(job).is_none()));
+        assert!([short, long, other].iter().all(|job| ForwardJob::of(job).is_none()));
     }
 
     #[test]
-    fn large_blocks_spread_once_an_upload_is_long() {
-        let rule = SpreadRule { after_bytes: 100, block_bytes_min: 10, ..SpreadRule::default() };
+    fn forwards_only_large_blocks_of_long_uploads() {
+        let rule =
+            ForwardPolicy { after_bytes: 100, block_bytes_min: 10, ..ForwardPolicy::default() };
         assert!(rule.applies(100, 10));
         assert!(!rule.applies(99, 10) && !rule.applies(100, 9));
     }

@@ -13,14 +13,14 @@ use crate::{Cid, Fault, Instant, Kind, PeerId};
 
 /// The write settings that apply to every block of an upload.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Rule {
+pub(super) struct WritePolicy {
     pub replicas: ReplicaCount,
     pub request_timeout: Duration,
     pub bugs: Bugs,
 }
 
 /// Peers that recently failed in this upload, with the time until which they are a last resort.
-pub(super) type Shunned = BTreeMap<PeerId, Instant>;
+pub(super) type AvoidedPeers = BTreeMap<PeerId, Instant>;
 
 /// The reason that a write to a peer failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,16 +57,16 @@ struct Slot {
 
 /// The write state of one block on each of its candidates.
 #[derive(Debug)]
-pub(super) struct Copies {
+pub(super) struct BlockReplicas {
     pub bytes_len: u32,
     /// When the block became durable and started waiting only for its remaining replicas.
     pub late_since: Option<Instant>,
     slots: Vec<Slot>,
     /// Duplicate acknowledgements, which count only under [`Bug::CountTwice`].
-    answers_repeated: usize,
+    duplicate_acks: usize,
 }
 
-impl Copies {
+impl BlockReplicas {
     /// Returns the state of a block with no puts sent. `candidates` are distinct peers, best first.
     pub(super) fn new(bytes_len: u32, candidates: Vec<Candidate>) -> Self {
         let slot =
@@ -75,7 +75,7 @@ impl Copies {
             bytes_len,
             late_since: None,
             slots: candidates.into_iter().map(slot).collect(),
-            answers_repeated: 0,
+            duplicate_acks: 0,
         }
     }
 
@@ -86,7 +86,7 @@ impl Copies {
         };
         slot.outstanding = false;
         if slot.state == State::Stored {
-            self.answers_repeated += 1;
+            self.duplicate_acks += 1;
         }
         slot.state = State::Stored;
         true
@@ -133,10 +133,10 @@ impl Copies {
     }
 
     /// Fails the puts that have timed out, and appends their peers to `overdue`.
-    pub(super) fn expire(&mut self, now: Instant, patience: Duration, overdue: &mut Vec<PeerId>) {
+    pub(super) fn expire(&mut self, now: Instant, timeout: Duration, overdue: &mut Vec<PeerId>) {
         for slot in &mut self.slots {
             let State::Pending { since } = slot.state else { continue };
-            if since.after(patience) <= now {
+            if since.after(timeout) <= now {
                 let may_retry = slot.attempts < PUT_ATTEMPTS_MAX;
                 slot.state =
                     State::Failed { cause: Cause::TimedOut, retry_at: may_retry.then_some(now) };
@@ -158,8 +158,8 @@ impl Copies {
     pub(super) fn choose(
         &mut self,
         now: Instant,
-        rule: &Rule,
-        shunned: &Shunned,
+        rule: &WritePolicy,
+        avoided: &AvoidedPeers,
         targets: &mut Vec<PeerId>,
     ) {
         let wanted = rule.replicas.get();
@@ -168,7 +168,7 @@ impl Copies {
             let live = self.counted(rule) + pending;
             // If the stored replicas span too few zones and none is pending, add one in another
             // zone.
-            let zones_short = pending == 0 && !self.is_durable(now, rule, shunned);
+            let zones_short = pending == 0 && !self.is_durable(now, rule, avoided);
             if live >= wanted && !zones_short {
                 return;
             }
@@ -179,7 +179,7 @@ impl Copies {
                 targets.push(peer);
                 continue;
             }
-            let Some(index) = self.next_target(now, shunned, last_resort) else { return };
+            let Some(index) = self.next_target(now, avoided, last_resort) else { return };
             let slot = &mut self.slots[index];
             slot.state = State::Pending { since: now };
             slot.attempts += 1;
@@ -191,7 +191,12 @@ impl Copies {
     /// Returns the next slot to write to: an eligible peer, or else a busy one that is due for a
     /// retry. As a last resort, it takes a dead or avoided peer, then one that failed. At each step
     /// it prefers a zone without a replica.
-    fn next_target(&self, now: Instant, shunned: &Shunned, last_resort: bool) -> Option<usize> {
+    fn next_target(
+        &self,
+        now: Instant,
+        avoided: &AvoidedPeers,
+        last_resort: bool,
+    ) -> Option<usize> {
         let covered: BTreeSet<ZoneIndex> = self
             .slots
             .iter()
@@ -202,7 +207,7 @@ impl Copies {
             let elsewhere = |slot: &Slot| fits(slot) && !covered.contains(&slot.candidate.zone);
             self.slots.iter().position(elsewhere).or_else(|| self.slots.iter().position(fits))
         };
-        let eligible = first(&|slot| slot.is_eligible(now, shunned))
+        let eligible = first(&|slot| slot.is_eligible(now, avoided))
             .or_else(|| first(&|slot| slot.busy_until().is_some_and(|until| until <= now)));
         if !last_resort {
             return eligible;
@@ -221,7 +226,12 @@ impl Copies {
     /// Returns whether a write quorum of peers holds the block, in distinct zones as far as zones
     /// are available. A zone is available while one of its peers has the block, has a put pending
     /// or could still be tried.
-    pub(super) fn is_durable(&self, now: Instant, rule: &Rule, shunned: &Shunned) -> bool {
+    pub(super) fn is_durable(
+        &self,
+        now: Instant,
+        rule: &WritePolicy,
+        avoided: &AvoidedPeers,
+    ) -> bool {
         let quorum = rule.replicas.write_quorum();
         if rule.bugs.has(Bug::CountTwice) {
             return self.counted(rule) >= quorum;
@@ -241,7 +251,7 @@ impl Copies {
                 State::Pending { .. } => {
                     zones_left.insert(zone);
                 }
-                State::Untried if slot.is_eligible(now, shunned) => {
+                State::Untried if slot.is_eligible(now, avoided) => {
                     zones_left.insert(zone);
                 }
                 State::Failed { .. } if slot.busy_until().is_some() => {
@@ -253,14 +263,14 @@ impl Copies {
         zones_stored.len() >= quorum.min(zones_left.len())
     }
 
-    /// Returns whether a durable block expects no more replicas. Call it after [`Copies::choose`].
-    pub(super) fn is_settled(&self, rule: &Rule) -> bool {
+    /// Returns whether a durable block expects no more replicas. Call it after [`BlockReplicas::choose`].
+    pub(super) fn is_settled(&self, rule: &WritePolicy) -> bool {
         let waits = self.pending_count() > 0 || self.busy_until().next().is_some();
         self.counted(rule) >= rule.replicas.get() || !waits
     }
 
     /// Returns whether the write quorum can no longer be reached.
-    pub(super) fn is_hopeless(&self, rule: &Rule) -> bool {
+    pub(super) fn is_quorum_impossible(&self, rule: &WritePolicy) -> bool {
         let possible = self.slots.iter().filter(|slot| match slot.state {
             State::Untried | State::Pending { .. } | State::Stored => true,
             State::Failed { retry_at, .. } => retry_at.is_some(),
@@ -269,7 +279,7 @@ impl Copies {
     }
 
     /// Returns the next timeout or retry.
-    pub(super) fn next_deadline(&self, rule: &Rule) -> Option<Instant> {
+    pub(super) fn next_deadline(&self, rule: &WritePolicy) -> Option<Instant> {
         let live = self.counted(rule) + self.pending_count();
         let waits_to_retry = live < rule.replicas.write_quorum();
         let deadline = |slot: &Slot| match slot.state {
@@ -300,8 +310,8 @@ impl Copies {
     }
 
     /// Returns the replica count used for decisions, which an injected bug can inflate.
-    fn counted(&self, rule: &Rule) -> usize {
-        let repeated = if rule.bugs.has(Bug::CountTwice) { self.answers_repeated } else { 0 };
+    fn counted(&self, rule: &WritePolicy) -> usize {
+        let repeated = if rule.bugs.has(Bug::CountTwice) { self.duplicate_acks } else { 0 };
         self.stored_count() + repeated
     }
 
@@ -329,7 +339,7 @@ impl Copies {
     }
 
     /// Returns the user-facing error for a block that missed its write quorum.
-    pub(super) fn fault(&self, cid: Cid, rule: &Rule) -> Fault {
+    pub(super) fn fault(&self, cid: Cid, rule: &WritePolicy) -> Fault {
         let count = |wanted: Cause| {
             let has =
                 |slot: &&Slot| matches!(slot.state, State::Failed { cause, .. } if cause == wanted);
@@ -337,28 +347,28 @@ impl Copies {
         };
         let quorum = rule.replicas.write_quorum();
         let full = count(Cause::Refused(Kind::Full));
-        let mut answers = vec![format!("{} stored it", self.stored_count())];
+        let mut responses = vec![format!("{} stored it", self.stored_count())];
         for kind in Kind::ALL {
             let refused = count(Cause::Refused(kind));
             if refused > 0 {
-                answers.push(format!("{refused} returned {kind}"));
+                responses.push(format!("{refused} returned {kind}"));
             }
         }
         let timed_out = count(Cause::TimedOut);
         if timed_out > 0 {
-            answers.push(format!("{timed_out} timed out"));
+            responses.push(format!("{timed_out} timed out"));
         }
-        let answers = answers.join(", ");
+        let responses = responses.join(", ");
         let known = self.slots.len();
         if full > 0 {
             let detail = format!(
-                "not enough space: block {cid} needs {quorum} peers ({known} known: {answers}); \
+                "not enough space: block {cid} needs {quorum} peers ({known} known: {responses}); \
                  free space or add a peer"
             );
             return Fault::new(Kind::Full, detail);
         }
         let detail = format!(
-            "no write quorum: block {cid} needs {quorum} peers ({known} known: {answers}); nothing was acknowledged"
+            "no write quorum: block {cid} needs {quorum} peers ({known} known: {responses}); nothing was acknowledged"
         );
         let retry_after = Some(rule.request_timeout.min(crate::limits::BLOCK_REQUEST_TIMEOUT));
         Fault { kind: Kind::Unavailable, detail, retry_after }
@@ -375,9 +385,9 @@ impl Slot {
     }
 
     /// Returns whether this peer is untried, alive and not being avoided.
-    fn is_eligible(&self, now: Instant, shunned: &Shunned) -> bool {
+    fn is_eligible(&self, now: Instant, avoided: &AvoidedPeers) -> bool {
         self.state == State::Untried
             && self.candidate.usable
-            && shunned.get(&self.candidate.peer).is_none_or(|until| *until <= now)
+            && avoided.get(&self.candidate.peer).is_none_or(|until| *until <= now)
     }
 }

@@ -25,7 +25,7 @@ const LATENCY_MICROS_UNKNOWN: u64 = 1_000;
 
 /// A local read may be this many times slower than a remote one and still be preferred, because it
 /// saves network traffic.
-const OUTRUN_TIMES: u64 = 4;
+const LOCAL_SLOWDOWN_MAX: u64 = 4;
 
 /// The estimates for one remote or local replica holder.
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,7 +37,7 @@ struct Holder {
     /// Bytes requested and not yet received.
     bytes_in_flight: u64,
     /// End of its backoff after a `busy` response.
-    aside_until: Instant,
+    backoff_until: Instant,
 }
 
 impl Holder {
@@ -55,7 +55,7 @@ impl Holder {
 
 /// The replica latency estimates and hedge budget that a peer's downloads share.
 #[derive(Clone, Debug)]
-pub struct Pace {
+pub struct LatencyTracker {
     holders: BTreeMap<PeerId, Holder>,
     samples: VecDeque<u64>,
     hedge_after: Duration,
@@ -66,7 +66,7 @@ pub struct Pace {
     hedge_credit: u32,
 }
 
-impl Default for Pace {
+impl Default for LatencyTracker {
     fn default() -> Self {
         Self {
             holders: BTreeMap::new(),
@@ -79,7 +79,7 @@ impl Default for Pace {
     }
 }
 
-impl Pace {
+impl LatencyTracker {
     /// Records a request to `peer` for about `bytes`.
     pub(super) fn asked(&mut self, peer: PeerId, bytes: u64, is_hedge: bool) {
         if self.holders.len() >= PACE_HOLDERS_MAX && !self.holders.contains_key(&peer) {
@@ -130,7 +130,7 @@ impl Pace {
     }
 
     /// Records that `peer` has not responded within `elapsed`, a lower bound on its latency.
-    pub(super) fn lagged(&mut self, now: Instant, peer: PeerId, elapsed: Duration) {
+    pub(super) fn record_lag(&mut self, now: Instant, peer: PeerId, elapsed: Duration) {
         let micros = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
         if self.holders.entry(peer).or_default().latency_at(now) < micros {
             self.learn(now, peer, micros);
@@ -151,18 +151,18 @@ impl Pace {
     }
 
     /// Avoids a busy peer until `until`.
-    pub(super) fn set_aside(&mut self, peer: PeerId, until: Instant) {
+    pub(super) fn mark_busy(&mut self, peer: PeerId, until: Instant) {
         let holder = self.holders.entry(peer).or_default();
-        holder.aside_until = holder.aside_until.max(until);
+        holder.backoff_until = holder.backoff_until.max(until);
     }
 
     /// Returns the end of a peer's busy backoff, which is in the past if it is not busy.
-    pub(super) fn aside_until(&self, peer: PeerId) -> Instant {
-        self.holders.get(&peer).map_or(Instant::ZERO, |holder| holder.aside_until)
+    pub(super) fn backoff_until(&self, peer: PeerId) -> Instant {
+        self.holders.get(&peer).map_or(Instant::ZERO, |holder| holder.backoff_until)
     }
 
     /// Returns whether `peer` is much slower than the fastest of `others`.
-    pub(super) fn is_outrun(
+    pub(super) fn is_much_slower(
         &self,
         now: Instant,
         peer: PeerId,
@@ -172,7 +172,7 @@ impl Pace {
         let own = latency(peer);
         // Lower latencies may just be scheduling jitter.
         let is_slow = u128::from(own) > HEDGE_AFTER_MIN.as_micros();
-        is_slow && others.map(latency).min().is_some_and(|least| own / OUTRUN_TIMES > least)
+        is_slow && others.map(latency).min().is_some_and(|least| own / LOCAL_SLOWDOWN_MAX > least)
     }
 
     /// Returns the better of two random `peers`, or `None` if the list is empty.
