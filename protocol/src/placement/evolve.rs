@@ -7,7 +7,7 @@
 use std::cmp::Ordering;
 
 use super::candidates::Source;
-use super::contest::{Contest, Entrant};
+use super::rendezvous::{Rendezvous, ScoredMember};
 use super::share::SHARE_BITS;
 use super::table::{Placement, held, put};
 use super::tuning::{hard_cap, shed};
@@ -17,10 +17,10 @@ use crate::topology::{Epoch, Topology, TopologyPeer};
 
 /// Enforcing the caps may move one extra replica for every this many that the change moves. Any
 /// remaining excess waits for the next change.
-const SHED_PART: u64 = 11;
+const SHED_BUDGET_DIVISOR: u64 = 11;
 
 /// Marks the table slots of a member that has left.
-const NOBODY: u16 = u16::MAX;
+const VACANT: u16 = u16::MAX;
 
 impl Placement {
     /// Returns the placement with a peer added, or with a known peer's zone or capacity changed.
@@ -42,20 +42,20 @@ impl Placement {
         peers.insert(at, peer);
         weights.insert(at, crate::topology::Weight(0));
         let topology = Topology::new(epoch, tuned.replicas(), peers);
-        let before = self.contest.members.len();
+        let before = self.rendezvous.members.len();
         if has_capacity && before <= tuned.replicas().get() {
             // Every member holds every partition, so there are no weights worth keeping.
             return Self::new(&topology);
         }
-        let mut contest = Contest::new(&topology.clone().with_weights(weights));
+        let mut rendezvous = Rendezvous::new(&topology.clone().with_weights(weights));
         let mut table = self.table.clone();
-        if let Some(newcomer) = contest.find(id) {
+        if let Some(newcomer) = rendezvous.find(id) {
             table.iter_mut().filter(|m| **m >= newcomer).for_each(|m| *m += 1);
             let before = table.clone();
-            let moved = admit(&mut contest, &mut table, newcomer);
-            settle(&mut contest, &mut table, &before, moved);
+            let moved = admit(&mut rendezvous, &mut table, newcomer);
+            enforce_caps(&mut rendezvous, &mut table, &before, moved);
         }
-        Self { topology, contest, table }.tuned()
+        Self { topology, rendezvous, table }.tuned()
     }
 
     /// Returns the placement without a peer. If the peer is unknown, only the epoch changes.
@@ -71,24 +71,24 @@ impl Placement {
         let peers = kept().map(|(peer, _)| peer.clone()).collect();
         let weights = kept().map(|(_, weight)| *weight).collect();
         let topology = Topology::new(epoch, tuned.replicas(), peers);
-        let mut contest = Contest::new(&topology.clone().with_weights(weights));
-        if contest.copies < self.contest.copies {
+        let mut rendezvous = Rendezvous::new(&topology.clone().with_weights(weights));
+        if rendezvous.copies < self.rendezvous.copies {
             return Self::new(&topology);
         }
         let mut table = self.table.clone();
-        if let Some(leaver) = self.contest.find(id) {
+        if let Some(leaver) = self.rendezvous.find(id) {
             for member in &mut table {
                 match (*member).cmp(&leaver) {
                     Ordering::Less => {}
-                    Ordering::Equal => *member = NOBODY,
+                    Ordering::Equal => *member = VACANT,
                     Ordering::Greater => *member -= 1,
                 }
             }
             let before = table.clone();
-            let moved = replace_nobody(&contest, &mut table);
-            settle(&mut contest, &mut table, &before, moved);
+            let moved = fill_vacancies(&rendezvous, &mut table);
+            enforce_caps(&mut rendezvous, &mut table, &before, moved);
         }
-        Self { topology, contest, table }.tuned()
+        Self { topology, rendezvous, table }.tuned()
     }
 
     fn tuned(self) -> Self {
@@ -98,20 +98,20 @@ impl Placement {
 
 /// Gives a new member the weight that wins its fair share, and adds it to the table. Returns the
 /// number of replicas that it won.
-fn admit(contest: &mut Contest, table: &mut [u16], newcomer: u16) -> u64 {
+fn admit(rendezvous: &mut Rendezvous, table: &mut [u16], newcomer: u16) -> u64 {
     let index = usize::from(newcomer);
-    let Some(zone) = contest.members.get(index).map(|m| m.zone) else { return 0 };
-    let share = contest.shares().get(index).copied().unwrap_or(0);
+    let Some(zone) = rendezvous.members.get(index).map(|m| m.zone) else { return 0 };
+    let share = rendezvous.shares().get(index).copied().unwrap_or(0);
     let wanted = usize::try_from(share >> SHARE_BITS).unwrap_or(usize::MAX);
     // For each partition, the weight needed to win it and the member that would be displaced.
     let mut needs: Vec<(i32, Option<u16>)> = Vec::with_capacity(PARTITIONS as usize);
-    for (partition, row) in (0..PARTITIONS).zip(table.chunks_exact(contest.copies)) {
-        let choice = contest.choice_of(row, partition);
-        let loser = contest.displaced(&choice, zone);
+    for (partition, row) in (0..PARTITIONS).zip(table.chunks_exact(rendezvous.copies)) {
+        let choice = rendezvous.choice_of(row, partition);
+        let loser = rendezvous.displaced(&choice, zone);
         needs.push(match loser {
             Some(loser) => {
                 let tie = i32::from(newcomer > loser.member);
-                (contest.score(newcomer, partition) - loser.score + tie, Some(loser.member))
+                (rendezvous.score(newcomer, partition) - loser.score + tie, Some(loser.member))
             }
             None => (i32::MIN, choice.as_slice().last().map(|last| last.member)),
         });
@@ -119,7 +119,7 @@ fn admit(contest: &mut Contest, table: &mut [u16], newcomer: u16) -> u64 {
     let mut order: Vec<i32> = needs.iter().map(|(need, _)| *need).collect();
     let nth = wanted.clamp(1, order.len()) - 1;
     let weight = *order.select_nth_unstable(nth).1;
-    if let Some(member) = contest.members.get_mut(index) {
+    if let Some(member) = rendezvous.members.get_mut(index) {
         member.weight = weight;
     }
     let mut won = 0;
@@ -128,25 +128,25 @@ fn admit(contest: &mut Contest, table: &mut [u16], newcomer: u16) -> u64 {
             continue;
         }
         won += 1;
-        let start = partition as usize * contest.copies;
-        let row = table.get_mut(start..start + contest.copies).unwrap_or_default();
+        let start = partition as usize * rendezvous.copies;
+        let row = table.get_mut(start..start + rendezvous.copies).unwrap_or_default();
         row.iter_mut().filter(|m| Some(**m) == loser).for_each(|m| *m = newcomer);
-        let choice = contest.choice_of(row, partition);
-        put(table, partition, contest.copies, &choice);
+        let choice = rendezvous.choice_of(row, partition);
+        put(table, partition, rendezvous.copies, &choice);
     }
     won
 }
 
 /// Selects again in every row that a member has left. Returns the number of such rows.
-fn replace_nobody(contest: &Contest, table: &mut [u16]) -> u64 {
-    let mut entrants: Vec<Entrant> = Vec::new();
+fn fill_vacancies(rendezvous: &Rendezvous, table: &mut [u16]) -> u64 {
+    let mut scored: Vec<ScoredMember> = Vec::new();
     let mut lost = 0;
-    for (partition, start) in (0..PARTITIONS).zip((0..).step_by(contest.copies)) {
-        let row = table.get(start..start + contest.copies).unwrap_or_default();
-        if row.contains(&NOBODY) {
+    for (partition, start) in (0..PARTITIONS).zip((0..).step_by(rendezvous.copies)) {
+        let row = table.get(start..start + rendezvous.copies).unwrap_or_default();
+        if row.contains(&VACANT) {
             lost += 1;
-            let choice = Source::All.choose(contest, partition, i32::MAX, &mut entrants, None);
-            put(table, partition, contest.copies, &choice);
+            let choice = Source::All.choose(rendezvous, partition, i32::MAX, &mut scored, None);
+            put(table, partition, rendezvous.copies, &choice);
         }
     }
     lost
@@ -154,10 +154,10 @@ fn replace_nobody(contest: &Contest, table: &mut [u16]) -> u64 {
 
 /// Sheds replicas from members above their cap. The budget follows from `moved`, the number of
 /// replicas that the change moved relative to the table `before`.
-fn settle(contest: &mut Contest, table: &mut [u16], before: &[u16], moved: u64) {
-    let caps: Vec<u32> = contest.shares().iter().map(|share| hard_cap(*share)).collect();
-    let counts = held(table, contest.members.len());
+fn enforce_caps(rendezvous: &mut Rendezvous, table: &mut [u16], before: &[u16], moved: u64) {
+    let caps: Vec<u32> = rendezvous.shares().iter().map(|share| hard_cap(*share)).collect();
+    let counts = held(table, rendezvous.members.len());
     if counts.iter().zip(&caps).any(|(count, cap)| count > cap) {
-        shed(contest, table, Source::All, &caps, before, moved + moved / SHED_PART);
+        shed(rendezvous, table, Source::All, &caps, before, moved + moved / SHED_BUDGET_DIVISOR);
     }
 }

@@ -13,10 +13,10 @@
 
 mod candidates;
 mod capacity;
-mod contest;
 mod evolve;
 mod movement;
 mod partition;
+mod rendezvous;
 mod score;
 mod share;
 mod table;

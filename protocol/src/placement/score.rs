@@ -47,10 +47,10 @@ const fn mix(mut z: u64) -> u64 {
 
 /// Returns the logarithm of a draw's waiting time at weight one. It increases with the draw.
 #[inline]
-pub(super) fn waiting(draw: u64) -> i32 {
+pub(super) fn log_wait_time(draw: u64) -> i32 {
     // Start from `log2(v)`. Among thousands of peers the winners have tiny waiting times, which
     // `-log2(1 - v)` in fixed point could not distinguish.
-    log2(draw) - 64 * ONE + between(&STRETCH, draw, 8)
+    log2(draw) - 64 * ONE + interpolate(&STRETCH, draw, 8)
 }
 
 /// Returns `log2(x)`, treating 0 as 1. The error is below 2^-21.
@@ -58,17 +58,17 @@ pub(super) fn waiting(draw: u64) -> i32 {
 pub(super) fn log2(x: u64) -> i32 {
     let shift = (x | 1).leading_zeros();
     let whole = (63 - shift).cast_signed() << 20;
-    whole + between(&LOG2, (x | 1) << shift << 1, 10)
+    whole + interpolate(&LOG2, (x | 1) << shift << 1, 10)
 }
 
 /// Linearly interpolates `table` at the fraction `at / 2^64` of its length.
 #[inline]
-fn between(table: &[i32], at: u64, bits: u32) -> i32 {
+fn interpolate(table: &[i32], at: u64, bits: u32) -> i32 {
     let index = usize::try_from(at >> (64 - bits)).unwrap_or(0);
     let (Some(low), Some(high)) = (table.get(index), table.get(index + 1)) else { return 0 };
     // A 20-bit fraction keeps the product below 2^43.
-    let way = ((at << bits) >> 44).cast_signed();
-    let rise = (i64::from(high - low) * way) >> 20;
+    let fraction = ((at << bits) >> 44).cast_signed();
+    let rise = (i64::from(high - low) * fraction) >> 20;
     low + i32::try_from(rise).unwrap_or(0)
 }
 
@@ -121,14 +121,14 @@ const fn exact_log2(log: &[i32; 1025], x: usize) -> i32 {
     let whole = x.ilog2();
     let scaled = ((x as u64) << 32) >> whole;
     let index = ((scaled >> 22) & 1023) as usize;
-    let way = ((scaled >> 11) & 2047) as i32;
-    let rise = ((log[index + 1] - log[index]) * way) >> 11;
+    let fraction = ((scaled >> 11) & 2047) as i32;
+    let rise = ((log[index + 1] - log[index]) * fraction) >> 11;
     whole.cast_signed() * ONE + log[index] + rise
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{ONE, log2, waiting};
+    use super::{ONE, log_wait_time, log2};
 
     #[test]
     fn logarithms_are_exact_at_powers_and_close_between() {
@@ -141,13 +141,13 @@ mod tests {
 
     #[test]
     fn waiting_times_rise_with_the_draw_and_are_exponential() {
-        let at = |numerator: u64| waiting(numerator << 56);
+        let at = |numerator: u64| log_wait_time(numerator << 56);
         assert!((1..256).all(|k| at(k) > at(k - 1)));
         // -log2(1 - 1/2) is 1, -log2(1 - 3/4) is 2, -log2(1 - 15/16) is 4.
         for (numerator, log) in [(128, 0), (192, 1), (240, 2)] {
             assert!((at(numerator) - log * ONE).abs() < 8, "{}", at(numerator));
         }
         // Small draws keep their precision: twice the draw is twice the wait.
-        assert!((waiting(2_000_000) - waiting(1_000_000) - ONE).abs() < 8);
+        assert!((log_wait_time(2_000_000) - log_wait_time(1_000_000) - ONE).abs() < 8);
     }
 }

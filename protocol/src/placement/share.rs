@@ -131,14 +131,14 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_holds_at_most_one_copy_while_zones_last() {
+    fn zone_holds_at_most_one_replica_if_there_are_enough_zones() {
         // Given half of all capacity in zone 0.
         assert_eq!(shares(&[(3, 0), (3, 0), (2, 1), (2, 2), (2, 3)], 3), [500, 500, 667, 667, 667]);
         assert_eq!(shares(&[(9, 0), (9, 0), (1, 1), (1, 1)], 2), [500; 4]);
     }
 
     #[test]
-    fn zones_take_turns_when_there_are_fewer_than_copies() {
+    fn replicas_spread_evenly_over_fewer_zones() {
         let one = SHARE_MAX;
         assert_eq!(
             zone_bounds(&[5, 5, 1], 4),

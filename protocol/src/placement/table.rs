@@ -1,8 +1,8 @@
 //! The placement table, which gives the replica set of every partition in one topology.
 
-use super::candidates::Sieve;
-use super::contest::{Choice, Contest, Entrant};
+use super::candidates::CandidateFilter;
 use super::partition::Partition;
+use super::rendezvous::{Rendezvous, ScoredMember, Selection};
 use super::tuning;
 use crate::PeerId;
 use crate::limits::PARTITIONS;
@@ -14,8 +14,8 @@ use crate::topology::{Topology, Weight};
 #[derive(Clone, Debug)]
 pub struct Placement {
     pub(super) topology: Topology,
-    pub(super) contest: Contest,
-    /// One row of `contest.copies` member indexes per partition, best first.
+    pub(super) rendezvous: Rendezvous,
+    /// One row of `rendezvous.copies` member indexes per partition, best first.
     pub(super) table: Vec<u16>,
 }
 
@@ -28,13 +28,13 @@ impl Placement {
     /// CPU: 60 ms for 20 peers, 2 s for 1,000 and about 20 s for 10,000. See `docs/benchmarks.md`.
     #[must_use]
     pub fn new(topology: &Topology) -> Self {
-        let mut contest = Contest::new(topology);
+        let mut rendezvous = Rendezvous::new(topology);
         let table = if topology.weights().is_empty() {
-            tuning::found(&mut contest)
+            tuning::tune_from_scratch(&mut rendezvous)
         } else {
-            table_of(&contest)
+            table_of(&rendezvous)
         };
-        Self { topology: topology.clone(), contest, table }
+        Self { topology: topology.clone(), rendezvous, table }
     }
 
     #[must_use]
@@ -47,8 +47,8 @@ impl Placement {
     #[must_use]
     pub fn tuned_topology(&self) -> Topology {
         let weight = |id| {
-            let member = self.contest.find(id).map(usize::from);
-            member.and_then(|index| self.contest.members.get(index)).map_or(0, |m| m.weight)
+            let member = self.rendezvous.find(id).map(usize::from);
+            member.and_then(|index| self.rendezvous.members.get(index)).map_or(0, |m| m.weight)
         };
         let weights = self.topology.peers().iter().map(|peer| Weight(weight(peer.id))).collect();
         self.topology.clone().with_weights(weights)
@@ -76,18 +76,18 @@ impl Placement {
     /// Only peers with capacity are included. Cost: O(peers · log peers).
     #[must_use]
     pub fn ranked(&self, partition: Partition, count: usize) -> Vec<PeerId> {
-        if count <= self.contest.copies {
+        if count <= self.rendezvous.copies {
             return self.replica_set(partition).take(count).collect();
         }
-        let mut entrants = Vec::new();
-        self.contest.enter_all(partition_number(partition), &mut entrants);
-        self.contest.take_turns(&mut entrants);
-        entrants.iter().take(count).map(|entrant| self.id(entrant.member)).collect()
+        let mut scored = Vec::new();
+        self.rendezvous.score_all(partition_number(partition), &mut scored);
+        self.rendezvous.sort_by_zone_round(&mut scored);
+        scored.iter().take(count).map(|entrant| self.id(entrant.member)).collect()
     }
 
     /// Returns the partitions assigned to `peer`, in order. Cost: O(partitions).
     pub fn partitions_of(&self, peer: PeerId) -> impl Iterator<Item = Partition> + '_ {
-        let member = self.contest.find(peer);
+        let member = self.rendezvous.find(peer);
         Partition::all()
             .filter(move |partition| member.is_some_and(|m| self.row(*partition).contains(&m)))
     }
@@ -95,8 +95,8 @@ impl Placement {
     /// Returns the actual and fair share of each peer with capacity. Cost: O(peers + partitions).
     #[must_use]
     pub fn loads(&self) -> Vec<Load> {
-        let held = held(&self.table, self.contest.members.len());
-        let members = self.contest.members.iter().zip(held).zip(self.contest.shares());
+        let held = held(&self.table, self.rendezvous.members.len());
+        let members = self.rendezvous.members.iter().zip(held).zip(self.rendezvous.shares());
         members
             .map(|((member, copies), share)| Load {
                 peer: member.id,
@@ -107,13 +107,13 @@ impl Placement {
     }
 
     pub(super) fn row(&self, partition: Partition) -> &[u16] {
-        let copies = self.contest.copies;
+        let copies = self.rendezvous.copies;
         let start = partition.index() * copies;
         self.table.get(start..start + copies).unwrap_or_default()
     }
 
     pub(super) fn id(&self, member: u16) -> PeerId {
-        self.contest
+        self.rendezvous
             .members
             .get(usize::from(member))
             .map_or(PeerId::from_public_key([0; 32]), |m| m.id)
@@ -147,30 +147,30 @@ pub(super) fn held(table: &[u16], members: usize) -> Vec<u32> {
 }
 
 /// Writes a selection to a partition's row.
-pub(super) fn put(table: &mut [u16], partition: u32, copies: usize, choice: &Choice) {
+pub(super) fn put(table: &mut [u16], partition: u32, copies: usize, choice: &Selection) {
     let start = partition as usize * copies;
     let row = table.get_mut(start..start + copies).unwrap_or_default();
     row.iter_mut().zip(choice.as_slice()).for_each(|(slot, entrant)| *slot = entrant.member);
 }
 
 /// Computes the table for the current weights. Cost: O(members · partitions), 2 ns each.
-pub(super) fn table_of(contest: &Contest) -> Vec<u16> {
-    let sieve = Sieve::new(contest);
-    let mut table = vec![0; contest.copies * PARTITIONS as usize];
-    let mut entrants: Vec<Entrant> = Vec::new();
+pub(super) fn table_of(rendezvous: &Rendezvous) -> Vec<u16> {
+    let filter = CandidateFilter::new(rendezvous);
+    let mut table = vec![0; rendezvous.copies * PARTITIONS as usize];
+    let mut scored: Vec<ScoredMember> = Vec::new();
     for partition in 0..PARTITIONS {
-        entrants.clear();
-        sieve.pass(partition, &mut entrants);
-        for entrant in &mut entrants {
-            let member = contest.members.get(usize::from(entrant.member));
+        scored.clear();
+        filter.collect_candidates(partition, &mut scored);
+        for entrant in &mut scored {
+            let member = rendezvous.members.get(usize::from(entrant.member));
             entrant.score -= member.map_or(0, |m| m.weight);
         }
-        let mut choice = contest.choose(&entrants, None);
-        if !contest.is_final(&choice, sieve.bound()) {
-            contest.enter_all(partition, &mut entrants);
-            choice = contest.choose(&entrants, None);
+        let mut choice = rendezvous.choose(&scored, None);
+        if !rendezvous.is_final(&choice, filter.bound()) {
+            rendezvous.score_all(partition, &mut scored);
+            choice = rendezvous.choose(&scored, None);
         }
-        put(&mut table, partition, contest.copies, &choice);
+        put(&mut table, partition, rendezvous.copies, &choice);
     }
     table
 }

@@ -29,7 +29,7 @@ fn topology(replicas: u8, peers: Vec<TopologyPeer>) -> Topology {
 }
 
 /// Returns an evenly spaced sample of partitions.
-fn some() -> impl Iterator<Item = Partition> {
+fn sample() -> impl Iterator<Item = Partition> {
     Partition::all().step_by(PARTITIONS as usize / 256)
 }
 
@@ -42,11 +42,11 @@ fn the_order_in_which_peers_are_listed_does_not_matter() {
 }
 
 #[test]
-fn copies_lie_in_distinct_zones_while_zones_last() {
+fn replicas_are_in_distinct_zones_where_possible() {
     for (count, zones, replicas) in [(20, 5, 3), (9, 3, 3), (12, 4, 4), (12, 2, 3), (12, 3, 8)] {
         let topology = topology(replicas, peers(3, count, zones, 8));
         let placement = Placement::new(&topology);
-        for partition in some() {
+        for partition in sample() {
             let zone_of = |id| topology.peer(id).unwrap().zone.clone();
             let set: BTreeSet<PeerId> = placement.replica_set(partition).collect();
             let in_zones: BTreeSet<Zone> = set.iter().map(|id| zone_of(*id)).collect();
@@ -78,7 +78,7 @@ fn a_peer_without_capacity_holds_nothing_and_moves_nothing() {
 fn fewer_peers_than_copies_all_hold_everything() {
     for count in 0..3 {
         let placement = Placement::new(&topology(3, peers(5, count, 2, 8)));
-        for partition in some() {
+        for partition in sample() {
             let set: BTreeSet<PeerId> = placement.replica_set(partition).collect();
             assert_eq!(set.len(), count);
             assert_eq!(placement.ranked(partition, 3).len(), count);
@@ -91,7 +91,7 @@ fn the_replica_set_leads_the_ranking() {
     for (count, zones, replicas) in [(20, 1, 3), (30, 5, 3), (11, 3, 5)] {
         let topology = topology(replicas, peers(6, count, zones, 8));
         let placement = Placement::new(&topology);
-        for partition in some() {
+        for partition in sample() {
             let all = placement.ranked(partition, count);
             assert_eq!(all.iter().collect::<BTreeSet<_>>().len(), count);
             let set: Vec<PeerId> = placement.replica_set(partition).collect();
@@ -123,7 +123,7 @@ fn fullest_above_share(placement: &Placement) -> u64 {
 }
 
 #[test]
-fn nobody_holds_a_twentieth_more_than_its_share() {
+fn no_peer_exceeds_its_share_by_five_percent() {
     for (count, zones, spread) in [(5, 1, 8), (5, 5, 1), (20, 1, 8), (20, 5, 8), (100, 5, 8)] {
         for seed in [10, 11].into_iter().take(if count < 100 { 2 } else { 1 }) {
             let placement = Placement::new(&topology(3, peers(seed, count, zones, spread)));
@@ -161,7 +161,7 @@ fn a_join_and_a_leave_move_at_most_a_tenth_more_than_they_have_to() {
 }
 
 #[test]
-fn a_cluster_that_grows_and_shrinks_peer_by_peer_stays_placed() {
+fn placement_stays_valid_while_growing_and_shrinking() {
     // Cover fewer peers than replicas, fewer zones than replicas, and a peer without capacity.
     let list = peers(30, 7, 4, 3);
     let mut placement = Placement::new(&topology(3, Vec::new()));
@@ -183,7 +183,7 @@ fn a_cluster_that_grows_and_shrinks_peer_by_peer_stays_placed() {
         let holders = step.topology().peers().iter().filter(|peer| peer.capacity_bytes > 0);
         let zones = holders.clone().map(|peer| &peer.zone).collect::<BTreeSet<_>>().len();
         let holders = holders.count();
-        for partition in some() {
+        for partition in sample() {
             let set: BTreeSet<PeerId> = step.replica_set(partition).collect();
             let zone = |id: &PeerId| step.topology().peer(*id).unwrap().zone.clone();
             assert_eq!(set.len(), holders.min(3));

@@ -9,7 +9,7 @@
 //!   replicas go to the next best peers, and nothing else moves.
 
 use super::candidates::{Candidates, Source};
-use super::contest::{Contest, Entrant};
+use super::rendezvous::{Rendezvous, ScoredMember};
 use super::score::{ONE, log2};
 use super::share::{SHARE_BITS, SHARE_MAX, zone_bounds};
 use super::table::{held, put, table_of};
@@ -36,35 +36,35 @@ const BALANCED_MEMBERS_MAX: usize = 400;
 
 /// Steps of direct solving. Each leaves a third to a half of the error, and six leave 1 replica in
 /// 400.
-const AIM_STEPS: usize = 6;
+const SOLVE_STEPS: usize = 6;
 
 /// Maximum shedding rounds. Measured runs need 5 to 40.
 const SHED_ROUNDS_MAX: usize = 64;
 
 /// Tunes the weights from scratch and returns the resulting table.
-pub(super) fn found(contest: &mut Contest) -> Vec<u16> {
-    let shares = contest.shares();
-    let targets = Targets::new(contest, shares);
-    targets.guess(contest);
-    if contest.copies == contest.members.len() {
-        return table_of(contest);
+pub(super) fn tune_from_scratch(rendezvous: &mut Rendezvous) -> Vec<u16> {
+    let shares = rendezvous.shares();
+    let targets = Targets::new(rendezvous, shares);
+    targets.initialise(rendezvous);
+    if rendezvous.copies == rendezvous.members.len() {
+        return table_of(rendezvous);
     }
-    let wanted = SAMPLE_COPIES * contest.members.len() / contest.copies;
+    let wanted = SAMPLE_COPIES * rendezvous.members.len() / rendezvous.copies;
     let sample = wanted.clamp(COARSE_PARTITIONS, PARTITIONS as usize);
-    let candidates = Candidates::new(contest, u32::try_from(sample).unwrap_or(PARTITIONS));
+    let candidates = Candidates::new(rendezvous, u32::try_from(sample).unwrap_or(PARTITIONS));
     let is_whole = sample == PARTITIONS as usize;
-    if contest.members.len() > BALANCED_MEMBERS_MAX {
-        targets.aim(contest, &candidates);
+    if rendezvous.members.len() > BALANCED_MEMBERS_MAX {
+        targets.solve(rendezvous, &candidates);
     } else {
-        targets.balance(contest, &candidates, COARSE_PARTITIONS, COARSE_STEPS);
+        targets.balance(rendezvous, &candidates, COARSE_PARTITIONS, COARSE_STEPS);
         let steps = if is_whole { FINE_STEPS } else { SAMPLE_STEPS };
-        targets.balance(contest, &candidates, sample, steps);
+        targets.balance(rendezvous, &candidates, sample, steps);
     }
     let source = if is_whole { Source::Found(&candidates) } else { Source::All };
-    let mut table = if is_whole { source.table(contest) } else { table_of(contest) };
-    let caps = founding_caps(&targets.shares);
+    let mut table = if is_whole { source.table(rendezvous) } else { table_of(rendezvous) };
+    let caps = initial_caps(&targets.shares);
     let before = table.clone();
-    shed(contest, &mut table, source, &caps, &before, u64::MAX);
+    shed(rendezvous, &mut table, source, &caps, &before, u64::MAX);
     table
 }
 
@@ -79,7 +79,7 @@ pub(super) fn hard_cap(share: u64) -> u32 {
 
 /// Returns the caps for a new placement. They are below the hard caps, so that peers can leave
 /// later without pushing others over those.
-fn founding_caps(shares: &[u64]) -> Vec<u32> {
+fn initial_caps(shares: &[u64]) -> Vec<u32> {
     let soft = |share: u64| {
         let near = u32::try_from((share + share / 32) >> SHARE_BITS).unwrap_or(u32::MAX);
         let up = u32::try_from(share.div_ceil(1 << SHARE_BITS)).unwrap_or(u32::MAX);
@@ -115,26 +115,30 @@ struct ZoneTarget {
 }
 
 impl Targets {
-    fn new(contest: &Contest, shares: Vec<u64>) -> Self {
-        let bounds = zone_bounds(&contest.zone_sizes, contest.copies);
-        let sums = contest.zone_sums(&shares);
+    fn new(rendezvous: &Rendezvous, shares: Vec<u64>) -> Self {
+        let bounds = zone_bounds(&rendezvous.zone_sizes, rendezvous.copies);
+        let sums = rendezvous.zone_sums(&shares);
         let zones =
             sums.iter().zip(bounds).map(|(share, b)| ZoneTarget { share: *share, most: b.most });
-        let count = contest.zone_sizes.len();
-        Self { zones: zones.collect(), is_distinct: count > 1 && count >= contest.copies, shares }
+        let count = rendezvous.zone_sizes.len();
+        Self {
+            zones: zones.collect(),
+            is_distinct: count > 1 && count >= rendezvous.copies,
+            shares,
+        }
     }
 
     /// Sets initial weights, assuming that selections are independent.
-    fn guess(&self, contest: &mut Contest) {
-        for (member, share) in contest.members.iter_mut().zip(&self.shares) {
+    fn initialise(&self, rendezvous: &mut Rendezvous) {
+        for (member, share) in rendezvous.members.iter_mut().zip(&self.shares) {
             let Some(zone) = self.zones.get(usize::from(member.zone)) else { continue };
-            member.weight = self.attraction(*share, zone.share, zone.most);
+            member.weight = self.independent_weight(*share, zone.share, zone.most);
         }
     }
 
     /// Returns the weight that would win `share` in a zone with `zone_share`, if selections were
     /// independent.
-    fn attraction(&self, share: u64, zone_share: u64, zone_most: u64) -> i32 {
+    fn independent_weight(&self, share: u64, zone_share: u64, zone_most: u64) -> i32 {
         if !self.is_distinct {
             return odds(share, SHARE_MAX);
         }
@@ -143,14 +147,20 @@ impl Targets {
     }
 
     /// Adjusts the weights up to `steps` times, from the shares in the first `sample` partitions.
-    fn balance(&self, contest: &mut Contest, candidates: &Candidates, sample: usize, steps: usize) {
-        let mut entrants = Vec::new();
+    fn balance(
+        &self,
+        rendezvous: &mut Rendezvous,
+        candidates: &Candidates,
+        sample: usize,
+        steps: usize,
+    ) {
+        let mut scored = Vec::new();
         for _ in 0..steps {
-            let mut counts = vec![0u64; contest.members.len()];
-            let bound = candidates.bound(contest);
+            let mut counts = vec![0u64; rendezvous.members.len()];
+            let bound = candidates.bound(rendezvous);
             for partition in (0..PARTITIONS).take(sample) {
                 let source = Source::Found(candidates);
-                let choice = source.choose(contest, partition, bound, &mut entrants, None);
+                let choice = source.choose(rendezvous, partition, bound, &mut scored, None);
                 for entrant in choice.as_slice() {
                     if let Some(count) = counts.get_mut(usize::from(entrant.member)) {
                         *count += 1;
@@ -162,8 +172,8 @@ impl Targets {
             if self.are_met(&counts, scale) {
                 return;
             }
-            let sums = contest.zone_sums(&counts);
-            for (index, member) in contest.members.iter_mut().enumerate() {
+            let sums = rendezvous.zone_sums(&counts);
+            for (index, member) in rendezvous.members.iter_mut().enumerate() {
                 let zone = usize::from(member.zone);
                 let (Some(share), Some(holds)) = (self.shares.get(index), counts.get(index)) else {
                     continue;
@@ -172,8 +182,8 @@ impl Targets {
                     continue;
                 };
                 // Count zero as half a replica, because zero has no logarithm.
-                let wanted = self.attraction(*share, target.share, target.most);
-                let got = self.attraction((*holds).max(scale / 2), *sum, target.most);
+                let wanted = self.independent_weight(*share, target.share, target.most);
+                let got = self.independent_weight((*holds).max(scale / 2), *sum, target.most);
                 member.weight += (wanted - got).clamp(-2 * ONE, 2 * ONE);
             }
         }
@@ -182,11 +192,11 @@ impl Targets {
     /// Repeatedly gives each member the weight that would win its share if the others kept theirs.
     ///
     /// Unlike a ratio, this is exact even with few replicas per member.
-    fn aim(&self, contest: &mut Contest, candidates: &Candidates) {
-        let mut needs: Vec<Vec<i32>> = vec![Vec::new(); contest.members.len()];
-        for _ in 0..AIM_STEPS {
-            let counts = find_needs(contest, candidates, &mut needs);
-            let members = contest.members.iter_mut().zip(&mut needs);
+    fn solve(&self, rendezvous: &mut Rendezvous, candidates: &Candidates) {
+        let mut needs: Vec<Vec<i32>> = vec![Vec::new(); rendezvous.members.len()];
+        for _ in 0..SOLVE_STEPS {
+            let counts = find_required_weights(rendezvous, candidates, &mut needs);
+            let members = rendezvous.members.iter_mut().zip(&mut needs);
             for ((member, needs), (share, count)) in members.zip(self.shares.iter().zip(counts)) {
                 let target = u32::try_from(share >> SHARE_BITS).unwrap_or(u32::MAX).max(1);
                 let last = (target as usize).min(needs.len()).checked_sub(1);
@@ -210,23 +220,27 @@ impl Targets {
 
 /// Collects the weight that each member needs to win each partition for which it is a candidate, if
 /// the others keep theirs. Returns how many partitions each holds.
-fn find_needs(contest: &Contest, candidates: &Candidates, needs: &mut [Vec<i32>]) -> Vec<u32> {
+fn find_required_weights(
+    rendezvous: &Rendezvous,
+    candidates: &Candidates,
+    needs: &mut [Vec<i32>],
+) -> Vec<u32> {
     let source = Source::Found(candidates);
-    let bound = source.bound(contest);
-    let mut counts = vec![0; contest.members.len()];
-    let mut entrants = Vec::new();
+    let bound = source.bound(rendezvous);
+    let mut counts = vec![0; rendezvous.members.len()];
+    let mut scored = Vec::new();
     for partition in 0..PARTITIONS {
-        let choice = source.choose(contest, partition, bound, &mut entrants, None);
-        for entrant in &entrants {
+        let choice = source.choose(rendezvous, partition, bound, &mut scored, None);
+        for entrant in &scored {
             let index = usize::from(entrant.member);
-            let Some(member) = contest.members.get(index) else { continue };
+            let Some(member) = rendezvous.members.get(index) else { continue };
             let rival = if choice.as_slice().contains(entrant) {
                 counts.iter_mut().skip(index).take(1).for_each(|count| *count += 1);
-                let others = contest.choose(&entrants, Some(entrant.member));
+                let others = rendezvous.choose(&scored, Some(entrant.member));
                 let mut next = others.as_slice().iter().filter(|e| !choice.as_slice().contains(e));
                 next.next().copied()
             } else {
-                contest.displaced(&choice, member.zone)
+                rendezvous.displaced(&choice, member.zone)
             };
             let need = rival.map_or(i32::MIN, |rival| {
                 let tie = i32::from(entrant.member > rival.member);
@@ -241,18 +255,18 @@ fn find_needs(contest: &Contest, candidates: &Candidates, needs: &mut [Vec<i32>]
 /// Lowers the weights of members above their caps until none is, or until `budget` replicas differ
 /// from the table `before`.
 pub(super) fn shed(
-    contest: &mut Contest,
+    rendezvous: &mut Rendezvous,
     table: &mut [u16],
     source: Source<'_>,
     caps: &[u32],
     before: &[u16],
     budget: u64,
 ) {
-    let rows = table.chunks_exact(contest.copies).zip(before.chunks_exact(contest.copies));
+    let rows = table.chunks_exact(rendezvous.copies).zip(before.chunks_exact(rendezvous.copies));
     let mut moved = rows.map(|(row, old)| copies_moved(row, old)).sum::<u64>();
-    let mut margins: Vec<Vec<i32>> = vec![Vec::new(); contest.members.len()];
+    let mut margins: Vec<Vec<i32>> = vec![Vec::new(); rendezvous.members.len()];
     for _ in 0..SHED_ROUNDS_MAX {
-        let counts = held(table, contest.members.len());
+        let counts = held(table, rendezvous.members.len());
         let excess: Vec<u32> =
             counts.iter().zip(caps).map(|(count, cap)| excess_of(*count, *cap)).collect();
         let all = excess.iter().map(|excess| u64::from(*excess)).sum::<u64>();
@@ -260,16 +274,17 @@ pub(super) fn shed(
         if all == 0 || moved >= budget - budget / 128 {
             break;
         }
-        let affected = find_margins(contest, table, source, &excess, &mut margins);
+        let affected = find_margins(rendezvous, table, source, &excess, &mut margins);
         let allowed = (budget - moved).min(all);
-        for ((member, excess), margins) in contest.members.iter_mut().zip(&excess).zip(&mut margins)
+        for ((member, excess), margins) in
+            rendezvous.members.iter_mut().zip(&excess).zip(&mut margins)
         {
             // Rounding up lets several members spend the budget's last replica.
             let count = (u64::from(*excess) * allowed).div_ceil(all);
             lower(&mut member.weight, margins, usize::try_from(count).unwrap_or(usize::MAX));
             margins.clear();
         }
-        moved = choose_again(contest, table, before, source, &affected, moved);
+        moved = reselect(rendezvous, table, before, source, &affected, moved);
     }
 }
 
@@ -300,16 +315,16 @@ fn lower(weight: &mut i32, margins: &mut [i32], count: usize) {
 /// For each member with an excess, collects how far its weight must fall to lose each of its
 /// partitions. Returns those partitions.
 fn find_margins(
-    contest: &Contest,
+    rendezvous: &Rendezvous,
     table: &[u16],
     source: Source<'_>,
     excess: &[u32],
     margins: &mut [Vec<i32>],
 ) -> Vec<u32> {
     let mut affected = Vec::new();
-    let mut entrants: Vec<Entrant> = Vec::new();
-    let bound = source.bound(contest);
-    for (partition, row) in (0..PARTITIONS).zip(table.chunks_exact(contest.copies)) {
+    let mut scored: Vec<ScoredMember> = Vec::new();
+    let bound = source.bound(rendezvous);
+    for (partition, row) in (0..PARTITIONS).zip(table.chunks_exact(rendezvous.copies)) {
         let mut is_affected = false;
         for member in row {
             let index = usize::from(*member);
@@ -317,12 +332,12 @@ fn find_margins(
                 continue;
             }
             is_affected = true;
-            let others = source.choose(contest, partition, bound, &mut entrants, Some(*member));
+            let others = source.choose(rendezvous, partition, bound, &mut scored, Some(*member));
             let mut next = others.as_slice().iter().filter(|e| !row.contains(&e.member));
             let margin = next.next().map_or(i32::MAX, |next| {
                 // Add one if the holder would win a tie.
                 let tie = i32::from(*member < next.member);
-                next.score.saturating_sub(contest.score(*member, partition)).saturating_add(tie)
+                next.score.saturating_sub(rendezvous.score(*member, partition)).saturating_add(tie)
             });
             if let Some(mine) = margins.get_mut(index) {
                 mine.push(margin);
@@ -337,24 +352,24 @@ fn find_margins(
 
 /// Selects again for some partitions. `moved` counts the replicas that differ from `before`, and
 /// its updated value is returned.
-fn choose_again(
-    contest: &Contest,
+fn reselect(
+    rendezvous: &Rendezvous,
     table: &mut [u16],
     before: &[u16],
     source: Source<'_>,
-    some: &[u32],
+    partitions: &[u32],
     mut moved: u64,
 ) -> u64 {
-    let mut entrants = Vec::new();
-    let bound = source.bound(contest);
-    for partition in some {
-        let start = *partition as usize * contest.copies;
-        let at = start..start + contest.copies;
+    let mut scored = Vec::new();
+    let bound = source.bound(rendezvous);
+    for partition in partitions {
+        let start = *partition as usize * rendezvous.copies;
+        let at = start..start + rendezvous.copies;
         let old = before.get(at.clone()).unwrap_or_default();
         let differ = |table: &[u16]| copies_moved(table.get(at.clone()).unwrap_or_default(), old);
         moved -= differ(table);
-        let choice = source.choose(contest, *partition, bound, &mut entrants, None);
-        put(table, *partition, contest.copies, &choice);
+        let choice = source.choose(rendezvous, *partition, bound, &mut scored, None);
+        put(table, *partition, rendezvous.copies, &choice);
         moved += differ(table);
     }
     moved

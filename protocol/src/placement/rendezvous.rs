@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::score::{draw, partition_key, peer_seed, waiting};
+use super::score::{draw, log_wait_time, partition_key, peer_seed};
 use super::share::{fair_shares, zone_bounds};
 use crate::PeerId;
 use crate::limits::REPLICAS_MAX;
@@ -26,7 +26,7 @@ pub(super) struct Member {
 ///
 /// It includes the zone to save a lookup in the selection loop, which dominates the cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Entrant {
+pub(super) struct ScoredMember {
     pub(super) score: i32,
     pub(super) member: u16,
     pub(super) zone: u16,
@@ -34,17 +34,17 @@ pub(super) struct Entrant {
 
 /// The members selected for one partition, best first.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Choice {
-    chosen: [Entrant; REPLICAS_MAX as usize],
+pub(super) struct Selection {
+    chosen: [ScoredMember; REPLICAS_MAX as usize],
     len: usize,
 }
 
-impl Choice {
-    pub(super) fn as_slice(&self) -> &[Entrant] {
+impl Selection {
+    pub(super) fn as_slice(&self) -> &[ScoredMember] {
         self.chosen.get(..self.len).unwrap_or_default()
     }
 
-    fn push(&mut self, entrant: Entrant) {
+    fn push(&mut self, entrant: ScoredMember) {
         if let Some(slot) = self.chosen.get_mut(self.len) {
             *slot = entrant;
             self.len += 1;
@@ -52,7 +52,7 @@ impl Choice {
     }
 
     /// Inserts `entrant` in score order, evicting the worse one at `at` unless `at` is the end.
-    fn put(&mut self, entrant: Entrant, at: usize) {
+    fn put(&mut self, entrant: ScoredMember, at: usize) {
         let mut at = at;
         self.len = self.len.max(at + 1).min(self.chosen.len());
         while let Some(better) = at.checked_sub(1).and_then(|before| self.chosen.get(before)) {
@@ -69,7 +69,7 @@ impl Choice {
 
 /// The members of a topology, with their zones and weights.
 #[derive(Clone, Debug)]
-pub(super) struct Contest {
+pub(super) struct Rendezvous {
     /// Sorted by id.
     pub(super) members: Vec<Member>,
     /// Number of members in each zone.
@@ -78,7 +78,7 @@ pub(super) struct Contest {
     pub(super) copies: usize,
 }
 
-impl Contest {
+impl Rendezvous {
     /// Collects the members of a topology. Missing weights are 0.
     pub(super) fn new(topology: &Topology) -> Self {
         let mut zones: BTreeMap<&Zone, u16> = BTreeMap::new();
@@ -140,46 +140,46 @@ impl Contest {
     pub(super) fn score(&self, member: u16, partition: u32) -> i32 {
         self.members
             .get(usize::from(member))
-            .map_or(i32::MAX, |m| waiting(draw(m.seed, partition_key(partition))) - m.weight)
+            .map_or(i32::MAX, |m| log_wait_time(draw(m.seed, partition_key(partition))) - m.weight)
     }
 
-    /// Fills `entrants` with every member's score for a partition. Cost: O(members).
-    pub(super) fn enter_all(&self, partition: u32, entrants: &mut Vec<Entrant>) {
+    /// Fills `scored` with every member's score for a partition. Cost: O(members).
+    pub(super) fn score_all(&self, partition: u32, scored: &mut Vec<ScoredMember>) {
         let key = partition_key(partition);
-        entrants.clear();
-        entrants.extend((0..).zip(&self.members).map(|(member, m)| Entrant {
-            score: waiting(draw(m.seed, key)) - m.weight,
+        scored.clear();
+        scored.extend((0..).zip(&self.members).map(|(member, m)| ScoredMember {
+            score: log_wait_time(draw(m.seed, key)) - m.weight,
             member,
             zone: m.zone,
         }));
     }
 
     /// Rebuilds the selection that a table row represents. Cost: O(replicas).
-    pub(super) fn choice_of(&self, row: &[u16], partition: u32) -> Choice {
-        let mut entrants = [Entrant::default(); REPLICAS_MAX as usize];
-        for (entrant, member) in entrants.iter_mut().zip(row) {
+    pub(super) fn choice_of(&self, row: &[u16], partition: u32) -> Selection {
+        let mut scored = [ScoredMember::default(); REPLICAS_MAX as usize];
+        for (entrant, member) in scored.iter_mut().zip(row) {
             let (score, zone) = (self.score(*member, partition), self.zone(*member));
-            *entrant = Entrant { score, member: *member, zone };
+            *entrant = ScoredMember { score, member: *member, zone };
         }
-        self.choose(entrants.get(..row.len()).unwrap_or_default(), None)
+        self.choose(scored.get(..row.len()).unwrap_or_default(), None)
     }
 
-    /// Selects the best `copies` of `entrants`, without `excluded`. Cost: O(candidates).
-    pub(super) fn choose(&self, entrants: &[Entrant], excluded: Option<u16>) -> Choice {
+    /// Selects the best `copies` of `scored`, without `excluded`. Cost: O(candidates).
+    pub(super) fn choose(&self, scored: &[ScoredMember], excluded: Option<u16>) -> Selection {
         let zones = self.zone_sizes.len();
         if zones > 1 && zones < self.copies {
-            let mut others: Vec<Entrant> =
-                entrants.iter().copied().filter(|e| Some(e.member) != excluded).collect();
-            self.take_turns(&mut others);
-            let mut choice = Choice::default();
+            let mut others: Vec<ScoredMember> =
+                scored.iter().copied().filter(|e| Some(e.member) != excluded).collect();
+            self.sort_by_zone_round(&mut others);
+            let mut choice = Selection::default();
             others.into_iter().take(self.copies).for_each(|entrant| choice.push(entrant));
             return choice;
         }
         // With one zone, turns follow score order. With enough zones, there is only one turn.
         let is_distinct = zones > 1;
-        let mut choice = Choice::default();
-        let mut worst = Entrant { score: i32::MAX, member: u16::MAX, zone: u16::MAX };
-        for entrant in entrants {
+        let mut choice = Selection::default();
+        let mut worst = ScoredMember { score: i32::MAX, member: u16::MAX, zone: u16::MAX };
+        for entrant in scored {
             if *entrant >= worst || Some(entrant.member) == excluded {
                 continue;
             }
@@ -198,11 +198,11 @@ impl Contest {
         choice
     }
 
-    /// Sorts `entrants` into rank order: by turn, then by score.
-    pub(super) fn take_turns(&self, entrants: &mut Vec<Entrant>) {
-        entrants.sort_unstable();
+    /// Sorts `scored` into rank order: by turn, then by score.
+    pub(super) fn sort_by_zone_round(&self, scored: &mut Vec<ScoredMember>) {
+        scored.sort_unstable();
         let mut turns = vec![0u32; self.zone_sizes.len()];
-        let mut order: Vec<(u32, Entrant)> = entrants
+        let mut order: Vec<(u32, ScoredMember)> = scored
             .iter()
             .map(|entrant| {
                 let mut turn = 0;
@@ -214,13 +214,13 @@ impl Contest {
             })
             .collect();
         order.sort_unstable();
-        entrants.clear();
-        entrants.extend(order.into_iter().map(|(_, entrant)| entrant));
+        scored.clear();
+        scored.extend(order.into_iter().map(|(_, entrant)| entrant));
     }
 
     /// Returns whether a selection among the members scoring up to `bound` equals the selection
     /// among all.
-    pub(super) fn is_final(&self, choice: &Choice, bound: i32) -> bool {
+    pub(super) fn is_final(&self, choice: &Selection, bound: i32) -> bool {
         let chosen = choice.as_slice();
         if chosen.len() < self.copies || chosen.iter().any(|entrant| entrant.score > bound) {
             return false;
@@ -240,22 +240,22 @@ impl Contest {
     /// Returns the selected member that a top-scoring new member of `zone` would displace. Returns
     /// `None` if the zone had run out of members, so that the new one is selected whatever its
     /// score.
-    pub(super) fn displaced(&self, choice: &Choice, zone: u16) -> Option<Entrant> {
+    pub(super) fn displaced(&self, choice: &Selection, zone: u16) -> Option<ScoredMember> {
         let chosen = choice.as_slice();
         let held = |zone| chosen.iter().filter(|e| e.zone == zone).count();
         let last_turn = chosen.iter().map(|e| held(e.zone)).max()?.saturating_sub(1);
         // A zone's selected members are in score order, so its nth belongs to turn n.
         let of_turn =
             |zone: u16, turn: usize| chosen.iter().filter(|e| e.zone == zone).nth(turn).copied();
-        let mine = held(zone);
-        if mine > last_turn {
+        let in_zone = held(zone);
+        if in_zone > last_turn {
             return of_turn(zone, last_turn);
         }
-        if mine < last_turn {
+        if in_zone < last_turn {
             return None;
         }
         // The zone's worst member moves into the last turn and competes with that turn's winners.
-        let pushed = mine.checked_sub(1).and_then(|turn| of_turn(zone, turn));
+        let pushed = in_zone.checked_sub(1).and_then(|turn| of_turn(zone, turn));
         let winners = chosen.iter().filter_map(|e| of_turn(e.zone, last_turn));
         winners.chain(pushed).max()
     }
