@@ -157,3 +157,11 @@ pub(crate) mod transfer {
     pub use crate::transfer::ForwardTimeouts as Patience;
     pub use crate::transfer::LatencyTracker as Pace;
 }
+
+/// Earlier names in [`crate::search`].
+pub(crate) mod search {
+    pub use crate::search::Condition as Wanted;
+    pub use crate::search::SummaryBuilder as Outline;
+    pub use crate::search::SummaryQuery as Wish;
+    pub use crate::search::select_clusters as whom_to_ask;
+}

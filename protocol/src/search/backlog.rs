@@ -59,12 +59,12 @@ mod tests {
     use crate::metadata::{BucketName, ObjectKey, ObjectName};
 
     fn name(number: usize) -> ObjectName {
-        let bucket = BucketName::new("photos").expect("it is a name");
-        ObjectName { bucket, key: ObjectKey::new(&number.to_string()).expect("it is a key") }
+        let bucket = BucketName::new("photos").expect("a valid bucket name");
+        ObjectName { bucket, key: ObjectKey::new(&number.to_string()).expect("a valid key") }
     }
 
     #[test]
-    fn a_name_is_kept_once_and_too_many_are_everything() {
+    fn deduplicates_names_and_overflows_to_a_full_rescan() {
         let mut backlog = Backlog::empty();
         assert!(backlog.is_empty());
         (0..SEARCH_BACKLOG_MAX).chain(0..5).for_each(|number| backlog.note(name(number)));
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_in_vain_is_there_again_beside_what_came_since() {
+    fn put_back_merges_with_later_changes() {
         let mut backlog = Backlog::empty();
         backlog.note(name(1));
         let taken = backlog.take();

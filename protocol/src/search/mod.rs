@@ -1,7 +1,7 @@
 //! Query parsing, relevance scores and the routing of searches to remote clusters.
 //!
 //! A catalog too large to copy is represented by a [`Summary`] of its words. A query is converted
-//! to a [`Wish`] and evaluated against the cached [`Summaries`], and [`route()`] picks the clusters
+//! to a [`SummaryQuery`] and evaluated against the cached [`Summaries`], and [`route()`] picks the clusters
 //! to contact. The index and access control are in `node`.
 
 mod backlog;
@@ -10,11 +10,13 @@ pub mod relevance;
 mod route;
 mod summaries;
 mod summary;
-mod wish;
+mod summary_query;
 
+#[doc(hidden)]
+pub use crate::compat::search::*;
 pub use backlog::Backlog;
-pub use query::{Clause, Query, QueryError, Wanted};
+pub use query::{Clause, Condition, Query, QueryError};
 pub use route::route;
-pub use summaries::{Summaries, whom_to_ask};
-pub use summary::{Estimate, Outline, Statistics, Summary, part_term};
-pub use wish::{SplitWord, Wish};
+pub use summaries::{Summaries, select_clusters};
+pub use summary::{Estimate, Statistics, Summary, SummaryBuilder, part_term};
+pub use summary_query::{SplitWord, SummaryQuery};

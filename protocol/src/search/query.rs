@@ -23,12 +23,12 @@ pub struct Query {
 pub struct Clause {
     /// Whether the condition is negated.
     pub excludes: bool,
-    pub wanted: Wanted,
+    pub wanted: Condition,
 }
 
 /// The condition that a clause tests. Its text is never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wanted {
+pub enum Condition {
     /// A word, possibly misspelt, in the name, tags or content type.
     Word(String),
     /// A word in those fields starts with this text.
@@ -104,25 +104,25 @@ impl Query {
     #[must_use]
     pub fn for_others(&self) -> Option<String> {
         let mut reader = Reader { rest: &self.text, at: 0 };
-        let mut told = String::new();
+        let mut shared = String::new();
         loop {
             let before = reader.rest;
             let Ok(Some((_, Clause { excludes, wanted }))) = reader.clause() else { break };
             match wanted {
-                Wanted::Owner(_) if !excludes => return None,
-                Wanted::Owner(_) | Wanted::Cluster(_) => {}
-                Wanted::Word(_)
-                | Wanted::Prefix(_)
-                | Wanted::Phrase(_)
-                | Wanted::Tag { .. }
-                | Wanted::Type(_)
-                | Wanted::Size { .. }
-                | Wanted::Bucket(_) => {
-                    told.push_str(before.strip_suffix(reader.rest).unwrap_or_default())
+                Condition::Owner(_) if !excludes => return None,
+                Condition::Owner(_) | Condition::Cluster(_) => {}
+                Condition::Word(_)
+                | Condition::Prefix(_)
+                | Condition::Phrase(_)
+                | Condition::Tag { .. }
+                | Condition::Type(_)
+                | Condition::Size { .. }
+                | Condition::Bucket(_) => {
+                    shared.push_str(before.strip_suffix(reader.rest).unwrap_or_default())
                 }
             }
         }
-        Some(told.trim_start().to_owned())
+        Some(shared.trim_start().to_owned())
     }
 }
 
@@ -133,7 +133,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn wrong<T>(at: usize, detail: impl Into<String>) -> Result<T, QueryError> {
+    fn error<T>(at: usize, detail: impl Into<String>) -> Result<T, QueryError> {
         Err(QueryError { at, detail: detail.into() })
     }
 
@@ -152,24 +152,24 @@ impl<'a> Reader<'a> {
         if self.rest.is_empty() {
             return Ok(None);
         }
-        let begins = self.at;
+        let start = self.at;
         let excludes = self.rest.starts_with('-');
         if excludes {
             self.take(1);
         }
         let wanted = self.wanted()?;
-        Ok(Some((begins, Clause { excludes, wanted })))
+        Ok(Some((start, Clause { excludes, wanted })))
     }
 
-    fn wanted(&mut self) -> Result<Wanted, QueryError> {
+    fn wanted(&mut self) -> Result<Condition, QueryError> {
         let at = self.at;
         if self.rest.starts_with('"') {
             let phrase = self.quoted()?;
             let is_text = has_word(phrase);
             return if is_text {
-                Ok(Wanted::Phrase(phrase.to_owned()))
+                Ok(Condition::Phrase(phrase.to_owned()))
             } else {
-                Self::wrong(at, NO_WORD)
+                Self::error(at, NO_WORD)
             };
         }
         let name_bytes = self.rest.find(|c: char| c == ':' || c == '"' || c.is_whitespace());
@@ -182,11 +182,11 @@ impl<'a> Reader<'a> {
         }
         let word = self.bare();
         match word.strip_suffix('*') {
-            _ if word.is_empty() => Self::wrong(at, "expected a word or a quoted phrase"),
-            Some("") => Self::wrong(at, "expected letters before the *"),
-            _ if !has_word(word) => Self::wrong(at, NO_WORD),
-            Some(prefix) => Ok(Wanted::Prefix(prefix.to_owned())),
-            None => Ok(Wanted::Word(word.to_owned())),
+            _ if word.is_empty() => Self::error(at, "expected a word or a quoted phrase"),
+            Some("") => Self::error(at, "expected letters before the *"),
+            _ if !has_word(word) => Self::error(at, NO_WORD),
+            Some(prefix) => Ok(Condition::Prefix(prefix.to_owned())),
+            None => Ok(Condition::Word(word.to_owned())),
         }
     }
 
@@ -200,45 +200,45 @@ impl<'a> Reader<'a> {
     fn quoted(&mut self) -> Result<&'a str, QueryError> {
         let at = self.at;
         let Some(bytes) = self.rest[1..].find('"') else {
-            return Self::wrong(at, "this quote is not closed");
+            return Self::error(at, "this quote is not closed");
         };
         self.take(1);
         let text = self.take(bytes);
         self.take(1);
-        if text.trim().is_empty() { Self::wrong(at, "the quoted text is empty") } else { Ok(text) }
+        if text.trim().is_empty() { Self::error(at, "the quoted text is empty") } else { Ok(text) }
     }
 
-    fn property(&mut self, begins: usize, field: &str) -> Result<Wanted, QueryError> {
+    fn property(&mut self, start: usize, field: &str) -> Result<Condition, QueryError> {
         let at = self.at;
         let value = if self.rest.starts_with('"') { self.quoted()? } else { self.bare() };
         if value.is_empty() {
-            return Self::wrong(at, format!("expected a value after {field}:"));
+            return Self::error(at, format!("expected a value after {field}:"));
         }
         let text = value.to_owned();
         Ok(match field {
             "tag" => match value.split_once('=') {
-                Some(("", _)) => return Self::wrong(at, "expected a tag as NAME or NAME=VALUE"),
+                Some(("", _)) => return Self::error(at, "expected a tag as NAME or NAME=VALUE"),
                 Some((name, value)) => {
-                    Wanted::Tag { name: name.to_owned(), value: Some(value.to_owned()) }
+                    Condition::Tag { name: name.to_owned(), value: Some(value.to_owned()) }
                 }
-                None => Wanted::Tag { name: text, value: None },
+                None => Condition::Tag { name: text, value: None },
             },
-            "type" => Wanted::Type(text.to_ascii_lowercase()),
+            "type" => Condition::Type(text.to_ascii_lowercase()),
             "size" => match size(value) {
-                Some((least, most)) => Wanted::Size { least, most },
+                Some((least, most)) => Condition::Size { least, most },
                 None => {
                     let detail = "expected a size such as >10MB, <=1GiB, 4096 or 10kB..20MB";
-                    return Self::wrong(at, detail);
+                    return Self::error(at, detail);
                 }
             },
-            "owner" => Wanted::Owner(text),
-            "bucket" => Wanted::Bucket(text),
-            "cluster" => Wanted::Cluster(text),
+            "owner" => Condition::Owner(text),
+            "bucket" => Condition::Bucket(text),
+            "cluster" => Condition::Cluster(text),
             _ => {
                 let detail = format!(
                     "unknown filter {field:?}; use one of {FIELDS}, or quote the text to search for it"
                 );
-                return Self::wrong(begins, detail);
+                return Self::error(start, detail);
             }
         })
     }

@@ -49,7 +49,7 @@ mod tests {
     use super::errors_forgiven;
 
     #[test]
-    fn words_of_a_usual_length_may_have_errors() {
+    fn allowed_typos_depend_on_word_length() {
         let forgiven = [3, 4, 7, 8, 16, 17, 24, 25, 1_000];
         let forgiven = forgiven.map(|letters| errors_forgiven(&"ä".repeat(letters)));
         assert_eq!(forgiven, [0, 1, 1, 2, 2, 1, 1, 0, 0]);

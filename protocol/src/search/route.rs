@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn those_are_asked_who_fill_the_most_places() {
+    fn prefers_clusters_that_supply_the_most_top_hits() {
         let ones = |count| vec![1.0; count];
         let all =
             [of(&ones(3)), of(&[2.0, 1.0]), of(&[]), of(&ones(9)), of(&[3.0, 2.0]), of(&[0.5])];
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn where_little_is_found_all_who_have_it_are_asked() {
+    fn queries_every_cluster_with_hits_when_there_are_few() {
         assert_eq!(route(&[of(&[0.1]), of(&[]), of(&[0.3])], 9), [2, 0]);
     }
 }

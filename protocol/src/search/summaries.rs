@@ -7,89 +7,89 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::route::{route, route_max};
-use super::{Estimate, Statistics, Summary, Wish};
+use super::{Estimate, Statistics, Summary, SummaryQuery};
 use crate::limits::SUMMARIES_BYTES_MAX;
 use crate::{ClusterId, Instant};
 
 /// Approximate memory used per encoded byte of a summary.
-const MEMORY_TIMES: usize = 3;
+const MEMORY_FACTOR: usize = 3;
 
 /// A cluster's penalty drops by one after this time.
-const DOUBTED_FOR: Duration = Duration::from_secs(300);
+const PENALTY_DECAY: Duration = Duration::from_secs(300);
 
 /// The highest penalty, which scales a cluster's estimates by 1/8. It is capped because the cause
 /// of its failures may be temporary or local.
-const DOUBTS_MAX: u32 = 3;
+const PENALTY_MAX: u32 = 3;
 
 /// How long an unused summary is protected from eviction.
 const KEPT_FOR: Duration = Duration::from_secs(3_600);
 
 /// A response within this time does not count as a delay. It allows for an intercontinental round
 /// trip.
-const QUICK: Duration = Duration::from_millis(300);
+const FREE_DELAY: Duration = Duration::from_millis(300);
 
 /// Accumulated delay after which a cluster is skipped for a while.
-const HELD_UP_MAX: Duration = Duration::from_millis(500);
+const DELAY_MAX: Duration = Duration::from_millis(500);
 
 /// A delay takes this many times its length to expire, so a cluster can delay searches for at most
 /// 1% of the time.
-const FORGIVEN_AFTER: u32 = 100;
+const DELAY_REPAYMENT_FACTOR: u32 = 100;
 
 /// Tracks how much a cluster has delayed searches.
 #[derive(Clone, Copy, Debug, Default)]
-struct HeldUp {
+struct DelayBudget {
     /// When all recorded delay will have expired.
-    forgiven_at: Instant,
+    repaid_at: Instant,
     /// The end of the last recorded delay.
     counted_until: Instant,
 }
 
-impl HeldUp {
+impl DelayBudget {
     /// Records a wait that ended now. Concurrent waits count once.
     fn add(&mut self, waited: Duration, now: Instant) {
-        let more = waited.saturating_sub(QUICK).min(now.since(self.counted_until));
+        let more = waited.saturating_sub(FREE_DELAY).min(now.since(self.counted_until));
         if !more.is_zero() {
             self.counted_until = now;
-            self.forgiven_at = self.forgiven_at.max(now).after(more * FORGIVEN_AFTER);
+            self.repaid_at = self.repaid_at.max(now).after(more * DELAY_REPAYMENT_FACTOR);
         }
     }
 
     fn is_too_long(self, now: Instant) -> bool {
-        self.forgiven_at.since(now) > HELD_UP_MAX * FORGIVEN_AFTER
+        self.repaid_at.since(now) > DELAY_MAX * DELAY_REPAYMENT_FACTOR
     }
 }
 
 /// How often a cluster recently returned fewer hits than its summary predicted.
 #[derive(Clone, Copy, Debug, Default)]
-struct Doubts {
+struct Penalty {
     times: u32,
     since: Instant,
 }
 
-impl Doubts {
+impl Penalty {
     fn at(self, now: Instant) -> u32 {
-        let faded = now.since(self.since).as_secs() / DOUBTED_FOR.as_secs();
+        let faded = now.since(self.since).as_secs() / PENALTY_DECAY.as_secs();
         self.times.saturating_sub(u32::try_from(faded).unwrap_or(u32::MAX))
     }
 }
 
 /// A summary and its cluster's track record.
 #[derive(Debug)]
-struct Given {
+struct CachedSummary {
     summary: Arc<Summary>,
-    doubts: Doubts,
-    held_up: HeldUp,
+    penalty: Penalty,
+    delay: DelayBudget,
     /// When its cluster last returned a hit, or else when it was first cached.
-    of_use_at: Instant,
+    last_useful: Instant,
 }
 
 /// The cache of remote catalog summaries.
 #[derive(Debug)]
 pub struct Summaries {
     bytes_max: usize,
-    kept: BTreeMap<ClusterId, Given>,
+    kept: BTreeMap<ClusterId, CachedSummary>,
     /// Memory reserved for summaries being fetched.
-    coming: BTreeMap<ClusterId, usize>,
+    reserved: BTreeMap<ClusterId, usize>,
 }
 
 impl Default for Summaries {
@@ -102,15 +102,15 @@ impl Summaries {
     /// Returns an empty cache with a memory limit of `bytes_max`.
     #[must_use]
     pub const fn new(bytes_max: usize) -> Self {
-        Self { bytes_max, kept: BTreeMap::new(), coming: BTreeMap::new() }
+        Self { bytes_max, kept: BTreeMap::new(), reserved: BTreeMap::new() }
     }
 
     /// Returns the memory used or reserved by all other clusters.
     fn taken(&self, cluster: ClusterId) -> usize {
         let kept = self.kept.iter().filter(|(other, _)| **other != cluster);
-        let coming = self.coming.iter().filter(|(other, _)| **other != cluster);
-        kept.map(|(_, given)| given.summary.memory()).sum::<usize>()
-            + coming.map(|(_, bytes)| *bytes).sum::<usize>()
+        let reserved = self.reserved.iter().filter(|(other, _)| **other != cluster);
+        kept.map(|(_, cached)| cached.summary.memory()).sum::<usize>()
+            + reserved.map(|(_, bytes)| *bytes).sum::<usize>()
     }
 
     /// Returns the summaries to evict so that `bytes` fit for `cluster`, or `None` if that is
@@ -119,48 +119,48 @@ impl Summaries {
     fn room(&self, cluster: ClusterId, bytes: usize, now: Instant) -> Option<Vec<ClusterId>> {
         // Reservations may exceed the limit, because their evictions have not happened yet.
         let lacking = (self.taken(cluster) + bytes).saturating_sub(self.bytes_max);
-        let idle = |given: &Given| now.since(given.of_use_at);
+        let idle = |cached: &CachedSummary| now.since(cached.last_useful);
         let others = self.kept.iter().filter(|(other, _)| **other != cluster);
-        let mut others: Vec<_> = others.filter(|(_, given)| idle(given) >= KEPT_FOR).collect();
-        others.sort_by_key(|(_, given)| core::cmp::Reverse(idle(given)));
-        let (mut gone, mut freed) = (Vec::new(), 0);
-        for (other, given) in others {
+        let mut others: Vec<_> = others.filter(|(_, cached)| idle(cached) >= KEPT_FOR).collect();
+        others.sort_by_key(|(_, cached)| core::cmp::Reverse(idle(cached)));
+        let (mut evicted, mut freed) = (Vec::new(), 0);
+        for (other, cached) in others {
             if freed >= lacking {
                 break;
             }
-            freed += given.summary.memory();
-            gone.push(*other);
+            freed += cached.summary.memory();
+            evicted.push(*other);
         }
-        (freed >= lacking).then_some(gone)
+        (freed >= lacking).then_some(evicted)
     }
 
     /// Reserves memory for a summary of `bytes` encoded bytes until [`Self::settle`]. Returns
     /// whether there is room.
     pub fn expect(&mut self, cluster: ClusterId, bytes: usize, now: Instant) -> bool {
-        let has_room = self.room(cluster, bytes * MEMORY_TIMES, now).is_some();
+        let has_room = self.room(cluster, bytes * MEMORY_FACTOR, now).is_some();
         if has_room {
-            self.coming.insert(cluster, bytes * MEMORY_TIMES);
+            self.reserved.insert(cluster, bytes * MEMORY_FACTOR);
         }
         has_room
     }
 
     /// Releases a reservation.
     pub fn settle(&mut self, cluster: ClusterId) {
-        self.coming.remove(&cluster);
+        self.reserved.remove(&cluster);
     }
 
     /// Caches a summary if its actual size fits, and returns whether it did. It may evict others;
     /// see [`Self::has`].
     pub fn keep(&mut self, cluster: ClusterId, summary: Summary, now: Instant) -> bool {
-        let Some(gone) = self.room(cluster, summary.memory(), now) else { return false };
-        gone.iter().for_each(|other| drop(self.kept.remove(other)));
+        let Some(evicted) = self.room(cluster, summary.memory(), now) else { return false };
+        evicted.iter().for_each(|other| drop(self.kept.remove(other)));
         let summary = Arc::new(summary);
-        let (doubts, held_up) = (Doubts::default(), HeldUp::default());
-        let given = match self.kept.remove(&cluster) {
-            Some(before) => Given { summary, ..before },
-            None => Given { summary, doubts, held_up, of_use_at: now },
+        let (penalty, delay) = (Penalty::default(), DelayBudget::default());
+        let cached = match self.kept.remove(&cluster) {
+            Some(before) => CachedSummary { summary, ..before },
+            None => CachedSummary { summary, penalty, delay, last_useful: now },
         };
-        self.kept.insert(cluster, given);
+        self.kept.insert(cluster, cached);
         true
     }
 
@@ -178,34 +178,34 @@ impl Summaries {
     /// Returns a cluster's summary and its current penalty.
     #[must_use]
     pub fn get(&self, cluster: ClusterId, now: Instant) -> Option<(Arc<Summary>, u32)> {
-        let Given { summary, doubts, .. } = self.kept.get(&cluster)?;
-        Some((Arc::clone(summary), doubts.at(now)))
+        let CachedSummary { summary, penalty, .. } = self.kept.get(&cluster)?;
+        Some((Arc::clone(summary), penalty.at(now)))
     }
 
     /// Records a cluster's response: `had` hits, and whether that met its summary's prediction.
-    pub fn judge(&mut self, cluster: ClusterId, had: usize, has_kept: bool, now: Instant) {
-        if let Some(given) = self.kept.get_mut(&cluster) {
-            let times = given.doubts.at(now);
+    pub fn judge(&mut self, cluster: ClusterId, had: usize, met_estimate: bool, now: Instant) {
+        if let Some(cached) = self.kept.get_mut(&cluster) {
+            let times = cached.penalty.at(now);
             let times =
-                if has_kept { times.saturating_sub(1) } else { (times + 1).min(DOUBTS_MAX) };
-            given.doubts = Doubts { times, since: now };
+                if met_estimate { times.saturating_sub(1) } else { (times + 1).min(PENALTY_MAX) };
+            cached.penalty = Penalty { times, since: now };
             if had > 0 {
-                given.of_use_at = now;
+                cached.last_useful = now;
             }
         }
     }
 
     /// Records that a search waited `time` for a cluster, whether or not it responded.
     pub fn waited(&mut self, cluster: ClusterId, time: Duration, now: Instant) {
-        if let Some(given) = self.kept.get_mut(&cluster) {
-            given.held_up.add(time, now);
+        if let Some(cached) = self.kept.get_mut(&cluster) {
+            cached.delay.add(time, now);
         }
     }
 
     /// Returns whether to skip a cluster because it has recently delayed searches too much.
     #[must_use]
     pub fn is_late(&self, cluster: ClusterId, now: Instant) -> bool {
-        self.kept.get(&cluster).is_some_and(|given| given.held_up.is_too_long(now))
+        self.kept.get(&cluster).is_some_and(|cached| cached.delay.is_too_long(now))
     }
 }
 
@@ -214,25 +214,28 @@ impl Summaries {
 /// Returns each one's index and predicted number of hits. The prediction is 0 if a summary cannot
 /// evaluate the whole query. Cost: O(names).
 #[must_use]
-pub fn whom_to_ask(wish: &Wish, summaries: &[(Arc<Summary>, u32)]) -> Vec<(usize, u32)> {
+pub fn select_clusters(
+    summary_query: &SummaryQuery,
+    summaries: &[(Arc<Summary>, u32)],
+) -> Vec<(usize, u32)> {
     let mut statistics = Statistics::default();
-    summaries.iter().for_each(|(summary, _)| statistics.add(summary, wish));
-    let estimate = |(summary, doubts): &(Arc<Summary>, u32)| {
-        summary.estimate(wish, &statistics).doubted(*doubts)
+    summaries.iter().for_each(|(summary, _)| statistics.add(summary, summary_query));
+    let estimate = |(summary, penalty): &(Arc<Summary>, u32)| {
+        summary.estimate(summary_query, &statistics).doubted(*penalty)
     };
     let estimates: Vec<Estimate> = summaries.iter().map(estimate).collect();
-    let promised = |at: usize| if wish.is_known() { estimates[at].found } else { 0 };
+    let predicted = |at: usize| if summary_query.is_known() { estimates[at].found } else { 0 };
     let chosen = route(&estimates, route_max(estimates.len()));
-    chosen.into_iter().map(|at| (at, promised(at))).collect()
+    chosen.into_iter().map(|at| (at, predicted(at))).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use core::time::Duration;
 
-    use super::{DOUBTED_FOR, DOUBTS_MAX, KEPT_FOR, MEMORY_TIMES, QUICK, Summaries};
+    use super::{FREE_DELAY, KEPT_FOR, MEMORY_FACTOR, PENALTY_DECAY, PENALTY_MAX, Summaries};
     use crate::limits::REMOTE_SEARCH_TIMEOUT;
-    use crate::search::{Outline, Summary};
+    use crate::search::{Summary, SummaryBuilder};
     use crate::{ClusterId, Instant};
 
     fn cluster(number: u8) -> ClusterId {
@@ -241,42 +244,44 @@ mod tests {
 
     /// Returns a summary of `names` identical names.
     fn summary(names: u32) -> Summary {
-        let mut outline = Outline::default();
+        let mut outline = SummaryBuilder::default();
         (0..names).for_each(|_| outline.add(["word".to_owned()], []));
         Summary::decode(outline.encode().unwrap()).unwrap()
     }
 
     #[test]
-    fn nobody_holds_up_searches_for_more_than_a_hundredth_of_the_time() {
-        for answers_after in [QUICK * 2, REMOTE_SEARCH_TIMEOUT * 19 / 20, REMOTE_SEARCH_TIMEOUT] {
+    fn slow_cluster_delays_searches_at_most_one_percent_of_the_time() {
+        for answers_after in
+            [FREE_DELAY * 2, REMOTE_SEARCH_TIMEOUT * 19 / 20, REMOTE_SEARCH_TIMEOUT]
+        {
             let (slow, quick) = (cluster(1), cluster(2));
             let mut summaries = Summaries::default();
             let mut now = Instant::from_millis(60_000);
             for one in [slow, quick] {
                 assert!(summaries.keep(one, summary(1), now));
             }
-            let (begun, mut held_up) = (now, Duration::ZERO);
+            let (begun, mut delay) = (now, Duration::ZERO);
             while now.since(begun) < Duration::from_secs(24 * 3_600) {
                 let waits = !summaries.is_late(slow, now);
-                let took = if waits { answers_after } else { QUICK };
+                let took = if waits { answers_after } else { FREE_DELAY };
                 now = now.after(took);
                 // Many searches wait concurrently, with some fast responses in between.
                 for _ in 0..if waits { 64 } else { 0 } {
                     summaries.waited(slow, took, now);
-                    summaries.waited(slow, QUICK, now);
+                    summaries.waited(slow, FREE_DELAY, now);
                     summaries.judge(slow, 9, true, now);
                 }
-                held_up += took - QUICK;
-                summaries.waited(quick, QUICK, now);
+                delay += took - FREE_DELAY;
+                summaries.waited(quick, FREE_DELAY, now);
                 assert!(!summaries.is_late(quick, now));
             }
-            let part = held_up.as_secs_f64() / now.since(begun).as_secs_f64();
+            let part = delay.as_secs_f64() / now.since(begun).as_secs_f64();
             assert!((0.005..0.011).contains(&part), "{part} of the time with {answers_after:?}");
         }
     }
 
     #[test]
-    fn a_later_summary_changes_nothing_of_what_is_known_of_its_cluster() {
+    fn replacing_a_summary_keeps_the_track_record() {
         let mut summaries = Summaries::default();
         let now = Instant::from_millis(60_000);
         assert!(summaries.keep(cluster(1), summary(1), now));
@@ -284,30 +289,30 @@ mod tests {
         summaries.judge(cluster(1), 0, false, now);
         assert!(summaries.keep(cluster(1), summary(2), now));
         assert!(summaries.is_late(cluster(1), now));
-        let (kept, doubts) = summaries.get(cluster(1), now).unwrap();
-        assert_eq!((kept.names(), doubts), (2, 1));
+        let (kept, penalty) = summaries.get(cluster(1), now).unwrap();
+        assert_eq!((kept.names(), penalty), (2, 1));
     }
 
     #[test]
-    fn what_many_searches_doubted_at_once_is_soon_forgiven() {
+    fn penalty_is_capped_and_decays() {
         let mut summaries = Summaries::default();
         let now = Instant::from_millis(60_000);
         assert!(summaries.keep(cluster(1), summary(1), now));
         (0..99).for_each(|_| summaries.judge(cluster(1), 0, false, now));
-        let doubts = |now| summaries.get(cluster(1), now).unwrap().1;
-        assert_eq!(doubts(now), DOUBTS_MAX);
-        assert_eq!(doubts(now.after(DOUBTED_FOR * DOUBTS_MAX)), 0);
+        let penalty = |now| summaries.get(cluster(1), now).unwrap().1;
+        assert_eq!(penalty(now), PENALTY_MAX);
+        assert_eq!(penalty(now.after(PENALTY_DECAY * PENALTY_MAX)), 0);
     }
 
     #[test]
-    fn what_was_of_no_use_gives_way_after_its_time() {
+    fn evicts_a_summary_that_stays_unused() {
         let (one, most) = (summary(8), 6);
         let mut summaries = Summaries::new(usize::from(most) * one.memory());
         let mut now = Instant::from_millis(60_000);
         for number in 0..most {
             assert!(summaries.keep(cluster(number), one.clone(), now));
         }
-        let bytes = one.memory() / MEMORY_TIMES;
+        let bytes = one.memory() / MEMORY_FACTOR;
         assert!(!summaries.expect(cluster(99), bytes, now));
         now = now.after(KEPT_FOR);
         // All but one are still useful.
@@ -316,7 +321,7 @@ mod tests {
         });
         summaries.judge(cluster(2), 0, true, now);
         assert!(summaries.expect(cluster(99), bytes, now));
-        assert!(summaries.has(cluster(2)), "nobody goes for what is only promised");
+        assert!(summaries.has(cluster(2)), "a reservation alone evicts nothing");
         assert!(!summaries.expect(cluster(98), bytes, now), "there is room for one");
         assert!(summaries.keep(cluster(99), one, now));
         assert!(!summaries.has(cluster(2)) && summaries.has(cluster(0)));

@@ -172,18 +172,18 @@ mod tests {
     }
 
     #[test]
-    fn a_run_costs_less_than_a_bit_for_each() {
+    fn run_costs_less_than_a_bit_per_element() {
         let mut writer = Writer::default();
         writer.put_set(&(100..612).collect::<Vec<u32>>(), 0, 1 << 20);
         assert!(writer.bits <= 256, "{}", writer.bits);
         let mut writer = Writer::default();
         writer.put_set(&(0..1_000).collect::<Vec<u32>>(), 0, 1_000);
-        assert_eq!(writer.bits, 0, "all are there");
+        assert_eq!(writer.bits, 0, "a full range is free");
     }
 
     proptest! {
         #[test]
-        fn what_was_written_is_read(
+        fn values_round_trip(
             set in prop::collection::btree_set(0_u32..5_000, 0..200),
             numbers in prop::collection::vec(0_u64..u64::from(u32::MAX), 0..20),
             below in prop::collection::vec((1_u64..1 << 40, any::<u64>()), 0..20),
@@ -209,7 +209,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bits_are_a_set_within_its_bounds_or_nothing(
+        fn arbitrary_bits_decode_to_a_valid_set_or_fail(
             bytes in prop::collection::vec(any::<u8>(), 0..100), count in 0_u32..300, to in 0_u32..400,
         ) {
             if let Some(all) = read_set(&bytes, count, to) {

@@ -7,7 +7,7 @@ use core::iter::zip;
 use fst::automaton::Str;
 
 use super::super::relevance::{ALIKE_SCORE, NAME_BOOST, PART_SCORE, PREFIX_SCORE};
-use super::super::wish::{How, Part, Place, Subword, Wish};
+use super::super::summary_query::{FieldScope, MatchMode, QueryTerm, Subword, SummaryQuery};
 use super::Summary;
 use super::field::{Field, kept};
 use crate::limits::ROUTE_TOP_HITS;
@@ -37,7 +37,7 @@ pub struct Estimate {
 }
 
 /// The score of a name that does not match. Adding other scores does not change it.
-const UNFIT: f32 = f32::NEG_INFINITY;
+const NO_MATCH: f32 = f32::NEG_INFINITY;
 
 impl Estimate {
     /// Halves the scores `times` times, for a cluster that has returned less than predicted.
@@ -51,27 +51,27 @@ impl Estimate {
 
 impl Statistics {
     /// Adds a summary to the statistics.
-    pub fn add(&mut self, summary: &Summary, wish: &Wish) {
+    pub fn add(&mut self, summary: &Summary, summary_query: &SummaryQuery) {
         self.names += u64::from(summary.names);
-        self.counts.resize(wish.parts.len(), [0; 2]);
+        self.counts.resize(summary_query.parts.len(), [0; 2]);
         for (at, field) in summary.fields.iter().enumerate() {
             self.lengths[at] += field.length;
-            for (part, counts) in wish.parts.iter().zip(&mut self.counts) {
+            for (part, counts) in summary_query.parts.iter().zip(&mut self.counts) {
                 counts[at] += u64::from(field.count(&summary.bytes, &part.word));
             }
         }
     }
 
     /// Returns a term's inverse document frequency, scaled by `1 + K1`.
-    #[expect(clippy::cast_precision_loss, reason = "a measure of rarity")]
-    fn rarity(&self, part: usize, field: usize) -> f32 {
+    #[expect(clippy::cast_precision_loss, reason = "scores are approximate")]
+    fn idf(&self, part: usize, field: usize) -> f32 {
         let count = self.counts.get(part).map_or(0, |counts| counts[field]).min(self.names);
         let others = (self.names - count) as f32 + 0.5;
         (1.0 + others / (count as f32 + 0.5)).ln() * (1.0 + K1)
     }
 
     /// Returns the average number of words in a field.
-    #[expect(clippy::cast_precision_loss, reason = "an average")]
+    #[expect(clippy::cast_precision_loss, reason = "scores are approximate")]
     fn length(&self, field: usize) -> f32 {
         (self.lengths[field] as f32 / self.names.max(1) as f32).max(f32::MIN_POSITIVE)
     }
@@ -81,22 +81,22 @@ impl Summary {
     /// Estimates the query's hits. `statistics` must cover all summaries being compared, including
     /// this one. Cost: O(names), and eight bytes of memory per name.
     #[must_use]
-    pub fn estimate(&self, wish: &Wish, statistics: &Statistics) -> Estimate {
-        if wish.is_vain {
+    pub fn estimate(&self, summary_query: &SummaryQuery, statistics: &Statistics) -> Estimate {
+        if summary_query.matches_nothing {
             return Estimate::default();
         }
         let mut fits = vec![0.0; self.names as usize];
-        for (number, part) in wish.parts.iter().enumerate() {
+        for (number, part) in summary_query.parts.iter().enumerate() {
             let scores = self.scores(number, part, statistics);
             for (fit, score) in fits.iter_mut().zip(scores) {
                 *fit = match part.excludes {
                     false => *fit + score,
-                    true if score > UNFIT => UNFIT,
+                    true if score > NO_MATCH => NO_MATCH,
                     true => *fit,
                 };
             }
         }
-        fits.retain(|score| *score > UNFIT);
+        fits.retain(|score| *score > NO_MATCH);
         let found = u32::try_from(fits.len()).unwrap_or(u32::MAX);
         if fits.len() > ROUTE_TOP_HITS {
             fits.select_nth_unstable_by(ROUTE_TOP_HITS, |a, b| b.total_cmp(a));
@@ -107,29 +107,31 @@ impl Summary {
     }
 
     /// Returns one term's score in each name.
-    fn scores(&self, number: usize, part: &Part, statistics: &Statistics) -> Vec<f32> {
-        let mut scores = vec![UNFIT; self.names as usize];
+    fn scores(&self, number: usize, part: &QueryTerm, statistics: &Statistics) -> Vec<f32> {
+        let mut scores = vec![NO_MATCH; self.names as usize];
         for (at, field) in self.fields.iter().enumerate() {
             let boost = match (part.place, at) {
-                (Place::Name, 1) | (Place::Rest, 0) => continue,
+                (FieldScope::Name, 1) | (FieldScope::Rest, 0) => continue,
                 _ if !part.ranks => 0.0,
                 (_, 0) => NAME_BOOST,
                 (_, _) => 1.0,
             };
-            let (close, score) = match &part.how {
-                How::Exactly => (Vec::new(), 0.0),
-                How::Begins => (field.names_beginning(&self.bytes, &part.word), PREFIX_SCORE),
-                How::Alike(alike) => (field.names_like(&self.bytes, alike), ALIKE_SCORE),
+            let (close, score) = match &part.mode {
+                MatchMode::Exact => (Vec::new(), 0.0),
+                MatchMode::Prefix => {
+                    (field.names_with_prefix(&self.bytes, &part.word), PREFIX_SCORE)
+                }
+                MatchMode::Fuzzy(fuzzy) => (field.names_matching(&self.bytes, fuzzy), ALIKE_SCORE),
             };
             for (found, _) in scores.iter_mut().zip(close).filter(|(_, is_close)| *is_close) {
                 *found = found.max(0.0) + score * boost;
             }
-            if !matches!(part.how, How::Begins) {
-                let rarity = statistics.rarity(number, at) * boost;
+            if !matches!(part.mode, MatchMode::Prefix) {
+                let idf = statistics.idf(number, at) * boost;
                 let length = statistics.length(at);
-                field.names_of(&self.bytes, &part.word, |name, is_again| {
+                field.names_of(&self.bytes, &part.word, |name, is_repeated| {
                     if let Some(found) = scores.get_mut(name as usize) {
-                        *found = found.max(0.0) + rarity * weight(field, name, length, is_again);
+                        *found = found.max(0.0) + idf * weight(field, name, length, is_repeated);
                     }
                 });
             }
@@ -145,10 +147,10 @@ impl Summary {
 
     /// Returns for each name whether it contains every subword. Empty if there are no subwords.
     fn names_with_all(&self, field: &Field, subwords: &[Subword]) -> Vec<bool> {
-        let lookup = |(term, how): &(String, How)| match how {
-            How::Exactly => field.names_like(&self.bytes, Str::new(kept(term))),
-            How::Begins => field.names_beginning(&self.bytes, term),
-            How::Alike(alike) => field.names_like(&self.bytes, alike),
+        let lookup = |(term, mode): &(String, MatchMode)| match mode {
+            MatchMode::Exact => field.names_matching(&self.bytes, Str::new(kept(term))),
+            MatchMode::Prefix => field.names_with_prefix(&self.bytes, term),
+            MatchMode::Fuzzy(fuzzy) => field.names_matching(&self.bytes, fuzzy),
         };
         let either = |a: Vec<bool>, b: Vec<bool>| zip(a, b).map(|(a, b)| a | b).collect();
         let both = |a: Vec<bool>, b: Vec<bool>| zip(a, b).map(|(a, b)| a & b).collect();
@@ -158,8 +160,8 @@ impl Summary {
 }
 
 /// Returns BM25's term frequency factor, which rises for a repeated word and falls for a long name.
-fn weight(field: &Field, name: u32, length: f32, is_again: bool) -> f32 {
-    let times = if is_again { 2.0 } else { 1.0 };
+fn weight(field: &Field, name: u32, length: f32, is_repeated: bool) -> f32 {
+    let times = if is_repeated { 2.0 } else { 1.0 };
     let relative = f32::from(field.length_of(name)) / length;
     times / (times + K1 * (1.0 - B + B * relative))
 }

@@ -14,7 +14,7 @@ use super::bits::{Reader, Writer};
 use crate::limits::{SUMMARY_WORD_BYTES_MAX, SUMMARY_WORDS_MAX};
 
 /// Appended to a word to list the names that contain it more than once. No word contains this byte.
-const AGAIN: u8 = 0;
+const REPEAT_MARKER: u8 = 0;
 
 /// Truncates a word to the stored length. Longer words are mostly hashes, which a prefix
 /// identifies.
@@ -24,9 +24,9 @@ pub(in crate::search) fn kept(word: &str) -> &str {
 
 /// The posting lists of a field under construction.
 #[derive(Debug, Default)]
-pub(super) struct Lists(BTreeMap<Vec<u8>, Vec<u32>>);
+pub(super) struct PostingLists(BTreeMap<Vec<u8>, Vec<u32>>);
 
-impl Lists {
+impl PostingLists {
     pub(super) fn add(&mut self, number: u32, words: impl IntoIterator<Item = String>) {
         for word in words.into_iter().take(SUMMARY_WORDS_MAX) {
             let word = kept(&word).as_bytes();
@@ -36,7 +36,7 @@ impl Lists {
             // Names are added in order, so the list's last element shows whether this is a repeat.
             let is_new = self.put(word.to_vec(), number);
             if !is_new {
-                self.put([word, &[AGAIN]].concat(), number);
+                self.put([word, &[REPEAT_MARKER]].concat(), number);
             }
         }
     }
@@ -71,12 +71,12 @@ impl Lists {
 
 /// Returns the first character and size of the alphabet expected next: digits after a digit,
 /// otherwise letters. Two further codes mean end of word and a literal byte.
-fn signs(before: Option<u8>) -> (u8, u8) {
+fn alphabet(before: Option<u8>) -> (u8, u8) {
     if before.is_some_and(|before| before.is_ascii_digit()) { (b'0', 10) } else { (b'a', 26) }
 }
 
 fn put_letter(writer: &mut Writer, before: Option<u8>, letter: Option<u8>) {
-    let (first, count) = signs(before);
+    let (first, count) = alphabet(before);
     let range = u64::from(count) + 2;
     match letter {
         None => writer.put_below(count.into(), range),
@@ -92,12 +92,12 @@ fn put_letter(writer: &mut Writer, before: Option<u8>, letter: Option<u8>) {
 
 /// Reads a character. Returns `Some(None)` at the end of a word.
 fn take_letter(reader: &mut Reader<'_>, before: Option<u8>) -> Option<Option<u8>> {
-    let (first, count) = signs(before);
-    let sign = u8::try_from(reader.take_below(u64::from(count) + 2)?).ok()?;
-    if sign == count {
+    let (first, count) = alphabet(before);
+    let code = u8::try_from(reader.take_below(u64::from(count) + 2)?).ok()?;
+    if code == count {
         Some(None)
-    } else if sign < count {
-        Some(Some(first + sign))
+    } else if code < count {
+        Some(Some(first + code))
     } else {
         Some(Some(u8::try_from(reader.take(8)?).ok()?))
     }
@@ -125,7 +125,7 @@ impl Field {
         // A run of names costs no bits, so the input size does not bound the total.
         let length_max = u64::from(names) * SUMMARY_WORDS_MAX as u64;
         let mut word: Vec<u8> = Vec::new();
-        for place in 0..count {
+        for index in 0..count {
             let dropped = usize::try_from(reader.take_number()?).ok()?;
             word.truncate(word.len().checked_sub(dropped)?);
             while let Some(letter) = take_letter(reader, word.last().copied())? {
@@ -136,7 +136,7 @@ impl Field {
                 }
             }
             // This rejects unsorted and duplicate words.
-            words.insert(&word, place).ok()?;
+            words.insert(&word, index).ok()?;
             starts.push(u32::try_from(reader.at).ok()?);
             let count = take_count(reader)?;
             length += u64::from(count);
@@ -163,20 +163,20 @@ impl Field {
 
     /// Returns how many names contain `word`.
     pub(super) fn count(&self, bytes: &[u8], word: &str) -> u32 {
-        let at = self.words.get(kept(word)).and_then(|place| self.names_at(bytes, place));
+        let at = self.words.get(kept(word)).and_then(|index| self.names_at(bytes, index));
         at.map_or(0, |(count, _)| count)
     }
 
-    fn names_at<'a>(&self, bytes: &'a [u8], place: u64) -> Option<(u32, Reader<'a>)> {
-        let start = self.starts.get(usize::try_from(place).ok()?)?;
+    fn names_at<'a>(&self, bytes: &'a [u8], index: u64) -> Option<(u32, Reader<'a>)> {
+        let start = self.starts.get(usize::try_from(index).ok()?)?;
         let mut reader = Reader::new(bytes, *start as usize);
         Some((take_count(&mut reader)?, reader))
     }
 
     /// Calls `found` with each half-open range of names in a word's posting list.
-    fn each(&self, bytes: &[u8], place: Option<u64>, mut found: impl FnMut(u32, u32)) {
+    fn each(&self, bytes: &[u8], index: Option<u64>, mut found: impl FnMut(u32, u32)) {
         let names = u32::try_from(self.lengths.len()).unwrap_or(u32::MAX);
-        if let Some((count, mut reader)) = place.and_then(|place| self.names_at(bytes, place)) {
+        if let Some((count, mut reader)) = index.and_then(|index| self.names_at(bytes, index)) {
             // Cannot fail, because the list was validated when the field was read.
             let _is_whole = reader.take_set(count, 0, names, &mut found);
         }
@@ -187,7 +187,7 @@ impl Field {
     pub(super) fn names_of(&self, bytes: &[u8], word: &str, mut found: impl FnMut(u32, bool)) {
         let word = kept(word).as_bytes();
         let mut again = Vec::new();
-        let more = self.words.get([word, &[AGAIN]].concat());
+        let more = self.words.get([word, &[REPEAT_MARKER]].concat());
         self.each(bytes, more, |from, to| again.extend(from..to));
         let mut again = again.into_iter().peekable();
         self.each(bytes, self.words.get(word), |from, to| {
@@ -196,16 +196,16 @@ impl Field {
     }
 
     /// Returns for each name whether it has a word with this prefix.
-    pub(super) fn names_beginning(&self, bytes: &[u8], word: &str) -> Vec<bool> {
-        self.names_like(bytes, Str::new(kept(word)).starts_with())
+    pub(super) fn names_with_prefix(&self, bytes: &[u8], word: &str) -> Vec<bool> {
+        self.names_matching(bytes, Str::new(kept(word)).starts_with())
     }
 
     /// Returns for each name whether it has a word that the automaton accepts.
-    pub(super) fn names_like(&self, bytes: &[u8], like: impl Automaton) -> Vec<bool> {
+    pub(super) fn names_matching(&self, bytes: &[u8], like: impl Automaton) -> Vec<bool> {
         let mut found = vec![false; self.lengths.len()];
         let mut words = self.words.search(like).into_stream();
-        while let Some((_, place)) = words.next() {
-            self.each(bytes, Some(place), |from, to| {
+        while let Some((_, index)) = words.next() {
+            self.each(bytes, Some(index), |from, to| {
                 found.get_mut(from as usize..to as usize).unwrap_or_default().fill(true);
             });
         }

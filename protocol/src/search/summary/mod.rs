@@ -12,7 +12,7 @@ mod field;
 use bytes::Bytes;
 
 use self::bits::{Reader, Writer};
-use self::field::{Field, Lists};
+use self::field::{Field, PostingLists};
 use crate::format::FormatError;
 use crate::limits::{SUMMARY_BYTES_MAX, SUMMARY_NAMES_MAX};
 
@@ -36,12 +36,12 @@ pub fn part_term(part: &str) -> String {
 
 /// Builds a summary. Add similar names consecutively where possible, because they compress better.
 #[derive(Debug, Default)]
-pub struct Outline {
+pub struct SummaryBuilder {
     names: u32,
-    fields: [Lists; 2],
+    fields: [PostingLists; 2],
 }
 
-impl Outline {
+impl SummaryBuilder {
     /// Adds an object, given the words of its name and of its other searchable fields.
     pub fn add(
         &mut self,

@@ -11,7 +11,7 @@ use levenshtein_automata::{DFA, Distance, LevenshteinAutomatonBuilder, SINK_STAT
 
 use super::relevance::{errors_forgiven, part_errors_forgiven};
 use super::summary::{kept, part_term};
-use super::{Clause, Query, Wanted};
+use super::{Clause, Condition, Query};
 
 /// The Levenshtein automaton builder for one typo. It takes milliseconds to create.
 static ONE_ERROR: LazyLock<LevenshteinAutomatonBuilder> =
@@ -22,12 +22,12 @@ static TWO_ERRORS: LazyLock<LevenshteinAutomatonBuilder> =
 
 /// A query in the form that summaries evaluate.
 #[derive(Clone, Debug, Default)]
-pub struct Wish {
-    pub(super) parts: Vec<Part>,
+pub struct SummaryQuery {
+    pub(super) parts: Vec<QueryTerm>,
     /// Whether no remote object can match.
-    pub(super) is_vain: bool,
+    pub(super) matches_nothing: bool,
     /// Whether it has conditions that a summary cannot evaluate.
-    is_vague: bool,
+    is_approximate: bool,
 }
 
 /// Parts of one query word that are looked up. Each costs a pass over all names, and ignoring the
@@ -44,15 +44,15 @@ pub struct SplitWord {
 }
 
 /// The summary terms that match one part of a query word. Any of them is enough.
-pub(super) type Subword = Vec<(String, How)>;
+pub(super) type Subword = Vec<(String, MatchMode)>;
 
 /// One word of the query.
 #[derive(Clone, Debug)]
-pub(super) struct Part {
+pub(super) struct QueryTerm {
     pub(super) excludes: bool,
-    pub(super) place: Place,
+    pub(super) place: FieldScope,
     pub(super) word: String,
-    pub(super) how: How,
+    pub(super) mode: MatchMode,
     /// A name that contains all of these matches too.
     pub(super) subwords: Vec<Subword>,
     /// Whether it contributes to the score.
@@ -61,7 +61,7 @@ pub(super) struct Part {
 
 /// The fields in which a term may match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum FieldScope {
     Anywhere,
     /// Only the object name.
     Name,
@@ -71,23 +71,23 @@ pub(super) enum Place {
 
 /// How a term is matched against a summary's words.
 #[derive(Clone, Debug)]
-pub(super) enum How {
-    Exactly,
-    Begins,
-    Alike(Alike),
+pub(super) enum MatchMode {
+    Exact,
+    Prefix,
+    Fuzzy(Fuzzy),
 }
 
 /// An automaton that accepts the words within a few typos of one word.
 #[derive(Clone)]
-pub(super) struct Alike(Arc<DFA>);
+pub(super) struct Fuzzy(Arc<DFA>);
 
-impl fmt::Debug for Alike {
+impl fmt::Debug for Fuzzy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Alike").finish_non_exhaustive()
+        f.debug_struct("Fuzzy").finish_non_exhaustive()
     }
 }
 
-impl Automaton for Alike {
+impl Automaton for Fuzzy {
     type State = u32;
 
     fn start(&self) -> u32 {
@@ -107,12 +107,12 @@ impl Automaton for Alike {
     }
 }
 
-impl Wish {
+impl SummaryQuery {
     /// Returns whether a summary can evaluate the whole query, so that its predicted hits must
     /// exist.
     #[must_use]
     pub const fn is_known(&self) -> bool {
-        !self.is_vague
+        !self.is_approximate
     }
 
     /// Compiles a query. `words` must tokenise text as the summarised indexes do.
@@ -125,77 +125,84 @@ impl Wish {
     /// Like [`Self::of`], but also matches the word parts that summaries list under [`part_term`].
     #[must_use]
     pub fn with_parts(query: &Query, mut words: impl FnMut(&str) -> Vec<SplitWord>) -> Self {
-        let mut wish = Self::default();
+        let mut summary_query = Self::default();
         for Clause { excludes, wanted } in &query.clauses {
             let (text, place, ranks) = match wanted {
-                Wanted::Word(text) | Wanted::Prefix(text) | Wanted::Phrase(text) => {
-                    (text.clone(), Place::Anywhere, true)
+                Condition::Word(text) | Condition::Prefix(text) | Condition::Phrase(text) => {
+                    (text.clone(), FieldScope::Anywhere, true)
                 }
-                Wanted::Tag { name, value } => {
+                Condition::Tag { name, value } => {
                     let value = value.as_deref().unwrap_or_default();
-                    (format!("{name} {value}"), Place::Rest, false)
+                    (format!("{name} {value}"), FieldScope::Rest, false)
                 }
-                Wanted::Type(text) => (text.clone(), Place::Rest, false),
-                Wanted::Bucket(text) => (text.clone(), Place::Name, false),
+                Condition::Type(text) => (text.clone(), FieldScope::Rest, false),
+                Condition::Bucket(text) => (text.clone(), FieldScope::Name, false),
                 // Catalogs do not reveal owners.
-                Wanted::Owner(_) => {
-                    wish.is_vain |= !excludes;
+                Condition::Owner(_) => {
+                    summary_query.matches_nothing |= !excludes;
                     continue;
                 }
-                Wanted::Size { .. } => {
-                    wish.is_vague = true;
+                Condition::Size { .. } => {
+                    summary_query.is_approximate = true;
                     continue;
                 }
-                Wanted::Cluster(_) => continue,
+                Condition::Cluster(_) => continue,
             };
             let words = words(&text);
             // A summary records neither word order nor which value belongs to which tag.
-            wish.is_vague |= words.len() != 1 || !ranks;
+            summary_query.is_approximate |= words.len() != 1 || !ranks;
             // A name may contain some of the words without matching the whole negated clause.
             if *excludes && (words.len() != 1 || !ranks) {
                 continue;
             }
             let last = words.len().saturating_sub(1);
             for (at, SplitWord { whole: word, parts }) in words.into_iter().enumerate() {
-                let how = if matches!(wanted, Wanted::Prefix(_)) && at == last {
-                    How::Begins
-                } else if matches!(wanted, Wanted::Word(_)) && last == 0 && !excludes {
-                    alike(&word, errors_forgiven(&word))
+                let mode = if matches!(wanted, Condition::Prefix(_)) && at == last {
+                    MatchMode::Prefix
+                } else if matches!(wanted, Condition::Word(_)) && last == 0 && !excludes {
+                    fuzzy(&word, errors_forgiven(&word))
                 } else {
-                    How::Exactly
+                    MatchMode::Exact
                 };
                 // A summary does not record whether parts are adjacent.
                 let is_compound = parts.len() > 1;
-                wish.is_vague |= is_compound;
+                summary_query.is_approximate |= is_compound;
                 let is_whole_only = !ranks || (*excludes && is_compound);
-                let subwords = if is_whole_only { Vec::new() } else { subwords(&parts, &how) };
-                wish.parts.push(Part { excludes: *excludes, place, word, how, subwords, ranks });
+                let subwords = if is_whole_only { Vec::new() } else { subwords(&parts, &mode) };
+                summary_query.parts.push(QueryTerm {
+                    excludes: *excludes,
+                    place,
+                    word,
+                    mode,
+                    subwords,
+                    ranks,
+                });
             }
         }
-        wish
+        summary_query
     }
 }
 
 /// Returns the terms for the parts of a word. `whole` is how the word itself is matched.
-fn subwords(parts: &[String], whole: &How) -> Vec<Subword> {
+fn subwords(parts: &[String], whole: &MatchMode) -> Vec<Subword> {
     let subword = |(at, part): (usize, &String)| {
         let term = part_term(part);
-        let how = match whole {
-            How::Begins if at + 1 == parts.len() => How::Begins,
-            How::Alike(_) if parts.len() == 1 => alike(&term, part_errors_forgiven(part)),
-            How::Begins | How::Alike(_) | How::Exactly => How::Exactly,
+        let mode = match whole {
+            MatchMode::Prefix if at + 1 == parts.len() => MatchMode::Prefix,
+            MatchMode::Fuzzy(_) if parts.len() == 1 => fuzzy(&term, part_errors_forgiven(part)),
+            MatchMode::Prefix | MatchMode::Fuzzy(_) | MatchMode::Exact => MatchMode::Exact,
         };
-        let as_word = (parts.len() > 1).then(|| (part.clone(), how.clone()));
-        as_word.into_iter().chain([(term, how)]).collect()
+        let as_word = (parts.len() > 1).then(|| (part.clone(), mode.clone()));
+        as_word.into_iter().chain([(term, mode)]).collect()
     };
     parts.iter().enumerate().take(SUBWORDS_MAX).map(subword).collect()
 }
 
-fn alike(word: &str, errors: u8) -> How {
+fn fuzzy(word: &str, errors: u8) -> MatchMode {
     let kept = kept(word);
     match errors {
-        0 => How::Exactly,
-        1 => How::Alike(Alike(Arc::new(ONE_ERROR.build_dfa(kept)))),
-        2.. => How::Alike(Alike(Arc::new(TWO_ERRORS.build_dfa(kept)))),
+        0 => MatchMode::Exact,
+        1 => MatchMode::Fuzzy(Fuzzy(Arc::new(ONE_ERROR.build_dfa(kept)))),
+        2.. => MatchMode::Fuzzy(Fuzzy(Arc::new(TWO_ERRORS.build_dfa(kept)))),
     }
 }
