@@ -165,3 +165,9 @@ pub(crate) mod search {
     pub use crate::search::SummaryQuery as Wish;
     pub use crate::search::select_clusters as whom_to_ask;
 }
+
+/// Earlier names in [`crate::index`].
+pub(crate) mod index {
+    pub use crate::index::BlockLocation as Place;
+    pub use crate::index::key_after as behind;
+}

@@ -9,17 +9,17 @@ use crate::repair::RowKey;
 use crate::{Cid, OwnerId};
 
 #[test]
-fn the_bytes_of_a_value_are_fixed() {
+fn values_match_golden_vectors() {
     // These bytes are stored on disk, so changing them needs a new format version.
-    let small = Place::Small { bytes: 5, checksum: 6 };
-    let segment = Place::Segment { number: 1, offset: 2 << 40, bytes: 3 };
+    let small = BlockLocation::Small { bytes: 5, checksum: 6 };
+    let segment = BlockLocation::Segment { number: 1, offset: 2 << 40, bytes: 3 };
     for (place, bytes) in [
         (small, &[1, 1, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 6][..]),
         (segment, &[1, 2, 0, 0, 0, 1, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 3]),
-        (Place::Corrupt, &[1, 3]),
+        (BlockLocation::Corrupt, &[1, 3]),
     ] {
         assert_eq!(place.encode(), bytes);
-        assert_eq!(Place::decode(bytes), Some(place));
+        assert_eq!(BlockLocation::decode(bytes), Some(place));
     }
     let totals = Totals { blocks: 3, small_bytes: 4 };
     let bytes = [1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4];
@@ -30,20 +30,20 @@ fn the_bytes_of_a_value_are_fixed() {
 }
 
 #[test]
-fn a_value_that_this_version_never_writes_is_refused() {
+fn rejects_invalid_values() {
     let doomed = |byte| {
         let mut value = Segment::default().encode().to_vec();
         value[17] = byte;
         Segment::decode(&value)
     };
     assert!(doomed(0).is_some() && doomed(1).is_some() && doomed(2).is_none());
-    assert_eq!(Place::decode(&[2, 3]), None, "a later version");
-    assert_eq!(Place::decode(&[1, 4]), None, "a tag that is none");
-    assert_eq!(Place::decode(&[1, 3, 0]), None, "a byte too many");
+    assert_eq!(BlockLocation::decode(&[2, 3]), None, "a later version");
+    assert_eq!(BlockLocation::decode(&[1, 4]), None, "an unknown tag");
+    assert_eq!(BlockLocation::decode(&[1, 3, 0]), None, "a trailing byte");
 }
 
 #[test]
-fn keys_lead_back_to_what_they_name() {
+fn keys_round_trip() {
     let cid = Cid::of(Codec::DagPb, b"x");
     let owner = OwnerId::from_bytes([9; 16]);
     assert_eq!(block_in(&block_key(&cid)), Some(cid));

@@ -49,7 +49,7 @@ pub const OWNERS: &[u8] = b"o";
 
 /// Returns the smallest key greater than `key`.
 #[must_use]
-pub fn behind(key: &[u8]) -> Bytes {
+pub fn key_after(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | Map | Key | Value |
 //! |---|---|---|
-//! | `Blocks` | block | [`Place`] |
+//! | `Blocks` | block | [`BlockLocation`] |
 //! | `Small` | block | The block's bytes |
 //! | `References` | `c` block owner, and `o` owner block | Empty; a reference |
 //! | `References` | `r` block owner, and `s` owner block | Empty; a reference to a root |
@@ -18,13 +18,15 @@
 mod key;
 mod value;
 
+#[doc(hidden)]
+pub use crate::compat::index::*;
 pub use key::{
-    LOST_KEYS, OWNERS, REFERENCES, SCRUB_KEY, SEGMENT_KEYS, TOTALS_KEY, behind, block_in,
-    block_key, offset_in, owned_by, owner_before_block, owner_in, range_of, record_key, records_of,
+    LOST_KEYS, OWNERS, REFERENCES, SCRUB_KEY, SEGMENT_KEYS, TOTALS_KEY, block_in, block_key,
+    key_after, offset_in, owned_by, owner_before_block, owner_in, range_of, record_key, records_of,
     reference_in, reference_keys, references_from, references_of, references_within, root_keys,
     rooted_by, roots_of, segment_in, segment_key,
 };
-pub use value::{Place, Segment, Totals, footprint};
+pub use value::{BlockLocation, Segment, Totals, footprint};
 
 #[cfg(test)]
 #[path = "index_test.rs"]

@@ -14,7 +14,7 @@ const PLACE_CORRUPT: u8 = 3;
 
 /// Where a block's data is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum BlockLocation {
     /// Inline, in the `Small` map.
     Small { bytes: u32, checksum: u64 },
     /// In a segment file, as a record with `bytes` of payload.
@@ -23,7 +23,7 @@ pub enum Place {
     Corrupt,
 }
 
-impl Place {
+impl BlockLocation {
     /// Returns whether the block's data is stored.
     #[must_use]
     pub const fn is_held(self) -> bool {
