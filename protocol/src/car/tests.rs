@@ -80,9 +80,9 @@ fn every_truncation_and_bit_flip_is_detected() {
         let error = check(&whole[..at], 7).unwrap_err();
         assert!(matches!(error, CarError::Truncated { .. } | CarError::Missing { .. }), "{error}");
         for bit in 0..8 {
-            let mut damaged = whole.clone();
-            damaged[at] ^= 1 << bit;
-            assert!(check(&damaged, 7).is_err(), "bit {bit} of byte {at}");
+            let mut corrupt = whole.clone();
+            corrupt[at] ^= 1 << bit;
+            assert!(check(&corrupt, 7).is_err(), "bit {bit} of byte {at}");
         }
     }
 }

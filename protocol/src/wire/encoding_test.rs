@@ -169,7 +169,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn every_kind_of_message_keeps_its_bytes() {
+fn messages_match_golden_vectors() {
     for (message, expected) in golden() {
         let frame = message.encode().unwrap();
         assert_eq!(hex(&frame.head), expected, "{message:?}");
@@ -286,7 +286,7 @@ fn the_largest_messages_fit_a_head() {
 }
 
 #[test]
-fn what_a_later_version_adds_is_skipped_or_refused_by_name() {
+fn unknown_fields_are_skipped_and_unknown_kinds_rejected() {
     // An unknown field 99 before a known message is skipped.
     let mut frame = reply(Ok(Reply::Put(BlockOutcome::Stored))).encode().unwrap();
     frame.head = [&[0x9A, 0x06, 1, 0xFF], frame.head.as_ref()].concat().into();
@@ -301,7 +301,7 @@ fn what_a_later_version_adds_is_skipped_or_refused_by_name() {
 }
 
 #[test]
-fn texts_that_could_deceive_a_reader_are_refused_or_flattened() {
+fn misleading_text_is_rejected_or_sanitised() {
     let bad: [fn(&mut GossipEntry); 4] = [
         |entry| entry.name = "a\nb".to_owned(),
         |entry| entry.name = "n".repeat(64),
@@ -428,7 +428,7 @@ proptest! {
     }
 
     #[test]
-    fn a_cut_head_is_never_taken_for_another_message(message in messages(), cut in any::<u16>()) {
+    fn truncated_head_never_decodes(message in messages(), cut in any::<u16>()) {
         let whole = message.encode().unwrap();
         let keep = usize::from(cut) % whole.head.len().max(1);
         let frame = Frame { head: whole.head.slice(..keep), body: whole.body };
