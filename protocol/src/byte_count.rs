@@ -62,7 +62,7 @@ mod tests {
     use super::{format, parse};
 
     #[test]
-    fn units_and_decimals_are_read_and_nothing_else() {
+    fn parses_units_and_decimals_strictly() {
         let read = [
             ("0", 0),
             ("1000000", 1_000_000),
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn people_read_one_decimal_and_a_binary_unit() {
+    fn formats_one_decimal_and_a_binary_unit() {
         assert_eq!(format(1536 << 20), "1.5 GiB");
         assert_eq!(format(7), "7 B");
         assert_eq!(format(u64::MAX), "16383.9 PiB");

@@ -257,7 +257,7 @@ mod tests {
     const EMPTY: &str = "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku";
 
     #[test]
-    fn the_empty_block_has_the_cid_that_everybody_computes() {
+    fn empty_block_has_the_well_known_cid() {
         let cid = Cid::of(Codec::Raw, b"");
         assert_eq!(cid.to_string(), EMPTY);
         assert_eq!(EMPTY.parse(), Ok(cid));
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn identity_hashes_and_nonsense_are_refused() {
+    fn rejects_identity_hashes_and_malformed_input() {
         // An identity hash embeds the data itself.
         let identity = [1, 0x55, 0x00, 2, b'h', b'i'];
         assert!(matches!(Cid::from_bytes(&identity), Err(CidError::Unsupported { hash: 0, .. })));

@@ -160,7 +160,7 @@ mod tests {
     use super::Kind;
 
     #[test]
-    fn names_and_codes_lead_back_to_their_kind() {
+    fn names_and_wire_codes_round_trip() {
         for (index, kind) in Kind::ALL.into_iter().enumerate() {
             assert_eq!(Kind::from_name(kind.name()), Some(kind));
             assert_eq!(Kind::from_wire_code(kind.wire_code()), kind);

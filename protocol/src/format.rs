@@ -40,7 +40,7 @@ pub fn encode(
 ) -> Result<Bytes, FormatError> {
     let mut bytes = BytesMut::new();
     bytes.put_u8(FORMAT_VERSION);
-    let encoded = postcard::serialize_with_flavor(value, Growing(bytes))
+    let encoded = postcard::serialize_with_flavor(value, BulkWriter(bytes))
         .map_err(|error| FormatError::Malformed { what, detail: error.to_string() })?;
     if encoded.len() > bytes_max {
         return Err(FormatError::TooLong { what, bytes: encoded.len(), bytes_max });
@@ -50,9 +50,9 @@ pub fn encode(
 
 /// A postcard output that appends slices in bulk. The library's own `Vec` output copies them byte
 /// by byte.
-struct Growing(BytesMut);
+struct BulkWriter(BytesMut);
 
-impl Flavor for Growing {
+impl Flavor for BulkWriter {
     type Output = Bytes;
 
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {

@@ -76,7 +76,7 @@ impl FromStr for PeerId {
             Ok(38) => Self::from_libp2p_bytes(&bytes),
             Ok(_) | Err(_) => None,
         }
-        .ok_or_else(|| IdError { text: clipped(text), expected: "a peer id (12D3Koo…)" })
+        .ok_or_else(|| IdError { text: truncated(text), expected: "a peer id (12D3Koo…)" })
     }
 }
 
@@ -128,7 +128,7 @@ macro_rules! hex_id {
             type Err = IdError;
 
             fn from_str(text: &str) -> Result<Self, IdError> {
-                let error = || IdError { text: clipped(text), expected: $expected };
+                let error = || IdError { text: truncated(text), expected: $expected };
                 let digits = text.as_bytes();
                 if digits.len() != 32 || !digits.iter().all(|d| matches!(d, b'0'..=b'9' | b'a'..=b'f')) {
                     return Err(error());
@@ -160,7 +160,7 @@ hex_id!(ClusterId, "a cluster id (32 hexadecimal digits)");
 hex_id!(OwnerId, "an owner id (32 hexadecimal digits)");
 
 /// Truncates `text` to 80 characters for an error message.
-fn clipped(text: &str) -> String {
+fn truncated(text: &str) -> String {
     text.chars().take(80).collect()
 }
 
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_ids_are_refused() {
+    fn rejects_invalid_text() {
         for text in
             ["", "12D3Koo", "QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG", &"1".repeat(10_000)]
         {

@@ -77,7 +77,7 @@ impl Ticket {
             secret: self.secret,
             addresses: self.addresses.clone(),
         };
-        let mut bytes = postcard::to_allocvec(&bytes).expect("plain values have bytes");
+        let mut bytes = postcard::to_allocvec(&bytes).expect("plain data can always be encoded");
         let check = check(&bytes);
         bytes.extend_from_slice(&check);
         format!("{TICKET_PREFIX}{}", bs58::encode(bytes).into_string())
@@ -167,7 +167,7 @@ struct WelcomeBytes {
 }
 
 #[derive(Serialize, Deserialize)]
-enum AnswerBytes {
+enum ResponseBytes {
     Welcome(WelcomeBytes),
     Refused { kind: u32, detail: String },
 }
@@ -225,17 +225,18 @@ impl JoinRequest {
     /// [`Kind::Invalid`], with the reason.
     pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
-        let unfit = |what: &str| Fault::new(Kind::Invalid, format!("the join request has {what}"));
+        let malformed =
+            |what: &str| Fault::new(Kind::Invalid, format!("the join request has {what}"));
         let bytes: RequestBytes =
             decode("the join request", bytes, JOIN_REQUEST_BYTES_MAX).map_err(invalid)?;
-        let zone = Zone::new(&bytes.zone).ok_or_else(|| unfit("an invalid zone"))?;
+        let zone = Zone::new(&bytes.zone).ok_or_else(|| malformed("an invalid zone"))?;
         if bytes.name.len() > NAME_BYTES_MAX {
-            return Err(unfit("a name that is too long"));
+            return Err(malformed("a name that is too long"));
         }
         let addresses_fit = bytes.addresses.len() <= PEER_ADDRESSES_MAX
             && bytes.addresses.iter().all(|at| at.len() <= ADDRESS_BYTES_MAX && is_address(at));
         if !addresses_fit {
-            return Err(unfit("invalid addresses"));
+            return Err(malformed("invalid addresses"));
         }
         Ok(Self {
             cluster: ClusterId::from_bytes(bytes.cluster),
@@ -253,7 +254,7 @@ impl JoinRequest {
 #[must_use]
 pub fn encode_answer(answer: &Result<Welcome, Fault>) -> Bytes {
     bytes_of(&match answer {
-        Ok(welcome) => AnswerBytes::Welcome(WelcomeBytes {
+        Ok(welcome) => ResponseBytes::Welcome(WelcomeBytes {
             cluster_name: welcome.cluster_name.clone(),
             peers: welcome
                 .peers
@@ -263,7 +264,7 @@ pub fn encode_answer(answer: &Result<Welcome, Fault>) -> Bytes {
                 .collect(),
         }),
         Err(fault) => {
-            AnswerBytes::Refused { kind: fault.kind.wire_code(), detail: fault.detail.clone() }
+            ResponseBytes::Refused { kind: fault.kind.wire_code(), detail: fault.detail.clone() }
         }
     })
 }
@@ -273,11 +274,11 @@ pub fn encode_answer(answer: &Result<Welcome, Fault>) -> Bytes {
 /// # Errors
 /// The error that it contains, or [`Kind::Invalid`] if it is malformed.
 pub fn decode_answer(bytes: &[u8]) -> Result<Welcome, Fault> {
-    let unfit = || Fault::new(Kind::Invalid, "cannot decode the join response");
-    match decode("the join response", bytes, JOIN_RESPONSE_BYTES_MAX).map_err(|_| unfit())? {
-        AnswerBytes::Welcome(WelcomeBytes { cluster_name, peers }) => {
+    let malformed = || Fault::new(Kind::Invalid, "cannot decode the join response");
+    match decode("the join response", bytes, JOIN_RESPONSE_BYTES_MAX).map_err(|_| malformed())? {
+        ResponseBytes::Welcome(WelcomeBytes { cluster_name, peers }) => {
             if cluster_name.len() > NAME_BYTES_MAX || peers.len() > CLUSTER_PEERS_MAX {
-                return Err(unfit());
+                return Err(malformed());
             }
             let peers = peers.into_iter().map(|(key, mut addresses)| {
                 addresses.retain(|at| is_address(at));
@@ -286,14 +287,14 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Welcome, Fault> {
             });
             Ok(Welcome { cluster_name, peers: peers.collect() })
         }
-        AnswerBytes::Refused { kind, detail } => {
+        ResponseBytes::Refused { kind, detail } => {
             Err(Fault::new(Kind::from_wire_code(kind), detail))
         }
     }
 }
 
 fn bytes_of(value: &impl Serialize) -> Bytes {
-    encode("a join message", value, usize::MAX).expect("plain values have bytes")
+    encode("a join message", value, usize::MAX).expect("plain data can always be encoded")
 }
 
 #[cfg(test)]
@@ -345,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn question_and_answer_survive_the_wire_and_garbage_is_refused() {
+    fn join_messages_round_trip_and_truncation_is_rejected() {
         let request = JoinRequest {
             cluster: ClusterId::from_bytes([7; 16]),
             secret: [9; 32],

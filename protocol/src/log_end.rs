@@ -13,9 +13,9 @@
 use core::ops::Range;
 
 /// Size of a log block.
-const PART_BYTES: usize = 32 << 10;
+const BLOCK_BYTES: usize = 32 << 10;
 /// Size of a record header: checksum, length and type.
-const HEAD_BYTES: usize = 7;
+const HEADER_BYTES: usize = 7;
 /// The smallest unit that a file system writes. Unwritten data starts at a multiple of it.
 const SECTOR_BYTES: usize = 512;
 /// The record types: full, first, middle and last.
@@ -36,13 +36,13 @@ pub enum LogEnd {
 }
 
 /// The result of parsing a log at one offset.
-enum Place {
+enum Parsed {
     /// A valid record that ends at this offset.
     Record(usize),
     /// Padding up to this offset, because the rest of the block is too short for a record.
-    Rest(usize),
+    Padding(usize),
     /// A record that extends past the end of the log.
-    Cut,
+    Truncated,
     Unreadable,
 }
 
@@ -52,15 +52,15 @@ enum Place {
 pub fn log_end(log: &[u8]) -> LogEnd {
     let mut at = 0;
     while at < log.len() {
-        match place_at(log, at) {
-            Place::Record(end) | Place::Rest(end) => at = end,
+        match parse_at(log, at) {
+            Parsed::Record(end) | Parsed::Padding(end) => at = end,
             // Data that the file system never wrote reads as zeros.
-            _ if is_left_out(log, at) => return LogEnd::Torn,
-            place @ (Place::Cut | Place::Unreadable) => {
-                let behind = records_behind(log, at);
-                let is_whole = matches!(place, Place::Unreadable) || ends_with_record(log, at);
-                return if behind > 0 || is_whole {
-                    LogEnd::Damaged { offset: at, records: behind + 1 }
+            _ if is_unwritten(log, at) => return LogEnd::Torn,
+            parsed @ (Parsed::Truncated | Parsed::Unreadable) => {
+                let later = records_after(log, at);
+                let is_whole = matches!(parsed, Parsed::Unreadable) || ends_with_record(log, at);
+                return if later > 0 || is_whole {
+                    LogEnd::Damaged { offset: at, records: later + 1 }
                 } else {
                     LogEnd::Torn
                 };
@@ -106,7 +106,7 @@ impl WalPosition {
 pub fn valid_length(log: &[u8]) -> usize {
     let mut at = 0;
     while at < log.len()
-        && let Place::Record(end) | Place::Rest(end) = place_at(log, at)
+        && let Parsed::Record(end) | Parsed::Padding(end) = parse_at(log, at)
     {
         at = end;
     }
@@ -131,15 +131,15 @@ pub fn log_end_after_sync(log: &[u8], synced: usize) -> LogEnd {
     // Unwritten bytes begin at a sector, or where an earlier writeback ended: at a record.
     let sectors = (at.next_multiple_of(SECTOR_BYTES)..record_end(log, at)).step_by(SECTOR_BYTES);
     let gap = core::iter::once(at).chain(sectors).find(|start| is_zeroed_from(*start));
-    match (gap, place_at(log, at)) {
+    match (gap, parse_at(log, at)) {
         // A sync can overlap the write of a record. It then ends at a sector inside that record.
         (Some(gap), _)
             if at >= synced || (gap >= synced && synced.is_multiple_of(SECTOR_BYTES)) =>
         {
             LogEnd::Torn
         }
-        (_, Place::Unreadable) if at < synced => {
-            LogEnd::Damaged { offset: at, records: records_behind(log, at) + 1 }
+        (_, Parsed::Unreadable) if at < synced => {
+            LogEnd::Damaged { offset: at, records: records_after(log, at) + 1 }
         }
         _ => log_end(log),
     }
@@ -150,36 +150,36 @@ fn record_end(log: &[u8], at: usize) -> usize {
     let length = log
         .get(at + 4..at + 6)
         .map_or(0, |bytes| usize::from(bytes[0]) | usize::from(bytes[1]) << 8);
-    (at + HEAD_BYTES + length).min(log.len())
+    (at + HEADER_BYTES + length).min(log.len())
 }
 
 /// Returns whether only zeros follow `at`, or follow a sector boundary inside the record there. A
 /// file's length can become durable before its last bytes do.
-fn is_left_out(log: &[u8], at: usize) -> bool {
+fn is_unwritten(log: &[u8], at: usize) -> bool {
     let written = log.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     written <= at || written.next_multiple_of(SECTOR_BYTES) < record_end(log, at)
 }
 
 /// Returns the end of the block that contains `at`, or the end of the log if that is sooner.
-fn part_end(log: &[u8], at: usize) -> usize {
-    (at - at % PART_BYTES + PART_BYTES).min(log.len())
+fn block_end(log: &[u8], at: usize) -> usize {
+    (at - at % BLOCK_BYTES + BLOCK_BYTES).min(log.len())
 }
 
-fn place_at(log: &[u8], at: usize) -> Place {
-    let left = PART_BYTES - at % PART_BYTES;
-    if left < HEAD_BYTES {
-        return Place::Rest((at + left).min(log.len()));
+fn parse_at(log: &[u8], at: usize) -> Parsed {
+    let left = BLOCK_BYTES - at % BLOCK_BYTES;
+    if left < HEADER_BYTES {
+        return Parsed::Padding((at + left).min(log.len()));
     }
-    let Some(head) = log.get(at..at + HEAD_BYTES) else { return Place::Cut };
+    let Some(head) = log.get(at..at + HEADER_BYTES) else { return Parsed::Truncated };
     let length = usize::from(u16::from_le_bytes([head[4], head[5]]));
-    if !KINDS.contains(&head[6]) || HEAD_BYTES + length > left {
-        return Place::Unreadable;
+    if !KINDS.contains(&head[6]) || HEADER_BYTES + length > left {
+        return Parsed::Unreadable;
     }
-    let end = at + HEAD_BYTES + length;
+    let end = at + HEADER_BYTES + length;
     match is_record(log, at..end) {
-        Some(true) => Place::Record(end),
-        Some(false) => Place::Unreadable,
-        None => Place::Cut,
+        Some(true) => Parsed::Record(end),
+        Some(false) => Parsed::Unreadable,
+        None => Parsed::Truncated,
     }
 }
 
@@ -194,18 +194,18 @@ fn is_record(log: &[u8], range: Range<usize>) -> Option<bool> {
 
 /// Returns whether the rest of the log is one valid record whose length field alone is corrupt.
 fn ends_with_record(log: &[u8], at: usize) -> bool {
-    is_record(log, at..part_end(log, at)) == Some(true)
+    is_record(log, at..block_end(log, at)) == Some(true)
 }
 
 /// Counts the valid records after an unreadable one.
-fn records_behind(log: &[u8], unreadable: usize) -> u64 {
+fn records_after(log: &[u8], unreadable: usize) -> u64 {
     let (mut at, mut records) = (unreadable + 1, 0);
     while at < log.len() {
-        match place_at(log, at) {
-            Place::Record(end) => (at, records) = (end, records + 1),
-            Place::Rest(end) => at = end,
+        match parse_at(log, at) {
+            Parsed::Record(end) => (at, records) = (end, records + 1),
+            Parsed::Padding(end) => at = end,
             // The next record's offset is unknown, so try every byte.
-            Place::Cut | Place::Unreadable => at += 1,
+            Parsed::Truncated | Parsed::Unreadable => at += 1,
         }
     }
     records
@@ -214,7 +214,7 @@ fn records_behind(log: &[u8], unreadable: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::{
-        HEAD_BYTES, LogEnd, PART_BYTES, SECTOR_BYTES, WalPosition, log_end, log_end_after_sync,
+        BLOCK_BYTES, HEADER_BYTES, LogEnd, SECTOR_BYTES, WalPosition, log_end, log_end_after_sync,
         valid_length,
     };
 
@@ -231,19 +231,19 @@ mod tests {
         let mut last = 0;
         for number in 0..200_u8 {
             // Fill each block, padding any space too short for a record.
-            let left = PART_BYTES - log.len() % PART_BYTES;
-            if left < HEAD_BYTES {
+            let left = BLOCK_BYTES - log.len() % BLOCK_BYTES;
+            if left < HEADER_BYTES {
                 log.resize(log.len() + left, 0);
             }
-            let left = PART_BYTES - log.len() % PART_BYTES;
+            let left = BLOCK_BYTES - log.len() % BLOCK_BYTES;
             last = log.len();
-            log.extend(record(1, &vec![number; 400.min(left - HEAD_BYTES)]));
+            log.extend(record(1, &vec![number; 400.min(left - HEADER_BYTES)]));
         }
         (log, last)
     }
 
     #[test]
-    fn a_log_may_end_anywhere_and_with_zeros() {
+    fn truncation_and_trailing_zeros_are_torn() {
         let (log, last) = log();
         for end in (0..log.len()).step_by(7).chain(last..=log.len()) {
             assert_eq!(log_end(&log[..end]), LogEnd::Torn, "cut at {end}");
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_system_left_out_may_begin_in_a_record() {
+    fn unwritten_sectors_may_start_inside_a_record() {
         let (log, _) = log();
         for from in (0..log.len()).step_by(SECTOR_BYTES) {
             let mut torn = log.clone();
@@ -262,9 +262,9 @@ mod tests {
     }
 
     #[test]
-    fn any_bit_that_was_flipped_is_damage() {
+    fn any_flipped_bit_is_corruption() {
         let (log, last) = log();
-        let heads = [0, 407, last].map(|at| at..at + HEAD_BYTES);
+        let heads = [0, 407, last].map(|at| at..at + HEADER_BYTES);
         for byte in heads.into_iter().flatten().chain((0..log.len()).step_by(1_009)) {
             for bit in 0..8 {
                 let mut log = log.clone();
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_behind_damage_is_counted() {
+    fn counts_the_records_after_corruption() {
         let (mut log, _) = log();
         log[407 * 3 + 100] ^= 1;
         assert_eq!(log_end(&log), LogEnd::Damaged { offset: 407 * 3, records: 197 });

@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_a_header_are_fixed() {
+    fn header_matches_golden_vector() {
         // The record of the block "shoal". Changing these bytes needs a new format version.
         assert_eq!(hex(&header().encode()), GOLDEN);
         assert_eq!(RecordHeader::decode(&header().encode()), Ok(header()));
@@ -220,7 +220,7 @@ mod tests {
     );
 
     #[test]
-    fn a_field_that_this_version_never_writes_is_refused() {
+    fn rejects_invalid_fields() {
         let reject = |at: usize, value: u8| {
             let mut bytes = header().encode();
             bytes[at] = value;
@@ -248,7 +248,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_header_comes_back_as_it_was(
+        fn header_round_trips(
             digest: [u8; 32], owner: [u8; 16], root: bool, moved: bool, dag: bool,
             payload_bytes in 0..=BLOCK_BYTES_MAX, payload_checksum: u64,
         ) {
@@ -266,7 +266,7 @@ mod tests {
         }
 
         #[test]
-        fn bytes_of_any_kind_are_decoded_or_refused(bytes: Vec<u8>, framed: bool) {
+        fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>, framed: bool) {
             let mut bytes = bytes;
             if framed {
                 // Make the bytes pass the magic and checksum checks.
