@@ -110,8 +110,8 @@ fn rejects_forged_and_altered_entries() {
     let signed = entry(1).signed(&key(1));
     let (id, found) = signed.clone().checked(&key(1).public()).unwrap();
     assert_eq!((id, found), (entry(1).id(), entry(1)));
-    let wrong = Err(CatalogError::Signature { what: "a catalog entry" });
-    assert_eq!(signed.checked(&key(2).public()), wrong);
+    let bad_signature = Err(CatalogError::Signature { what: "a catalog entry" });
+    assert_eq!(signed.checked(&key(2).public()), bad_signature);
     // Attach one entry's signature to another entry.
     let answer = OverlayResponse::Entries(vec![entry(1).signed(&key(1))]).encode().unwrap();
     let other = OverlayResponse::Entries(vec![entry(2).signed(&key(1))]).encode().unwrap();
@@ -120,12 +120,12 @@ fn rejects_forged_and_altered_entries() {
         panic!("expected an entries response")
     };
     let swapped: Vec<SignedEntry> = swapped;
-    assert_eq!(swapped[0].clone().checked(&key(1).public()), wrong);
+    assert_eq!(swapped[0].clone().checked(&key(1).public()), bad_signature);
     assert_ne!(entry(1).id(), Entry { tags: Tags::default(), ..entry(1) }.id());
     let invalid_key = PublicKey::from_bytes([0xFF; 32]);
     assert_eq!(
         entry(1).signed(&key(1)).checked(&invalid_key),
-        wrong,
+        bad_signature,
         "the key is not a curve point"
     );
 }
@@ -166,8 +166,8 @@ fn messages_respect_their_limits() {
     let cluster = ClusterId::from_bytes([1; 16]);
     let ids =
         |count: usize| OverlayRequest::Entries { cluster, ids: vec![EntryId([1; 32]); count] };
-    let passes = |question: &OverlayRequest| {
-        question.encode().is_ok_and(|bytes| OverlayRequest::decode(&bytes) == Ok(question.clone()))
+    let passes = |request: &OverlayRequest| {
+        request.encode().is_ok_and(|bytes| OverlayRequest::decode(&bytes) == Ok(request.clone()))
     };
     assert!(passes(&ids(1)) && passes(&ids(OVERLAY_IDS_MAX)));
     assert!(!passes(&ids(0)) && !passes(&ids(OVERLAY_IDS_MAX + 1)));

@@ -157,8 +157,8 @@ impl OverlayRequest {
     /// # Errors
     /// [`CatalogError::Format`] if it is malformed or exceeds a protocol limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
-        let question = decode("a catalog request", bytes, OVERLAY_REQUEST_BYTES_MAX)?;
-        let exceeds_limit = match &question {
+        let request = decode("a catalog request", bytes, OVERLAY_REQUEST_BYTES_MAX)?;
+        let exceeds_limit = match &request {
             Self::Entries { ids, .. } => ids.is_empty() || ids.len() > OVERLAY_IDS_MAX,
             Self::Block { path, .. } => path.len() > BLOCK_PATH_LENGTH_MAX,
             Self::HeadsOf { clusters } => clusters.len() >= HEADS_PER_RESPONSE_MAX,
@@ -175,7 +175,7 @@ impl OverlayRequest {
         if exceeds_limit {
             Err(malformed("a catalog request", "the request exceeds a protocol limit"))
         } else {
-            Ok(question)
+            Ok(request)
         }
     }
 }

@@ -44,7 +44,7 @@ pub(super) struct Latest {
     pub(super) order: (CatalogVersion, WallTime),
     pub(super) heard: Instant,
     /// When this peer last forwarded one of the cluster's heads.
-    pub(super) told: Instant,
+    pub(super) forwarded_at: Instant,
 }
 
 impl Latest {
@@ -84,16 +84,16 @@ impl Relay {
             let is_taken = self.new.take(now);
             if is_taken {
                 self.make_room();
-                self.untracked.insert(cluster, Latest { order, heard: now, told: now });
+                self.untracked.insert(cluster, Latest { order, heard: now, forwarded_at: now });
             }
             return is_taken;
         };
         if !known.is_superseded_by(head, now) {
             return false;
         }
-        let is_forwarded = self.may_forward(now, known.told, clusters);
-        let told = if is_forwarded { now } else { known.told };
-        self.untracked.insert(cluster, Latest { order, heard: now, told });
+        let is_forwarded = self.may_forward(now, known.forwarded_at, clusters);
+        let forwarded_at = if is_forwarded { now } else { known.forwarded_at };
+        self.untracked.insert(cluster, Latest { order, heard: now, forwarded_at });
         is_forwarded
     }
 
@@ -108,12 +108,17 @@ impl Relay {
     }
 
     /// Returns whether to forward another head of a new cluster, whose last was forwarded at
-    /// `told`.
+    /// `forwarded_at`.
     ///
     /// If others have used up the shared limit, each cluster still gets an equal share of a second
     /// budget of the same size. A cluster that has been quiet is therefore forwarded at once.
-    pub(super) fn may_forward(&mut self, now: Instant, told: Instant, clusters: usize) -> bool {
-        let pause = now.since(told);
+    pub(super) fn may_forward(
+        &mut self,
+        now: Instant,
+        forwarded_at: Instant,
+        clusters: usize,
+    ) -> bool {
+        let pause = now.since(forwarded_at);
         let part = CATALOG_NEW_FORWARD_INTERVAL * u32::try_from(clusters).unwrap_or(u32::MAX);
         pause >= CATALOG_FORWARD_INTERVAL && (self.new.take(now) || pause >= part)
     }

@@ -55,7 +55,7 @@ pub(super) struct ClusterState {
     pub(super) signed: Bytes,
     pub(super) heard: Instant,
     /// When this peer last forwarded one of its heads.
-    pub(super) told: Instant,
+    pub(super) forwarded_at: Instant,
     /// The highest version forwarded.
     pub(super) forwarded_version: Option<CatalogVersion>,
     /// When this process first heard of the cluster.
@@ -94,7 +94,7 @@ impl ClusterState {
             head,
             signed,
             heard: now,
-            told: Instant::ZERO,
+            forwarded_at: Instant::ZERO,
             forwarded_version: None,
             met: now,
             standing: None,

@@ -87,7 +87,7 @@ impl AuditError {
 #[derive(Clone, Copy, Debug)]
 struct Edge {
     cid: Cid,
-    said: Option<u64>,
+    declared: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,7 +132,7 @@ struct Subtree {
 #[derive(Clone, Copy, Debug)]
 struct LeafPosition {
     depth: usize,
-    said: Option<u64>,
+    declared: Option<u64>,
 }
 
 /// An audit in progress. It cannot continue after an error.
@@ -162,7 +162,7 @@ impl Audit {
     #[must_use]
     pub fn new(root: Cid) -> Self {
         let mut start = OpenNode::new(root, Shape::Start, None, 0);
-        start.link(Edge { cid: root, said: None });
+        start.link(Edge { cid: root, declared: None });
         Self {
             root,
             path: vec![start],
@@ -198,10 +198,12 @@ impl Audit {
             let Some(depth) = self.path.iter().rposition(|open| !open.leaves.is_empty()) else {
                 return Ok(None);
             };
-            let Some(Edge { cid, said }) = self.path[depth].leaves.pop() else { return Ok(None) };
+            let Some(Edge { cid, declared }) = self.path[depth].leaves.pop() else {
+                return Ok(None);
+            };
             self.links_open -= 1;
             self.path[depth].measuring += 1;
-            let place = LeafPosition { depth, said };
+            let place = LeafPosition { depth, declared };
             if let Some(bytes) = self.measured.bytes_of(&cid) {
                 self.add_leaf(cid, bytes, place)?;
                 self.settle()?;
@@ -299,7 +301,7 @@ impl Audit {
         let open = &mut self.path[place.depth];
         open.measuring -= 1;
         let below = Subtree { file_bytes: Some(bytes), dag_bytes: bytes, height: 0 };
-        open.add(Edge { cid, said: place.said }, below)
+        open.add(Edge { cid, declared: place.declared }, below)
     }
 
     /// Advances the walk as far as the available data allows.
@@ -381,10 +383,10 @@ impl OpenNode {
         let mut open = Self::new(cid, shape, file_bytes, bytes.len() as u64);
         match file {
             Some(file) => file.children.iter().rev().for_each(|child| {
-                open.link(Edge { cid: child.cid, said: Some(child.file_bytes) });
+                open.link(Edge { cid: child.cid, declared: Some(child.file_bytes) });
             }),
             None => node.links.iter().rev().for_each(|link| {
-                open.link(Edge { cid: link.cid, said: None });
+                open.link(Edge { cid: link.cid, declared: None });
             }),
         }
         Ok(open)
@@ -399,23 +401,23 @@ impl OpenNode {
 
     /// Adds a finished child and checks it against the declared size.
     fn add(&mut self, edge: Edge, below: Subtree) -> Result<(), AuditError> {
-        let wrong = |cid, source| Err(AuditError::Block { cid, source });
-        if let Some(said) = edge.said {
+        let invalid = |cid, source| Err(AuditError::Block { cid, source });
+        if let Some(declared) = edge.declared {
             let Some(found) = below.file_bytes else {
-                return wrong(edge.cid, DagError::NotAFile);
+                return invalid(edge.cid, DagError::NotAFile);
             };
-            if found != said {
+            if found != declared {
                 let (parent, child) = (self.cid, edge.cid);
-                return Err(AuditError::Sizes { parent, child, said, found });
+                return Err(AuditError::Sizes { parent, child, said: declared, found });
             }
             self.height = self.height.max(below.height + 1);
             if self.height > DAG_DEPTH_MAX {
-                return wrong(self.cid, malformed("the DAG exceeds the depth limit"));
+                return invalid(self.cid, malformed("the DAG exceeds the depth limit"));
             }
         }
         match self.dag_bytes.checked_add(below.dag_bytes) {
             Some(sum) => self.dag_bytes = sum,
-            None => return wrong(self.cid, malformed("the total size overflows")),
+            None => return invalid(self.cid, malformed("the total size overflows")),
         }
         Ok(())
     }

@@ -70,7 +70,7 @@ impl FileNode {
             file_bytes = sum.ok_or(malformed("the total size overflows"))?;
             children.push(Child { cid: link.cid, file_bytes: bytes, dag_bytes: link.dag_bytes });
         }
-        if unixfs.file_bytes.is_some_and(|said| said != file_bytes) {
+        if unixfs.file_bytes.is_some_and(|declared| declared != file_bytes) {
             return Err(malformed("sizes that do not add up"));
         }
         Ok(Self { data, children, file_bytes })

@@ -301,8 +301,9 @@ fn a_restarted_peer_is_alive_again_even_with_its_clock_set_back() {
         network.run_until(secs(20), |network| network.all_report(3, Liveness::Dead));
         network.start(3, incarnation, Some(8));
         network.run_until(secs(10), |network| network.all_know_all(10));
-        let heard_of = |m: &Membership| m.get(id(3)).is_some_and(|info| info.incarnation > 100);
-        assert!(network.machines.values().all(heard_of), "incarnation {incarnation}");
+        let has_new_incarnation =
+            |m: &Membership| m.get(id(3)).is_some_and(|info| info.incarnation > 100);
+        assert!(network.machines.values().all(has_new_incarnation), "incarnation {incarnation}");
     }
 }
 

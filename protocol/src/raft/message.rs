@@ -208,14 +208,15 @@ mod tests {
 
     #[test]
     fn rejects_any_flipped_bit() {
-        let letter = RaftEnvelope { cluster: [1; 16], from: 2, to: 3, ask: RaftRequest::ReadIndex };
-        let sealed = seal("letter", &letter).unwrap();
-        assert_eq!(open::<RaftEnvelope>("letter", &sealed), Ok(letter));
+        let request =
+            RaftEnvelope { cluster: [1; 16], from: 2, to: 3, ask: RaftRequest::ReadIndex };
+        let sealed = seal("request", &request).unwrap();
+        assert_eq!(open::<RaftEnvelope>("request", &sealed), Ok(request));
         for bit in 0..8 * sealed.len() {
             let mut bytes = sealed.to_vec();
             bytes[bit / 8] ^= 1 << (bit % 8);
-            assert!(open::<RaftEnvelope>("letter", &bytes).is_err(), "bit {bit}");
+            assert!(open::<RaftEnvelope>("request", &bytes).is_err(), "bit {bit}");
         }
-        assert!(open::<RaftEnvelope>("letter", &sealed[..4]).is_err());
+        assert!(open::<RaftEnvelope>("request", &sealed[..4]).is_err());
     }
 }

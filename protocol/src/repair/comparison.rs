@@ -111,8 +111,8 @@ impl Comparison {
     #[must_use]
     pub fn new(view: &View<'_>, peer: PeerId) -> (Self, InventoryRequest) {
         let sum = sum_of(&view.groups(view.own, peer));
-        let begun = Self { peer, groups: None, asked: Vec::new(), differing: Vec::new() };
-        (begun, InventoryRequest::All { scope: view.desired.scope().clone(), sum })
+        let comparison = Self { peer, groups: None, asked: Vec::new(), differing: Vec::new() };
+        (comparison, InventoryRequest::All { scope: view.desired.scope().clone(), sum })
     }
 
     /// Handles a response. `view` must have the scope that the comparison started with. Cost:
@@ -198,16 +198,16 @@ pub enum ResponseAction {
 /// `view.desired` must match the request's scope. For a request without one, any scope at this
 /// peer's epoch will do. Cost: O(non-empty partitions).
 #[must_use]
-pub fn answer(view: &View<'_>, requester: PeerId, question: InventoryRequest) -> ResponseAction {
+pub fn answer(view: &View<'_>, requester: PeerId, request: InventoryRequest) -> ResponseAction {
     let epoch = view.desired.epoch();
-    let asked_epoch = match &question {
+    let asked_epoch = match &request {
         InventoryRequest::All { scope, .. } | InventoryRequest::Groups { scope, .. } => scope.epoch,
         InventoryRequest::Check { epoch, .. } | InventoryRequest::Rows { epoch, .. } => *epoch,
     };
     if asked_epoch != epoch {
         return ResponseAction::Now(InventoryResponse::Epoch(epoch));
     }
-    match question {
+    match request {
         InventoryRequest::All { sum, .. } => {
             let groups = view.groups(requester, view.own);
             let is_equal = sum == sum_of(&groups);

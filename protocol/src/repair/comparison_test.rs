@@ -18,10 +18,10 @@ use crate::{Cid, Prng};
 pub(super) fn respond(
     view: &View<'_>,
     rows: &[Row],
-    question: InventoryRequest,
+    request: InventoryRequest,
 ) -> (InventoryResponse, usize) {
-    let asked = question.encode().len();
-    let answer = match answer(view, peer(1), question) {
+    let asked = request.encode().len();
+    let answer = match answer(view, peer(1), request) {
         ResponseAction::Now(answer) => answer,
         ResponseAction::Read { partitions, after } => {
             let is_in = |row: &&Row| {
@@ -40,7 +40,7 @@ pub(super) fn respond(
 pub(super) struct Outcome {
     pub(super) differing: Vec<Partition>,
     pub(super) missing: Vec<Missing>,
-    pub(super) questions: usize,
+    pub(super) requests: usize,
     pub(super) bytes: usize,
 }
 
@@ -50,13 +50,13 @@ pub(super) fn compared(desired: &ReplicaAssignment, ours: &[Row], theirs: &[Row]
     let here = View { own: peer(1), desired, summary: &our_summary };
     let there = View { own: peer(2), desired, summary: &their_summary };
     let mut outcome = Outcome::default();
-    let (mut comparison, mut question) = Comparison::new(&here, peer(2));
+    let (mut comparison, mut request) = Comparison::new(&here, peer(2));
     loop {
-        let (answer, bytes) = respond(&there, theirs, question);
-        outcome.questions += 1;
+        let (answer, bytes) = respond(&there, theirs, request);
+        outcome.requests += 1;
         outcome.bytes += bytes;
         match comparison.answered(&here, &answer) {
-            Step::Ask(next) => question = next,
+            Step::Ask(next) => request = next,
             Step::Done(differing) => break outcome.differing = differing,
             Step::OtherEpoch(_) | Step::Nonsense => panic!("{answer:?}"),
         }
@@ -77,17 +77,17 @@ fn compare_rows(
     loop {
         match rows.next(&mut outcome.missing) {
             RowStep::Done => return,
-            RowStep::Ask(question) => {
-                let (answer, bytes) = respond(there, theirs, question);
-                outcome.questions += 1;
+            RowStep::Ask(request) => {
+                let (answer, bytes) = respond(there, theirs, request);
+                outcome.requests += 1;
                 outcome.bytes += bytes;
                 let InventoryResponse::Rows(page) = answer else { panic!("{answer:?}") };
                 assert!(rows.page(Side::There, page));
             }
             RowStep::Read { partitions, after } => {
-                let question =
+                let request =
                     InventoryRequest::Rows { epoch: here.desired.epoch(), partitions, after };
-                let (InventoryResponse::Rows(page), _) = respond(here, ours, question) else {
+                let (InventoryResponse::Rows(page), _) = respond(here, ours, request) else {
                     panic!()
                 };
                 assert!(rows.page(Side::Here, page));
@@ -132,7 +132,7 @@ proptest! {
         let all = only(&ours, &theirs).union(&only(&theirs, &ours)).count();
         prop_assert_eq!(outcome.missing.len(), all);
         if all == 0 {
-            prop_assert_eq!(outcome.questions, 1);
+            prop_assert_eq!(outcome.requests, 1);
         }
     }
 }
@@ -178,7 +178,7 @@ fn mismatched_response_aborts_the_comparison() {
     let rows = [row(&mut Prng::new(1), 1)];
     let (ours, nothing) = (summary(&rows), Summary::new());
     let view = View { own: peer(1), desired: &desired, summary: &ours };
-    let begun = || Comparison::new(&view, peer(2)).0;
+    let start = || Comparison::new(&view, peer(2)).0;
     let far = Partition::new(5).unwrap();
     for answer in [
         InventoryResponse::Partitions(vec![(far, 1)]),
@@ -186,9 +186,9 @@ fn mismatched_response_aborts_the_comparison() {
         InventoryResponse::Rows(Page::default()),
         InventoryResponse::Epoch(desired.epoch()),
     ] {
-        assert_eq!(begun().answered(&view, &answer), Step::Nonsense, "{answer:?}");
+        assert_eq!(start().answered(&view, &answer), Step::Nonsense, "{answer:?}");
     }
-    let mut asked = begun();
+    let mut asked = start();
     assert!(matches!(
         asked.answered(&view, &InventoryResponse::Groups(vec![(1, 1)])),
         Step::Ask(_)
@@ -212,9 +212,9 @@ fn mismatched_response_aborts_the_comparison() {
     // A peer at another epoch responds with its epoch.
     let there = View { own: peer(2), desired: &desired, summary: &nothing };
     let InventoryRequest::Check { sums, .. } = check(&view, &[here]) else { panic!() };
-    let question = InventoryRequest::Check { epoch: Epoch(9), sums };
+    let request = InventoryRequest::Check { epoch: Epoch(9), sums };
     let expected = ResponseAction::Now(InventoryResponse::Epoch(desired.epoch()));
-    assert_eq!(answer(&there, peer(1), question), expected);
+    assert_eq!(answer(&there, peer(1), request), expected);
 }
 
 #[test]

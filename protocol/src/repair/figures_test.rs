@@ -34,19 +34,19 @@ fn comparisons_cost_little_where_little_differs() {
         let one = compared(&desired, &ours, &theirs);
         println!(
             "{count} rows: equal {} requests, {} bytes; one row missing {} requests, {} bytes",
-            equal.questions, equal.bytes, one.questions, one.bytes
+            equal.requests, equal.bytes, one.requests, one.bytes
         );
-        assert_eq!((equal.questions, one.missing.len()), (1, 1));
+        assert_eq!((equal.requests, one.missing.len()), (1, 1));
         assert!(equal.bytes <= 64 && one.bytes <= 32 << 10, "{equal:?} {}", one.bytes);
-        assert!(one.questions <= 3, "{}", one.questions);
+        assert!(one.requests <= 3, "{}", one.requests);
     }
     let ours = rows(100_000, &desired);
     let empty = compared(&desired, &ours, &[]);
-    println!("empty responder, 100000 rows: {} requests, {} bytes", empty.questions, empty.bytes);
+    println!("empty responder, 100000 rows: {} requests, {} bytes", empty.requests, empty.bytes);
     let back = compared(&desired, &[], &ours);
     println!(
         "empty requester, 100000 rows: {} requests, {} bytes per row",
-        back.questions,
+        back.requests,
         back.bytes / 100_000
     );
     assert!(back.bytes / 100_000 <= 100);

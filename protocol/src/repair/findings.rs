@@ -168,12 +168,12 @@ impl Findings {
     pub fn hand_overs(&self, view: &View<'_>) -> Vec<Repair> {
         let hand_over = |finding: &Difference| {
             let partition = finding.row.partition();
-            let nobody_has =
+            let lacks_row =
                 |peer: PeerId| self.compared.contains(&peer) && finding.peers.contains(&peer);
             let target = view.desired.steward(partition)?;
             let is_due = finding.is_here
                 && !view.desired.should_hold(partition, view.own)
-                && view.desired.live(partition).all(nobody_has);
+                && view.desired.live(partition).all(lacks_row);
             let sources = vec![view.own];
             is_due.then_some(Repair { row: finding.row, sources, target, copies: 0 })
         };

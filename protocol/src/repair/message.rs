@@ -150,7 +150,7 @@ impl InventoryRequest {
     /// Any [`RepairFormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, RepairFormatError> {
         let (mut from, kind) = Reader::begin(bytes)?;
-        let question = match kind {
+        let request = match kind {
             1 => Self::All { scope: from.scope()?, sum: from.u128("sum")? },
             2 => Self::Groups {
                 scope: from.scope()?,
@@ -164,7 +164,7 @@ impl InventoryRequest {
             },
             _ => return Err(RepairFormatError::Field { field: "kind" }),
         };
-        from.end(question)
+        from.end(request)
     }
 }
 

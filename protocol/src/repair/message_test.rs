@@ -80,8 +80,8 @@ fn encodings_match_golden_vectors() {
         format!("0103{epoch}000100010000{zeros}6"),
         format!("0104{epoch}0002000000010001000001{block}{owner}"),
     ];
-    for (question, expected) in requests.iter().zip(expected) {
-        assert_eq!(hex(&question.encode()), expected, "{question:?}");
+    for (request, expected) in requests.iter().zip(expected) {
+        assert_eq!(hex(&request.encode()), expected, "{request:?}");
     }
     let row = Row { cid: key().cid, owner: key().owner, root: true, bytes: 0x10_0000 };
     let responses = [
@@ -167,9 +167,9 @@ proptest! {
     #[test]
     fn messages_round_trip_and_truncation_is_rejected(seed: u64) {
         let mut prng = Prng::new(seed);
-        for question in requests(&mut prng) {
-            let bytes = question.encode();
-            prop_assert_eq!(InventoryRequest::decode(&bytes), Ok(question));
+        for request in requests(&mut prng) {
+            let bytes = request.encode();
+            prop_assert_eq!(InventoryRequest::decode(&bytes), Ok(request));
             let part = &bytes[..prng.index(bytes.len()).unwrap()];
             prop_assert!(InventoryRequest::decode(part).is_err());
         }

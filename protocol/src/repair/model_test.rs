@@ -75,7 +75,7 @@ fn equal_inventories_cost_one_small_exchange_per_pair() {
     world.tick().unwrap();
     let sent = world.take_traffic();
     // Each peer sends one request to each of the four others.
-    assert_eq!((sent.questions, sent.answers), (20, 20));
+    assert_eq!((sent.requests, sent.responses), (20, 20));
     assert!(sent.message_bytes_max <= 64, "{sent:?}");
 }
 

@@ -19,11 +19,11 @@ fn run(
     end: impl Fn(Instant) -> RoundEnd,
 ) -> Vec<u64> {
     let begins = seconds.filter(|second| {
-        let has_begun = rounds.begin(secs(*second));
-        if has_begun {
+        let has_started = rounds.begin(secs(*second));
+        if has_started {
             rounds.ended(secs(*second), end(secs(*second)));
         }
-        has_begun
+        has_started
     });
     begins.collect()
 }

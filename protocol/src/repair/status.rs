@@ -207,8 +207,8 @@ impl Meter {
         let bucket = bucket_of(now);
         let first = (bucket + 1).saturating_sub(u64::from(BUCKETS));
         let mut recent = self.buckets.iter().filter(|(bucket, _)| *bucket >= first).peekable();
-        let Some((begun, _)) = recent.peek() else { return 0 };
-        let buckets = (bucket + 1).saturating_sub(*begun);
+        let Some((oldest, _)) = recent.peek() else { return 0 };
+        let buckets = (bucket + 1).saturating_sub(*oldest);
         let bytes = recent.fold(0u64, |sum, (_, bytes)| sum.saturating_add(*bytes));
         bytes / buckets.saturating_mul((WINDOW / BUCKETS).as_secs()).max(1)
     }

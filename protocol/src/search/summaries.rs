@@ -260,8 +260,8 @@ mod tests {
             for one in [slow, quick] {
                 assert!(summaries.keep(one, summary(1), now));
             }
-            let (begun, mut delay) = (now, Duration::ZERO);
-            while now.since(begun) < Duration::from_secs(24 * 3_600) {
+            let (start, mut delay) = (now, Duration::ZERO);
+            while now.since(start) < Duration::from_secs(24 * 3_600) {
                 let waits = !summaries.is_late(slow, now);
                 let took = if waits { answers_after } else { FREE_DELAY };
                 now = now.after(took);
@@ -275,7 +275,7 @@ mod tests {
                 summaries.waited(quick, FREE_DELAY, now);
                 assert!(!summaries.is_late(quick, now));
             }
-            let part = delay.as_secs_f64() / now.since(begun).as_secs_f64();
+            let part = delay.as_secs_f64() / now.since(start).as_secs_f64();
             assert!((0.005..0.011).contains(&part), "{part} of the time with {answers_after:?}");
         }
     }

@@ -156,8 +156,8 @@ fn encode_request(request: &Request, body: &mut Bytes) -> Result<RequestKind, Wi
             *body = message.clone();
             RequestKind::Meta(schema::Empty {})
         }
-        Request::Inventory { body: question } => {
-            *body = question.clone();
+        Request::Inventory { body: message } => {
+            *body = message.clone();
             RequestKind::Inventory(schema::Empty {})
         }
         Request::GetBlocks { cids } => {

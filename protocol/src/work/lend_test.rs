@@ -156,8 +156,8 @@ fn wait_request_survives_many_steal_requests() {
     let (mut harness, waits) = waiting();
     for number in 0..8 * WORK_REQUESTS_MAX as u64 {
         let load = Load { jobs: 1, bytes: 300, bytes_per_s: 1 };
-        let told = harness.deliver(2, Message::Load { ask: 0, load });
-        let [Message::Steal { ask }] = sent(told)[..] else {
+        let outputs = harness.deliver(2, Message::Load { ask: 0, load });
+        let [Message::Steal { ask }] = sent(outputs)[..] else {
             panic!("{number}: expected a steal request")
         };
         let jobs = vec![lent(number)];
@@ -402,9 +402,9 @@ fn reserved_job_waits_for_its_holder_until_it_leaves() {
         "a free local slot must not take a reserved job"
     );
     // Only the holder gets a hint, after the coalescing delay.
-    let told = harness.wait(Duration::from_millis(5));
+    let outputs = harness.wait(Duration::from_millis(5));
     let is_hint = |output: &Output| matches!(output, Output::Send { to, message: Message::Load { load, .. } } if *to == id(2) && load.jobs == 1);
-    assert_eq!(told.iter().filter(|output| is_hint(output)).count(), 1, "{told:?}");
+    assert_eq!(outputs.iter().filter(|output| is_hint(output)).count(), 1, "{outputs:?}");
     let jobs = |out: &[Output]| {
         out.iter().find_map(|output| {
             let Output::Send { message: Message::Grant { jobs, .. }, .. } = output else {

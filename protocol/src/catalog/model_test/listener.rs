@@ -163,19 +163,20 @@ impl Listener {
         };
         match &mut active.stage {
             Stage::Compare { pulling, message, first } => {
-                let told = publisher.compare(member, message, context.now.1);
-                let is_behind = told.standing < active.pull.standing;
+                let response = publisher.compare(member, message, context.now.1);
+                let is_behind = response.standing < active.pull.standing;
                 if is_behind && !context.bugs.trusts_lagging_contact {
                     return Ok(active.try_another());
                 }
                 // Later contacts must not be behind this one either.
-                active.pull.standing = active.pull.standing.max(told.standing);
+                active.pull.standing = active.pull.standing.max(response.standing);
                 // Contacts may be at different versions, so only the earliest is guaranteed.
-                let standing = first.map_or(told.standing, |first| first.min(told.standing));
+                let standing =
+                    first.map_or(response.standing, |first| first.min(response.standing));
                 *first = Some(standing);
-                active.met = Some(told.head);
+                active.met = Some(response.head);
                 let mut comparison = pulling.take().unwrap();
-                if let Some(next) = comparison.step(&told.message, 1_000).unwrap() {
+                if let Some(next) = comparison.step(&response.message, 1_000).unwrap() {
                     (*pulling, *message) = (Some(comparison), next);
                     return Ok(None);
                 }

@@ -118,10 +118,10 @@ impl World {
             self.step += 1;
         }
         let (now, _) = self.now();
-        let wrong = |listener: &Listener| {
+        let violation = |listener: &Listener| {
             self.publishers.iter().find_map(|publisher| listener.differs_from(publisher, now))
         };
-        self.listeners.iter().find_map(wrong).map_or(Ok(()), Err)
+        self.listeners.iter().find_map(violation).map_or(Ok(()), Err)
     }
 
     /// Advances a cluster and gossips its leaders' heads to the listeners that they reach.
@@ -160,8 +160,9 @@ impl World {
             }
         }
         if self.prng.chance(1, 20) {
-            let told = &self.publishers[self.prng.index(self.publishers.len()).unwrap()].told;
-            heads.extend(self.prng.index(told.len()).map(|old| told[old].clone()));
+            let gossiped =
+                &self.publishers[self.prng.index(self.publishers.len()).unwrap()].gossiped;
+            heads.extend(self.prng.index(gossiped.len()).map(|old| gossiped[old].clone()));
         }
         heads.iter().for_each(|head| self.listeners[to].hear(now, head));
     }
@@ -169,7 +170,7 @@ impl World {
 
 fn histories(seeds: core::ops::Range<u64>, bugs: Bugs) -> Result<(), String> {
     seeds.into_iter().try_for_each(|seed| {
-        World::new(seed, bugs).run().map_err(|wrong| format!("seed {seed}: {wrong}"))
+        World::new(seed, bugs).run().map_err(|violation| format!("seed {seed}: {violation}"))
     })
 }
 

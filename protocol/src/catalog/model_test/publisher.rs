@@ -63,9 +63,9 @@ pub(super) struct Publisher {
     /// The published set after each number of changes.
     states: Vec<BTreeSet<u64>>,
     /// All heads gossiped so far, for replaying.
-    pub(super) told: Vec<Bytes>,
+    pub(super) gossiped: Vec<Bytes>,
     /// The step until which the whole cluster is offline.
-    away_until: u64,
+    offline_until: u64,
 }
 
 impl Publisher {
@@ -76,8 +76,8 @@ impl Publisher {
             members: vec![Member::default(); 3 + 2 * prng.index(2).unwrap()],
             leader: None,
             states: vec![BTreeSet::new()],
-            told: Vec::new(),
-            away_until: 0,
+            gossiped: Vec::new(),
+            offline_until: 0,
         };
         for _ in 0..prng.below(120) {
             publisher.change(prng);
@@ -121,15 +121,15 @@ impl Publisher {
 
     /// Runs one step in which members crash, restart, elect a leader and commit changes.
     pub(super) fn step_with_faults(&mut self, step: u64, split: &NetworkSplit, prng: &mut Prng) {
-        if self.away_until <= step && prng.chance(1, 250) {
-            self.away_until = step + 10 + prng.below(60);
+        if self.offline_until <= step && prng.chance(1, 250) {
+            self.offline_until = step + 10 + prng.below(60);
         }
-        let is_away = step < self.away_until;
+        let is_offline = step < self.offline_until;
         for member in &mut self.members {
-            if !member.is_down && (is_away || prng.chance(1, 80)) {
+            if !member.is_down && (is_offline || prng.chance(1, 80)) {
                 *member = Member { is_down: true, applied: member.synced, ..*member };
                 member.leads = false;
-            } else if member.is_down && !is_away && prng.chance(1, 15) {
+            } else if member.is_down && !is_offline && prng.chance(1, 15) {
                 member.is_down = false;
             }
         }
@@ -196,7 +196,7 @@ impl Publisher {
         let leads = |at: &usize| self.members[*at].leads && self.members[*at].applied > 0;
         let leaders: Vec<usize> = (0..self.members.len()).filter(leads).collect();
         let heads: Vec<_> = leaders.into_iter().map(|at| (at, self.head(at, wall))).collect();
-        self.told.extend(heads.iter().map(|(_, head)| head.clone()));
+        self.gossiped.extend(heads.iter().map(|(_, head)| head.clone()));
         heads
     }
 

@@ -162,11 +162,15 @@ impl CatalogRegistry {
         let Some(state) = self.states.get_mut(&cluster) else {
             let mut state = ClusterState::new(now, head, bytes.clone());
             if is_gossip {
-                (state.told, state.forwarded_version) = (now, Some(standing));
+                (state.forwarded_at, state.forwarded_version) = (now, Some(standing));
             }
             return self.admit((now, wall), cluster, state);
         };
-        let latest = Latest { order: state.head.order(), heard: state.heard, told: state.told };
+        let latest = Latest {
+            order: state.head.order(),
+            heard: state.heard,
+            forwarded_at: state.forwarded_at,
+        };
         if latest.is_superseded_by(&head, now) {
             state.update_head((now, wall), head, bytes.clone());
             self.changed.insert(cluster);
@@ -177,13 +181,14 @@ impl CatalogRegistry {
             return HeadOutcome::Soon;
         }
         let may_forward = match state.is_newcomer(now, wall) {
-            true => self.relay.may_forward(now, state.told, clusters),
-            false => now.since(state.told) >= CATALOG_FORWARD_INTERVAL,
+            true => self.relay.may_forward(now, state.forwarded_at, clusters),
+            false => now.since(state.forwarded_at) >= CATALOG_FORWARD_INTERVAL,
         };
         if !may_forward {
             return HeadOutcome::Soon;
         }
-        (state.told, state.forwarded_version) = (now, state.forwarded_version.max(Some(standing)));
+        (state.forwarded_at, state.forwarded_version) =
+            (now, state.forwarded_version.max(Some(standing)));
         HeadOutcome::New(cluster)
     }
 

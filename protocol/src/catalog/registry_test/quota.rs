@@ -118,7 +118,7 @@ fn oversized_catalog_is_summarised_at_a_limited_rate() {
     assert_eq!(
         (reach(11), reach(1_000)),
         (Reachability::TooLarge, Reachability::Unreached),
-        "it is silent"
+        "a silent cluster is unreachable"
     );
     // Its head declares a smaller catalog.
     hear(&mut registry, 1_001, &head(1, 3), 1);

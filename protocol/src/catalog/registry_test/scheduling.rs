@@ -120,16 +120,16 @@ fn unproven_clusters_do_not_block_responsive_ones() {
     hear(&mut registry, 0, &head(1, 1), 1);
     pull(&mut registry, 0, whole(1, 3));
     (2..20).for_each(|seed| drop(hear(&mut registry, 1, &head(seed, 1), seed)));
-    let begun: Vec<Pull> = (0..20).map_while(|_| registry.next_pull(at(1).0)).collect();
-    assert_eq!(begun.len(), CATALOG_UNPROVEN_MAX);
+    let started: Vec<Pull> = (0..20).map_while(|_| registry.next_pull(at(1).0)).collect();
+    assert_eq!(started.len(), CATALOG_UNPROVEN_MAX);
     assert_eq!(registry.next_deadline(), None, "a pull must end first");
     hear(&mut registry, 20, &head(1, 2), 1);
     assert_eq!(pull(&mut registry, 20, whole(2, 3)), Some(id(1)));
     // A cluster that failed goes after those not tried yet.
-    registry.pulled(at(20), begun[0].cluster, PullOutcome::Unreached, (None, 0));
+    registry.pulled(at(20), started[0].cluster, PullOutcome::Unreached, (None, 0));
     let later = 20 + CATALOG_RETRY.as_secs();
     let next = registry.next_pull(at(later).0).unwrap().cluster;
-    assert!(begun.iter().all(|begun| begun.cluster != next));
+    assert!(started.iter().all(|started| started.cluster != next));
 }
 
 #[test]
@@ -170,9 +170,9 @@ fn used_catalogs_do_not_wait_for_unused_ones() {
     (1..20).for_each(|seed| drop(hear(&mut registry, 60 + u64::from(seed), &head(seed, 2), seed)));
     let next =
         |registry: &mut CatalogRegistry| registry.next_pull(at(90).0).map(|pull| pull.cluster);
-    let begun: Vec<ClusterId> = (0..20).map_while(|_| next(&mut registry)).collect();
-    assert_eq!(begun.len(), CATALOG_UNUSED_MAX + 1);
-    assert_eq!(begun.last(), Some(&id(19)));
+    let started: Vec<ClusterId> = (0..20).map_while(|_| next(&mut registry)).collect();
+    assert_eq!(started.len(), CATALOG_UNUSED_MAX + 1);
+    assert_eq!(started.last(), Some(&id(19)));
 }
 
 #[test]
@@ -206,8 +206,8 @@ fn slow_clusters_do_not_block_fast_ones() {
         registry.pulled(at(took), cluster, whole(1, 3), (Some(3), 3));
     }
     (1..20).for_each(|seed| drop(hear(&mut registry, 60, &head(seed, 2), seed)));
-    let begun: Vec<ClusterId> =
+    let started: Vec<ClusterId> =
         (0..20).map_while(|_| Some(registry.next_pull(at(60).0)?.cluster)).collect();
-    assert_eq!(begun.len(), CATALOG_UNPROVEN_MAX + 1);
-    assert!(begun.contains(&id(1)));
+    assert_eq!(started.len(), CATALOG_UNPROVEN_MAX + 1);
+    assert!(started.contains(&id(1)));
 }

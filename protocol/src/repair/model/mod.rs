@@ -32,8 +32,8 @@ pub(super) struct WorldSettings {
 /// Network traffic counters.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Traffic {
-    pub(super) questions: u64,
-    pub(super) answers: u64,
+    pub(super) requests: u64,
+    pub(super) responses: u64,
     pub(super) message_bytes_max: usize,
     /// Blocks whose bytes were sent.
     pub(super) copies: u64,

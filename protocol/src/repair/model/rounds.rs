@@ -67,29 +67,29 @@ impl World {
         &mut self,
         from: PeerId,
         to: PeerId,
-        question: &InventoryRequest,
+        request: &InventoryRequest,
     ) -> Option<InventoryResponse> {
-        let question = self.carried(question.encode());
-        let question = InventoryRequest::decode(&question).unwrap();
-        self.traffic.questions += 1;
+        let request = self.carried(request.encode());
+        let request = InventoryRequest::decode(&request).unwrap();
+        self.traffic.requests += 1;
         if !self.nodes.get(&to)?.is_up || self.has_faults && self.prng.chance(1, 10) {
             return None;
         }
         let own_epoch = self.placements[self.nodes[&to].epoch].topology().epoch();
-        let asked = question.scope().filter(|scope| scope.epoch == own_epoch);
+        let asked = request.scope().filter(|scope| scope.epoch == own_epoch);
         let desired = match asked {
             Some(scope) => self.desired(scope),
             None => self.own_desired(to),
         };
         let node = &self.nodes[&to];
         let view = View { own: to, desired: &desired, summary: &node.summary };
-        let answer = match answer(&view, from, question) {
+        let answer = match answer(&view, from, request) {
             ResponseAction::Now(answer) => answer,
             ResponseAction::Read { partitions, after } => {
                 InventoryResponse::Rows(node.page(&partitions, after))
             }
         };
-        self.traffic.answers += 1;
+        self.traffic.responses += 1;
         let bytes = self.carried(answer.encode());
         assert_eq!(InventoryResponse::decode(&bytes), Ok(answer.clone()));
         Some(answer)
@@ -108,15 +108,15 @@ impl World {
         desired: &ReplicaAssignment,
     ) -> Option<Vec<Partition>> {
         let view = View { own: id, desired, summary: &self.nodes[&id].summary };
-        let (mut comparison, mut question) = Comparison::new(&view, other);
+        let (mut comparison, mut request) = Comparison::new(&view, other);
         loop {
-            let answer = self.ask(id, other, &question)?;
+            let answer = self.ask(id, other, &request)?;
             let view = View { own: id, desired, summary: &self.nodes[&id].summary };
             match comparison.answered(&view, &answer) {
-                Step::Ask(next) => question = next,
+                Step::Ask(next) => request = next,
                 Step::Done(differing) => return Some(differing),
                 Step::OtherEpoch(_) => return None,
-                Step::Nonsense => panic!("invalid response {answer:?} to {question:?}"),
+                Step::Nonsense => panic!("invalid response {answer:?} to {request:?}"),
             }
         }
     }
@@ -151,7 +151,7 @@ impl World {
                         let page = self.nodes[&id].page(&partitions, after);
                         assert!(comparison.page(Side::Here, page));
                     }
-                    RowStep::Ask(question) => match self.ask(id, other, &question) {
+                    RowStep::Ask(request) => match self.ask(id, other, &request) {
                         Some(InventoryResponse::Rows(page)) => {
                             assert!(comparison.page(Side::There, page))
                         }
@@ -252,8 +252,8 @@ impl World {
         let view = View { own: id, desired, summary: &node.summary };
         let stamps: Vec<_> =
             asked.iter().map(|partition| (*partition, node.summary.stamp(*partition))).collect();
-        let question = check(&view, &asked);
-        let answer = self.ask(id, other, &question);
+        let request = check(&view, &asked);
+        let answer = self.ask(id, other, &request);
         let Some(InventoryResponse::Differing(differing)) = answer else { return };
         let mut lacking = BTreeSet::new();
         let epoch = desired.epoch();
