@@ -27,4 +27,5 @@ mod space;
 mod stale_reads;
 mod timeouts;
 mod user_metadata;
+mod visibility;
 mod withdrawal;

@@ -11,6 +11,7 @@ mod file_attributes;
 mod fsck;
 pub mod gateway;
 mod health;
+mod info;
 mod lock;
 mod object;
 mod permissions;
@@ -42,6 +43,10 @@ pub use digest::{DigestAlgorithm, DigestError, parse_digests};
 pub use file_attributes::{FileAttributes, InvalidAttribute};
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use health::{Health, HealthState, clock_error, quorum_error};
+pub use info::{
+    BucketInfo, BucketInfoList, ContentInfo, DefaultRetentionInfo, LifecycleRuleInfo, ObjectInfo,
+    ObjectInfoList, ObjectStatus, RetentionInfo, VersionInfoList,
+};
 pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
 pub use object::{
     Bucket, Buckets, Deleted, Listing, Object, ObjectOp, SetBucket, SetContent, Source,

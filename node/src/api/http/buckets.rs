@@ -12,50 +12,51 @@ use protocol::metadata::{AccessOp, BucketName, Op, Source, UserName, query};
 use super::auth::{Caller, GUARDED};
 use super::params::Params;
 use super::problem::Failure;
-use super::{Api, PAGE_MAX, documents, limit_of, missing, named, proposed};
+use super::{Api, PAGE_MAX, acl, info, limit_of, missing, named, proposed};
 use crate::meta::Freshness;
 
 /// Lists the buckets that the caller can see, sorted by name.
-#[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::BucketList)),
+#[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::BucketInfoList)),
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::BucketList>, Failure> {
+) -> Result<Json<api::BucketInfoList>, Failure> {
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| named(BucketName::new(&text))).transpose()?;
     let limit = limit_of(&mut params)?;
     let read = move |state: &dyn Source| {
         let found = caller.principal.buckets(state, after.as_ref(), limit)?;
-        found.iter().map(|found| documents::bucket(state, found)).collect::<Result<Vec<_>, _>>()
+        found.iter().map(|found| info::bucket(state, found, false)).collect::<Result<Vec<_>, _>>()
     };
     let found = api.node.meta().read(GUARDED, read).await?;
-    let next = found.last().filter(|_| found.len() == limit).map(|last| last.bucket.name.clone());
+    let next =
+        found.last().filter(|_| found.len() == limit).map(|last| last.details.bucket.name.clone());
     debug_assert!(limit <= PAGE_MAX);
-    Ok(Json(api::BucketList { buckets: found, next }))
+    Ok(Json(api::BucketInfoList { buckets: found, next }))
 }
 
 /// Returns a bucket's settings and usage.
-#[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::BucketDetails)))]
+#[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::BucketInfo)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
-) -> Result<Json<api::BucketDetails>, Failure> {
+) -> Result<Json<api::BucketInfo>, Failure> {
     bucket(&api, caller, named(BucketName::new(&name))?).await.map(Json)
 }
 
 /// Creates a bucket.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}", request_body = api::SetBucket,
-    responses((status = 201, body = api::BucketDetails)))]
+    responses((status = 201, body = api::BucketInfo)))]
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Option<Json<api::SetBucket>>,
-) -> Result<(StatusCode, Json<api::BucketDetails>), Failure> {
+) -> Result<(StatusCode, Json<api::BucketInfo>), Failure> {
     let name = named(BucketName::new(&name))?;
     let settings = body.map(|Json(set)| set).filter(|set| *set != api::SetBucket::default());
     if let Some(set) = &settings {
@@ -84,14 +85,14 @@ async fn check_settings(api: &Api, caller: &Caller, set: &api::SetBucket) -> Res
 
 /// Updates a bucket's owner, quotas or version limit.
 #[utoipa::path(patch, path = "/api/v1/buckets/{name}", request_body = api::SetBucket,
-    responses((status = 200, body = api::BucketDetails)))]
+    responses((status = 200, body = api::BucketInfo)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
     Json(set): Json<api::SetBucket>,
-) -> Result<Json<api::BucketDetails>, Failure> {
+) -> Result<Json<api::BucketInfo>, Failure> {
     let name = named(BucketName::new(&name))?;
     proposed(&api, &caller, &headers, set_op(name.clone(), set)?).await?;
     bucket(&api, caller, name).await.map(Json)
@@ -114,27 +115,27 @@ pub(super) async fn remove(
 ///
 /// A large bucket joins the catalog in the background while `scanning` is true. Requires the bucket's
 /// owner or an administrator.
-#[utoipa::path(put, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketDetails)))]
+#[utoipa::path(put, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketInfo)))]
 pub(super) async fn publish(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
-) -> Result<Json<api::BucketDetails>, Failure> {
+) -> Result<Json<api::BucketInfo>, Failure> {
     set_public(&api, caller, &name, &headers, true).await
 }
 
 /// Makes a public bucket private at once.
 ///
-/// Objects that were published individually stay public. Requires the bucket's owner or an
-/// administrator.
-#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketDetails)))]
+/// Also removes the bucket's `public-read` ACL. Objects that are public individually stay public.
+/// Requires the bucket's owner or an administrator.
+#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketInfo)))]
 pub(super) async fn unpublish(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
-) -> Result<Json<api::BucketDetails>, Failure> {
+) -> Result<Json<api::BucketInfo>, Failure> {
     set_public(&api, caller, &name, &headers, false).await
 }
 
@@ -144,10 +145,13 @@ async fn set_public(
     name: &str,
     headers: &HeaderMap,
     public: bool,
-) -> Result<Json<api::BucketDetails>, Failure> {
+) -> Result<Json<api::BucketInfo>, Failure> {
     let name = named(BucketName::new(name))?;
     let op = Op::Access(AccessOp::SetBucketPublic { bucket: name.clone(), public });
     proposed(api, &caller, headers, op).await?;
+    if !public {
+        acl::revoke_bucket(api, &caller, &name).await?;
+    }
     bucket(api, caller, name).await.map(Json)
 }
 
@@ -162,15 +166,11 @@ fn set_op(name: BucketName, set: api::SetBucket) -> Result<Op, Failure> {
     })
 }
 
-async fn bucket(
-    api: &Api,
-    caller: Caller,
-    name: BucketName,
-) -> Result<api::BucketDetails, Failure> {
+async fn bucket(api: &Api, caller: Caller, name: BucketName) -> Result<api::BucketInfo, Failure> {
     let wanted = name.clone();
     let read = move |state: &dyn Source| {
         let found = caller.principal.bucket(state, &wanted)?;
-        found.map(|found| documents::bucket(state, &found)).transpose()
+        found.map(|found| info::bucket(state, &found, true)).transpose()
     };
     let found = api.node.meta().read(Freshness::Latest, read).await?;
     found.ok_or_else(|| missing::bucket(&name))

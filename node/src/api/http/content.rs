@@ -19,7 +19,7 @@ use super::auth::{Caller, GUARDED};
 use super::entity::{Entity, Payload};
 use super::params::Params;
 use super::problem::Failure;
-use super::{Api, body, documents, limit_of, named, proposed, request_id};
+use super::{Api, body, documents, info, limit_of, named, proposed, request_id};
 use crate::objects::{Root, UploadOptions, within_quota};
 
 /// The end of a path that should be a CID, or why it is not even text.
@@ -153,12 +153,12 @@ pub(super) async fn import(
 /// Lists pinned content. A restricted user sees only their own pins.
 #[utoipa::path(get, path = "/api/v1/content",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::Listing)))]
+    responses((status = 200, body = api::ObjectInfoList)))]
 pub(super) async fn pins(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::Listing>, Failure> {
+) -> Result<Json<api::ObjectInfoList>, Failure> {
     let mut params = Params::new(query);
     let after = match params.take("after")? {
         Some(text) => Some(pin_after(&text)?),
@@ -166,13 +166,14 @@ pub(super) async fn pins(
     };
     let limit = limit_of(&mut params)?;
     let read = move |state: &dyn Source| {
-        caller.principal.pins(state, after.as_ref().map(|(root, user)| (root, user)), limit)
+        let after = after.as_ref().map(|(root, user)| (root, user));
+        let found = caller.principal.pins(state, after, limit)?;
+        let next = found.last().filter(|_| found.len() == limit).map(|(last, _)| last);
+        let next = next.map(|last| format!("{}/{}", last.root, last.user));
+        let objects = found.iter().map(|pin| info::pin(state, pin)).collect::<Result<_, _>>()?;
+        Ok(api::ObjectInfoList { objects, prefixes: Vec::new(), next })
     };
-    let found = api.node.meta().read(GUARDED, read).await?;
-    let next = found.last().filter(|_| found.len() == limit).map(|(last, _)| last);
-    let next = next.map(|last| format!("{}/{}", last.root, last.user));
-    let objects = found.iter().map(documents::pin).collect();
-    Ok(Json(api::Listing { objects, prefixes: Vec::new(), next }))
+    Ok(Json(api.node.meta().read(GUARDED, read).await?))
 }
 
 /// Returns where a page of pins begins: behind one root and user.
@@ -185,11 +186,11 @@ fn pin_after(text: &str) -> Result<(Cid, UserName), Failure> {
     Ok((named(root.parse())?, named(UserName::new(user))?))
 }
 
-/// Downloads content by its CID.
+/// Downloads content by its CID, or returns whether it is public if `meta` is set.
 ///
 /// A restricted user can read only their own pins and published content.
 #[utoipa::path(get, path = "/api/v1/content/{cid}",
-    params(("download" = Option<String>, Query), ("type" = Option<String>, Query)),
+    params(("meta" = Option<bool>, Query), ("download" = Option<String>, Query), ("type" = Option<String>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
 pub(super) async fn read(
@@ -202,6 +203,11 @@ pub(super) async fn read(
 ) -> Result<Response, Failure> {
     let root = parse_cid(cid)?;
     let mut params = Params::new(query);
+    if params.flag("meta")?.unwrap_or(false) {
+        let read = move |state: &dyn Source| query::is_public(state, &root);
+        let public_cid = api.node.meta().read(GUARDED, read).await?;
+        return Ok(Json(api::ContentInfo { cid: root.to_string(), public_cid }).into_response());
+    }
     let is_readable = !caller.principal.is_restricted() || {
         let read = move |state: &dyn Source| caller.principal.may_read_root(state, &root);
         api.node.meta().read(GUARDED, read).await?
@@ -217,23 +223,25 @@ pub(super) async fn read(
 /// Other clusters can read a published file or directory tree by its CID. It is not listed in the
 /// catalog.
 #[utoipa::path(patch, path = "/api/v1/content/{cid}", request_body = api::SetContent,
-    responses((status = 200, body = api::Object), (status = 404, body = api::Problem)))]
+    responses((status = 200, body = api::ObjectInfo), (status = 404, body = api::Problem)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     caller: Caller,
     cid: CidPath,
     headers: HeaderMap,
     Json(set): Json<api::SetContent>,
-) -> Result<Json<api::Object>, Failure> {
+) -> Result<Json<api::ObjectInfo>, Failure> {
     let root = parse_cid(cid)?;
     proposed(&api, &caller, &headers, Op::SetPin { root, public: set.public }).await?;
     let user = caller.user().name.clone();
-    let read = move |state: &dyn Source| query::pin(state, &root, &user);
+    let read = move |state: &dyn Source| {
+        query::pin(state, &root, &user)?.map(|pin| info::pin(state, &pin)).transpose()
+    };
     let pin = api.node.meta().read(GUARDED, read).await?;
     let pin = pin.ok_or_else(|| {
         Fault::new(Kind::NotFound, format!("content {root} was unpinned by another request"))
     })?;
-    Ok(Json(documents::pin(&pin)))
+    Ok(Json(pin))
 }
 
 /// Unpins content. Its blocks are freed after the grace period.

@@ -1,7 +1,6 @@
 //! The cluster's values as documents of the API.
 
 use protocol::api;
-use protocol::metadata::query::NamedObject;
 use protocol::metadata::{
     Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Source,
     SourceError, Ticket, Token, User, Written, query,
@@ -49,11 +48,6 @@ pub(super) fn object(name: &ObjectName, version: &ObjectVersion, current: bool) 
         current,
         deleted: version.is_delete_marker(),
     }
-}
-
-/// Returns the current version of an object.
-pub(super) fn named_object(found: &NamedObject) -> api::Object {
-    object(&found.name, &found.object, true)
 }
 
 /// Returns an object that was written just now.

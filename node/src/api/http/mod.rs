@@ -1,5 +1,6 @@
 //! The HTTP API: its router and shared state. `protocol::api` defines the JSON types.
 
+mod acl;
 mod audit;
 pub(super) mod auth;
 mod backup;
@@ -19,6 +20,7 @@ mod guests;
 pub(super) mod headers;
 mod health;
 mod health_socket;
+mod info;
 mod locks;
 mod missing;
 mod objects;

@@ -22,8 +22,8 @@ use super::entity::Entity;
 use super::params::{self, Params};
 use super::problem::Failure;
 use super::{
-    Api, body, content, documents, headers, limit_of, missing, named, proposed, request_id,
-    user_metadata,
+    Api, acl, body, content, documents, headers, info, limit_of, missing, named, proposed,
+    request_id, user_metadata,
 };
 use crate::meta::Freshness;
 use crate::objects::{
@@ -102,7 +102,9 @@ pub(super) async fn put(
     .await?;
     let status = if written.replaced.is_some() { StatusCode::OK } else { StatusCode::CREATED };
     let object = documents::written(&name, &written, &description, caller.user());
-    Ok(answered(status, api::ObjectDetails { object, metadata: metadata.into() }))
+    let details = api::ObjectDetails { object, metadata: metadata.into() };
+    // Reading the status would make every upload wait until this peer has applied the write.
+    Ok(answered(status, api::ObjectInfo { details, status: api::ObjectStatus::default() }))
 }
 
 /// Overwrites part of an object or appends to it.
@@ -111,7 +113,7 @@ pub(super) async fn put(
 #[utoipa::path(patch, path = "/api/v1/objects/{bucket}/{*key}", request_body = Vec<u8>,
     params(("offset" = Option<u64>, Query), ("append" = Option<bool>, Query),
         ("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query)),
-    responses((status = 200, body = api::ObjectDetails), (status = 412, body = api::Problem)))]
+    responses((status = 200, body = api::ObjectInfo), (status = 412, body = api::Problem)))]
 pub(super) async fn patch(
     State(api): State<Arc<Api>>,
     caller: Caller,
@@ -157,7 +159,7 @@ pub(super) async fn read(
     let mut params = Params::new(query);
     let version = params.take("version")?.map(|text| version_of(&text)).transpose()?;
     let meta = params.flag("meta")?.unwrap_or(false);
-    let Some((found, details)) = look(&api, &caller, &name, version, GUARDED).await? else {
+    let Some((found, info)) = look(&api, &caller, &name, version, GUARDED).await? else {
         return Err(missing::object(&api, &caller, &name, version).await);
     };
     let subject = format!("{bucket}/{key}");
@@ -168,7 +170,7 @@ pub(super) async fn read(
         let is_not_modified = validators.is_not_modified(&headers, &subject)?;
         return Ok(answered(
             if is_not_modified { StatusCode::NOT_MODIFIED } else { StatusCode::OK },
-            details,
+            info,
         ));
     }
     let Some(content) = &found.content else {
@@ -176,7 +178,7 @@ pub(super) async fn read(
         return Err(Fault::new(Kind::NotFound, detail).into());
     };
     let mut entity = Entity::object(&name, content, found.modified);
-    (entity.validators, entity.headers) = (validators, headers_of(&details.object));
+    (entity.validators, entity.headers) = (validators, headers_of(&info.details.object));
     let entity = entity.with_download_name(&mut params)?.with_preview_type(&mut params)?;
     entity.serve(&api, &method, &headers).await
 }
@@ -225,8 +227,11 @@ pub(super) async fn delete(
 }
 
 /// Copies, moves, restores or names an object, or updates its metadata.
+///
+/// Setting `public` to false also removes the S3 `public-read` ACL from all versions, even those of a
+/// deleted object.
 #[utoipa::path(post, path = "/api/v1/objects/{bucket}/{*key}", request_body = api::ObjectRequest,
-    responses((status = 200, body = api::ObjectDetails), (status = 412, body = api::Problem)))]
+    responses((status = 200, body = api::ObjectInfo), (status = 412, body = api::Problem)))]
 pub(super) async fn act(
     State(api): State<Arc<Api>>,
     caller: Caller,
@@ -242,17 +247,32 @@ pub(super) async fn act(
     let op = user_metadata::attach(op, metadata)?;
     let source = if let Op::Copy { from, .. } | Op::Move { from, .. } = &op { from } else { &name };
     let source_bucket = source.bucket.clone();
+    let unpublishes = matches!(op, Op::SetObject { public: Some(false), .. });
+    let only_unpublishes =
+        unpublishes && matches!(op, Op::SetObject { tags: None, content_type: None, .. });
     let outcome = match refers {
         true => {
             api.node.refer(caller.actor(), request_id(&api, &headers)?, op).await.map_err(Failure)
         }
         false => proposed(&api, &caller, &headers, op).await,
     };
+    if only_unpublishes
+        && matches!(&outcome, Err(Failure(fault)) if fault.kind == Kind::NotFound)
+        && let Some(marker) = acl::revoke_deleted(&api, &caller, &name, &headers).await?
+    {
+        return Ok(answered(StatusCode::OK, marker));
+    }
     let Outcome::Written(written) =
         missing::check_bucket(&api, &caller, &source_bucket, outcome).await?
     else {
         return Err(documents::other_answer().into());
     };
+    if unpublishes {
+        acl::revoke_versions(&api, &caller, &name).await?;
+    } else if told.public && written.replaced.is_none() && !refers {
+        // A locked version is published in place, so its number does not identify the change.
+        api.node.meta().read(Freshness::Latest, |_| Ok(())).await?;
+    }
     object_at(&api, &caller, name, written, &told).await
 }
 
@@ -313,13 +333,13 @@ fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<O
         ("after" = Option<String>, Query), ("limit" = Option<usize>, Query),
         ("owner" = Option<String>, Query),
         ("metadata" = Option<bool>, Query, description = "Include each object's user metadata")),
-    responses((status = 200, body = api::ObjectList)))]
+    responses((status = 200, body = api::ObjectInfoList)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(bucket): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::ObjectList>, Failure> {
+) -> Result<Json<api::ObjectInfoList>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let mut params = Params::new(query);
     let list = ListQuery {
@@ -336,10 +356,8 @@ pub(super) async fn list(
             return Ok(None);
         }
         let found = query::list(state, &wanted, &list)?;
-        let objects =
-            found.objects.iter().map(|found| user_metadata::listed(state, found, with_metadata));
-        let objects = objects.collect::<Result<_, _>>()?;
-        Ok(Some(api::ObjectList { objects, prefixes: found.prefixes, next: found.next }))
+        let objects = info::listed(state, &found.objects, with_metadata)?;
+        Ok(Some(api::ObjectInfoList { objects, prefixes: found.prefixes, next: found.next }))
     };
     let found = api.node.meta().read(GUARDED, read).await?;
     Ok(Json(found.ok_or_else(|| missing::bucket(&bucket))?))
@@ -348,12 +366,12 @@ pub(super) async fn list(
 /// Lists one user's objects across all buckets that the caller can see.
 #[utoipa::path(get, path = "/api/v1/objects",
     params(("owner" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::Listing)))]
+    responses((status = 200, body = api::ObjectInfoList)))]
 pub(super) async fn owned(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::Listing>, Failure> {
+) -> Result<Json<api::ObjectInfoList>, Failure> {
     let mut params = Params::new(query);
     let owner = match params.take("owner")? {
         Some(text) => named(UserName::new(&text))?,
@@ -369,25 +387,26 @@ pub(super) async fn owned(
         None => None,
     };
     let limit = limit_of(&mut params)?;
-    let read =
-        move |state: &dyn Source| caller.principal.objects_of(state, &owner, after.as_ref(), limit);
-    let found = api.node.meta().read(GUARDED, read).await?;
-    let next = found.last().filter(|_| found.len() == limit);
-    let next = next.map(|last| format!("{}/{}", last.name.bucket, last.name.key));
-    let objects = found.iter().map(documents::named_object).collect();
-    Ok(Json(api::Listing { objects, prefixes: Vec::new(), next }))
+    let read = move |state: &dyn Source| {
+        let found = caller.principal.objects_of(state, &owner, after.as_ref(), limit)?;
+        let next = found.last().filter(|_| found.len() == limit);
+        let next = next.map(|last| format!("{}/{}", last.name.bucket, last.name.key));
+        let objects = info::listed(state, &found, false)?;
+        Ok(api::ObjectInfoList { objects, prefixes: Vec::new(), next })
+    };
+    Ok(Json(api.node.meta().read(GUARDED, read).await?))
 }
 
 /// Lists an object's versions, newest first.
 #[utoipa::path(get, path = "/api/v1/versions/{bucket}/{*key}",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::Versions), (status = 404, body = api::Problem)))]
+    responses((status = 200, body = api::VersionInfoList), (status = 404, body = api::Problem)))]
 pub(super) async fn versions(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path((bucket, key)): Path<(String, String)>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::Versions>, Failure> {
+) -> Result<Json<api::VersionInfoList>, Failure> {
     let name = name_of(&bucket, &key)?;
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| version_of(&text)).transpose()?;
@@ -395,22 +414,23 @@ pub(super) async fn versions(
     let (wanted, principal) = (name.clone(), caller.principal.clone());
     let read = move |state: &dyn Source| {
         if !principal.may_read(state, &wanted.bucket)? {
-            return Ok((None, Vec::new()));
+            return Ok(Vec::new());
         }
         let current =
             query::object(state, &wanted.bucket, &wanted.key)?.map(|current| current.version);
-        Ok((current, query::versions(state, &wanted.bucket, &wanted.key, after, limit)?))
+        let found = query::versions(state, &wanted.bucket, &wanted.key, after, limit)?;
+        let describe = |version: &ObjectVersion| {
+            info::object(state, &wanted, version, current == Some(version.version))
+        };
+        found.iter().map(describe).collect()
     };
-    let (current, found) = api.node.meta().read(GUARDED, read).await?;
-    if found.is_empty() && after.is_none() {
+    let versions: Vec<api::ObjectInfo> = api.node.meta().read(GUARDED, read).await?;
+    if versions.is_empty() && after.is_none() {
         return Err(missing::object(&api, &caller, &name, None).await);
     }
-    let next = found.last().filter(|_| found.len() == limit).map(|last| last.version.to_string());
-    let versions = found
-        .iter()
-        .map(|version| documents::object(&name, version, current == Some(version.version)))
-        .collect();
-    Ok(Json(api::Versions { versions, next }))
+    let last = versions.last().filter(|_| versions.len() == limit);
+    let next = last.and_then(|last| last.details.object.version.clone());
+    Ok(Json(api::VersionInfoList { versions, next }))
 }
 
 /// Returns the given or the current version of an object, and its document.
@@ -420,7 +440,7 @@ async fn look(
     name: &ObjectName,
     version: Option<u64>,
     freshness: Freshness,
-) -> Result<Option<(ObjectVersion, api::ObjectDetails)>, Failure> {
+) -> Result<Option<(ObjectVersion, api::ObjectInfo)>, Failure> {
     let (wanted, principal) = (name.clone(), caller.principal.clone());
     let read = move |state: &dyn Source| {
         if !principal.may_read(state, &wanted.bucket)? {
@@ -435,9 +455,8 @@ async fn look(
             Some(version) => query::version(state, &wanted.bucket, &wanted.key, version)?,
         };
         let Some(found) = found else { return Ok(None) };
-        let object = documents::object(&wanted, &found, is_current(&found));
-        let metadata = user_metadata::read(state, &wanted, &found)?;
-        Ok(Some((found, api::ObjectDetails { object, metadata })))
+        let info = info::object(state, &wanted, &found, is_current(&found))?;
+        Ok(Some((found, info)))
     };
     Ok(api.node.meta().read(freshness, read).await?)
 }
@@ -453,11 +472,10 @@ async fn object_at(
 ) -> Result<Response, Failure> {
     let version = written.version;
     let object = match look(api, caller, &name, Some(version), Freshness::Since(version)).await? {
-        Some((_, details)) => details,
+        Some((_, info)) => info,
         None => {
             let object = documents::written(&name, &written, told, caller.user());
-            let object = api::Object { current: false, ..object };
-            api::ObjectDetails { object, metadata: BTreeMap::new() }
+            info::without_status(api::Object { current: false, ..object })
         }
     };
     Ok(answered(StatusCode::OK, object))
@@ -481,11 +499,11 @@ fn told_of(op: &Op) -> Description {
     }
 }
 
-fn answered(status: StatusCode, details: api::ObjectDetails) -> Response {
-    let object = &details.object;
+fn answered(status: StatusCode, info: api::ObjectInfo) -> Response {
+    let object = &info.details.object;
     let etag = object.cid.as_ref().map(|cid| format!("\"{cid}\""));
     let version = object.version.clone();
-    let mut response = (status, Json(details)).into_response();
+    let mut response = (status, Json(info)).into_response();
     for (name, value) in [(header::ETAG, etag), (VERSION, version)] {
         if let Some(value) = value {
             headers::insert(&mut response, name, &value);

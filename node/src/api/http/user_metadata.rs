@@ -1,12 +1,10 @@
-//! User metadata in the requests and responses of the object routes.
+//! User metadata in the requests of the object routes.
 
 use std::collections::BTreeMap;
 
-use protocol::api;
-use protocol::metadata::s3::{S3Op, UserMetadata, query};
-use protocol::metadata::{NamedObject, ObjectName, ObjectVersion, Op, Source, SourceError};
+use protocol::metadata::s3::{S3Op, UserMetadata};
+use protocol::metadata::{ObjectName, Op};
 
-use super::documents;
 use super::params::{self, Params};
 use super::problem::Failure;
 
@@ -29,24 +27,4 @@ pub(super) fn attach(op: Op, metadata: Option<BTreeMap<String, String>>) -> Resu
         ));
     };
     Ok(Op::S3(S3Op::SetMetadata { name: ObjectName { bucket, key }, metadata, precondition }))
-}
-
-/// Returns the user metadata of a version.
-pub(super) fn read(
-    state: &dyn Source,
-    name: &ObjectName,
-    version: &ObjectVersion,
-) -> Result<BTreeMap<String, String>, SourceError> {
-    Ok(query::attributes(state, &name.bucket, &name.key, version.version)?.metadata.into())
-}
-
-/// Returns the entry of a listing, with its user metadata if that was requested.
-pub(super) fn listed(
-    state: &dyn Source,
-    found: &NamedObject,
-    with_metadata: bool,
-) -> Result<api::ObjectDetails, SourceError> {
-    let metadata =
-        if with_metadata { read(state, &found.name, &found.object)? } else { BTreeMap::new() };
-    Ok(api::ObjectDetails { object: documents::named_object(found), metadata })
 }

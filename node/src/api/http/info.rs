@@ -1,0 +1,138 @@
+//! Describes objects and buckets with their visibility, mode, object lock and lifecycle rules.
+
+use protocol::metadata::s3::{
+    self, Expiration, LifecycleRule, RetentionMode, RuleFilter, Versioning,
+};
+use protocol::metadata::{
+    Access, Bucket, NamedObject, ObjectName, ObjectVersion, Pin, Source, SourceError, query,
+};
+use protocol::{WallTime, api};
+
+use super::documents::{self, time_text};
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Describes a version, including its user metadata.
+pub(super) fn object(
+    state: &dyn Source,
+    name: &ObjectName,
+    version: &ObjectVersion,
+    is_current: bool,
+) -> Result<api::ObjectInfo, SourceError> {
+    let stored = s3::query::with_attributes(state, &name.bucket, &name.key, version.clone())?;
+    let public_read = s3::is_public_read(state, &name.bucket, &name.key, &stored)?;
+    let attributes = stored.attributes;
+    let root = version.content.as_ref().map(|content| content.root);
+    let status = api::ObjectStatus {
+        public_bucket: is_current && query::is_bucket_public(state, &name.bucket)?,
+        public_read,
+        public_cid: root.map_or(Ok(false), |root| query::is_public(state, &root))?,
+        retention: attributes.retention.map(|retention| api::RetentionInfo {
+            mode: mode_name(retention.mode),
+            until: time_text(retention.until),
+        }),
+        legal_hold: attributes.legal_hold,
+    };
+    let object = documents::object(name, version, is_current);
+    let details = api::ObjectDetails { object, metadata: attributes.metadata.into() };
+    Ok(api::ObjectInfo { details, status })
+}
+
+/// Describes the current versions of a listing.
+pub(super) fn listed(
+    state: &dyn Source,
+    found: &[NamedObject],
+    with_metadata: bool,
+) -> Result<Vec<api::ObjectInfo>, SourceError> {
+    let describe = |found: &NamedObject| {
+        let mut info = object(state, &found.name, &found.object, true)?;
+        if !with_metadata {
+            info.details.metadata.clear();
+        }
+        Ok(info)
+    };
+    found.iter().map(describe).collect()
+}
+
+/// Describes a pin, given with whether it is published.
+pub(super) fn pin(state: &dyn Source, pin: &(Pin, bool)) -> Result<api::ObjectInfo, SourceError> {
+    let mut info = without_status(documents::pin(pin));
+    info.status.public_cid = query::is_public(state, &pin.0.root)?;
+    Ok(info)
+}
+
+pub(super) fn without_status(object: api::Object) -> api::ObjectInfo {
+    let details = api::ObjectDetails { object, metadata: std::collections::BTreeMap::new() };
+    api::ObjectInfo { details, status: api::ObjectStatus::default() }
+}
+
+/// Describes a bucket. Listings leave out the rules, because a bucket can have many.
+pub(super) fn bucket(
+    state: &dyn Source,
+    found: &(Bucket, Access),
+    with_rules: bool,
+) -> Result<api::BucketInfo, SourceError> {
+    let config = s3::query::config(state, &found.0.name)?;
+    let rules = s3::query::lifecycle(state, &found.0.name)?;
+    let versioning = match config.versioning {
+        Versioning::Native => "native",
+        Versioning::Unversioned => "unversioned",
+        Versioning::Enabled => "enabled",
+        Versioning::Suspended => "suspended",
+    };
+    let default_retention = config.default_retention.map(|retention| api::DefaultRetentionInfo {
+        mode: mode_name(retention.mode),
+        days: retention.starting(WallTime::default()).until.as_unix_millis() / DAY_MS,
+    });
+    Ok(api::BucketInfo {
+        details: documents::bucket(state, found)?,
+        versioning: versioning.to_owned(),
+        public_read: config.public_read,
+        object_lock: config.object_lock,
+        default_retention,
+        active_lifecycle_rules: rules.iter().filter(|rule| rule.enabled).count() as u64,
+        lifecycle: if with_rules { rules.iter().map(lifecycle_rule).collect() } else { Vec::new() },
+    })
+}
+
+fn mode_name(mode: RetentionMode) -> String {
+    match mode {
+        RetentionMode::Governance => "governance".to_owned(),
+        RetentionMode::Compliance => "compliance".to_owned(),
+    }
+}
+
+fn lifecycle_rule(rule: &LifecycleRule) -> api::LifecycleRuleInfo {
+    let days = |count: u32| format!("{count} day{}", if count == 1 { "" } else { "s" });
+    let current = rule.expiration.map(|expiration| match expiration {
+        Expiration::Days(count) => format!("delete objects {} after they are written", days(count)),
+        Expiration::Date(date) => format!("delete objects from {}", time_text(date)),
+        Expiration::DeleteMarker => "remove delete markers that hide no version".to_owned(),
+    });
+    let older = rule.noncurrent_days.map(|count| {
+        let kept = rule.noncurrent_kept.map(|kept| format!(", except the newest {kept}"));
+        let kept = kept.unwrap_or_default();
+        format!("remove older versions {} after they are replaced{kept}", days(count))
+    });
+    let uploads = rule
+        .abort_days
+        .map(|count| format!("abort multipart uploads {} after they start", days(count)));
+    api::LifecycleRuleInfo {
+        id: rule.id.clone(),
+        enabled: rule.enabled,
+        scope: scope(&rule.filter),
+        actions: [current, older, uploads].into_iter().flatten().collect(),
+    }
+}
+
+fn scope(RuleFilter { prefix, tags, larger_than, smaller_than }: &RuleFilter) -> String {
+    let mut terms = Vec::new();
+    terms.extend((!prefix.is_empty()).then(|| format!("prefix {prefix:?}")));
+    terms.extend(tags.iter().map(|(name, value)| format!("tag {name}={value}")));
+    terms.extend(larger_than.map(|bytes| format!("more than {bytes} bytes")));
+    terms.extend(smaller_than.map(|bytes| format!("fewer than {bytes} bytes")));
+    if terms.is_empty() {
+        return "all objects".to_owned();
+    }
+    format!("objects with {}", terms.join(" and "))
+}
