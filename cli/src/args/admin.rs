@@ -95,8 +95,17 @@ pub(crate) enum BucketCommand {
         settings: BucketSettings,
     },
     /// List buckets
-    #[command(after_help = "Example: shoal bucket ls")]
+    #[command(after_help = "Example: shoal bucket ls\n\n\
+                      PUBLIC is `yes` if anyone can download every object, and `listing` if anyone can list the \
+                      bucket over S3. It appears if any bucket is public or has an S3 VERSIONING mode.")]
     Ls,
+    /// Show a bucket's versioning mode, visibility, object lock and lifecycle rules
+    #[command(after_help = "Example: shoal bucket show photos")]
+    Show {
+        /// Bucket name
+        #[arg(value_name = "BUCKET", value_parser = identifier)]
+        name: String,
+    },
     /// Remove an empty bucket
     #[command(after_help = "Example: shoal bucket rm photos")]
     Rm {
@@ -120,7 +129,7 @@ pub(crate) struct BucketSettings {
     /// User who owns the bucket and can write to it
     #[arg(long, value_name = "NAME")]
     pub(crate) owner: Option<String>,
-    /// Versions to keep per object, 1 to 100 [default: all]
+    /// Versions to keep per object, 1 to 100; an unversioned S3 bucket always keeps one [default: all]
     #[arg(long, value_name = "N")]
     pub(crate) keep_versions: Option<u32>,
     /// Maximum total size of all versions, such as 500GB

@@ -148,7 +148,8 @@ pub(crate) enum Command {
                       The contents of SRC become the contents of DST; trailing slashes make no difference. Files are \
                       compared by content. Owners and empty directories are not stored, and modes and times only with --preserve. A failed \
                       file does not stop the others, and running the command again resumes. --delete deletes \
-                      nothing unless SRC was listed completely."
+                      nothing unless SRC was listed completely. It also keeps the files of a source directory that is \
+                      no longer mounted, or that is empty and is not the one that was synced last time."
     )]
     Sync(sync::SyncArgs),
     /// Write a file to standard output, verifying every block
@@ -156,16 +157,18 @@ pub(crate) enum Command {
         after_help = "Examples:\n  shoal cat notes/todo.txt | less\n  shoal cat bafy... --range 100-199"
     )]
     Cat(Cat),
-    /// Show the size, tags and blocks of an object or CID
+    /// Show the size, visibility, object lock, tags and blocks of an object or CID
     #[command(after_help = "Example: shoal stat photos/oslo.jpg --json\n\n\
                       Duplicate blocks are counted once. `new blocks` are those that the previous version lacks.")]
     Stat(Stat),
     /// List buckets, or the objects in a bucket
     #[command(
         after_help = "Examples:\n  shoal ls\n  shoal ls photos/2024/\n  shoal ls photos --recursive --json\n  \
-                      shoal ls --owner ann\n\n\
+                      shoal ls --owner ann\n  shoal ls photos --public\n\n\
                       Keys are grouped at the next slash after PREFIX unless --recursive is given. \
-                      To continue after --limit, pass the JSON's `next` value to --after."
+                      To continue after --limit, pass the JSON's `next` value to --after.\n\n\
+                      On a terminal and with --public, labels say why an object is public: `published`, \
+                      `public-bucket`, `public-read` (an S3 ACL) or `public-cid` (the same content is published elsewhere)."
     )]
     Ls(List),
     /// Search object names and tags, tolerating typos
@@ -180,8 +183,11 @@ pub(crate) enum Command {
     #[command(
         after_help = "Examples:\n  shoal rm photos/oslo.jpg\n  shoal rm photos/oslo.jpg --version 17\n  \
                       shoal rm --recursive photos/2024/\n  shoal rm bafy...\n\n\
-                      Without --version, the object's versions are kept until the cluster's grace period ends. Until \
-                      then, `shoal versions NAME` lists them and `shoal restore NAME V` restores one."
+                      Without --version, the result depends on the mode that `shoal bucket show` reports. A native bucket \
+                      keeps the versions until the cluster's grace period ends, and one with S3 versioning enabled keeps \
+                      them indefinitely; `shoal versions NAME` lists them and `shoal restore NAME V` restores one. In \
+                      an unversioned bucket the removal cannot be undone, nor can that of a version written while \
+                      versioning is suspended."
     )]
     Rm(Remove),
     /// Copy an object or a folder within the cluster, without transferring data
@@ -194,7 +200,11 @@ pub(crate) enum Command {
     Cp(Copy),
     /// Rename an object atomically, or a folder object by object
     #[command(
-        after_help = "Examples:\n  shoal mv photos/oslo.jpg photos/2024/\n  shoal mv -r photos/new photos/2025"
+        after_help = "Examples:\n  shoal mv photos/oslo.jpg photos/2024/\n  shoal mv -r photos/new photos/2025\n\n\
+                      From feature level 3, an object's whole version history moves with it. If the destination cannot \
+                      keep that history, the move is refused. In a bucket with S3 versioning enabled, such a history, or \
+                      one with a locked version, stays under the old name instead. At lower levels only the current \
+                      version moves, and the older ones are treated as those of a removed object."
     )]
     Mv(Move),
     /// Atomically replace an object's content, keeping its tags and media type
@@ -220,7 +230,7 @@ pub(crate) enum Command {
                       shoal tag photos/oslo.jpg --remove year\n\n\
                       Changing tags renumbers the current version, as `publish` does. Older versions are unaffected.")]
     Tag(Tags),
-    /// Make objects searchable and readable by anyone who can reach a peer
+    /// Make objects searchable and readable by anyone who can reach a peer, and print their links
     #[command(
         after_help = "Examples:\n  shoal publish photos/oslo.jpg\n  shoal publish --recursive photos/2024/\n  shoal publish --bucket photos\n\n\
                       An object stays public after `update`, `write`, `append`, `tag` and `mv`. Uploading over it \
@@ -231,7 +241,8 @@ pub(crate) enum Command {
     /// Make public objects private again
     #[command(
         after_help = "Examples:\n  shoal unpublish photos/oslo.jpg\n  shoal unpublish --recursive photos\n  shoal unpublish --bucket photos\n\n\
-                      With --bucket, objects that were published individually stay public. \
+                      This also removes the S3 public-read ACL from every version of an object, or with --bucket from the \
+                      bucket. With --bucket, objects that are public individually stay public. \
                       Other clusters drop the objects from their search results at the next catalog update. \
                       Copies that were already downloaded are unaffected."
     )]

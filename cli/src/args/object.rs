@@ -156,6 +156,9 @@ pub(crate) struct List {
     /// List content that was uploaded without a name
     #[arg(long, conflicts_with_all = ["place", "owner", "recursive"])]
     pub(crate) pinned: bool,
+    /// List only what can be read without a token, and why. Implies --recursive
+    #[arg(long, conflicts_with = "limit")]
+    pub(crate) public: bool,
     /// List all keys instead of grouping them by folder
     #[arg(short, long)]
     pub(crate) recursive: bool,

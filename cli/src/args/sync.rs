@@ -21,6 +21,12 @@ pub(crate) struct SyncArgs {
     /// Delete files in DST that are not in SRC. Excluded and skipped paths are kept
     #[arg(long)]
     pub(crate) delete: bool,
+    /// Delete nothing, and fail, if more than N files would be deleted
+    #[arg(long, value_name = "N", requires = "delete")]
+    pub(crate) max_delete: Option<usize>,
+    /// Treat SRC as complete even if it, or a directory in it, looks unmounted or unexpectedly empty
+    #[arg(long)]
+    pub(crate) trust_source: bool,
     /// List what would be transferred and deleted, and change nothing
     #[arg(short = 'n', long)]
     pub(crate) dry_run: bool,

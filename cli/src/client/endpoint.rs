@@ -223,6 +223,11 @@ impl Endpoints {
         &self.peers
     }
 
+    /// Returns the endpoint of the latest successful request.
+    pub(crate) fn last_used(&self) -> &Endpoint {
+        &self.peers[self.last.load(Ordering::Relaxed)]
+    }
+
     fn order(&self, first: First) -> Vec<usize> {
         let count = self.peers.len();
         let start = match first {

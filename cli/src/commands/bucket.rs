@@ -1,8 +1,6 @@
-//! `shoal bucket`: what objects are in, and its bounds.
-//!
-//! Never: removes objects; a bucket that has some stays.
+//! `shoal bucket`: creates, describes, changes and removes buckets.
 
-use protocol::api::{Bucket, SetBucket};
+use protocol::api::{BucketInfo, LifecycleRuleInfo, SetBucket};
 use protocol::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
@@ -15,11 +13,6 @@ use crate::commands::list;
 use crate::failure::Failure;
 use crate::output;
 
-/// Does what is asked with buckets.
-///
-/// # Errors
-/// [`Kind::Conflict`] to make one that exists, or to remove one that is not empty; the most telling of the
-/// peers' refusals.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     what: &BucketCommand,
@@ -43,6 +36,10 @@ pub(crate) async fn run(
             show(&question.json(&wanted).ask(endpoints).await?, json)
         }
         BucketCommand::Ls => list::buckets(endpoints, None, None, json).await,
+        BucketCommand::Show { name } => {
+            let info = read(endpoints, name).await?;
+            if json { output::json(&info) } else { describe(&info) }
+        }
         BucketCommand::Rm { name } => {
             question(Method::DELETE, name, "remove").tell(endpoints).await?;
             if json {
@@ -51,6 +48,11 @@ pub(crate) async fn run(
             output::line(&output::plain(&format!("removed bucket {name}")))
         }
     }
+}
+
+pub(crate) async fn read(endpoints: &Endpoints, name: &str) -> Result<BucketInfo, Fault> {
+    let path = format!("buckets/{}", segment(name));
+    Question::get(path, format!("read bucket {name}")).ask(endpoints).await
 }
 
 fn question(method: Method, name: &str, verb: &str) -> Question {
@@ -67,18 +69,76 @@ fn set_bucket(settings: &BucketSettings) -> SetBucket {
     }
 }
 
-fn show(bucket: &Bucket, json: bool) -> Result<(), Failure> {
+fn show(info: &BucketInfo, json: bool) -> Result<(), Failure> {
     if json {
-        return output::json(bucket);
+        return output::json(info);
     }
-    let bound = |bound: Option<String>| bound.unwrap_or_else(|| "none".to_owned());
+    let bucket = &info.details.bucket;
     let line = format!(
         "bucket {}  owner {}  keep-versions {}  quota {}  quota-objects {}",
         bucket.name,
         bucket.owner,
-        bucket.keep_versions.map_or("all".to_owned(), |count| count.to_string()),
-        bound(bucket.quota_bytes.map(output::bytes_text)),
-        bound(bucket.quota_objects.map(|count| count.to_string())),
+        versions_kept(info),
+        or_none(bucket.quota_bytes.map(output::bytes_text)),
+        or_none(bucket.quota_objects.map(|count| count.to_string())),
     );
     output::line(&output::plain(&line))
+}
+
+fn describe(info: &BucketInfo) -> Result<(), Failure> {
+    let bucket = &info.details.bucket;
+    let mode = match info.versioning.as_str() {
+        "native" => {
+            "native: a write keeps older versions; a delete removes all of them after the grace period"
+        }
+        "unversioned" => "unversioned: a write or a delete cannot be undone",
+        "enabled" => "enabled: a write keeps older versions, and so does a delete",
+        "suspended" => {
+            "suspended: a write or a delete replaces the version written since the suspension, and keeps older ones"
+        }
+        "" => "unknown: the peer runs an older version",
+        other => other,
+    };
+    let yes_no = |applies: bool, detail: &str| {
+        if applies { format!("yes: {detail}") } else { "no".to_owned() }
+    };
+    let lock = match &info.default_retention {
+        Some(period) => format!("default retention {}, days {}", period.mode, period.days),
+        None => "no default retention".to_owned(),
+    };
+    let mut fields = vec![
+        ("name", bucket.name.clone()),
+        ("owner", bucket.owner.clone()),
+        ("created", bucket.created.clone()),
+        ("objects", bucket.objects.to_string()),
+        ("versions", bucket.versions.to_string()),
+        ("size", output::bytes_text(bucket.bytes)),
+        ("quota", or_none(bucket.quota_bytes.map(output::bytes_text))),
+        ("object quota", or_none(bucket.quota_objects.map(|count| count.to_string()))),
+        ("versioning", mode.to_owned()),
+        ("versions kept", versions_kept(info)),
+        ("published", yes_no(info.details.public, "anyone can download every object")),
+        ("public-read", yes_no(info.public_read, "anyone can list the bucket over S3")),
+        ("object lock", yes_no(info.object_lock, &lock)),
+    ];
+    fields.extend(info.lifecycle.iter().map(|rule| ("lifecycle rule", rule_text(rule))));
+    output::fields(&fields)
+}
+
+fn rule_text(LifecycleRuleInfo { id, enabled, scope, actions }: &LifecycleRuleInfo) -> String {
+    let state = if *enabled { "" } else { " (disabled)" };
+    format!("{id}{state}: for {scope}, {}", actions.join("; "))
+}
+
+fn versions_kept(info: &BucketInfo) -> String {
+    match (info.versioning.as_str(), info.details.bucket.keep_versions) {
+        ("unversioned", _) => "1".to_owned(),
+        ("suspended", _) => "suspended".to_owned(),
+        (_, Some(count)) => count.to_string(),
+        (_, None) => "all".to_owned(),
+    }
+}
+
+fn or_none(limit: Option<String>) -> String {
+    limit.unwrap_or_else(|| "none".to_owned())
 }

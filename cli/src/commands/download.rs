@@ -251,10 +251,12 @@ async fn folder(
         report: &Report::new(true),
         jobs: JOBS_DEFAULT.into(),
         delete: false,
+        max_delete: None,
+        trust_source: false,
         dry_run: false,
         preserve: args.preserve,
     };
-    pull::run(sync, args.force).await?;
+    pull::download(sync, args.force).await?;
     sync.report.summarize(json)
 }
 

@@ -1,11 +1,10 @@
-//! `shoal ls` and `shoal versions`: buckets, objects and versions, page by page.
+//! `shoal ls` and `shoal versions`: lists buckets, objects and versions.
 //!
-//! A page is printed before the next one is asked for, so that a bucket of any size needs little memory.
-//! Never: sorts; peers answer in order.
+//! Each page is printed before the next is requested, so a large bucket needs little memory.
 
 use protocol::api::{
-    AuditLog, Bucket, BucketDetails, BucketList, Listing, Object, ObjectList, TokenList, UserList,
-    Versions as VersionsPage,
+    AuditLog, Bucket, BucketInfo, BucketInfoList, Listing, ObjectInfo, ObjectInfoList, ObjectList,
+    TokenList, UserList, VersionInfoList, Versions as VersionsPage,
 };
 use protocol::{Fault, Kind};
 use serde::de::DeserializeOwned;
@@ -16,7 +15,7 @@ use crate::args::{List, Versions};
 use crate::client::endpoint::Endpoints;
 use crate::client::request::Question;
 use crate::failure::Failure;
-use crate::output::{self, JsonRows};
+use crate::output::{self, JsonRows, visibility};
 
 /// Rows of one page: the most that a peer gives.
 pub(crate) const PAGE_ROWS_MAX: u64 = 1000;
@@ -28,12 +27,16 @@ pub(crate) const PAGE_ROWS_MAX: u64 = 1000;
 pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Result<(), Failure> {
     let question = match (&args.place, &args.owner) {
         (Some(place), owner) => {
-            in_bucket(place, !args.recursive).parameter_if("owner", owner.as_ref())
+            in_bucket(place, !args.recursive && !args.public).parameter_if("owner", owner.as_ref())
         }
         (None, Some(owner)) => Question::get("objects", format!("list the objects of {owner}"))
             .parameter("owner", owner),
         (None, None) if args.pinned => Question::get("content", "list content"),
         (None, None) => {
+            if args.public {
+                let detail = "--public needs a bucket, --owner or --pinned; `shoal ls` shows which buckets are public";
+                return Err(Fault::new(Kind::Invalid, detail).into());
+            }
             if args.recursive {
                 output::warning("--recursive has no effect without a bucket; listing buckets");
             }
@@ -44,13 +47,16 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
     let has_bucket = args.place.is_some();
     let mut prefixes = Vec::new();
     let mut rows = json.then(|| JsonRows::open("objects"));
-    while let Some(page) = pages.next::<Listing>().await? {
+    // Piped output ends each line with the name.
+    let with_labels = args.public || output::is_terminal();
+    while let Some(mut page) = pages.next::<ObjectInfoList>().await? {
+        page.objects.retain(|info| !args.public || !visibility::public_labels(info).is_empty());
         match &mut rows {
             Some(rows) => {
                 rows.rows(&page.objects)?;
                 prefixes.extend(page.prefixes);
             }
-            None => output::text(&page_text(&page, has_bucket))?,
+            None => output::text(&page_text(&page, has_bucket, with_labels))?,
         }
     }
     match rows {
@@ -78,7 +84,7 @@ pub(crate) async fn buckets(
     let mut pages = Pages::new(endpoints, question, limit, after);
     let mut rows = json.then(|| JsonRows::open("buckets"));
     let mut table = Vec::new();
-    while let Some(page) = pages.next::<BucketList>().await? {
+    while let Some(page) = pages.next::<BucketInfoList>().await? {
         match &mut rows {
             Some(rows) => rows.rows(&page.buckets)?,
             None => table.extend(page.buckets),
@@ -87,35 +93,38 @@ pub(crate) async fn buckets(
     match rows {
         Some(rows) => rows.close(&[("next", pages.rest())]),
         None => {
-            bucket_table(table)?;
+            bucket_table(&table)?;
             pages.tell_rest()
         }
     }
 }
 
-/// The last column appears only if a bucket is public, so that other output keeps its columns.
-fn bucket_table(buckets: Vec<BucketDetails>) -> Result<(), Failure> {
-    if !buckets.iter().any(|details| details.public) {
-        let rows: Vec<_> = buckets.into_iter().map(|details| bucket_row(details.bucket)).collect();
-        return output::table(["BUCKET", "OWNER", "OBJECTS", "VERSIONS", "SIZE", "CREATED"], &rows);
-    }
-    let row = |details: BucketDetails| {
-        let public = match (details.public, details.scanning) {
-            (true, true) => "scanning",
-            (true, false) => "yes",
-            (false, _) => "no",
+/// The last two columns appear only when needed, so that other output keeps its columns.
+fn bucket_table(buckets: &[BucketInfo]) -> Result<(), Failure> {
+    const HEADINGS: [&str; 8] =
+        ["BUCKET", "OWNER", "OBJECTS", "VERSIONS", "SIZE", "CREATED", "PUBLIC", "VERSIONING"];
+    fn print<const N: usize>(buckets: &[BucketInfo]) -> Result<(), Failure> {
+        let row = |info: &BucketInfo| {
+            let cells = bucket_row(info);
+            std::array::from_fn(|column| cells[column].clone())
         };
-        let [name, owner, objects, versions, size, created] = bucket_row(details.bucket);
-        [name, owner, objects, versions, size, created, public.to_owned()]
-    };
-    let rows: Vec<_> = buckets.into_iter().map(row).collect();
-    output::table(["BUCKET", "OWNER", "OBJECTS", "VERSIONS", "SIZE", "CREATED", "PUBLIC"], &rows)
+        let rows: Vec<[String; N]> = buckets.iter().map(row).collect();
+        output::table(std::array::from_fn(|column| HEADINGS[column]), &rows)
+    }
+    if buckets.iter().any(|info| !matches!(info.versioning.as_str(), "" | "native")) {
+        print::<8>(buckets)
+    } else if buckets.iter().any(|info| info.details.public || info.public_read) {
+        print::<7>(buckets)
+    } else {
+        print::<6>(buckets)
+    }
 }
 
-fn bucket_row(bucket: Bucket) -> [String; 6] {
-    let size = output::bytes_text(bucket.bytes);
-    let counts = (bucket.objects.to_string(), bucket.versions.to_string());
-    [bucket.name, bucket.owner, counts.0, counts.1, size, bucket.created]
+fn bucket_row(info: &BucketInfo) -> [String; 8] {
+    let Bucket { name, owner, objects, versions, bytes, created, .. } = info.details.bucket.clone();
+    let (objects, versions) = (objects.to_string(), versions.to_string());
+    let (size, public) = (output::bytes_text(bytes), visibility::bucket_label(info));
+    [name, owner, objects, versions, size, created, public, info.versioning.clone()]
 }
 
 /// Lists the versions of an object. Errors as [`run()`].
@@ -128,7 +137,7 @@ pub(crate) async fn versions(
     let question = Question::get(args.name.path("versions"), doing);
     let mut pages = Pages::new(endpoints, question, args.limit, args.after.clone());
     let mut rows = json.then(|| JsonRows::open("versions"));
-    while let Some(page) = pages.next::<VersionsPage>().await? {
+    while let Some(page) = pages.next::<VersionInfoList>().await? {
         match &mut rows {
             Some(rows) => rows.rows(&page.versions)?,
             None => output::text(&page.versions.iter().map(version_text).collect::<String>())?,
@@ -140,30 +149,40 @@ pub(crate) async fn versions(
     }
 }
 
-fn version_text(object: &Object) -> String {
+fn version_text(info: &ObjectInfo) -> String {
+    let object = &info.details.object;
     let version = object.version.as_deref().unwrap_or("-");
     let what = object.cid.as_deref().unwrap_or("deleted");
     let current = if object.current { "  current" } else { "" };
     let size = output::bytes_text(object.size);
     let line = format!(
-        "{version:>12}  {size:>11}  {:<30}  {:<12}  {what}{current}",
-        object.modified, object.owner
+        "{version:>12}  {size:>11}  {:<30}  {:<12}  {what}{current}{}",
+        object.modified,
+        object.owner,
+        labels_text(info)
     );
     output::plain(&line) + "\n"
 }
 
-fn page_text(page: &Listing, has_bucket: bool) -> String {
+fn labels_text(info: &ObjectInfo) -> String {
+    let labels = visibility::labels(info);
+    if labels.is_empty() { String::new() } else { format!("  [{}]", labels.join(", ")) }
+}
+
+fn page_text(page: &ObjectInfoList, has_bucket: bool, with_labels: bool) -> String {
     let row = |size: &str, modified: &str, name: &str| {
         output::plain(&format!("{size:>11}  {modified:<30}  {name}")) + "\n"
     };
     let mut lines: Vec<(&str, String)> = Vec::new();
-    for object in &page.objects {
+    for info in &page.objects {
+        let object = &info.details.object;
         let key = object.key.as_deref().unwrap_or_default();
         let name = match (&object.bucket, &object.cid) {
             (Some(_), _) if has_bucket => key.to_owned(),
             (Some(bucket), _) => format!("{bucket}/{key}"),
             (None, cid) => cid.clone().unwrap_or_default(),
         };
+        let name = if with_labels { name + &labels_text(info) } else { name };
         lines.push((key, row(&output::bytes_text(object.size), &object.modified, &name)));
     }
     lines.extend(page.prefixes.iter().map(|prefix| (prefix.as_str(), row("-", "", prefix))));
@@ -200,7 +219,27 @@ impl Page for ObjectList {
     }
 }
 
-impl Page for BucketList {
+impl Page for ObjectInfoList {
+    fn row_count(&self) -> usize {
+        self.objects.len() + self.prefixes.len()
+    }
+
+    fn next(&self) -> Option<&String> {
+        self.next.as_ref()
+    }
+}
+
+impl Page for VersionInfoList {
+    fn row_count(&self) -> usize {
+        self.versions.len()
+    }
+
+    fn next(&self) -> Option<&String> {
+        self.next.as_ref()
+    }
+}
+
+impl Page for BucketInfoList {
     fn row_count(&self) -> usize {
         self.buckets.len()
     }

@@ -1,192 +1,236 @@
 //! `shoal publish` and `shoal unpublish`: control what non-members can find and read.
 //!
 //! The target is an object, a prefix, a whole bucket or a pin. A pin appears in no catalog, so its
-//! readers need the CID.
+//! readers need the CID. Unpublishing also removes S3 `public-read` ACLs.
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::{BucketDetails, Listing, Object, ObjectOp, SetContent};
-use protocol::metadata::BucketName;
-use protocol::{Fault, Kind};
+use protocol::api::{BucketInfo, Listing, Object, ObjectInfo, ObjectOp, SetContent};
+use protocol::metadata::{BucketName, DIRECTORY_TYPE};
+use protocol::{Cid, Fault, Kind};
 use reqwest::Method;
+use serde::Serialize;
 
 use crate::args::Publish;
 use crate::args::target::{Name, Place, Target, segment};
 use crate::client::endpoint::Endpoints;
 use crate::client::request::Question;
+use crate::commands::bucket;
 use crate::commands::list::{Pages, in_bucket};
 use crate::failure::Failure;
 use crate::output;
+use crate::transfer::report::Report;
 
-/// Objects that are changed at a time. Each waits for an agreement of the peers, so several do.
-const CHANGES_AT_A_TIME: usize = 16;
+/// Concurrent requests. Each waits for a metadata commit.
+const REQUESTS_IN_FLIGHT: usize = 16;
 
-/// Makes objects public, or takes them back, and shows each.
-///
-/// # Errors
-/// The first one that happens; what was changed before stays so, and was shown.
+/// Changes every target, and stops at the first failure. Prints everything that was changed.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     args: &Publish,
     is_public: bool,
     json: bool,
 ) -> Result<(), Failure> {
-    if args.bucket {
-        return buckets(endpoints, &args.names, is_public, json).await;
-    }
-    let mut report = Report { is_public, rows: json.then(Vec::new) };
-    let ended = all(endpoints, args, is_public, &mut report).await;
-    if let Some(rows) = report.rows {
-        output::json(&rows)?;
-    }
-    ended
+    let report = &Report::new(false);
+    let mut command = PublishCommand { endpoints, is_public, report, rows: json.then(Vec::new) };
+    let result = match (args.bucket, args.recursive) {
+        (true, _) => command.buckets(&args.names).await,
+        (false, true) => command.folders(&args.names).await,
+        (false, false) => command.targets(&args.names).await,
+    };
+    result.unwrap_or_else(|fault| report.fail(fault));
+    report.status().and(command.rows.map_or(Ok(()), |rows| output::json(&rows)))
 }
 
-/// Changes whole buckets, and stops at the first failure.
-async fn buckets(
-    endpoints: &Endpoints,
-    names: &[String],
+struct PublishCommand<'a> {
+    endpoints: &'a Endpoints,
     is_public: bool,
-    json: bool,
-) -> Result<(), Failure> {
-    let verb = doing(is_public);
-    for name in names {
-        BucketName::new(name).map_err(|error| {
-            Fault::new(Kind::Invalid, format!("cannot {verb} bucket {name:?}: {error}"))
-        })?;
-    }
-    let mut rows = Vec::new();
-    let change_all = async {
+    report: &'a Report,
+    /// The results, with `--json`.
+    rows: Option<Vec<Row>>,
+}
+
+#[derive(Serialize)]
+struct Row {
+    #[serde(flatten)]
+    subject: Subject,
+    /// The link that works without a token. For a bucket, the start of its objects' links.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    url: Option<String>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Subject {
+    Object(Box<ObjectInfo>),
+    Bucket(Box<BucketInfo>),
+}
+
+impl PublishCommand<'_> {
+    async fn buckets(&mut self, names: &[String]) -> Result<(), Fault> {
+        let verb = verb(self.is_public);
         for name in names {
-            let method = if is_public { Method::PUT } else { Method::DELETE };
+            BucketName::new(name).map_err(|error| {
+                Fault::new(Kind::Invalid, format!("cannot {verb} bucket {name:?}: {error}"))
+            })?;
+        }
+        for name in names {
+            let method = if self.is_public { Method::PUT } else { Method::DELETE };
             let path = format!("buckets/{}/public", segment(name));
             let request = Question::change(method, path, format!("{verb} bucket {name}"));
-            let bucket: BucketDetails = request.ask(endpoints).await?;
-            if !json {
-                show_bucket(&bucket, is_public)?;
-            }
-            rows.push(bucket);
-        }
-        Ok::<(), Failure>(())
-    };
-    let result = change_all.await;
-    if json {
-        output::json(&rows)?;
-    }
-    result
-}
-
-fn show_bucket(details: &BucketDetails, is_public: bool) -> Result<(), Failure> {
-    let name = &details.bucket.name;
-    let what = if is_public { "published" } else { "withdrawn" };
-    output::line(&output::plain(&format!("{what} bucket {name}")))?;
-    if is_public && details.scanning {
-        output::warning(
-            "the objects are joining the catalog in the background; see `shoal bucket ls`",
-        );
-    } else if !is_public && details.bucket.objects > 0 {
-        output::warning(&format!(
-            "any objects that were published individually stay public; withdraw them with `shoal unpublish --recursive {name}`"
-        ));
-    }
-    Ok(())
-}
-
-struct Report {
-    is_public: bool,
-    rows: Option<Vec<Object>>,
-}
-
-impl Report {
-    fn add(&mut self, object: Object) -> Result<(), Failure> {
-        match &mut self.rows {
-            Some(rows) => rows.push(object),
-            None => {
-                let what = if self.is_public { "published" } else { "withdrawn" };
-                let cid = object.cid.as_deref().unwrap_or("-");
-                let name = object.bucket.zip(object.key);
-                let name = name.map(|(bucket, key)| format!("{bucket}/{key}  "));
-                let name = name.unwrap_or_default();
-                output::line(&output::plain(&format!("{what} {name}{cid}")))?;
+            let info: BucketInfo = request.ask(self.endpoints).await?;
+            let (is_scanning, objects) = (info.details.scanning, info.details.bucket.objects);
+            let url = self.link(&format!("public/{}/", segment(name)));
+            let line = self.line(&format!("bucket {name}"), url.as_deref());
+            self.add(Row { subject: Subject::Bucket(Box::new(info)), url }, &line);
+            if self.is_public && is_scanning {
+                self.note(
+                    "the objects are joining the catalog in the background; see `shoal bucket ls`",
+                );
+            } else if !self.is_public && objects > 0 {
+                self.note(&format!(
+                    "objects that are public individually stay public; list them with `shoal ls --recursive --public {name}`"
+                ));
             }
         }
         Ok(())
     }
-}
 
-async fn all(
-    endpoints: &Endpoints,
-    args: &Publish,
-    is_public: bool,
-    report: &mut Report,
-) -> Result<(), Failure> {
-    let invalid = |text: &str, why: String| {
-        let doing = doing(is_public);
-        Fault::new(Kind::Invalid, format!("cannot {doing} {text:?}: {why}"))
-    };
-    if !args.recursive {
-        // All are read before one is changed: a slip in the last one costs nothing.
-        let targets = args.names.iter().map(|text| {
+    async fn targets(&mut self, names: &[String]) -> Result<(), Fault> {
+        // Parse everything first, so that a typo changes nothing.
+        let targets = names.iter().map(|text| {
             text.parse::<Target>().map_err(|why| {
-                invalid(text, format!("{why}; use --recursive for the objects below a prefix, or --bucket for a whole bucket"))
+                self.invalid(text, &format!("{why}; use --recursive for the objects below a prefix, or --bucket for a whole bucket"))
             })
         });
-        for target in targets.collect::<Result<Vec<Target>, Fault>>()? {
-            let object = match &target {
-                Target::Name(name) => set(endpoints, name, is_public).await?,
-                Target::Content(cid) => {
-                    let doing = format!("{} {cid}", doing(is_public));
-                    let question = Question::change(Method::PATCH, format!("content/{cid}"), doing);
-                    question.json(&SetContent { public: is_public }).ask(endpoints).await?
-                }
+        for target in targets.collect::<Result<Vec<_>, _>>()? {
+            let info = match &target {
+                Target::Name(name) => set_object(self.endpoints, name, self.is_public).await?,
+                Target::Content(cid) => set_pin(self.endpoints, *cid, self.is_public).await?,
             };
-            report.add(object)?;
+            let (cid, is_still_public) = (info.details.object.cid.clone(), info.status.public_cid);
+            self.add_object(info);
+            if let Some(cid) = cid.filter(|_| is_still_public && !self.is_public) {
+                self.report.warn(&format!(
+                    "{cid} can still be downloaded by its CID, because another object or pin with the same content is published"
+                ));
+            }
         }
-        return Ok(());
+        Ok(())
     }
-    let places =
-        args.names.iter().map(|text| text.parse::<Place>().map_err(|why| invalid(text, why)));
-    for place in places.collect::<Result<Vec<Place>, Fault>>()? {
-        let mut found = 0;
-        let unfit = |why| invalid(&place.to_string(), why);
-        let (at, below) = place.at_and_below().map_err(unfit)?;
-        if let Some(name) = at {
-            match set(endpoints, &name, is_public).await {
-                Ok(object) => {
+
+    async fn folders(&mut self, names: &[String]) -> Result<(), Fault> {
+        let places =
+            names.iter().map(|text| text.parse::<Place>().map_err(|why| self.invalid(text, &why)));
+        for place in places.collect::<Result<Vec<_>, _>>()? {
+            self.folder(&place).await?;
+            let name = &place.bucket;
+            if !self.is_public
+                && bucket::read(self.endpoints, name).await.is_ok_and(|info| info.public_read)
+            {
+                self.report.warn(&format!(
+                    "anyone can still list bucket {name} over S3; stop that with `shoal unpublish --bucket {name}`"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    async fn folder(&mut self, place: &Place) -> Result<(), Fault> {
+        let Self { endpoints, is_public, .. } = *self;
+        let mut found = 0_u64;
+        let (exact, below) =
+            place.at_and_below().map_err(|why| self.invalid(&place.to_string(), &why))?;
+        if let Some(name) = exact {
+            match set_object(endpoints, &name, is_public).await {
+                Ok(info) => {
                     found += 1;
-                    report.add(object)?;
+                    self.add_object(info);
                 }
                 Err(fault) if fault.kind == Kind::NotFound => {}
-                Err(fault) => return Err(fault.into()),
+                Err(fault) => return Err(fault),
             }
         }
         let mut pages = Pages::new(endpoints, in_bucket(&below, false), None, None);
         while let Some(page) = pages.next::<Listing>().await? {
             let keys = page.objects.into_iter().filter_map(|object| object.key);
-            let names =
-                keys.map(|key| Name::new(&place.bucket, &key).map_err(|why| invalid(&key, why)));
+            let names: Vec<_> = keys
+                .map(|key| Name::new(&place.bucket, &key).map_err(|why| self.invalid(&key, &why)))
+                .collect();
             let changes = stream::iter(names)
-                .map(|name| async move { set(endpoints, &name?, is_public).await });
-            let mut changes = changes.buffered(CHANGES_AT_A_TIME);
-            while let Some(object) = changes.try_next().await? {
+                .map(|name| async move { set_object(endpoints, &name?, is_public).await });
+            let mut changes = changes.buffered(REQUESTS_IN_FLIGHT);
+            while let Some(info) = changes.try_next().await? {
                 found += 1;
-                report.add(object)?;
+                self.add_object(info);
             }
         }
         if found == 0 {
             let detail =
-                format!("cannot {} {place}: no objects match this prefix", doing(is_public));
-            return Err(Fault::new(Kind::NotFound, detail).into());
+                format!("cannot {} {place}: no objects match this prefix", verb(is_public));
+            return Err(Fault::new(Kind::NotFound, detail));
+        }
+        Ok(())
+    }
+
+    fn add_object(&mut self, info: ObjectInfo) {
+        let Object { bucket, key, cid, content_type, .. } = info.details.object.clone();
+        let cid = cid.unwrap_or_else(|| "-".to_owned());
+        let name = bucket.zip(key).map(|(bucket, key)| Name { bucket, key });
+        let url = self.link(&match &name {
+            Some(name) if content_type != DIRECTORY_TYPE => name.path("public"),
+            Some(_) => format!("ipfs/{}/", segment(&cid)),
+            None => format!("ipfs/{}", segment(&cid)),
+        });
+        let line = match &name {
+            Some(name) => self.line(&format!("{name}  {cid}"), url.as_deref()),
+            // Scripts take a pin's CID from the end of the line.
+            None => self.line(&cid, None),
+        };
+        self.add(Row { subject: Subject::Object(Box::new(info)), url: url.clone() }, &line);
+        if let (None, Some(url)) = (name, url) {
+            self.note(&format!("public link: {url}"));
         }
     }
-    Ok(())
+
+    fn add(&mut self, row: Row, line: &str) {
+        match &mut self.rows {
+            Some(rows) => rows.push(row),
+            None => self.report.line(line),
+        }
+    }
+
+    /// Prints a remark that the JSON output does not need.
+    fn note(&self, text: &str) {
+        if self.rows.is_none() {
+            self.report.warn(text);
+        }
+    }
+
+    fn link(&self, path: &str) -> Option<String> {
+        self.is_public.then(|| self.endpoints.last_used().url_of(path).to_string())
+    }
+
+    fn line(&self, subject: &str, url: Option<&str>) -> String {
+        let action = if self.is_public { "published" } else { "withdrawn" };
+        format!("{action} {subject}{}", url.map(|url| format!("  {url}")).unwrap_or_default())
+    }
+
+    fn invalid(&self, text: &str, why: &str) -> Fault {
+        Fault::new(Kind::Invalid, format!("cannot {} {text:?}: {why}", verb(self.is_public)))
+    }
 }
 
-async fn set(endpoints: &Endpoints, name: &Name, is_public: bool) -> Result<Object, Fault> {
-    let op = ObjectOp::Set { tags: None, content_type: None, public: Some(is_public) };
-    let doing = format!("{} {name}", doing(is_public));
-    Question::on_object(name, &op, doing).ask(endpoints).await
+async fn set_object(endpoints: &Endpoints, name: &Name, public: bool) -> Result<ObjectInfo, Fault> {
+    let op = ObjectOp::Set { tags: None, content_type: None, public: Some(public) };
+    Question::on_object(name, &op, format!("{} {name}", verb(public))).ask(endpoints).await
 }
 
-const fn doing(is_public: bool) -> &'static str {
+async fn set_pin(endpoints: &Endpoints, cid: Cid, public: bool) -> Result<ObjectInfo, Fault> {
+    let doing = format!("{} {cid}", verb(public));
+    let request = Question::change(Method::PATCH, format!("content/{cid}"), doing);
+    request.json(&SetContent { public }).ask(endpoints).await
+}
+
+const fn verb(is_public: bool) -> &'static str {
     if is_public { "publish" } else { "unpublish" }
 }

@@ -51,10 +51,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Res
             break;
         }
     }
-    if let Some(rows) = report.rows {
-        rows.close_array()?;
-    }
-    ended
+    ended.and(report.rows.map_or(Ok(()), JsonRows::close_array))
 }
 
 /// Shows what was removed, as it is.
@@ -66,10 +63,12 @@ struct Report {
 impl Report {
     fn add(&mut self, row: Removed) -> Result<(), Failure> {
         self.count += 1;
-        match &mut self.rows {
+        let printed = match &mut self.rows {
             Some(rows) => rows.rows(&[row]),
             None => output::line(&text(&row)),
-        }
+        };
+        // A closed pipe does not stop the work, or exit status 0 would be wrong.
+        if matches!(printed, Err(Failure::OutputClosed)) { Ok(()) } else { printed }
     }
 }
 

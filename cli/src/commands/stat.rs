@@ -1,23 +1,22 @@
-//! `shoal stat`: what an object or a CID is, down to its blocks.
+//! `shoal stat`: describes an object or a CID, including who can read it and its blocks.
 //!
-//! Fetches the interior nodes of a file, never its leaves: a node says which leaves there are, and how long.
-//! Never: trusts sizes to be sound; they are what the blocks say.
+//! Only a file's interior nodes are fetched. They list the leaves and their sizes.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use protocol::api::{BucketDetails, Object, Versions};
+use protocol::api::{ContentInfo, Object, ObjectInfo, Versions};
 use protocol::dag::pb::Node;
 use protocol::dag::{Content, DagError, LeafStep, Leaves};
 use protocol::{Cid, Codec, Fault, Kind};
 
 use crate::args::Stat;
-use crate::args::target::{Name, Target, segment};
+use crate::args::target::{Name, Target};
 use crate::client::endpoint::Endpoints;
 use crate::client::origin::Origin;
 use crate::client::request::Question;
 use crate::commands::list::Pages;
-use crate::commands::object;
+use crate::commands::{bucket, object};
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
 
@@ -34,23 +33,35 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
     let row = match &args.target {
         Target::Content(cid) => {
             object::no_version(*cid, version)?;
-            look(endpoints, Origin::Cid, *cid).await?.0
+            let mut row = look(endpoints, Origin::Cid, *cid).await?.0;
+            row.status.public_cid = is_cid_public(endpoints, *cid).await?;
+            row
         }
         Target::Name(name) => {
-            let object = object::look(endpoints, name, version).await?;
-            let public_bucket = object.current && is_bucket_public(endpoints, &name.bucket).await?;
-            ObjectRow { public_bucket, ..look_at_object(endpoints, name, object).await? }
+            let ObjectInfo { details, mut status } =
+                Question::about(name, version).ask(endpoints).await?;
+            // Older peers report this only for the bucket.
+            status.public_bucket |=
+                details.object.current && is_bucket_public(endpoints, &name.bucket).await?;
+            ObjectRow { status, ..look_at_object(endpoints, name, details.object).await? }
         }
     };
     if json { output::json(&row) } else { show(&row) }
 }
 
-async fn is_bucket_public(endpoints: &Endpoints, bucket: &str) -> Result<bool, Fault> {
-    let request =
-        Question::get(format!("buckets/{}", segment(bucket)), format!("read bucket {bucket}"));
-    match request.ask::<BucketDetails>(endpoints).await {
+async fn is_bucket_public(endpoints: &Endpoints, name: &str) -> Result<bool, Fault> {
+    match bucket::read(endpoints, name).await {
         Err(fault) if fault.kind == Kind::NotFound => Ok(false),
-        details => Ok(details?.public),
+        info => Ok(info?.details.public),
+    }
+}
+
+async fn is_cid_public(endpoints: &Endpoints, cid: Cid) -> Result<bool, Fault> {
+    let request = Question::get(format!("content/{cid}"), format!("read {cid}")).flag("meta");
+    match request.ask::<ContentInfo>(endpoints).await {
+        // Older peers reject the parameter.
+        Err(fault) if matches!(fault.kind, Kind::Invalid | Kind::NotFound) => Ok(false),
+        info => Ok(info?.public_cid),
     }
 }
 
@@ -118,15 +129,24 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
         let current = if row.current == Some(true) { "  current" } else { "" };
         add("version", format!("{version}{current}"));
     }
-    add("cid", row.cid.clone().unwrap_or_else(|| "none: deleted".to_owned()));
+    add("cid", row.cid.clone().unwrap_or_else(|| "none (delete marker)".to_owned()));
+    let yes = |applies: bool, detail: &str| applies.then(|| format!("yes{detail}"));
+    let (status, retention) = (&row.status, row.status.retention.as_ref());
+    // An older version keeps its `public` field, but is no longer served.
+    let is_published = row.public == Some(true) && row.current == Some(true);
+    let is_public_elsewhere = status.public_cid && !is_published && !status.public_bucket;
     let rows = [
         ("kind", row.kind.map(str::to_owned)),
         ("size", Some(size(row.size))),
         ("content type", row.content_type.clone()),
         ("owner", row.owner.clone()),
         ("modified", row.modified.clone()),
-        ("public", row.public.filter(|public| *public).map(|_| "yes".to_owned())),
-        ("public bucket", row.public_bucket.then(|| "yes".to_owned())),
+        ("public", yes(is_published, "")),
+        ("public bucket", yes(status.public_bucket, "")),
+        ("public-read", yes(status.public_read, ": anyone can download it over S3")),
+        ("public CID", yes(is_public_elsewhere, ": a published object or pin has this content")),
+        ("retention", retention.map(|period| format!("{} until {}", period.mode, period.until))),
+        ("legal hold", yes(status.legal_hold, "")),
         ("links", row.links.map(|links| links.to_string())),
         ("blocks", blocks(row.blocks, row.block_bytes)),
         ("new blocks", blocks(row.new_blocks, row.new_block_bytes)),

@@ -40,6 +40,8 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> R
         report,
         jobs: args.jobs.into(),
         delete: args.delete,
+        max_delete: args.max_delete,
+        trust_source: args.trust_source,
         dry_run: args.dry_run,
         preserve: args.preserve,
     };
@@ -49,7 +51,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> R
             if args.follow_symlinks {
                 report.warn("--follow-symlinks applies only to uploads and is ignored");
             }
-            pull::run(sync, true).await?;
+            pull::run(sync).await?;
         }
     }
     report.summarize(json)

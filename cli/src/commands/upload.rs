@@ -218,6 +218,9 @@ impl UploadCommand<'_> {
         let scan = self.scan(path).await?;
         scan.report_omissions(path, false, self.report);
         let mut files: Vec<_> = scan.files().collect();
+        if files.is_empty() {
+            self.report.warn(&format!("{} has no files to upload", path.display()));
+        }
         // The output lists the files of a directory before its subdirectories.
         files.sort_by(|a, b| Path::new(a.0).parent().cmp(&Path::new(b.0).parent()));
         for (relative, bytes) in files {

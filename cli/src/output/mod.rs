@@ -5,6 +5,7 @@
 
 pub(crate) mod layout;
 pub(crate) mod status;
+pub(crate) mod visibility;
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use clap::builder::styling::Style;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use protocol::api::Object;
+use protocol::api::{Object, ObjectStatus};
 use protocol::{Cid, Fault};
 use serde::Serialize;
 use unicode_width::UnicodeWidthStr;
@@ -34,9 +35,9 @@ pub(crate) struct ObjectRow {
     pub(crate) modified: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) public: Option<bool>,
-    /// Set by `stat` for the current version of an object in a public bucket.
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
-    pub(crate) public_bucket: bool,
+    /// Visibility and object lock. Only `stat` sets it.
+    #[serde(flatten)]
+    pub(crate) status: ObjectStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) current: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,10 +1,12 @@
 //! Streams files and directory trees to and from the cluster, and verifies them.
 
+mod baseline;
 pub(crate) mod car_export;
 pub(crate) mod car_import;
 pub(crate) mod compare;
 pub(crate) mod fetch;
 pub(crate) mod filter;
+mod guard;
 mod journal;
 mod lease;
 pub(crate) mod part;
@@ -41,6 +43,8 @@ pub(crate) struct SyncContext<'a> {
     pub(crate) report: &'a report::Report,
     pub(crate) jobs: usize,
     pub(crate) delete: bool,
+    pub(crate) max_delete: Option<usize>,
+    pub(crate) trust_source: bool,
     pub(crate) dry_run: bool,
     pub(crate) preserve: bool,
 }

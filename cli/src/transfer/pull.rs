@@ -3,21 +3,23 @@
 //! Keys are untrusted: only plain relative paths are written. Symlinks and special files below the
 //! directory are never followed, replaced or deleted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use protocol::api::FileAttributes;
 use protocol::dag::ByteRange;
 use protocol::{Fault, Kind};
 
+use super::baseline::{Baseline, Layout};
 use super::compare::is_identical;
 use super::fetch::Fetch;
 use super::remote::{RemoteFile, RemoteFiles, has_children};
 use super::scan::{EntryKind, Scan};
 use super::source::open_regular;
-use super::{SyncContext, parents, part, preserve};
+use super::{SyncContext, guard, parents, part, preserve};
 use crate::args::target::Name;
 use crate::failure::io_fault;
 use crate::output::Progress;
@@ -25,9 +27,21 @@ use crate::output::Progress;
 /// Bytes in flight per file.
 const WINDOW_BYTES: u64 = 4 << 20;
 
-/// Fails only if a side cannot be listed at all. Other failures go to the report.
-/// Without `replace`, a local file with different content is a failure.
-pub(crate) async fn run(sync: SyncContext<'_>, replace: bool) -> Result<(), Fault> {
+/// Syncs, and records a complete copy as the baseline of later syncs in either direction.
+pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
+    let remote = download(sync, true).await?;
+    if has_files(&remote) && sync.report.status().is_ok() {
+        let directories: BTreeSet<&str> = remote.keys().flat_map(|key| parents(key)).collect();
+        let layout = Layout::of(sync.directory, directories).await?;
+        let bucket_created = sync.folder.bucket_created(sync.endpoints).await;
+        Baseline { bucket_created, layout }.save(sync);
+    }
+    Ok(())
+}
+
+/// Downloads the folder and returns its listing. Fails only if a side cannot be listed at all; other
+/// failures go to the report. Without `replace`, a local file with different content is a failure.
+pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<RemoteFiles, Fault> {
     let SyncContext { endpoints, directory, folder, report, .. } = sync;
     let mut remote = match folder.list(endpoints, sync.filter, sync.preserve).await? {
         Some(remote) => remote,
@@ -59,7 +73,15 @@ pub(crate) async fn run(sync: SyncContext<'_>, replace: bool) -> Result<(), Faul
             report.skip(&path.display(), "its name is not UTF-8");
         }
     }
-    let (obstacles, others) = extraneous(&local, &remote, &skipped);
+    let (mut obstacles, mut others) = extraneous(&local, &remote, &skipped);
+    let is_file = |(_, kind): &&(&str, EntryKind)| matches!(kind, EntryKind::File { .. });
+    let count = obstacles.iter().chain(&others).filter(is_file).count();
+    let is_source_present =
+        count == 0 || has_files(&remote) || guard::is_remote_emptied(sync).await;
+    if !is_source_present || !guard::is_within_limit(sync, count) {
+        obstacles.clear();
+        others.clear();
+    }
     delete(sync, &obstacles).await;
 
     let bytes = remote.values().map(|file| file.size).sum();
@@ -71,13 +93,35 @@ pub(crate) async fn run(sync: SyncContext<'_>, replace: bool) -> Result<(), Faul
         folder.retrying(endpoints, report, async |_| puller.file(relative, file).await).await
     };
     report.for_each(&remote, sync.jobs, download).await;
+    report_case_collisions(sync, &remote);
     delete(sync, &others).await;
-    Ok(())
+    Ok(remote)
+}
+
+/// Whether a listing has more than folder markers.
+fn has_files(remote: &RemoteFiles) -> bool {
+    remote.keys().any(|key| !key.ends_with('/'))
+}
+
+/// Reports different objects that became one file because the file system ignores case.
+fn report_case_collisions(sync: SyncContext<'_>, remote: &RemoteFiles) {
+    let inode = |key: &str| {
+        sync.directory.join(key).symlink_metadata().ok().map(|found| (found.dev(), found.ino()))
+    };
+    let mut by_folded_key = BTreeMap::new();
+    for (key, file) in remote.iter().filter(|(key, _)| !key.ends_with('/')) {
+        let (first, cid) = *by_folded_key.entry(key.to_lowercase()).or_insert((key, file.cid));
+        if cid != file.cid && inode(key).is_some_and(|own| inode(first) == Some(own)) {
+            let reason =
+                format!("it and {first} are the same file on this file system; rename one");
+            sync.report.omit(format!("{}{key}", sync.folder), &reason);
+        }
+    }
 }
 
 /// Reports and removes the keys that cannot become files, and returns them.
 fn remove_unwritable(sync: SyncContext<'_>, remote: &mut RemoteFiles) -> BTreeSet<String> {
-    let skip = |key: &str, reason| sync.report.skip(&format!("{}{key}", sync.folder), reason);
+    let skip = |key: &str, reason| sync.report.omit(format!("{}{key}", sync.folder), reason);
     remote.retain(|key, file| {
         // An empty object whose key ends in a slash marks a folder.
         if key.is_empty() && file.size == 0 {
@@ -86,14 +130,14 @@ fn remove_unwritable(sync: SyncContext<'_>, remote: &mut RemoteFiles) -> BTreeSe
         let path = key.strip_suffix('/').filter(|_| file.size == 0).unwrap_or(key);
         let is_safe = path.split('/').all(|part| !matches!(part, "" | "." | ".."));
         if !is_safe {
-            skip(key, "its key is not a safe relative path; download it separately with -o");
+            skip(key, "its key is not a safe relative path; rename it with `shoal mv`");
         }
         is_safe
     });
     let clashing: BTreeSet<String> =
         remote.keys().filter(|key| has_children(remote, key)).cloned().collect();
     for key in &clashing {
-        skip(key, "a folder has the same name; download it separately with -o");
+        skip(key, "a folder has the same name; rename it with `shoal mv`");
         remote.remove(key);
     }
     clashing

@@ -7,6 +7,7 @@ use protocol::{Fault, Kind};
 use reqwest::Method;
 
 use super::compare::is_identical;
+use super::guard::{self, SourceCheck};
 use super::remote::RemoteFile;
 use super::scan::{EntryKind, Scan, VANISHED};
 use super::store::{Uploader, with_live_file};
@@ -25,6 +26,7 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
         listed => listed?,
     };
     let remote = remote.unwrap_or_default();
+    let check = SourceCheck::start(sync).await?;
     let local = Scan::of(directory, filter, follow_symlinks).await?;
     local.report_omissions(directory, false, report);
     let bytes = local.files().map(|(_, bytes)| bytes).sum();
@@ -37,26 +39,32 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
         folder.retrying(endpoints, report, attempt).await
     };
     report.for_each(local.files(), jobs, upload).await;
-    if !sync.delete {
-        return Ok(());
-    }
     if !local.unreadable.is_empty() {
-        let directory = directory.display();
-        report.warn(&format!("nothing was deleted: {directory} could not be listed completely"));
+        if sync.delete {
+            let path = directory.display();
+            report.warn(&format!("nothing was deleted: {path} could not be listed completely"));
+        }
         return Ok(());
     }
-    let delete = async |(relative, file): (&String, &RemoteFile)| {
+    if report.is_stopped() {
+        return Ok(());
+    }
+    let extraneous = remote.keys().map(String::as_str).filter(|key| is_extraneous(&local, key));
+    let extraneous = check.finish(sync, &local, extraneous.collect()).await?;
+    if !sync.delete || !guard::is_within_limit(sync, extraneous.len()) {
+        return Ok(());
+    }
+    let delete = async |relative: &str| {
         let name = folder.name(relative)?;
         if !sync.dry_run {
             let request =
                 Question::change(Method::DELETE, name.path("objects"), format!("delete {name}"))
-                    .if_match(Some(&Match::version(&file.version)));
+                    .if_match(Some(&Match::version(&remote[relative].version)));
             folder.retrying(endpoints, report, async |_| request.tell(endpoints).await).await?;
         }
         report.deleted(relative);
         Ok(())
     };
-    let extraneous = remote.iter().filter(|(relative, _)| is_extraneous(&local, relative));
     report.for_each(extraneous, jobs, delete).await;
     Ok(())
 }

@@ -14,6 +14,7 @@ use super::{FILE_ATTEMPTS_MAX, is_transient};
 use crate::args::target::{Name, Place};
 use crate::client::endpoint::Endpoints;
 use crate::client::origin::Origin;
+use crate::commands::bucket;
 use crate::commands::list::{Pages, in_bucket};
 use crate::commands::object::cid_of;
 
@@ -110,6 +111,11 @@ impl Folder {
             }
         }
         Ok(files)
+    }
+
+    /// Returns when the bucket was created, if that can be read.
+    pub(super) async fn bucket_created(&self, endpoints: &Endpoints) -> Option<String> {
+        bucket::read(endpoints, &self.0.bucket).await.ok().map(|info| info.details.bucket.created)
     }
 
     /// Fails unless the bucket can be listed.

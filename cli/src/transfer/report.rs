@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use futures::future;
 use futures::stream::{self, StreamExt};
-use protocol::Fault;
+use protocol::{Fault, Kind};
 use serde::Serialize;
 
 use crate::failure::Failure;
@@ -22,6 +22,8 @@ struct Summary {
     bytes: u64,
     dry_run: bool,
     failures: Vec<String>,
+    /// The skipped objects that a download lacks.
+    omitted: Vec<String>,
     /// What a dry run would do.
     planned: Vec<PlannedAction>,
 }
@@ -90,6 +92,12 @@ impl Report {
         self.warn(&format!("skipped {what}: {reason}"));
     }
 
+    /// Skips a stored object. The copy is then incomplete, so the command fails.
+    pub(super) fn omit(&self, name: String, reason: &str) {
+        self.skip(&name, reason);
+        self.summary.borrow_mut().omitted.push(name);
+    }
+
     pub(crate) fn fail(&self, fault: Fault) {
         self.print(|| output::fault(&fault));
         self.first_failure.get_or_init(|| fault.clone());
@@ -152,17 +160,22 @@ impl Report {
     /// Prints the summary and ends the command.
     pub(crate) fn summarize(&self, json: bool) -> Result<(), Failure> {
         self.finish_progress();
+        let status = self.status();
         let mut summary = self.summary.take();
+        if !summary.omitted.is_empty() {
+            let count = summary.omitted.len();
+            self.warn(&format!("the copy is incomplete; objects left out: {count}"));
+        }
         summary.planned.sort_by(|a, b| a.path.cmp(&b.path));
         let printed = if json { output::json(&summary) } else { summary.print() };
-        self.status().and(printed)
+        status.and(printed)
     }
 
-    /// Ends the command with the exit status of the first failure.
+    /// Ends the command with the exit status of the first failure, or else of an omission.
     pub(crate) fn status(&self) -> Result<(), Failure> {
-        self.first_failure
-            .get()
-            .map_or(Ok(()), |fault| Err(Failure::Status(fault.kind.exit_status())))
+        let omission = (!self.summary.borrow().omitted.is_empty()).then_some(Kind::Conflict);
+        let kind = self.first_failure.get().map(|fault| fault.kind).or(omission);
+        kind.map_or(Ok(()), |kind| Err(Failure::Status(kind.exit_status())))
     }
 }
 

@@ -97,6 +97,12 @@ impl Scan {
         })
     }
 
+    /// Yields the directories below the top.
+    pub(super) fn directories(&self) -> impl Iterator<Item = &str> {
+        let directories = self.entries.iter().filter(|(_, kind)| **kind == EntryKind::Directory);
+        directories.map(|(path, _)| path.as_str())
+    }
+
     /// Reports everything that an upload of this tree leaves out.
     pub(crate) fn report_omissions(&self, root: &Path, stores_symlinks: bool, report: &Report) {
         for (path, kind) in &self.entries {

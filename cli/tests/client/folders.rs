@@ -43,7 +43,7 @@ impl Fixture {
     }
 
     /// Creates files below `in`, each with its own name as content.
-    fn local(&self, names: &[&str]) {
+    pub(crate) fn local(&self, names: &[&str]) {
         names.iter().for_each(|name| self.write(&format!("in/{name}"), name));
     }
 
@@ -65,7 +65,7 @@ impl Fixture {
     }
 
     /// Returns the sorted keys of all requests with this method.
-    fn keys(&self, method: &str) -> Vec<String> {
+    pub(crate) fn keys(&self, method: &str) -> Vec<String> {
         let start = format!("{method} /api/v1/objects/b/");
         let seen = self.peer.seen(&start).into_iter();
         let mut keys: Vec<_> = seen.map(|seen| seen.line.replace(&start, "")).collect();
@@ -75,7 +75,7 @@ impl Fixture {
 
     /// Returns the counts of transferred, unchanged, skipped, failed and deleted files.
     #[track_caller]
-    fn counts(&self, line: &str, status: i32) -> [u64; 5] {
+    pub(crate) fn counts(&self, line: &str, status: i32) -> [u64; 5] {
         let output = self.run(&format!("{line} --json"));
         assert_eq!(output.status.code(), Some(status), "{output:?}");
         let summary: Value = serde_json::from_slice(&output.stdout).unwrap();

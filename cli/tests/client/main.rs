@@ -11,10 +11,12 @@ mod https;
 mod integrity;
 mod lock;
 mod login;
+mod missing_source;
 mod monitor;
 mod names;
 mod preserve;
 mod usage;
+mod visibility;
 
 use std::fs;
 use std::net::Ipv4Addr;

@@ -1,0 +1,37 @@
+//! Says in words who can read a version or a bucket, and what protects it from removal.
+
+use protocol::api::{BucketInfo, ObjectInfo};
+
+/// Returns a short label for each way in which a version is public.
+pub(crate) fn public_labels(info: &ObjectInfo) -> Vec<&'static str> {
+    let (object, status) = (&info.details.object, &info.status);
+    // An older version keeps its `public` field, but is no longer served.
+    let is_published = object.public && object.current;
+    let labels = [
+        (is_published, "published"),
+        (status.public_bucket, "public-bucket"),
+        (status.public_read, "public-read"),
+        (status.public_cid && !is_published && !status.public_bucket, "public-cid"),
+    ];
+    labels.into_iter().filter_map(|(applies, label)| applies.then_some(label)).collect()
+}
+
+/// Returns the labels of a version's visibility and object lock.
+pub(crate) fn labels(info: &ObjectInfo) -> Vec<String> {
+    let mut labels: Vec<_> = public_labels(info).into_iter().map(str::to_owned).collect();
+    let retention = info.status.retention.as_ref();
+    labels.extend(retention.map(|period| format!("{}-until={}", period.mode, period.until)));
+    labels.extend(info.status.legal_hold.then(|| "legal-hold".to_owned()));
+    labels
+}
+
+/// Returns the `PUBLIC` column of a bucket.
+pub(crate) fn bucket_label(info: &BucketInfo) -> String {
+    let published = if info.details.scanning { "scanning" } else { "yes" };
+    match (info.details.public, info.public_read) {
+        (true, true) => format!("{published},listing"),
+        (true, false) => published.to_owned(),
+        (false, true) => "listing".to_owned(),
+        (false, false) => "no".to_owned(),
+    }
+}

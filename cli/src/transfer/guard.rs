@@ -1,0 +1,166 @@
+//! Decides which deletions a sync may make: none for a source that looks missing, and none at all
+//! beyond `--max-delete`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol::{Fault, Kind};
+
+use super::SyncContext;
+use super::baseline::{Baseline, Layout, ROOT, enclosing};
+use super::scan::Scan;
+
+/// Returns whether `--max-delete` allows `count` deletions, and reports a failure if not.
+pub(super) fn is_within_limit(sync: SyncContext<'_>, count: usize) -> bool {
+    let Some(limit) = sync.max_delete.filter(|limit| count > *limit) else { return true };
+    sync.report.fail(Fault::new(
+        Kind::Conflict,
+        format!(
+            "nothing was deleted: the number of deletions, {count}, exceeds --max-delete {limit}; list them with --dry-run and a higher limit"
+        ),
+    ));
+    false
+}
+
+/// Returns whether a remote folder without files was emptied, and reports a failure if it may be
+/// the wrong one instead.
+pub(super) async fn is_remote_emptied(sync: SyncContext<'_>) -> bool {
+    let recorded = Baseline::load(sync).bucket_created;
+    if sync.trust_source
+        || (recorded.is_some() && recorded == sync.folder.bucket_created(sync.endpoints).await)
+    {
+        return true;
+    }
+    let (folder, directory) = (sync.folder, sync.directory.display());
+    sync.report.fail(Fault::new(
+        Kind::Conflict,
+        format!(
+            "nothing was deleted: {folder} is empty and is not the folder that was last synced with {directory}; check the cluster and bucket, or add --trust-source if it is meant to be empty"
+        ),
+    ));
+    false
+}
+
+/// Why a local directory may not be the one that the remote objects came from.
+#[derive(Clone, Copy, Debug)]
+enum Suspicion<'a> {
+    /// It was on the file system with this mount point.
+    Unmounted(&'a str),
+    /// It has no files, and no sync has seen files in it.
+    Empty,
+}
+
+/// Detects local source directories that are missing, such as an unmounted disk.
+///
+/// The directories are identified before the scan and again after the uploads, because a file
+/// system can be mounted or unmounted in between.
+#[derive(Debug)]
+pub(super) struct SourceCheck {
+    baseline: Baseline,
+    before: Layout,
+}
+
+impl SourceCheck {
+    pub(super) async fn start(sync: SyncContext<'_>) -> Result<Self, Fault> {
+        let baseline = Baseline::load(sync);
+        let before = Layout::of(sync.directory, baseline.layout.paths()).await?;
+        Ok(Self { baseline, before })
+    }
+
+    /// Reports the directories that look missing and saves the new baseline. Of the `extraneous`
+    /// keys, which the complete `scan` lacks, returns those that were really removed.
+    pub(super) async fn finish<'k>(
+        self,
+        sync: SyncContext<'_>,
+        scan: &Scan,
+        mut extraneous: Vec<&'k str>,
+    ) -> Result<Vec<&'k str>, Fault> {
+        let mut after = Layout::of(sync.directory, scan.directories()).await?;
+        if self.before.directories.get(ROOT) != after.directories.get(ROOT) {
+            let directory = sync.directory.display();
+            let detail = format!(
+                "{directory} was replaced or unmounted during the sync, so the copy may be incomplete; run the command again"
+            );
+            sync.report.fail(Fault::new(Kind::Conflict, detail));
+            return Ok(Vec::new());
+        }
+        let suspects = self.suspects(sync, scan, &after);
+        let mut missing: BTreeMap<&str, (Suspicion<'_>, usize)> = BTreeMap::new();
+        extraneous.retain(|key| {
+            let Some((directory, why)) = enclosing(key).find_map(|at| suspects.get_key_value(at))
+            else {
+                return true;
+            };
+            missing.entry(directory).or_insert((*why, 0)).1 += 1;
+            false
+        });
+        for (directory, (why, objects)) in &missing {
+            report_missing(sync, directory, *why, *objects);
+        }
+
+        // A missing directory keeps its old record, or the next run would accept the stand-in.
+        let old = &self.baseline.layout;
+        let is_missing =
+            |path: &str| enclosing(path).chain([path]).any(|at| missing.contains_key(at));
+        after.directories.retain(|path, _| {
+            !is_missing(path) && !matches!(suspects.get(path), Some(Suspicion::Empty))
+        });
+        let kept = old.directories.iter().filter(|(path, _)| is_missing(path));
+        after.directories.extend(kept.map(|(path, id)| (path.clone(), *id)));
+        after.mounts.extend(old.mounts.iter().filter(|path| is_missing(path)).cloned());
+        let mut bucket_created = self.baseline.bucket_created.clone();
+        if scan.files().next().is_some() && sync.report.first_failure().is_none() {
+            bucket_created = sync.folder.bucket_created(sync.endpoints).await.or(bucket_created);
+        }
+        Baseline { bucket_created, layout: after }.save(sync);
+        Ok(extraneous)
+    }
+
+    fn suspects(
+        &self,
+        sync: SyncContext<'_>,
+        scan: &Scan,
+        after: &Layout,
+    ) -> BTreeMap<String, Suspicion<'_>> {
+        let mut suspects = BTreeMap::new();
+        if sync.trust_source {
+            return suspects;
+        }
+        let (old, now) = (&self.baseline.layout, [&self.before, after]);
+        let with_files: BTreeSet<&str> =
+            scan.files().flat_map(|(path, _)| enclosing(path)).collect();
+        for path in scan.directories().chain([ROOT]).filter(|path| !with_files.contains(path)) {
+            let id = old.directories.get(path);
+            if id.is_none() || now.iter().any(|layout| layout.directories.get(path) != id) {
+                suspects.insert(path.to_owned(), Suspicion::Empty);
+            }
+        }
+        for mount in &old.mounts {
+            if now.iter().any(|layout| !layout.mounts.contains(mount)) {
+                let path = if mount.starts_with('/') { ROOT } else { mount };
+                suspects.insert(path.to_owned(), Suspicion::Unmounted(mount));
+            }
+        }
+        suspects
+    }
+}
+
+fn report_missing(sync: SyncContext<'_>, directory: &str, why: Suspicion<'_>, objects: usize) {
+    let reason = match why {
+        Suspicion::Unmounted(mount) => {
+            format!("{} is no longer mounted", sync.directory.join(mount).display())
+        }
+        Suspicion::Empty => format!(
+            "{} is empty and is not the directory that was synced last time",
+            sync.directory.join(directory).display()
+        ),
+    };
+    let detail = format!(
+        "{reason}; objects kept in {}{directory}: {objects}; mount it, or add --trust-source if the change is intended",
+        sync.folder
+    );
+    if sync.delete || matches!(why, Suspicion::Unmounted(_)) {
+        sync.report.fail(Fault::new(Kind::Conflict, detail));
+    } else {
+        sync.report.warn(&detail);
+    }
+}

@@ -1,0 +1,135 @@
+//! How `stat`, listings, `publish` and `bucket` report visibility, bucket modes and object lock.
+
+use serde_json::{Value, json};
+
+use crate::fake::object;
+use crate::folders::Fixture;
+use crate::{assert_exit, json as json_of, text};
+
+fn with(mut document: Value, fields: &Value) -> Value {
+    document.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    document
+}
+
+fn version(f: &Fixture, key: &str, fields: &Value) -> Value {
+    let stored = json!({ "cid": f.peer.add_file(b"x").cid.to_string(), "size": 1 });
+    with(serde_json::from_str(&object("b", key, &stored, "text/plain")).unwrap(), fields)
+}
+
+fn bucket(fields: &Value) -> Value {
+    let native = json!({
+        "name": "b", "owner": "ann", "created": "2026", "objects": 0, "versions": 0, "bytes": 0,
+        "versioning": "native",
+    });
+    with(native, fields)
+}
+
+fn respond(f: &Fixture, request: &str, body: &Value) {
+    let (method, path) = request.split_once(' ').unwrap();
+    f.peer.script(&format!("{method} /api/v1/{path}"), &[(200, &body.to_string())]);
+}
+
+#[test]
+fn stat_and_listings_show_every_kind_of_public_access_and_lock() {
+    let retention = json!({ "mode": "compliance", "until": "2030" });
+    for (fields, line, label) in [
+        (json!({ "public": true, "public_cid": true }), "public         yes\n", "[published]"),
+        (json!({ "public_bucket": true }), "public bucket  yes\n", "[public-bucket]"),
+        (json!({ "public_read": true }), "public-read    yes", "[public-read]"),
+        (json!({ "public_cid": true }), "public CID     yes", "[public-cid]"),
+        (json!({ "legal_hold": true }), "legal hold     yes\n", "[legal-hold]"),
+        (json!({ "retention": retention }), "compliance until 2030\n", "[compliance-until=2030]"),
+    ] {
+        let f = Fixture::new();
+        let (shown, private) = (version(&f, "k", &fields), version(&f, "private", &json!({})));
+        respond(&f, "GET objects/b/k?meta", &shown);
+        respond(&f, "GET objects/b?", &json!({ "objects": [shown, private], "prefixes": [] }));
+        respond(&f, "GET versions/b/k", &json!({ "versions": [shown] }));
+        assert!(text(&f.run("stat b/k")).contains(line), "{line}");
+        assert!(text(&f.run("versions b/k")).ends_with(&format!("current  {label}\n")), "{label}");
+        let listed = json_of(&f.run("ls b --json"))["objects"][0].clone();
+        for row in [json_of(&f.run("stat b/k --json")), listed] {
+            assert_eq!(with(row.clone(), &fields), row);
+        }
+        assert!(text(&f.run("ls b")).contains("  k\n"), "piped lines end with the name");
+        let public = text(&f.run("ls b --public"));
+        if label.starts_with("[pub") {
+            assert!(public.ends_with(&format!("  k  {label}\n")), "{public}");
+        } else {
+            assert_eq!(public, "");
+        }
+    }
+}
+
+#[test]
+fn stat_knows_a_public_cid_and_that_an_older_version_is_private() {
+    let f = Fixture::new();
+    let older = version(&f, "k", &json!({ "public": true, "current": false }));
+    respond(&f, "GET objects/b/k?meta", &older);
+    respond(&f, "GET versions/b/k", &json!({ "versions": [] }));
+    let shown = text(&f.run("stat b/k --version 7"));
+    assert!(shown.contains("b/k") && !shown.contains("public"), "{shown}");
+    let cid = older["cid"].as_str().unwrap();
+    respond(&f, &format!("GET content/{cid}?meta"), &json!({ "cid": cid, "public_cid": true }));
+    assert!(text(&f.run(&format!("stat {cid}"))).contains("public CID     yes"));
+}
+
+#[test]
+fn publish_prints_links() {
+    let f = Fixture::new();
+    let url = &f.peer.url;
+    let file = version(&f, "d/é?", &json!({ "public": true }));
+    let cid = file["cid"].as_str().unwrap();
+    respond(&f, "POST objects/b/d/", &file);
+    let link = format!("{url}/public/b/d/%C3%A9%3F");
+    assert_eq!(text(&f.run("publish b/d/é?")), format!("published b/d/é?  {cid}  {link}\n"));
+    assert_eq!(json_of(&f.run("publish b/d/é? --json"))[0]["url"], link);
+
+    respond(
+        &f,
+        "POST objects/b/t",
+        &version(&f, "t", &json!({ "content_type": "inode/directory" })),
+    );
+    assert!(text(&f.run("publish b/t")).ends_with(&format!("  {url}/ipfs/{cid}/\n")));
+    respond(&f, "PATCH content/", &version(&f, "", &json!({ "bucket": null, "key": null })));
+    assert_exit(&f.run(&format!("publish {cid}")), 0, &format!("{url}/ipfs/{cid}"));
+    respond(&f, "PUT buckets/box/public", &bucket(&json!({ "public": true })));
+    let published = text(&f.run("publish --bucket box"));
+    assert_eq!(published, format!("published bucket box  {url}/public/box/\n"));
+}
+
+#[test]
+fn unpublish_says_what_stays_public() {
+    let f = Fixture::new();
+    f.remote(&["k"]);
+    respond(&f, "GET buckets/b", &bucket(&json!({ "public_read": true })));
+    assert_exit(&f.run("unpublish -r b/p/"), 0, "anyone can still list bucket b");
+    respond(&f, "POST objects/b/k", &version(&f, "k", &json!({ "public_cid": true })));
+    assert_exit(&f.run("unpublish b/k"), 0, "can still be downloaded by its CID");
+}
+
+#[test]
+fn bucket_output_follows_the_mode() {
+    let f = Fixture::new();
+    let rule =
+        json!({ "id": "logs", "enabled": false, "scope": "all objects", "actions": ["a", "b"] });
+    let unversioned =
+        bucket(&json!({ "versioning": "unversioned", "public_read": true, "lifecycle": [rule] }));
+    for request in ["GET buckets/b", "PATCH buckets/b"] {
+        respond(&f, request, &unversioned);
+    }
+    assert!(text(&f.run("bucket set b --quota 1GB")).contains("keep-versions 1 "));
+    let shown = text(&f.run("bucket show b"));
+    for part in ["cannot be undone", "anyone can list", "logs (disabled): for all objects, a; b"] {
+        assert!(shown.contains(part), "{shown}");
+    }
+    for (row, heading, cells) in [
+        (bucket(&json!({})), "CREATED", " 2026\n"),
+        (bucket(&json!({ "public_read": true })), "PUBLIC", " listing\n"),
+        (unversioned, "VERSIONING", " listing  unversioned\n"),
+    ] {
+        respond(&f, "GET buckets?", &json!({ "buckets": [row] }));
+        let table = text(&f.run("bucket ls"));
+        assert!(table.contains(&format!("{heading}\n")) && table.ends_with(cells), "{table}");
+    }
+}
