@@ -6,6 +6,7 @@ import { currentRoute } from "./lib/routes.js";
 import { restoreTheme } from "./lib/theme.js";
 import { mount } from "./lib/view.js";
 import { auditPage } from "./pages/admin/audit.js";
+import { bucketPage } from "./pages/admin/bucket.js";
 import { bucketsPage } from "./pages/admin/buckets.js";
 import { grantsPage } from "./pages/admin/grants.js";
 import { tokensPage } from "./pages/admin/tokens.js";
@@ -13,6 +14,7 @@ import { usersPage } from "./pages/admin/users.js";
 import { clusterPage } from "./pages/cluster/page.js";
 import { filesPage } from "./pages/files/buckets.js";
 import { folderPage } from "./pages/files/folder.js";
+import { pinsPage } from "./pages/files/pins.js";
 import { objectPage } from "./pages/object/page.js";
 import { searchPage } from "./pages/search/page.js";
 import { signInPage } from "./pages/sign-in.js";
@@ -30,9 +32,11 @@ const ROUTES = new Map([
   ["files", { section: "Files", page: filesPage }],
   ["folder", { section: "Files", page: folderPage }],
   ["object", { section: "Files", page: objectPage }],
+  ["pins", { section: "Pins", page: pinsPage }],
   ["search", { section: "Search", page: searchPage }],
   ["cluster", { section: "Cluster", page: clusterPage }],
   ["buckets", { section: "Buckets", page: bucketsPage }],
+  ["bucket", { section: "Buckets", page: bucketPage }],
   ["users", { section: "Users", page: usersPage, adminOnly: true }],
   ["tokens", { section: "Tokens", page: tokensPage }],
   ["grants", { section: "Buckets", page: grantsPage }],

@@ -66,7 +66,8 @@ export function shell({ user, cluster }, section, content) {
         </button>
       </div>
       <nav aria-label="Main">
-        ${link("Files", "folder")} ${link("Search", "search")} ${link("Cluster", "cluster")}
+        ${link("Files", "folder")} ${link("Pins", "pin")} ${link("Search", "search")}
+        ${link("Cluster", "cluster")}
         <small>${isAdmin() ? "Administration" : "Settings"}</small>
         ${link("Buckets", "bucket")} ${isAdmin() ? link("Users", "user") : nothing}
         ${link("Tokens", "key")} ${isAdmin() ? link("Audit", "file") : nothing}

@@ -7,6 +7,8 @@ export const PAGE_ROWS = 100;
 const CSRF_HEADER = { "X-Shoal-CSRF": "1" };
 const UNREACHABLE =
   "The peer did not respond. Check your connection, or open the console on another peer.";
+/** A frozen peer or a dead link leaves a request open, and its page loading, indefinitely. */
+const READ_TIMEOUT_MS = 30_000;
 
 /** Dispatches `unauthorized` when the peer rejects the session. */
 export const apiEvents = new EventTarget();
@@ -69,12 +71,24 @@ function failure(status, problem) {
 /** @typedef {{ body?: object, headers?: Record<string, string>, signal?: AbortSignal }} Options */
 
 /**
+ * The timeout also covers reading the body.
+ * @param {AbortSignal} [signal]
+ */
+function withTimeout(signal) {
+  const timeout = new AbortController();
+  setTimeout(() => timeout.abort(new Error(UNREACHABLE)), READ_TIMEOUT_MS);
+  return signal ? AbortSignal.any([signal, timeout.signal]) : timeout.signal;
+}
+
+/**
  * Returns a successful response, or throws.
  * @param {string} method
  * @param {string} url
  * @param {Options} options
  */
 export async function send(method, url, { body, headers, signal } = {}) {
+  // A change gets no timeout, because aborting it would leave its outcome unknown.
+  if (method === "GET") signal = withTimeout(signal);
   const response = await fetch(url, {
     method,
     headers: { ...CSRF_HEADER, ...(body && { "Content-Type": "application/json" }), ...headers },
@@ -99,7 +113,17 @@ export async function send(method, url, { body, headers, signal } = {}) {
  */
 export async function request(method, url, options) {
   const response = await send(method, url, options);
-  return JSON.parse((await response.text()) || "null");
+  const text = await response.text().catch((cause) => {
+    options?.signal?.throwIfAborted();
+    throw new Error(UNREACHABLE, { cause });
+  });
+  try {
+    return JSON.parse(method === "GET" ? text : text || "null");
+  } catch (cause) {
+    throw new Error("The response is not valid JSON. Check any proxy in front of the peer.", {
+      cause,
+    });
+  }
 }
 
 /**

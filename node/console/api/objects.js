@@ -142,10 +142,20 @@ function change(name, expected, body) {
 
 /**
  * @param {StoredObject} object
- * @param {{ tags?: Tags, public?: boolean }} fields
+ * @param {{ tags: Tags }} fields
  */
 export function updateObject(object, fields) {
   return change(object, object, { op: "set", ...fields });
+}
+
+/**
+ * Unpublishing also removes the S3 ACL of every version, even if the file is deleted.
+ * @param {ObjectName} name
+ * @param {StoredObject | undefined} current
+ * @param {boolean} isPublic
+ */
+export function setObjectPublic(name, current, isPublic) {
+  return change(name, current, { op: "set", public: isPublic });
 }
 
 /**

@@ -59,12 +59,25 @@ export interface Bucket {
   owner: string;
   access: "read" | "write" | "manage";
   public: boolean;
+  public_read: boolean;
   scanning: boolean;
+  versioning: "native" | "unversioned" | "enabled" | "suspended";
+  object_lock: boolean;
+  default_retention: { mode: string; days: number } | null;
+  active_lifecycle_rules: number;
+  lifecycle?: LifecycleRule[];
   objects: number;
   bytes: number;
   keep_versions: number | null;
   quota_bytes: number | null;
   quota_objects: number | null;
+}
+
+export interface LifecycleRule {
+  id: string;
+  enabled: boolean;
+  scope: string;
+  actions: string[];
 }
 
 export interface ObjectName {
@@ -84,8 +97,22 @@ export interface StoredObject extends ObjectFields {
   cid: string | null;
   version: string;
   public: boolean;
+  public_bucket?: boolean;
+  public_read?: boolean;
+  public_cid?: boolean;
+  retention?: { mode: string; until: string };
+  legal_hold?: boolean;
   current: boolean;
   deleted: boolean;
+}
+
+export interface Pin {
+  cid: string;
+  size: number;
+  owner: string;
+  modified: string;
+  public: boolean;
+  public_cid?: boolean;
 }
 
 export type Listing = PageOf<"objects", StoredObject> & { prefixes: string[] };

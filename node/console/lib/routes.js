@@ -38,6 +38,11 @@ export function folderLink(bucket, prefix = "", owner = "") {
   return withQuery("#/folder", { bucket, prefix, owner });
 }
 
+/** @param {string} name */
+export function bucketLink(name) {
+  return withQuery("#/bucket", { name });
+}
+
 /** @param {import("../api/types.js").ObjectName} name */
 export function objectLink({ bucket, key }) {
   return withQuery("#/object", { bucket, key });

@@ -149,15 +149,23 @@ export function spinner() {
  * @param {(value: T) => unknown} view
  */
 export function loaded(resource, subject, view) {
-  if (resource.error) {
+  /** @param {unknown} error */
+  function failure(error) {
     const actions = [button("Try again", resource.reload, { disabled: resource.loading })];
-    if (resource.error instanceof ApiError && resource.error.status >= 500) {
+    if (error instanceof ApiError && error.status >= 500) {
       actions.push(html`<a href="#/cluster">Check the cluster's health</a>`);
     }
     return html`<div role="alert">
-      ${emptyState("warning", `Cannot load ${subject}`, errorText(resource.error), actions)}
+      ${emptyState("warning", `Cannot load ${subject}`, errorText(error), actions)}
     </div>`;
   }
+
+  if (resource.error) return failure(resource.error);
   if (resource.value === undefined) return spinner();
-  return html`<div aria-busy=${resource.loading}>${view(resource.value)}</div>`;
+  try {
+    return html`<div aria-busy=${resource.loading}>${view(resource.value)}</div>`;
+  } catch (error) {
+    // Otherwise nothing would be rendered, and the spinner would stay.
+    return failure(error);
+  }
 }

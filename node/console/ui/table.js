@@ -29,6 +29,8 @@ export function table(rows, keyOf, columns) {
       ({ title, kind, cell }) =>
         html`<td class=${kind ?? nothing} data-title=${title}>${cell(row)}</td>`,
     );
+  // Built now instead of during rendering, so that `loaded` can report an exception.
+  const rendered = rows.map((row) => ({ key: keyOf(row), content: cells(row) }));
   return html`<table>
     <thead>
       <tr>
@@ -37,11 +39,11 @@ export function table(rows, keyOf, columns) {
     </thead>
     <tbody>
       ${repeat(
-        rows,
-        keyOf,
-        (row) =>
+        rendered,
+        ({ key }) => key,
+        ({ content }) =>
           html`<tr>
-            ${cells(row)}
+            ${content}
           </tr>`,
       )}
     </tbody>

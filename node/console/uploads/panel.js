@@ -2,6 +2,7 @@
 
 import { bytes, count, date, number, visible } from "../lib/format.js";
 import { html, nothing, repeat } from "../lib/lit.js";
+import { modeOf } from "../lib/modes.js";
 import { redraw } from "../lib/view.js";
 import { button, iconButton, notice, userText } from "../ui/elements.js";
 import { icon } from "../ui/icons.js";
@@ -69,11 +70,12 @@ function progress(label, parts) {
 function conflictNotice() {
   const conflicts = uploadsIn("conflict");
   if (!conflicts.length) return nothing;
+  const effects = new Set(conflicts.map(({ settings }) => modeOf(settings).overwrite));
   return notice(
     "warn",
     html`<p>
-        ${count(conflicts.length, "file")} would be overwritten. A replacement starts private and
-        without tags.
+        ${count(conflicts.length, "file")} would be overwritten. ${[...effects].join(" ")} A
+        replacement has no tags, and is private unless its bucket is public.
       </p>
       <div class="actions">
         ${control("Replace all", conflicts, replace)} ${control("Skip all", conflicts, cancel)}

@@ -1,6 +1,7 @@
 // The upload queue. It outlives pages, so uploads continue while the user browses.
 
 import { ApiError, putFile } from "../api/client.js";
+import { NameCheck } from "../api/names.js";
 import { findObject, objectUrl, precondition } from "../api/objects.js";
 import { errorText } from "../lib/format.js";
 import { redraw } from "../lib/view.js";
@@ -16,6 +17,7 @@ const RETRY_DELAYS_MS = [500, 1500, 4000];
  * @typedef {object} Upload
  * @property {string} bucket
  * @property {string} key
+ * @property {import("../api/types.js").Bucket} settings The bucket's settings when the file was queued.
  * @property {File} file
  * @property {UploadState} state
  * @property {number} sentBytes
@@ -34,6 +36,7 @@ export const uploadEvents = new EventTarget();
 /** @type {Set<Upload>} */
 const waiting = new Set();
 let running = 0;
+let names = new NameCheck();
 
 /** @param {UploadState[]} states */
 export function uploadsIn(...states) {
@@ -45,13 +48,13 @@ export function unfinishedUploads() {
 }
 
 /**
- * @param {string} bucket
+ * @param {import("../api/types.js").Bucket} settings
  * @param {string} key
  * @param {File} file
  */
-export function enqueue(bucket, key, file) {
+export function enqueue(settings, key, file) {
   /** @type {Upload} */
-  const upload = { bucket, key, file, state: "queued", sentBytes: 0 };
+  const upload = { bucket: settings.name, key, settings, file, state: "queued", sentBytes: 0 };
   uploads.push(upload);
   waiting.add(upload);
   startWaiting();
@@ -116,7 +119,9 @@ async function run(upload) {
   if (upload.state === "done") uploadEvents.dispatchEvent(new Event("stored"));
   else upload.sentBytes = 0;
   startWaiting();
-  if (!running) uploadEvents.dispatchEvent(new Event("idle"));
+  if (running) return;
+  names = new NameCheck();
+  uploadEvents.dispatchEvent(new Event("idle"));
 }
 
 /**
@@ -150,6 +155,7 @@ async function send(upload, signal) {
   const existing = await findObject(upload, signal);
   upload.existing = existing;
   if (existing && existing.version !== upload.replaces?.version) return "conflict";
+  if (!existing) await names.file(upload, signal);
   await putFile(objectUrl(upload), upload.file, {
     headers: precondition(existing),
     signal,

@@ -1,7 +1,7 @@
 // Drives the console as a user does, by roles and labels.
 
 import { readFile } from "node:fs/promises";
-import { expect } from "@playwright/test";
+import { expect, test } from "@playwright/test";
 import axe from "axe-core";
 
 export class Console {
@@ -116,6 +116,19 @@ export class Console {
         );
     });
     expect.soft(findings).toEqual([]);
+  }
+
+  /** Checks the page at phone, tablet and desktop width, and saves a screenshot of each. */
+  async capture(name) {
+    for (const width of [390, 800, 1200, 1440]) {
+      await this.page.setViewportSize({ width, height: 900 });
+      await this.expectNoOverflow();
+      await this.page.screenshot({
+        path: test.info().outputPath(`${name}-${width}.png`),
+        caret: "initial",
+      });
+    }
+    await this.expectAccessible();
   }
 
   async expectNoOverflow() {

@@ -114,7 +114,9 @@ test("a key that browsers cannot address is refused, and can be renamed", async 
   const [response] = await once(request(cluster.url, options).end("dots"), "response");
   expect(response.resume().statusCode).toBe(201);
 
-  await ui.signIn("folder", { bucket: "dots" });
+  await ui.signIn("object", { bucket: "dots", key: ".." });
+  await expect(ui.page.getByRole("alert")).toContainText("Browsers cannot address");
+  await ui.open("folder", { bucket: "dots" });
   await ui.click("Delete ..");
   await ui.submit("Delete");
   await expect(ui.dialog).toContainText("Browsers cannot address");

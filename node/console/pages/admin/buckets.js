@@ -1,17 +1,20 @@
 // Bucket administration: owners, access, quotas and version retention.
 
-import { deleteBucket, listBuckets, setBucketPublic, updateBucket } from "../../api/objects.js";
+import { deleteBucket, listBuckets, updateBucket } from "../../api/objects.js";
 import { isAdmin } from "../../api/session.js";
 import { BYTE_UNITS, bytes, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
+import { modeOf, versionsKept } from "../../lib/modes.js";
 import { PagedResource } from "../../lib/resource.js";
-import { folderLink, grantsLink } from "../../lib/routes.js";
+import { bucketLink, folderLink, grantsLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { iconButton, loaded, pageHeader, usageBar } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
-import { newBucketButton, noBuckets, publicBadge } from "../files/buckets.js";
+import { bucketBadges, isBucketPublic, ruleBadges } from "../files/badges.js";
+import { newBucketButton, noBuckets } from "../files/buckets.js";
+import { publishAction, publishDialog } from "./bucket.js";
 
 /** @import { Bucket, BucketSettings } from "../../api/types.js" */
 
@@ -26,7 +29,7 @@ export function bucketsPage(_params, signal) {
       iconButton("user", `Access to ${bucket.name}`, () =>
         location.assign(grantsLink({ bucket: bucket.name })),
       ),
-      iconButton("globe", `${bucket.public ? "Unpublish" : "Publish"} ${bucket.name}`, () =>
+      iconButton("globe", `${publishAction(bucket)} ${bucket.name}`, () =>
         publishDialog(bucket).then(pages.reload),
       ),
       iconButton("edit", `Edit ${bucket.name}`, () => settingsDialog(bucket).then(pages.reload)),
@@ -42,7 +45,18 @@ export function bucketsPage(_params, signal) {
       cell: ({ name }) =>
         html`<div class="entry">${icon("bucket")}<a href=${folderLink(name)}>${name}</a></div>`,
     },
-    { title: "Visibility", cell: (bucket) => (bucket.public ? publicBadge(bucket) : "Private") },
+    {
+      title: "Visibility",
+      cell: (bucket) =>
+        isBucketPublic(bucket) ? html`<div class="tags">${bucketBadges(bucket)}</div>` : "Private",
+    },
+    {
+      title: "Mode",
+      cell: (bucket) =>
+        html`<div class="tags">
+          <a href=${bucketLink(bucket.name)}>${modeOf(bucket).label}</a>${ruleBadges(bucket)}
+        </div>`,
+    },
     { title: "Owner", cell: (bucket) => bucket.owner },
     {
       title: "Size",
@@ -54,12 +68,12 @@ export function bucketsPage(_params, signal) {
       kind: "number",
       cell: (bucket) => usage(bucket.objects, bucket.quota_objects, number),
     },
-    { title: "Versions kept", kind: "number", cell: (bucket) => bucket.keep_versions ?? "All" },
+    { title: "Versions kept", kind: "number", cell: versionsKept },
     { title: "Actions", kind: "controls", cell: controls },
   ];
 
   return () => html`
-    ${pageHeader("Buckets", "Owners, access, visibility, quotas and version retention. Sizes include old versions.", newBucketButton(pages.reload))}
+    ${pageHeader("Buckets", "Sizes include older versions. A private bucket can hold files that are public individually.", newBucketButton(pages.reload))}
     <div class="card">
       ${loaded(pages, "buckets", ({ buckets }) => (buckets.length ? table(buckets, ({ name }) => name, columns) : noBuckets()))}
       ${pager(pages)}
@@ -109,22 +123,27 @@ function parseLimit(text, unit = 1) {
 
 /** @param {Bucket} bucket */
 function settingsDialog(bucket) {
+  const isUnversioned = bucket.versioning === "unversioned";
   return formDialog({
     title: `Edit ${bucket.name}`,
     action: "Save",
     body: () => [
       isAdmin() ? adminFields(bucket) : nothing,
-      field("Versions to keep", "versions", {
-        type: "number",
-        optional: true,
-        placeholder: "All",
-        value: bucket.keep_versions,
-        hint: "Older versions of a file are deleted permanently when it is next written.",
-      }),
+      isUnversioned
+        ? html`<p class="muted">
+            This bucket is unversioned, so it keeps only the current version of each file.
+          </p>`
+        : field("Versions to keep", "versions", {
+            type: "number",
+            optional: true,
+            placeholder: "All",
+            value: bucket.keep_versions,
+            hint: "When a file is next written, its versions beyond this number are deleted permanently.",
+          }),
     ],
     submit(value) {
       /** @type {BucketSettings} */
-      const settings = { keep_versions: parseLimit(value("versions")) };
+      const settings = isUnversioned ? {} : { keep_versions: parseLimit(value("versions")) };
       if (isAdmin()) {
         settings.owner = value("owner").trim();
         settings.quota_bytes = parseLimit(value("size"), 1024 ** Number(value("power")));
@@ -136,30 +155,13 @@ function settingsDialog(bucket) {
 }
 
 /** @param {Bucket} bucket */
-function publishDialog(bucket) {
-  const action = bucket.public ? "Unpublish" : "Publish";
-  const effect = bucket.public
-    ? "Its public links will stop working. Files that were published individually stay public, and copies that others have made are not affected."
-    : "Anyone who can reach this cluster will be able to download every file in it, including later uploads. Other clusters will see their names and tags.";
-  return formDialog({
-    title: `${action} bucket`,
-    action,
-    danger: true,
-    body: () => html`<p>${action} <b>${bucket.name}</b>? ${effect}</p>`,
-    submit: () => setBucketPublic(bucket.name, !bucket.public),
-  });
-}
-
-/** @param {Bucket} bucket */
-function deleteDialog({ name }) {
+function deleteDialog(bucket) {
+  const { name } = bucket;
   return formDialog({
     title: "Delete bucket",
     action: "Delete",
     danger: true,
-    body: () =>
-      html`<p>
-        Delete <b>${name}</b>? It must be empty. Deleted files count until their grace period ends.
-      </p>`,
+    body: () => html`<p>Delete <b>${name}</b>? It must be empty. ${modeOf(bucket).emptiness}</p>`,
     submit: () => deleteBucket(name),
   });
 }

@@ -58,7 +58,7 @@ export function grantsPage(params, signal) {
 
   const title = scope.bucket
     ? `Access to ${scope.bucket}`
-    : `Grants of ${scope.user || "this user"}`;
+    : `Grants for ${scope.user || "this user"}`;
   return () => html`
     ${pageHeader(userText(title), "Owners and administrators have full access. Unrestricted users can read every bucket.", create)}
     <div class="card">${loaded(grants, "grants", content)}</div>
@@ -68,7 +68,7 @@ export function grantsPage(params, signal) {
 /** @param {{ bucket: string, user: string, access?: Grant["access"] }} known Empty names are asked for. */
 function grantDialog({ bucket, user, access }) {
   return formDialog({
-    title: access ? `Access of ${user} to ${bucket}` : "New grant",
+    title: access ? `Change ${user}'s access to ${bucket}` : "New grant",
     action: "Save",
     body: () => [
       bucket ? "" : field("Bucket", "bucket"),
@@ -88,8 +88,7 @@ function revokeDialog({ bucket, user }) {
     danger: true,
     body: () =>
       html`<p>
-        Revoke the grant of <b>${user}</b> on <b>${bucket}</b>? Files that they wrote stay in the
-        bucket.
+        Revoke <b>${user}</b>'s grant on <b>${bucket}</b>? Files that they wrote stay in the bucket.
       </p>`,
     submit: () => revokeGrant(bucket, user),
   });

@@ -95,7 +95,8 @@ export function clusterPage(_params, signal) {
         ),
       );
     }
-    return [parts, feed.latest ? content(feed.latest) : spinner()];
+    if (feed.latest) return [parts, content(feed.latest)];
+    return [parts, feed.disconnected ? nothing : spinner()];
   };
 }
 

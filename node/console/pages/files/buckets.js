@@ -11,6 +11,7 @@ import { badge, button, emptyState, loaded, pageHeader } from "../../ui/elements
 import { field } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager } from "../../ui/table.js";
+import { bucketBadges } from "./badges.js";
 
 /** @type {import("../../lib/routes.js").Page} */
 export function filesPage(_params, signal) {
@@ -31,15 +32,11 @@ function tile(bucket) {
       <strong>${bucket.name}</strong>
       <small>${count(bucket.objects, "file")} · ${bytes(bucket.bytes)}</small>
       <small>Owned by ${bucket.owner}</small>
+      <div class="tags">
+        ${bucketBadges(bucket)} ${canWrite(bucket) ? nothing : badge("Read-only")}
+      </div>
     </div>
-    ${publicBadge(bucket)} ${canWrite(bucket) ? nothing : badge("Read-only")}
   </a>`;
-}
-
-/** @param {import("../../api/types.js").Bucket} bucket */
-export function publicBadge(bucket) {
-  if (!bucket.public) return nothing;
-  return badge(bucket.scanning ? "Public, updating the catalog" : "Public", "info");
 }
 
 export function noBuckets() {

@@ -1,8 +1,12 @@
 // Creating, renaming and deleting files and folders.
 
-import { deleteObject, findObject, moveObject, walkObjects } from "../../api/objects.js";
+import { getSettings } from "../../api/cluster.js";
+import { NameCheck } from "../../api/names.js";
+import { deleteObject, findObject, getBucket, moveObject, walkObjects } from "../../api/objects.js";
 import { bytes, count, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
+import { modeOf } from "../../lib/modes.js";
+import { Resource } from "../../lib/resource.js";
 import { folderLink } from "../../lib/routes.js";
 import { redraw } from "../../lib/view.js";
 import { formDialog } from "../../ui/dialog.js";
@@ -10,8 +14,11 @@ import { userText } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 import { toast } from "../../ui/toast.js";
 
-/** @import { ObjectName, StoredObject } from "../../api/types.js" */
+/** @import { Bucket, ObjectName, StoredObject } from "../../api/types.js" */
 /** @import { Entry, Folder } from "./entries.js" */
+
+/** From this feature level, a rename carries the version history. */
+const HISTORY_LEVEL = 3;
 
 /** @param {string} path */
 function asPrefix(path) {
@@ -28,19 +35,26 @@ export function newFolderDialog(bucket, prefix) {
     action: "Create",
     body: () =>
       field("Name", "name", { hint: "The folder is saved when you upload its first file." }),
-    submit: (value) => location.assign(folderLink(bucket, asPrefix(prefix + value("name")))),
+    async submit(value, signal) {
+      const path = prefix + asPrefix(value("name"));
+      await new NameCheck().folder(bucket, path, signal);
+      location.assign(folderLink(bucket, path));
+    },
   });
 }
 
 /**
  * Returns the object that the user agreed to replace, or nothing if the name is free.
- * Throws if the user declines.
+ * Throws if the name is not allowed or the user declines.
  * @param {ObjectName} name
  * @param {AbortSignal} signal
+ * @param {string} [moved] The current key of a file that is being renamed.
  */
-export async function confirmOverwrite(name, signal) {
+export async function confirmTarget(name, signal, moved) {
+  await new NameCheck().file(name, signal, moved);
   const existing = await findObject(name, signal);
   if (!existing) return undefined;
+  const { overwrite } = modeOf(await getBucket(name.bucket, signal));
   const agreed = await formDialog({
     title: "Replace file",
     action: "Replace",
@@ -48,7 +62,7 @@ export async function confirmOverwrite(name, signal) {
     body: () =>
       html`<p>
         <b>${userText(name.key)}</b> already exists (${bytes(existing.size)}, modified
-        ${date(existing.modified)}). Replace it?
+        ${date(existing.modified)}). Replace it? ${overwrite}
       </p>`,
   });
   if (!agreed) throw new Error(`${name.key} already exists. Choose another name.`);
@@ -56,19 +70,50 @@ export async function confirmOverwrite(name, signal) {
 }
 
 /**
+ * Shows a rename dialog that also says what happens to older versions.
+ * @param {Bucket} bucket
+ * @param {import("../../ui/dialog.js").FormDialog} options
+ */
+async function dialogWithHistoryNote({ versioning, object_lock }, options) {
+  if (versioning === "unversioned") return formDialog(options);
+  const closed = new AbortController();
+  const settings = new Resource(closed.signal, getSettings);
+  function note() {
+    if (!settings.value) return "";
+    if (settings.value.feature_level >= HISTORY_LEVEL) {
+      const locked = object_lock
+        ? " If a version is locked, the history stays under the old name."
+        : "";
+      return `A file's whole version history moves with it.${locked}`;
+    }
+    const fate =
+      versioning === "native" ? "are removed after the grace period" : "stay under the old name";
+    return `Until the cluster is at feature level ${HISTORY_LEVEL}, only a file's current version moves. Older versions ${fate}.`;
+  }
+  const body = () => [options.body(), html`<p class="muted">${note()}</p>`];
+  return formDialog({ ...options, body }).finally(() => closed.abort());
+}
+
+/**
  * @param {StoredObject} object
+ * @param {Bucket} bucket
  * @param {(name: ObjectName) => unknown} onRenamed
  */
-export function renameDialog(object, onRenamed) {
-  const hint = `Use slashes to move it to another folder.${object.public ? " Its public link will change." : ""}`;
-  return formDialog({
+export function renameDialog(object, bucket, onRenamed) {
+  const hasLink = object.public || object.public_bucket;
+  const hint = [
+    "Use slashes to move it to another folder.",
+    hasLink ? " Its public link will change." : "",
+    object.public_read ? " It will lose its S3 public-read ACL." : "",
+  ].join("");
+  return dialogWithHistoryNote(bucket, {
     title: "Rename file",
     action: "Rename",
     body: () => field("New path", "key", { value: object.key, hint }),
     async submit(value, signal) {
       const to = { bucket: object.bucket, key: value("key") };
       if (to.key === object.key) return;
-      await moveObject(object, to, await confirmOverwrite(to, signal));
+      await moveObject(object, to, await confirmTarget(to, signal, object.key));
       toast(`Renamed to ${to.key}`);
       onRenamed(to);
     },
@@ -125,11 +170,14 @@ function describe(entry) {
     <b>${userText(entry.prefix)}</b> ${entry.owner && `owned by ${entry.owner}`}`;
 }
 
-/** @param {Folder} folder */
-export function renameFolderDialog(folder) {
+/**
+ * @param {Folder} folder
+ * @param {Bucket} settings
+ */
+export function renameFolderDialog(folder, settings) {
   const { bucket, prefix } = folder;
   const batch = new Batch("Moved");
-  return formDialog({
+  return dialogWithHistoryNote(settings, {
     title: "Rename folder",
     action: "Rename",
     body: () =>
@@ -140,6 +188,8 @@ export function renameFolderDialog(folder) {
     async submit(value, signal) {
       const target = asPrefix(value("path"));
       if (target === prefix) return;
+      const names = new NameCheck();
+      await names.folder(bucket, target, signal);
       await batch.run([folder], signal, async (object) => {
         const to = { bucket, key: target + object.key.slice(prefix.length) };
         // The listing would return such a file again, and it would be moved twice.
@@ -149,14 +199,19 @@ export function renameFolderDialog(folder) {
         if (await findObject(to, signal)) {
           throw new Error(`${to.key} already exists. Rename or delete it, then try again.`);
         }
+        // An empty object whose key ends with a slash only marks a folder.
+        if (object.size || !to.key.endsWith("/")) await names.file(to, signal, object.key);
         await moveObject(object, to);
       });
     },
   });
 }
 
-/** @param {Entry[]} entries */
-export function deleteDialog(entries) {
+/**
+ * @param {Entry[]} entries
+ * @param {Bucket} bucket
+ */
+export function deleteDialog(entries, bucket) {
   const batch = new Batch("Deleted");
   return formDialog({
     title: `Delete ${count(entries.length, "item")}`,
@@ -167,7 +222,7 @@ export function deleteDialog(entries) {
           ${entries.slice(0, 5).map((entry) => html`<li>${describe(entry)}</li>`)}
           ${entries.length > 5 ? html`<li>and ${entries.length - 5} more</li>` : nothing}
         </ul>
-        <p>All versions are removed permanently after the cluster's grace period.</p>
+        <p>${modeOf(bucket).remove}</p>
         ${batch.view()}`,
     submit: (_value, signal) => batch.run(entries, signal, deleteObject),
   });

@@ -1,17 +1,19 @@
 // The table of files and subfolders.
 
 import { isTree, objectUrl } from "../../api/objects.js";
+import { canWrite } from "../../api/session.js";
 import { bytes, date, visible } from "../../lib/format.js";
 import { html, live, nothing } from "../../lib/lit.js";
 import { folderLink, objectLink } from "../../lib/routes.js";
 import { withInput } from "../../lib/view.js";
 import { download } from "../../ui/download.js";
-import { badge, iconButton, userText } from "../../ui/elements.js";
+import { iconButton, userText } from "../../ui/elements.js";
 import { fileIcon, icon } from "../../ui/icons.js";
 import { table } from "../../ui/table.js";
+import { objectBadges } from "./badges.js";
 import { deleteDialog, renameDialog, renameFolderDialog } from "./dialogs.js";
 
-/** @import { Listing, StoredObject } from "../../api/types.js" */
+/** @import { Bucket, Listing, StoredObject } from "../../api/types.js" */
 
 /**
  * The files below a prefix. With an owner filter, only that owner's files are part of it.
@@ -39,9 +41,10 @@ export function entryId(entry) {
 
 /**
  * @param {Entry[]} entries
- * @param {{ prefix: string, writable: boolean, selection: Set<string>, reload: () => unknown }} folder
+ * @param {{ prefix: string, bucket: Bucket, selection: Set<string>, reload: () => unknown }} folder
  */
-export function entryTable(entries, { prefix, writable, selection, reload }) {
+export function entryTable(entries, { prefix, bucket, selection, reload }) {
+  const writable = canWrite(bucket);
   /** @param {Entry} entry */
   const nameOf = (entry) =>
     ("key" in entry ? entry.key : entry.prefix).slice(prefix.length) || "(no name)";
@@ -68,8 +71,10 @@ export function entryTable(entries, { prefix, writable, selection, reload }) {
   function link(entry) {
     return html`<div class="entry">
       ${"key" in entry ? fileIcon(entry.content_type) : icon("folder")}
-      <a href=${entryId(entry)}>${userText(nameOf(entry))}</a>
-      ${"key" in entry && entry.public ? badge("Public", "info") : nothing}
+      <div class="tags">
+        <a href=${entryId(entry)}>${userText(nameOf(entry))}</a>
+        ${"key" in entry ? objectBadges(entry) : nothing}
+      </div>
     </div>`;
   }
 
@@ -83,10 +88,12 @@ export function entryTable(entries, { prefix, writable, selection, reload }) {
     }
     if (writable) {
       const rename = () =>
-        "key" in entry ? renameDialog(entry, reload) : renameFolderDialog(entry).then(reload);
+        "key" in entry
+          ? renameDialog(entry, bucket, reload)
+          : renameFolderDialog(entry, bucket).then(reload);
       buttons.push(
         iconButton("edit", `Rename ${name}`, rename),
-        iconButton("trash", `Delete ${name}`, () => deleteDialog([entry]).then(reload)),
+        iconButton("trash", `Delete ${name}`, () => deleteDialog([entry], bucket).then(reload)),
       );
     }
     return buttons;

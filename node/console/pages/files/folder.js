@@ -1,10 +1,11 @@
 // One folder of a bucket, a page at a time.
 
-import { listObjects } from "../../api/objects.js";
+import { getBucket, listObjects } from "../../api/objects.js";
+import { canWrite } from "../../api/session.js";
 import { baseName } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
-import { saveQuery } from "../../lib/routes.js";
+import { bucketLink, saveQuery } from "../../lib/routes.js";
 import { debounce, every, withInput } from "../../lib/view.js";
 import {
   badge,
@@ -18,9 +19,10 @@ import {
 import { pager } from "../../ui/table.js";
 import { enqueue, uploadEvents } from "../../uploads/queue.js";
 import { acceptDrops, pick } from "../../uploads/sources.js";
+import { bucketBadges, ruleBadges } from "./badges.js";
 import { deleteDialog, newFolderDialog } from "./dialogs.js";
 import { entriesOf, entryId, entryTable } from "./entries.js";
-import { breadcrumbs, bucketAccess } from "./location.js";
+import { breadcrumbs } from "./location.js";
 
 const DROP_HINT = html`<small class="drop-hint">Drop files or folders here to upload them.</small>`;
 
@@ -35,17 +37,17 @@ export function folderPage(params, signal) {
   const pages = new PagedResource(signal, async (after, signal) => {
     const owner = filters.owner.trim();
     const query = { prefix: prefix + filters.name, delimiter: "/", owner, after };
-    const [listing, access] = await Promise.all([
+    const [listing, settings] = await Promise.all([
       listObjects(bucket, query, signal),
-      bucketAccess(bucket, signal),
+      getBucket(bucket, signal),
     ]);
-    return { entries: entriesOf(listing, bucket, owner), next: listing.next, ...access };
+    return { entries: entriesOf(listing, bucket, owner), next: listing.next, settings };
   });
   reloadDuringUploads(pages, signal);
 
   /** @type {import("../../uploads/sources.js").OnFile} */
-  const upload = (path, file) => enqueue(bucket, prefix + path, file);
-  const canUpload = () => pages.value?.writable ?? false;
+  const upload = (path, file) => pages.value && enqueue(pages.value.settings, prefix + path, file);
+  const canUpload = () => pages.value !== undefined && canWrite(pages.value.settings);
   const isDragging = acceptDrops(signal, canUpload, upload);
 
   const applyFilters = debounce(200, signal, () => {
@@ -81,13 +83,24 @@ export function folderPage(params, signal) {
     ];
   }
 
-  const visibility = () => (pages.value?.inPublicBucket ? badge("Public bucket", "info") : nothing);
+  function bucketSummary() {
+    if (!pages.value) return nothing;
+    const { settings } = pages.value;
+    const open = () => location.assign(bucketLink(bucket));
+    return [
+      bucketBadges(settings),
+      ruleBadges(settings),
+      iconButton("bucket", "Bucket details", open),
+    ];
+  }
 
   function deleteSelected() {
-    const selected = pages.value?.entries.filter((entry) => selection.has(entryId(entry)));
-    if (!selected?.length) return nothing;
+    if (!pages.value) return nothing;
+    const { entries, settings } = pages.value;
+    const selected = entries.filter((entry) => selection.has(entryId(entry)));
+    if (!selected.length) return nothing;
     const open = async () => {
-      if (await deleteDialog(selected)) selection.clear();
+      if (await deleteDialog(selected, settings)) selection.clear();
       await pages.reload();
     };
     return button(`Delete ${selected.length} selected`, open, { style: "danger" });
@@ -103,12 +116,12 @@ export function folderPage(params, signal) {
     }
     const hint = canUpload()
       ? "Drop files or folders here to upload them."
-      : "Only the bucket's owner and administrators can upload here.";
+      : "To upload here, ask the bucket's owner for write access.";
     return emptyState("folder", pages.page > 1 ? "No more files" : "This folder is empty", hint);
   }
 
   return () => html`
-    ${pageHeader(userText(baseName(prefix) || bucket), breadcrumbs(bucket, prefix, filters.owner), [visibility(), actions()])}
+    ${pageHeader(userText(baseName(prefix) || bucket), breadcrumbs(bucket, prefix, filters.owner), [bucketSummary(), actions()])}
     <div class="card files">
       <div class="toolbar">
         ${filter("name", "Name starts with")} ${filter("owner", "Owner")}
@@ -116,7 +129,7 @@ export function folderPage(params, signal) {
           ${deleteSelected()} ${iconButton("refresh", "Refresh", pages.reload)}
         </div>
       </div>
-      ${loaded(pages, "this folder", ({ entries, writable }) => (entries.length ? entryTable(entries, { prefix, writable, selection, reload: pages.reload }) : empty()))}
+      ${loaded(pages, "this folder", ({ entries, settings }) => (entries.length ? entryTable(entries, { prefix, bucket: settings, selection, reload: pages.reload }) : empty()))}
       ${pager(pages)}
     </div>
     ${canUpload() && pages.value?.entries.length ? DROP_HINT : nothing}

@@ -1,7 +1,5 @@
-// What the folder and file pages share: the path to them, and who may write or read there.
+// The path to a folder or a file, as links.
 
-import { getBucket } from "../../api/objects.js";
-import { canWrite } from "../../api/session.js";
 import { html } from "../../lib/lit.js";
 import { folderLink } from "../../lib/routes.js";
 import { userText } from "../../ui/elements.js";
@@ -26,13 +24,4 @@ export function breadcrumbs(bucket, path, owner = "") {
       ${folders}
     </ol>
   </nav>`;
-}
-
-/**
- * @param {string} name
- * @param {AbortSignal} signal
- */
-export async function bucketAccess(name, signal) {
-  const bucket = await getBucket(name, signal);
-  return { writable: canWrite(bucket), inPublicBucket: bucket.public };
 }

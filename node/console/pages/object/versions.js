@@ -3,32 +3,45 @@
 import { deleteVersion, objectUrl, restoreVersion } from "../../api/objects.js";
 import { bytes, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
+import { modeOf } from "../../lib/modes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { download } from "../../ui/download.js";
 import { badge, button, iconButton } from "../../ui/elements.js";
 import { table } from "../../ui/table.js";
+import { isRetained, objectBadges } from "../files/badges.js";
 
-/** @import { StoredObject } from "../../api/types.js" */
+/** @import { Bucket, StoredObject } from "../../api/types.js" */
+
+/** @type {import("../../ui/table.js").Column<StoredObject>} */
+const RETENTION = {
+  title: "Retained until",
+  cell: ({ retention }) => (retention ? `${date(retention.until)} (${retention.mode})` : nothing),
+};
 
 /**
  * @param {StoredObject[]} versions
  * @param {StoredObject | undefined} current
+ * @param {Bucket} bucket
  * @param {import("./page.js").Editing} editing
  */
-export function versionTable(versions, current, { writable, reload }) {
+export function versionTable(versions, current, bucket, { writable, reload }) {
   /** @param {StoredObject} object */
   function controls(object) {
-    if (object.deleted) return nothing;
     const { key, version } = object;
+    const remove = iconButton("trash", `Delete version ${version}`, () =>
+      deleteVersionDialog(object).then(reload),
+    );
+    // Only a native bucket removes its delete markers by itself.
+    if (object.deleted) return writable && bucket.versioning !== "native" ? remove : nothing;
     const save = iconButton("download", `Download version ${version}`, () =>
       download(key, (download) => objectUrl(object, { download, version })),
     );
     if (!writable || object.current) return save;
     return [
-      button("Restore", () => restoreDialog(object, current).then(reload), { style: "small" }),
-      iconButton("trash", `Delete version ${version}`, () =>
-        deleteVersionDialog(object).then(reload),
-      ),
+      button("Restore", () => restoreDialog(object, current, bucket).then(reload), {
+        style: "small",
+      }),
+      object.legal_hold || isRetained(object) ? nothing : remove,
       save,
     ];
   }
@@ -40,6 +53,7 @@ export function versionTable(versions, current, { writable, reload }) {
       kind: "number",
       cell: (object) => (object.deleted ? nothing : bytes(object.size)),
     },
+    ...(versions.some(({ retention }) => retention) ? [RETENTION] : []),
     { title: "Owner", cell: (object) => object.owner },
     { title: "Written", cell: (object) => date(object.modified) },
     { title: "Actions", kind: "controls", cell: controls },
@@ -47,25 +61,28 @@ export function versionTable(versions, current, { writable, reload }) {
 }
 
 /** @param {StoredObject} object */
-function label({ version, current, deleted }) {
-  return html`<div class="entry">
-    ${version} ${current ? badge("Current", "good") : nothing}
-    ${deleted ? badge("Delete marker") : nothing}
+function label(object) {
+  return html`<div class="tags">
+    ${object.version} ${object.current ? badge("Current", "good") : nothing}
+    ${object.deleted ? badge("Delete marker") : nothing} ${objectBadges(object)}
   </div>`;
 }
 
 /**
  * @param {StoredObject} old
  * @param {StoredObject | undefined} current
+ * @param {Bucket} bucket
  */
-function restoreDialog(old, current) {
+function restoreDialog(old, current, bucket) {
+  const becomesPrivate = !bucket.public && (current?.public || current?.public_read);
   return formDialog({
     title: `Restore version ${old.version}`,
     action: "Restore",
     body: () =>
       html`<p>
         The content and tags from ${date(old.modified)} become the current version.
-        ${current?.public ? "The file will be private until you publish it again, unless its bucket is public." : nothing}
+        ${current ? modeOf(bucket).overwrite : nothing}
+        ${becomesPrivate ? "The file will be private until you publish it again." : nothing}
       </p>`,
     submit: () => restoreVersion(old, current),
   });
@@ -80,6 +97,7 @@ function deleteVersionDialog(object) {
     body: () =>
       html`<p>
         The version from ${date(object.modified)} will be deleted. This cannot be undone.
+        ${object.deleted ? "If this delete marker is the newest version, the version before it becomes current." : nothing}
       </p>`,
     submit: () => deleteVersion(object),
   });

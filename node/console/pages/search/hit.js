@@ -13,7 +13,7 @@ import { badge, button, iconButton, userText } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 import { fileIcon } from "../../ui/icons.js";
 import { toast } from "../../ui/toast.js";
-import { confirmOverwrite } from "../files/dialogs.js";
+import { confirmTarget } from "../files/dialogs.js";
 
 /** @import { Hit, Mark } from "../../api/types.js" */
 
@@ -102,7 +102,7 @@ async function importDialog(hit) {
         ${field("Path", "key", { value: hit.key })}`,
     async submit(value, signal) {
       const to = { bucket: value("bucket").trim(), key: value("key") };
-      await importHit(hit, to, await confirmOverwrite(to, signal), signal);
+      await importHit(hit, to, await confirmTarget(to, signal), signal);
       toast(`Imported as ${to.bucket}/${to.key}`);
     },
   });

@@ -51,7 +51,7 @@ export function searchPage(params, signal) {
   }
 
   function clusterOptions() {
-    const known = catalogs.value ? [catalogs.value.own, ...catalogs.value.clusters] : [];
+    const known = catalogs.value?.own ? [catalogs.value.own, ...catalogs.value.clusters] : [];
     return known.map(
       ({ id, name }) =>
         html`<option value=${id} .selected=${id === query.cluster}>${visible(name)}</option>`,

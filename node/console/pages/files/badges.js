@@ -1,0 +1,51 @@
+// Badges that say who can read a bucket or a version, and what protects it.
+
+import { count } from "../../lib/format.js";
+import { nothing } from "../../lib/lit.js";
+import { badge } from "../../ui/elements.js";
+
+/** @import { Bucket, StoredObject } from "../../api/types.js" */
+
+/** @param {Bucket} bucket */
+export function isBucketPublic(bucket) {
+  return bucket.public || bucket.public_read;
+}
+
+/** @param {Bucket} bucket */
+export function bucketBadges(bucket) {
+  const published = bucket.scanning ? "Public, updating the catalog" : "Public bucket";
+  return [
+    bucket.public ? badge(published, "info") : nothing,
+    bucket.public_read ? badge("Public listing (S3)", "info") : nothing,
+  ];
+}
+
+/** @param {Bucket} bucket */
+export function ruleBadges({ object_lock, active_lifecycle_rules: rules }) {
+  return [
+    object_lock ? badge("Object lock") : nothing,
+    rules ? badge(count(rules, "lifecycle rule"), "warn") : nothing,
+  ];
+}
+
+/**
+ * Whether a retention period is in force, by this browser's clock.
+ * @param {StoredObject} object
+ */
+export function isRetained({ retention }) {
+  // A date that cannot be parsed lies too far ahead.
+  return retention !== undefined && !(Date.parse(retention.until) <= Date.now());
+}
+
+/** @param {StoredObject} object */
+export function objectBadges(object) {
+  // An older version keeps its `public` field, but is no longer served.
+  const isPublished = (object.public && object.current) || object.public_bucket;
+  return [
+    isPublished ? badge("Public", "info") : nothing,
+    object.public_read ? badge("Public (S3)", "info") : nothing,
+    object.public_cid && !isPublished ? badge("Public by CID", "info") : nothing,
+    isRetained(object) ? badge("Retained", "warn") : nothing,
+    object.legal_hold ? badge("Legal hold", "warn") : nothing,
+  ];
+}

@@ -1,0 +1,104 @@
+// Who can read a file without signing in, and the control that changes it.
+
+import { isTree, publicUrl, setObjectPublic } from "../../api/objects.js";
+import { html, nothing } from "../../lib/lit.js";
+import { bucketLink } from "../../lib/routes.js";
+import { formDialog } from "../../ui/dialog.js";
+import { button, card } from "../../ui/elements.js";
+import { copyField } from "../../ui/forms.js";
+
+/** @import { Bucket, ObjectName, StoredObject } from "../../api/types.js" */
+
+/**
+ * @param {{ name: ObjectName, current?: StoredObject, versions: StoredObject[], bucket: Bucket }} file
+ * @param {import("./page.js").Editing} editing
+ */
+export function sharingCard({ name, current, versions, bucket }, { writable, reload }) {
+  const hasPublicHistory = versions.some((version) => !version.current && version.public_read);
+  if (!current && !hasPublicHistory) return nothing;
+  const hasAcl = current?.public_read || hasPublicHistory;
+  const isPublic = Boolean(current?.public || hasAcl);
+  const action = isPublic ? "Unpublish" : "Publish";
+  const effects = isPublic
+    ? [
+        current?.public ? "The public link will stop working. " : "",
+        hasAcl ? "The S3 public-read ACL will be removed from every version. " : "",
+        "Copies that others have made are not affected.",
+      ]
+    : "Anyone who can reach this cluster will be able to download this file. Other clusters will see its name and tags.";
+  const toggle = () =>
+    formDialog({
+      title: `${action} file`,
+      action,
+      danger: isPublic,
+      body: () => html`<p>${effects}</p>`,
+      submit: () => setObjectPublic(name, current, !isPublic),
+    }).then(reload);
+
+  const statements = current ? publicAccess(current, bucket) : [];
+  if (hasPublicHistory) {
+    statements.push(note("Anyone can download the older versions that are marked Public (S3)."));
+  }
+  if (!statements.length) statements.push(note("Private. Only signed-in users can read it."));
+  if (bucket.public_read) {
+    statements.push(
+      note(
+        html`Anyone can see its name, because ${settings(bucket, "the bucket's S3 listing")} is
+        public.`,
+      ),
+    );
+  }
+  return card(
+    "Sharing",
+    html`<div class="padded stack">${statements}</div>`,
+    writable && !bucket.public ? button(action, toggle, { style: "small" }) : nothing,
+  );
+}
+
+/** @param {unknown} text */
+function note(text) {
+  return html`<p class="muted">${text}</p>`;
+}
+
+/**
+ * @param {Bucket} bucket
+ * @param {string} label
+ */
+function settings({ name }, label) {
+  return html`<a href=${bucketLink(name)}>${label}</a>`;
+}
+
+/**
+ * Returns a statement for each way in which the current version is public.
+ * @param {StoredObject} object
+ * @param {Bucket} bucket
+ */
+function publicAccess(object, bucket) {
+  /** @type {unknown[]} */
+  const statements = [];
+  if (object.public || bucket.public) {
+    const reason = bucket.public
+      ? html`Public, like every file in ${settings(bucket, "this bucket")}.`
+      : "Public.";
+    if (isTree(object)) {
+      statements.push(note([reason, " Other clusters can find and import it."]));
+    } else {
+      statements.push(
+        note([reason, " This link works without signing in."]),
+        copyField("Public link", publicUrl(object)),
+      );
+    }
+  } else if (object.public_cid) {
+    statements.push(
+      note(
+        "Anyone can download the content by its CID, because another file or pin with the same content is published.",
+      ),
+    );
+  }
+  if (object.public_read) {
+    statements.push(
+      note("Public over S3. Anyone can download it, because it has the public-read ACL."),
+    );
+  }
+  return statements;
+}
