@@ -1,8 +1,7 @@
-//! Points in time, as plain values.
+//! Monotonic and wall-clock timestamps as plain values. The `node` crate's `Env` reads the clocks.
 //!
-//! [`Instant`] counts from an origin that each peer chooses for itself (its start), so it never
-//! crosses the wire; [`WallTime`] does. Durations are [`core::time::Duration`].
-//! Never: reads a clock. The `node` crate's `Env` does, and passes the result in.
+//! [`Instant`] counts from the peer's own start, so only [`WallTime`] is sent between peers.
+//! Durations are [`core::time::Duration`].
 
 use core::time::Duration;
 
@@ -34,7 +33,7 @@ impl Instant {
         self.0
     }
 
-    /// Returns this point plus `by`, saturating at the end of time.
+    /// Adds `by`, saturating on overflow.
     #[must_use]
     pub fn after(self, by: Duration) -> Self {
         Self(self.0.saturating_add(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)))
@@ -47,9 +46,11 @@ impl Instant {
     }
 }
 
-/// A point in civil time, in milliseconds since the Unix epoch, as peers tell it to each other.
+/// A wall-clock time, in milliseconds since the Unix epoch.
 ///
-/// Peers' clocks disagree; nothing that must be correct may depend on comparing two of these.
+/// Peers' clocks disagree and can jump, so correctness must not depend on comparing two readings.
+/// Irreversible deadlines use cluster time ([`crate::metadata::ClusterClock`]), which has this type
+/// too.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -68,7 +69,7 @@ impl WallTime {
         self.0
     }
 
-    /// Returns the point `millis` milliseconds later, saturating at the end of time.
+    /// Adds `millis` milliseconds, saturating on overflow.
     #[must_use]
     pub const fn after_millis(self, millis: u64) -> Self {
         Self(self.0.saturating_add(millis))

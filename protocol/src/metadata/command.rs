@@ -1,8 +1,7 @@
-//! Commands: everything that can be done to the state, as it lies in the Raft log.
+//! The commands that change the metadata, as they are stored in the Raft log.
 //!
-//! A command carries all that `apply` must not find out for itself: the time, who asks, random ids. Its bytes
-//! are fixed (see [`crate::format`]); operations are only added, at the end.
-//! Never: says whether it is allowed; `apply` does.
+//! A command carries every non-deterministic input of `apply`: the time, the actor and random ids.
+//! The encoding is frozen (see [`crate::format`]), so operations are only appended.
 
 use core::str::FromStr;
 
@@ -25,17 +24,17 @@ use crate::limits::COMMAND_BYTES_MAX;
 use crate::topology::{Epoch, ReplicaCount, Topology, Zone};
 use crate::{Cid, ClusterId, OwnerId, WallTime};
 
-/// On whose behalf a command is.
+/// The sender of a command, whose permissions apply to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Actor {
-    /// The peers themselves. May do everything.
+    /// A peer acting for the cluster. It has administrator rights.
     System,
-    /// A user, whose token was checked by the peer that proposed.
+    /// A user whose token the proposing peer checked.
     User(UserName),
-    /// A user by one of their tokens, which has to be valid still when the command is applied: the peer that proposed may
-    /// not have heard that it was revoked.
+    /// A user and their token. The token is checked again when the command is applied, because the
+    /// proposing peer may not have seen its revocation.
     Bearer {
-        /// Who.
+        /// The user.
         user: UserName,
         /// The token's id.
         token: u64,
@@ -56,18 +55,18 @@ impl Actor {
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
-    /// Which request this answers. The same one is applied once.
+    /// The id by which a retry is recognized, so that the command is applied once.
     pub request: RequestId,
-    /// The leader's clock when it was proposed.
+    /// The leader's wall clock when the command was proposed.
     pub at: WallTime,
-    /// On whose behalf.
+    /// The sender.
     pub actor: Actor,
-    /// What to do.
+    /// The operation.
     pub op: Op,
 }
 
 impl Command {
-    /// Returns the bytes of this command.
+    /// Encodes the command.
     ///
     /// # Errors
     /// [`FormatError::TooLong`] beyond [`COMMAND_BYTES_MAX`].
@@ -78,13 +77,14 @@ impl Command {
     /// Parses a command or a log entry, whose clock reading it drops.
     ///
     /// # Errors
-    /// Any [`FormatError`]. One that is committed must stop the peer: others may have understood it.
+    /// Any [`FormatError`]. A peer that cannot decode a committed entry must stop, because other
+    /// peers may have applied it.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         Ok(StampedCommand::decode(bytes)?.command)
     }
 }
 
-/// An object, by its name.
+/// The full name of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ObjectName {
     /// Its bucket.
@@ -93,16 +93,16 @@ pub struct ObjectName {
     pub key: ObjectKey,
 }
 
-/// What names a state of an object in a precondition.
+/// An entity tag, which identifies a state of an object in a precondition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Tag {
-    /// Its content: the `ETag`.
+    /// The root CID of the content, which is the `ETag`.
     Root(Cid),
-    /// Its version.
+    /// A version number.
     Version(u64),
 }
 
-/// A text that is no [`Tag`].
+/// The text is not a [`Tag`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a quoted CID or an object version")]
 pub struct NoTag;
@@ -110,7 +110,7 @@ pub struct NoTag;
 impl FromStr for Tag {
     type Err = NoTag;
 
-    /// Reads an entity tag: a root CID or the number of a version, in quotes or not, also as a weak one.
+    /// Parses a root CID or a version number. Quotes and the weak prefix `W/` are optional.
     fn from_str(text: &str) -> Result<Self, NoTag> {
         let text = text.strip_prefix("W/").unwrap_or(text);
         let bare = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
@@ -121,19 +121,19 @@ impl FromStr for Tag {
     }
 }
 
-/// One side of a precondition.
+/// The value of an `If-Match` or `If-None-Match` condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Match {
-    /// Any state but absence: `*`.
+    /// `*`, which matches any existing object.
     Any,
-    /// One of these: at most [`crate::limits::MATCH_TAGS_MAX`].
+    /// Matches any of at most [`crate::limits::MATCH_TAGS_MAX`] tags.
     OneOf(Vec<Tag>),
 }
 
-/// What must be so of the current object for a command to be carried out. A deleted object is absent. Where a command is
-/// about a version that it names, this is about that one; a delete marker is there then, and has no content.
+/// A condition that the current version must meet for a command to apply (RFC 9110, section 13).
 ///
-/// Source: RFC 9110, section 13.
+/// A deleted object counts as absent. If the command names a version, the condition applies to that
+/// version instead. A delete marker then counts as present, without content.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Precondition {
     /// The object must match.
@@ -143,28 +143,29 @@ pub struct Precondition {
 }
 
 impl Precondition {
-    /// Returns the precondition that there is no such object.
+    /// Requires that the object does not exist.
     #[must_use]
     pub const fn absent() -> Self {
         Self { if_match: None, if_none_match: Some(Match::Any) }
     }
 
-    /// Returns the precondition that the object is in one state.
+    /// Requires that the object matches `tag`.
     #[must_use]
     pub fn is(tag: Tag) -> Self {
         Self { if_match: Some(Match::OneOf(vec![tag])), if_none_match: None }
     }
 }
 
-/// A change of a bound: what is absent stays.
+/// An update of an optional limit. `None` keeps the limit and `Some(None)` removes it.
 pub type Change<T> = Option<Option<T>>;
 
-/// What is done. Fields that are `Option` and say "change" leave what is absent as it is.
+/// An operation on the metadata. In the `Set*` variants, a field that is `None` keeps its value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
-    /// Makes the cluster, its first member, the user `admin` with a token, and the topology of epoch 1. The first command.
+    /// Creates the cluster with its first member, the user `admin`, a token for that user and the
+    /// topology of epoch 1. This is the first command in the log.
     Found {
-        /// Which cluster.
+        /// The cluster's id.
         cluster: ClusterId,
         /// Its name.
         name: DisplayName,
@@ -172,49 +173,49 @@ pub enum Op {
         first: Member,
         /// SHA-256 of the token of `admin`.
         admin_token_hash: [u8; 32],
-        /// Copies of a block.
+        /// The number of replicas of each block.
         replicas: ReplicaCount,
-        /// How long deleted content can be had back, in milliseconds.
+        /// How long deleted content stays recoverable, in milliseconds.
         grace_ms: u64,
     },
     /// Changes settings of the cluster. For administrators.
     SetCluster {
-        /// Change of the name.
+        /// The new name.
         name: Option<DisplayName>,
-        /// Change of the copies of a block.
+        /// The new number of replicas of each block.
         replicas: Option<ReplicaCount>,
-        /// Change of the grace, in milliseconds; for what is deleted from now on.
+        /// The new grace period in milliseconds. It applies only to later deletions.
         grace_ms: Option<u64>,
     },
 
-    /// Makes a user. For administrators.
+    /// Creates a user. For administrators.
     CreateUser {
         /// The name.
         name: UserName,
         /// What the user may do.
         role: Role,
     },
-    /// Removes a user who owns no bucket, with all tokens. For administrators.
+    /// Removes a user who owns no bucket, along with their tokens and grants. For administrators.
     RemoveUser {
         /// The name.
         name: UserName,
     },
-    /// Makes a token; for oneself, or by an administrator for anybody.
+    /// Creates a token. For the user and administrators.
     CreateToken {
-        /// Whose requests it makes.
+        /// The user that the token authenticates.
         user: UserName,
         /// SHA-256 of the secret.
         hash: [u8; 32],
-        /// For what.
+        /// The token's purpose.
         label: Label,
     },
-    /// Revokes a token of one's own, or as an administrator any.
+    /// Revokes a token. For its user and administrators.
     RevokeToken {
-        /// Which.
+        /// The token's id.
         id: u64,
     },
 
-    /// Makes a bucket that belongs to the asker; for System, to `admin`.
+    /// Creates a bucket that the actor owns. `admin` owns one that [`Actor::System`] creates.
     CreateBucket {
         /// Its name.
         name: BucketName,
@@ -224,17 +225,18 @@ pub enum Op {
         /// Its name.
         name: BucketName,
     },
-    /// Changes a bucket. The owner and quotas: for administrators; versions: for its owner.
+    /// Changes a bucket. Its owner may set `keep_versions`; the other fields are for
+    /// administrators.
     SetBucket {
         /// Its name.
         name: BucketName,
-        /// Change of the owner.
+        /// The new owner.
         owner: Option<UserName>,
-        /// Change of how many versions are kept: from each object's next write on.
+        /// How many versions to keep of each object. It takes effect at the object's next write.
         keep_versions: Change<u32>,
-        /// Change of the bytes it may have.
+        /// The byte quota.
         quota_bytes: Change<u64>,
-        /// Change of the objects it may have.
+        /// The object quota.
         quota_objects: Change<u64>,
     },
 
@@ -244,61 +246,61 @@ pub enum Op {
         bucket: BucketName,
         /// Its key.
         key: ObjectKey,
-        /// What was uploaded.
+        /// The uploaded content.
         content: Content,
         /// Its tags.
         tags: Tags,
-        /// Whether others than members may find and read it.
+        /// Whether non-members may find and read it.
         public: bool,
-        /// Of the object as it is.
+        /// The condition on the current version.
         precondition: Precondition,
-        /// Whether to make the bucket if there is none.
+        /// Whether to create the bucket if it is missing.
         create_bucket: bool,
     },
-    /// Deletes an object: a delete marker becomes its current version. No object: nothing happens.
+    /// Makes a delete marker the object's current version. Does nothing if the object is missing.
     Delete {
         /// Its bucket.
         bucket: BucketName,
         /// Its key.
         key: ObjectKey,
-        /// Of the object as it is.
+        /// The condition on the current version.
         precondition: Precondition,
     },
-    /// Removes one version. What was before it becomes current if it was; no such version: nothing happens.
+    /// Removes one version, if it exists. If it was current, the previous version becomes current.
     DeleteVersion {
         /// Its bucket.
         bucket: BucketName,
         /// Its key.
         key: ObjectKey,
-        /// Which.
+        /// The version number.
         version: u64,
     },
-    /// Writes content of one object to another name, without its being public.
+    /// Copies an object's content to another name. The copy does not inherit the public flag.
     Copy {
-        /// Whose content.
+        /// The source.
         from: ObjectName,
-        /// Which version of it; the current one when absent.
+        /// The version to copy, or `None` for the current one.
         version: Option<u64>,
-        /// The other name.
+        /// The destination.
         to: ObjectName,
-        /// Of the source as it is.
+        /// The condition on the source.
         from_precondition: Precondition,
-        /// Of the target as it is.
+        /// The condition on the destination.
         to_precondition: Precondition,
-        /// New tags; the source's when absent.
+        /// The tags of the copy, or `None` to keep the source's.
         tags: Option<Tags>,
-        /// New type; the source's when absent.
+        /// The content type of the copy, or `None` to keep the source's.
         content_type: Option<ContentType>,
     },
     /// Renames an object atomically. From feature level 3 its older versions move with it.
     Move {
-        /// The first name.
+        /// The old name.
         from: ObjectName,
-        /// The other name.
+        /// The new name.
         to: ObjectName,
-        /// Of the source as it is.
+        /// The condition on the source.
         from_precondition: Precondition,
-        /// Of the target as it is.
+        /// The condition on the destination.
         to_precondition: Precondition,
     },
     /// Writes a new version with the content, tags and type of an older one.
@@ -307,220 +309,226 @@ pub enum Op {
         bucket: BucketName,
         /// Its key.
         key: ObjectKey,
-        /// Which.
+        /// The version number.
         version: u64,
-        /// Of the object as it is.
+        /// The condition on the current version.
         precondition: Precondition,
     },
-    /// Says something else of the content of an object: a new version in the place of its current one; nothing where nothing changes.
+    /// Changes an object's tags, content type or visibility. A new version replaces the current
+    /// one, unless nothing changes or the version is locked.
     SetObject {
         /// Its bucket.
         bucket: BucketName,
         /// Its key.
         key: ObjectKey,
-        /// All its tags; as they were when absent.
+        /// The complete new set of tags.
         tags: Option<Tags>,
-        /// Its type.
+        /// The new content type.
         content_type: Option<ContentType>,
-        /// Whether others than members may find and read it.
+        /// Whether non-members may find and read it.
         public: Option<bool>,
-        /// Of the object as it is.
+        /// The condition on the current version.
         precondition: Precondition,
     },
-    /// Keeps content without a name, for the asking user. One that was kept already takes the new upload.
+    /// Pins content for the actor, which keeps it without an object name. An existing pin switches
+    /// to the new upload.
     Pin {
         /// Its root.
         root: Cid,
-        /// Its bytes.
+        /// The size in bytes.
         size: u64,
-        /// Who refers to its blocks.
+        /// The upload that owns the blocks.
         upload: OwnerId,
     },
-    /// Lets go of content without a name: the asker's own; for System and administrators, everybody's.
+    /// Removes the actor's pin of a root. System and administrators remove every user's pin of it.
     Unpin {
         /// Its root.
         root: Cid,
     },
-    /// Removes for good what is due. Entries that are not on the list any more, or not due, are passed over.
+    /// Permanently removes what is due in cluster time. Skips entries that are not yet due or no
+    /// longer on the due list.
     Purge {
         /// At most [`crate::limits::PURGE_ENTRIES_MAX`].
         entries: Vec<DueEntry>,
     },
 
-    /// Opens a session of a member: the answer has its number, which uploads begin with.
+    /// Opens an upload session for a member. The session's number prefixes the ids of its uploads.
     OpenSession {
         /// The member.
         raft_id: u64,
-        /// How long it lasts without a renewal, in milliseconds.
+        /// The lease's time to live, in milliseconds.
         ttl_ms: u64,
     },
-    /// Keeps a session.
+    /// Renews a session's lease.
     RenewSession {
-        /// Which.
+        /// The session's number.
         session: u64,
     },
-    /// Ends a session; of none, nothing happens.
+    /// Closes a session, if it is open.
     CloseSession {
-        /// Which.
+        /// The session's number.
         session: u64,
     },
-    /// Makes an upload of an open session outlive that session.
+    /// Gives an upload of an open session its own lease, so that it can outlive the session.
     BeginUpload {
-        /// Which.
+        /// The upload's id.
         upload: OwnerId,
-        /// How long it lasts without a renewal, in milliseconds.
+        /// The lease's time to live, in milliseconds.
         ttl_ms: u64,
     },
-    /// Keeps an upload.
+    /// Renews an upload's lease.
     RenewUpload {
-        /// Which.
+        /// The upload's id.
         upload: OwnerId,
     },
-    /// Ends an upload, done or not; of none, nothing happens.
+    /// Ends an upload, whether or not it was committed. Does nothing if it has already ended.
     EndUpload {
-        /// Which.
+        /// The upload's id.
         upload: OwnerId,
     },
-    /// Ends a lease that nobody renewed.
+    /// Ends a lease that was not renewed in time.
     Expire {
-        /// Which.
+        /// The lease.
         lease: LeaseId,
-        /// What the leader saw of [`super::Lease::renewals`].
+        /// The value of [`super::Lease::renewals`] that the leader saw.
         renewals: u64,
     },
 
-    /// Takes a lock, or the last place in its queue; keeps what the owner has of it already.
+    /// Acquires a lock or joins its queue. If the owner already holds or awaits it, renews that
+    /// lease.
     LockAcquire {
-        /// Which.
+        /// The lock's name.
         name: LockName,
-        /// Who asks.
+        /// The client that requests it.
         owner: LockName,
-        /// How long the lock, and before it the place, lasts without a renewal, in milliseconds.
+        /// The lease time of the queue entry and then of the lock, in milliseconds.
         ttl_ms: u64,
     },
-    /// Keeps a lock.
+    /// Renews a lock's lease.
     LockRenew {
-        /// Which.
+        /// The lock's name.
         name: LockName,
-        /// Who holds it.
+        /// The holder.
         owner: LockName,
         /// The fencing token of the grant.
         fence: u64,
-        /// How long it lasts from now on, in milliseconds.
+        /// The new lease time, in milliseconds.
         ttl_ms: u64,
     },
-    /// Gives up a lock; the next in the queue has it then.
+    /// Releases a lock and grants it to the first waiter.
     LockRelease {
-        /// Which.
+        /// The lock's name.
         name: LockName,
-        /// Who holds it.
+        /// The holder.
         owner: LockName,
         /// The fencing token of the grant.
         fence: u64,
     },
-    /// Gives up a place in the queue; without one, nothing happens.
+    /// Leaves a lock's queue. Does nothing if the owner is not waiting.
     LockWithdraw {
-        /// Which.
+        /// The lock's name.
         name: LockName,
-        /// Who waits.
+        /// The waiter.
         owner: LockName,
     },
 
-    /// Makes a ticket. For administrators.
+    /// Creates a join ticket. For administrators.
     Invite {
         /// SHA-256 of its secret.
         secret_hash: [u8; 32],
-        /// Until when it may be used.
+        /// When it expires, on the wall clock.
         expires: WallTime,
-        /// For whom.
+        /// A note on whom it is for.
         label: Label,
     },
-    /// Takes a ticket back. For administrators.
+    /// Revokes a join ticket. For administrators.
     RevokeTicket {
-        /// Which.
+        /// The ticket's id.
         id: u64,
     },
-    /// Makes a peer a member; uses up the ticket.
+    /// Adds a peer to the cluster and consumes its ticket.
     Join {
         /// SHA-256 of the ticket's secret.
         secret_hash: [u8; 32],
-        /// The peer. It begins active, now, whatever is said here.
+        /// The new member. Its `state` and `joined` are ignored: it is active from the command's
+        /// time.
         member: Member,
     },
     /// Changes a member. For administrators.
     SetMember {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
-        /// Change of the name.
+        /// The new name.
         name: Option<DisplayName>,
-        /// Change of the zone.
+        /// The new zone.
         zone: Option<Zone>,
-        /// Change of the capacity.
+        /// The new capacity.
         capacity_bytes: Option<u64>,
     },
-    /// Says where a member is reached.
+    /// Replaces a member's network addresses.
     SetAddresses {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
         /// All its addresses.
         addresses: Vec<String>,
     },
-    /// Makes a member give its blocks to others. For administrators.
+    /// Starts moving a member's blocks to other members. For administrators.
     Drain {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
     },
     /// Makes a draining or drained member active again. For administrators.
     Undrain {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
     },
-    /// Says that a draining member holds nothing that others do not hold.
+    /// Records that other members hold all the blocks of a draining member.
     Drained {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
     },
-    /// Removes a member; its id can never come back. For administrators.
+    /// Removes a member. Its Raft id can never rejoin. For administrators.
     RemoveMember {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
     },
 
-    /// Replaces the topology, if it is still the one that this was computed from.
+    /// Replaces the topology if the current epoch is still `base`.
     SetTopology {
-        /// The epoch it was computed from.
+        /// The epoch from which the new topology was computed.
         base: Epoch,
-        /// The new one, of a higher epoch.
+        /// The new topology, which has a higher epoch.
         topology: Topology,
     },
-    /// Forgets earlier topologies.
+    /// Removes old topologies, but never the current one.
     RetireTopologies {
-        /// Those of lower epochs go, but never the current one.
+        /// The lowest epoch to keep.
         before: Epoch,
     },
 
-    /// As [`Op::DeleteVersion`], if that version is as the asker wants it to be. Made only where there is a precondition:
-    /// peers of earlier builds know the other one alone.
+    /// [`Op::DeleteVersion`] with a precondition. It is proposed only if there is one, because
+    /// earlier builds cannot decode this variant.
     DeleteVersionIf {
         /// Its bucket.
         bucket: BucketName,
         /// Its key.
         key: ObjectKey,
-        /// Which.
+        /// The version number.
         version: u64,
-        /// Of that version, whether it is current or not.
+        /// The condition on that version, whether or not it is current.
         precondition: Precondition,
     },
-    /// Says with which key the cluster signs its catalog: the one that its id was made from. Only once.
+    /// Stores the key that signs the catalog. It must be the key from which the cluster id was
+    /// derived.
     SetCatalogKey {
         /// The secret: [`crate::catalog::ClusterKey::from_seed`].
         seed: ClusterSeed,
     },
-    /// Says whether others than members may read content that the asking user keeps without a name.
+    /// Publishes or unpublishes the actor's pin.
     SetPin {
         /// Its root.
         root: Cid,
-        /// Whether they may.
+        /// Whether non-members may read the content.
         public: bool,
     },
     /// Upgrades and disaster recovery.

@@ -1,7 +1,8 @@
-//! The topology that the members call for: what the leader proposes when it is not the current one.
+//! Computes the topology that matches the current members. The leader proposes it with
+//! [`super::Op::SetTopology`].
 //!
-//! Weights are carried forward from the current placement, one changed peer after the other, so that little more moves
-//! than has to. Never: commits anything; [`super::Op::SetTopology`] does, if nobody was first.
+//! Weights carry over from the current placement, one changed peer at a time, so that little more
+//! data moves than necessary.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +12,13 @@ use crate::limits::TOPOLOGY_CHANGES_MAX;
 use crate::placement::Placement;
 use crate::topology::{Epoch, ReplicaCount, Topology, TopologyPeer};
 
-/// Returns the topology that should follow the current one; none when that is as it should be.
+/// Returns the next topology, or `None` if the current one is up to date.
 ///
-/// Members that drain stay in it without capacity, so that they hold nothing and reach everything. At most
-/// [`TOPOLOGY_CHANGES_MAX`] peers change at a time: ask again with the new placement. Cost: 10 ms for each
-/// changed peer, up to 200 ms in clusters that are out of balance; for the first topology, or another number of
-/// replicas, that of [`Placement::new`].
+/// Draining members stay in it with zero capacity, so they store nothing but can still read. At
+/// most [`TOPOLOGY_CHANGES_MAX`] peers change in one call; call again with the new placement.
+///
+/// Cost: 10 ms for each changed peer, or up to 200 ms in an unbalanced cluster. The first topology
+/// and a new replica count cost as much as [`Placement::new`].
 #[must_use]
 pub fn desired_topology(
     members: &[Member],
@@ -32,11 +34,11 @@ pub fn desired_topology(
     let topology = current.topology();
     let epoch = Epoch(topology.epoch().0 + 1);
     if topology.replicas() != replicas {
-        // Every set changes anyway.
+        // Every replica set changes anyway.
         let topology = Topology::new(epoch, replicas, wanted.into_values().collect());
         return Some(Placement::new(&topology).tuned_topology());
     }
-    // Newcomers first: what leavers hold then goes to all who stay.
+    // Add peers first, so that the blocks of removed peers spread over all that remain.
     let added = wanted.values().filter(|peer| topology.peer(peer.id) != Some(*peer));
     let removed = topology.peers().iter().filter(|peer| !wanted.contains_key(&peer.id));
     let changes = added.map(Change::Set).chain(removed.map(|peer| Change::Drop(peer.id)));
@@ -51,7 +53,6 @@ pub fn desired_topology(
     placement.map(|placement| placement.tuned_topology())
 }
 
-/// One changed peer.
 enum Change<'a> {
     Set(&'a TopologyPeer),
     Drop(PeerId),

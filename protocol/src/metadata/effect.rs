@@ -1,47 +1,47 @@
-//! What a command changed that others than its asker wait for.
+//! Notifications that applying a command produces for other tasks on the same peer.
 //!
-//! Effects are hints: whoever follows them can always read the state instead, and must after a start, when all
-//! that came before is history. Never: stored, sent between peers.
+//! Effects are hints and are never stored or sent. A subscriber can always read the state instead,
+//! and must do so at startup, because it has missed the earlier effects.
 
 use super::command::ObjectName;
 use super::lease::LeaseId;
 use super::name::LockName;
 use crate::{Cid, OwnerId};
 
-/// Something that a command changed.
+/// A change that a command made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// A lease is new or was renewed: the leader starts its countdown anew.
+    /// A lease was created or renewed. The leader restarts its timer.
     LeaseChanged {
-        /// Which.
+        /// The lease.
         id: LeaseId,
-        /// How long it lasts without a renewal, in milliseconds.
+        /// The lease's time to live, in milliseconds.
         ttl_ms: u64,
-        /// What an `Expire` must name.
+        /// The log index of this renewal, which an `Expire` must match.
         renewals: u64,
     },
-    /// A lease is over.
+    /// A lease ended.
     LeaseEnded {
-        /// Which.
+        /// The lease.
         id: LeaseId,
     },
-    /// Somebody joined, left, or is another than before: zone, capacity, addresses, draining.
+    /// A member joined or left, or its record changed.
     MembersChanged,
-    /// There is another topology, or an earlier one is gone.
+    /// The topology changed, or an old one was retired.
     TopologyChanged,
-    /// A token was made or revoked, or a user was removed.
+    /// A token was created or revoked, or a user was removed.
     TokensChanged,
-    /// Nothing refers to an upload any more, and nothing ever will: its blocks can be freed.
+    /// An upload can never be referenced again, so its blocks can be freed.
     UploadDead {
-        /// Which.
+        /// The upload's id.
         upload: OwnerId,
     },
-    /// A session is over: those of its uploads that nothing refers to are dead.
+    /// A session closed. Its uploads that have neither a reference nor a lease are dead.
     SessionClosed {
-        /// Which.
+        /// The session's number.
         session: u64,
     },
-    /// A lock has another holder.
+    /// A lock has a new holder.
     LockGranted {
         /// The lock.
         name: LockName,
@@ -50,18 +50,18 @@ pub enum Effect {
         /// The holder's fencing token.
         fence: u64,
     },
-    /// An object is another than before, new, or gone.
+    /// An object was created, changed or deleted.
     ObjectChanged {
-        /// Which.
+        /// The object.
         name: ObjectName,
     },
-    /// Others than members may read content that they could not, or that has another name now.
+    /// Content became public, or public content has a new name.
     RootPublished {
         /// Its root.
         root: Cid,
     },
-    /// A setting of the cluster is another than before.
+    /// A cluster setting changed.
     SettingsChanged,
-    /// Something was put on the due list, or taken off.
+    /// An entry was added to the due list or removed from it.
     DueChanged,
 }

@@ -1,8 +1,8 @@
-//! Keys: which table a value is in, and in which order it lies there.
+//! The key layout of the metadata tables.
 //!
-//! A key is a letter for the table, then its parts: numbers big-endian, texts ended by NUL where more follows. No text
-//! that people choose has a NUL in it, so keys of one table sort as the list of their parts.
-//! Never: reads or writes.
+//! A key is one byte for the table, followed by its parts. Numbers are big-endian, and a string
+//! ends with NUL if another part follows. Names cannot contain NUL, so a table's keys sort by their
+//! parts.
 
 use super::audit::AuditClass;
 use super::lease::LeaseId;
@@ -13,14 +13,14 @@ use crate::{Cid, OwnerId, PeerId, WallTime};
 
 /// Settings of the cluster.
 pub(super) const SETTINGS: &[u8] = b"c";
-/// How many there are of what is bounded.
+/// The counts of resources that have a limit.
 pub(super) const TOTALS: &[u8] = b"n";
 /// Epoch of the current topology.
 pub(super) const EPOCH: &[u8] = b"E";
 
 /// The key that the cluster signs its catalog with.
 pub(super) const CATALOG_KEY: &[u8] = b"K";
-/// How the catalog stands.
+/// The catalog's epoch, sequence number and size.
 pub(super) const CATALOG: &[u8] = b"C";
 
 /// The feature level, absent at level 1.
@@ -32,7 +32,7 @@ pub(super) const RECOVERY: &[u8] = b"H";
 /// The timeout preset, absent until it is first set.
 pub(super) const TIMEOUTS: &[u8] = b"N";
 
-/// Letters of the tables.
+/// The first byte of each table's keys.
 pub(super) mod table {
     pub(crate) const BUCKET: u8 = b'b';
     pub(crate) const OBJECT: u8 = b'o';
@@ -101,12 +101,12 @@ impl Key {
         self.bytes(&number.to_be_bytes())
     }
 
-    /// Adds a text that is the end of the key, or a prefix of one.
+    /// Appends a string without a terminator, for the last part of a key or prefix.
     pub(super) fn text(self, text: &str) -> Self {
         self.bytes(text.as_bytes())
     }
 
-    /// Adds a text that more follows on.
+    /// Appends a string and its NUL terminator.
     pub(super) fn ended(self, text: &str) -> Self {
         self.text(text).bytes(&[0])
     }
@@ -116,7 +116,8 @@ impl Key {
     }
 }
 
-/// Returns the first key behind all that begin with `prefix`, which is not empty and not all 0xFF.
+/// Returns the exclusive upper bound of the keys that start with `prefix`. The prefix must contain
+/// a byte other than 0xFF.
 pub(super) fn behind(prefix: &[u8]) -> Vec<u8> {
     let mut behind = prefix.to_vec();
     while let Some(last) = behind.pop() {
@@ -128,7 +129,7 @@ pub(super) fn behind(prefix: &[u8]) -> Vec<u8> {
     behind
 }
 
-/// Returns the first key behind `key` itself.
+/// Returns the smallest key greater than `key`.
 pub(super) fn next(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key
@@ -165,13 +166,13 @@ pub(super) fn owned(user: &UserName, bucket: &BucketName, key: &ObjectKey) -> Ve
     owned_by(user).ended(bucket.as_str()).text(key.as_str()).end()
 }
 
-/// A public object, by the version of it that is current.
+/// The catalog row of a public object, keyed by its current version.
 pub(super) fn public(version: u64) -> Vec<u8> {
     Key::of(table::PUBLIC).number(version).end()
 }
 
-/// What is public of one root: objects by the versions that are current, and behind the version zero, which none has, content without
-/// a name by its users.
+/// The prefix of the rows that make a root public. Objects are keyed by their current version. Pins
+/// are keyed by version 0, which no object has, and then by user.
 pub(super) fn public_roots(root: &Cid) -> Key {
     Key::of(table::PUBLIC_ROOT).bytes(&root.to_bytes())
 }
@@ -213,7 +214,7 @@ pub(super) fn manifest(upload: OwnerId) -> Vec<u8> {
     Key::of(table::MANIFEST).bytes(upload.as_bytes()).end()
 }
 
-/// Dead uploads of a session that is still open.
+/// The prefix of the tombstones of a session's dead uploads.
 pub(super) fn tombs_of(session: u64) -> Key {
     Key::of(table::TOMB).number(session)
 }
@@ -244,22 +245,22 @@ fn due_part(key: Key, due: &Due) -> Vec<u8> {
     .end()
 }
 
-/// Entries of the due list, by time.
+/// An entry of the due list, which is sorted by cluster time.
 pub(super) fn due(at: WallTime, due: &Due) -> Vec<u8> {
     due_part(Key::of(table::DUE).number(at.as_unix_millis()), due)
 }
 
-/// Behind all entries that are due by `now`.
+/// The exclusive upper bound of the entries that are due by `now`.
 pub(super) fn due_until(now: WallTime) -> Vec<u8> {
     behind(&Key::of(table::DUE).number(now.as_unix_millis()).end())
 }
 
-/// When something is due.
+/// The reverse index of the due list, whose value is the entry's time.
 pub(super) fn due_at(due: &Due) -> Vec<u8> {
     due_part(Key::of(table::DUE_AT), due)
 }
 
-/// When a user was made, by the log.
+/// The log index at which a user was created.
 pub(super) fn making(name: &UserName) -> Vec<u8> {
     Key::of(table::MAKING).text(name.as_str()).end()
 }
@@ -309,7 +310,7 @@ pub(super) fn lock(name: &LockName) -> Vec<u8> {
     Key::of(table::LOCK).text(name.as_str()).end()
 }
 
-/// Waiters of a lock, in the order of their places.
+/// The prefix of a lock's waiters, in queue order.
 pub(super) fn waiters(name: &LockName) -> Key {
     Key::of(table::WAITER).ended(name.as_str())
 }
@@ -318,7 +319,7 @@ pub(super) fn waiter(name: &LockName, place: u64) -> Vec<u8> {
     waiters(name).number(place).end()
 }
 
-/// The place of an owner.
+/// The reverse index of a lock's queue, whose value is the owner's `place`.
 pub(super) fn waiter_of(name: &LockName, owner: &LockName) -> Vec<u8> {
     Key::of(table::WAITER_OF).ended(name.as_str()).text(owner.as_str()).end()
 }

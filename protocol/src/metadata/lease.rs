@@ -1,35 +1,34 @@
-//! Leases: rights that end when they are not renewed, without a clock in the state.
+//! Identifies leases, which expire unless they are renewed.
 //!
-//! The state knows a lease's length and its last renewal (by log index); it never knows the time. The leader watches:
-//! when its monotonic clock has seen a lease go without a renewal for its length, it proposes [`super::Op::Expire`]
-//! with the renewal it saw. If another was committed meanwhile, the two differ and nothing happens. A new leader starts
-//! all countdowns anew: a lease may last longer than it says, never shorter than its holder was promised by a leader.
-//! Never: reads a clock; says how much of a lease is left.
+//! The state records a lease's TTL and the log index of its last renewal, but no expiry time. The
+//! leader times each lease on its monotonic clock and then proposes [`super::Op::Expire`] with the
+//! renewal that it saw. The command does nothing if a later renewal was committed first. A new
+//! leader restarts all timers, so a lease can outlast its TTL but never ends early.
 
 use serde::{Deserialize, Serialize};
 
 use super::name::LockName;
 use crate::OwnerId;
 
-/// Which right it is. Ids are never used twice: each has a number of the log in it, or an upload's id.
+/// What a lease protects. Each id contains a log index or an upload id, so none is reused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum LeaseId {
-    /// A peer's right to have uploads in progress.
+    /// A peer's upload session.
     Session(u64),
-    /// An upload over several requests.
+    /// A multi-request upload.
     Upload(OwnerId),
-    /// A lock.
+    /// A held lock.
     LockHolder {
         /// Its name.
         name: LockName,
         /// The fencing token of the grant.
         fence: u64,
     },
-    /// A place in the queue of a lock.
+    /// An entry in a lock's queue.
     LockWaiter {
         /// Its name.
         name: LockName,
-        /// The place.
+        /// The log index at which the waiter joined the queue.
         place: u64,
     },
 }

@@ -1,11 +1,13 @@
-//! What a cluster agrees on: names, versions, users, members, tickets, topology, locks and leases.
+//! The replicated state machine: objects, versions, users, members, tickets, topology, locks and
+//! leases.
 //!
-//! The state is an ordered map of bytes ([`Source`]); [`apply`] carries out one command of the Raft log on a [`Draft`]
-//! over it. Every peer applies the same commands in the same order to the same bytes, so all peers have the same
-//! state. What comes from outside, the time and chance, comes in the command. A command costs a bounded number of
-//! reads and writes, however much there is; queries page. Tables, commands and why they are safe:
-//! `docs/protocol.md`, "Metadata".
-//! Never: IO of its own, clocks, chance; loads or scans a whole table; says who is alive.
+//! The state is an ordered byte map ([`Source`]). [`apply`] executes one Raft command on a
+//! [`Draft`] over it. Every peer applies the same commands in the same order and so reaches the
+//! same state. Time and randomness arrive in the log entry. A command makes a bounded number of
+//! reads and writes whatever the size of the state, and queries are paginated.
+//!
+//! The "Metadata" section of `docs/protocol.md` describes the tables and commands, and why they are
+//! safe.
 
 mod access;
 mod apply;

@@ -1,8 +1,8 @@
-//! The names that people give: of buckets, objects, users, locks, and what they say of objects.
+//! Validated strings: the names of buckets, objects, users and locks, and labels, content types and
+//! tags.
 //!
-//! Each type holds only what its rules allow, wherever it comes from: a request, a command, the disk. Rules
-//! may be loosened in later versions, never tightened: what was stored must stay readable.
-//! Never: looks anything up.
+//! Each type is validated wherever it comes from, including the disk. A later version may therefore
+//! relax a rule but never tighten it, or stored data would become unreadable.
 
 use core::fmt;
 use core::str::FromStr;
@@ -16,7 +16,7 @@ use crate::limits::{
     TAGS_MAX, USER_NAME_BYTES_MAX,
 };
 
-/// A text that breaks the rules of what it was meant to name.
+/// A string that is not a valid name of the expected kind.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not {expected}")]
 pub struct NameError {
@@ -38,7 +38,7 @@ macro_rules! name {
         pub struct $name(String);
 
         impl $name {
-            /// Returns the name.
+            /// Validates `text`.
             ///
             /// # Errors
             /// [`NameError`] when `text` breaks the rules.
@@ -97,8 +97,8 @@ macro_rules! name {
 }
 
 name!(
-    /// A bucket: 3 to 63 lower-case letters, digits, `.` and `-`, a letter or digit at both ends, no two dots in a
-    /// row, not an IPv4 address. Source: S3's naming rules.
+    /// A bucket name, following S3's rules: 3 to 63 lower-case letters, digits, `.` and `-`. It
+    /// starts and ends with a letter or digit, has no adjacent dots, and is not an IPv4 address.
     BucketName,
     is_bucket_name,
     "a bucket name (3 to 63 lower-case letters, digits, '.' and '-'; a letter or digit at both ends)"
@@ -118,19 +118,19 @@ name!(
     "a user name (1 to 64 letters, digits, '.', '_' and '-')"
 );
 name!(
-    /// A lock, or whoever asks for one: 1 to 256 bytes of UTF-8 without control characters.
+    /// The name of a lock or its owner: 1 to 256 bytes of UTF-8 without control characters.
     LockName,
     |text| !text.is_empty() && is_line(text, LOCK_NAME_BYTES_MAX),
     "a lock or lock owner name (1 to 256 bytes without control characters)"
 );
 name!(
-    /// What a token or ticket is for, for people: at most 128 bytes of UTF-8 without control characters.
+    /// The description of a token or ticket: at most 128 bytes of UTF-8 without control characters.
     Label,
     |text| is_line(text, LABEL_BYTES_MAX),
     "a label (at most 128 bytes without control characters)"
 );
 name!(
-    /// A cluster or a peer, for people: at most 63 bytes of UTF-8 without control characters.
+    /// The display name of a cluster or peer: at most 63 bytes of UTF-8 without control characters.
     DisplayName,
     |text| is_line(text, NAME_BYTES_MAX),
     "a name (at most 63 bytes without control characters)"
@@ -145,7 +145,7 @@ name!(
 );
 
 impl UserName {
-    /// Returns the user that every cluster is founded with.
+    /// Returns the name of the user that is created with every cluster.
     #[must_use]
     pub fn admin() -> Self {
         Self("admin".to_owned())
@@ -153,14 +153,13 @@ impl UserName {
 }
 
 impl Default for ContentType {
-    /// Returns `application/octet-stream`: bytes of which nothing is said.
+    /// Returns `application/octet-stream`.
     fn default() -> Self {
         Self("application/octet-stream".to_owned())
     }
 }
 
 impl Default for Label {
-    /// Returns the label that says nothing.
     fn default() -> Self {
         Self(String::new())
     }
@@ -181,13 +180,13 @@ fn is_bucket_name(text: &str) -> bool {
         && text.parse::<std::net::Ipv4Addr>().is_err()
 }
 
-/// Names and values that people give an object: at most [`TAGS_MAX`], in order of their names.
+/// An object's key-value tags, sorted by name. There are at most [`TAGS_MAX`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "BTreeMap<String, String>", into = "BTreeMap<String, String>")]
 pub struct Tags(BTreeMap<String, String>);
 
 impl Tags {
-    /// Returns the tags.
+    /// Validates `tags`.
     ///
     /// # Errors
     /// [`NameError`] when there are too many, or one is empty, too long or has control characters.
@@ -211,7 +210,7 @@ impl Tags {
         Ok(Self(tags))
     }
 
-    /// Returns those of the tags, by name and value, that are wanted.
+    /// Keeps the tags whose name and value satisfy the predicate.
     #[must_use]
     pub(crate) fn retained(mut self, mut is_wanted: impl FnMut(&str, &str) -> bool) -> Self {
         self.0.retain(|name, value| is_wanted(name, value));

@@ -1,6 +1,7 @@
-//! Answers: what a command did, as it travels back to the peer that asked, and as it is remembered.
+//! The results of successful commands, and the encoding of responses.
 //!
-//! Small: what more there is to know is in the state. Never: failures; those are in [`super::refusal`].
+//! A response goes to the proposing peer and is stored for retries, so it stays small. Query the
+//! state for details. Failures are in [`super::refusal`].
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -15,49 +16,49 @@ use crate::{Cid, WallTime};
 /// A version that was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Written {
-    /// Which: query it for the rest.
+    /// The version number.
     pub version: u64,
-    /// Its content.
+    /// The root CID of the content.
     pub root: Cid,
-    /// Bytes of it.
+    /// The size in bytes.
     pub size: u64,
     /// When it was written.
     pub modified: WallTime,
-    /// The version that was current before, if there was an object.
+    /// The previously current version, if the object existed.
     pub replaced: Option<u64>,
 }
 
-/// What a command did.
+/// The result of a successful command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// It is so now, and there is no more to say.
+    /// The command has no result value.
     Done,
-    /// A token was made.
+    /// A token was created.
     TokenCreated {
-        /// By which it is revoked.
+        /// The id for revoking it.
         id: u64,
     },
     /// A version was written: by `Put`, `Copy`, `Move`, `Restore` or `SetObject`.
     Written(Written),
     /// An object was deleted, or a version removed.
     Deleted {
-        /// The delete marker, or the version that was removed; none: there was nothing to delete.
+        /// The new delete marker or the removed version. `None` if there was nothing to delete.
         version: Option<u64>,
     },
-    /// Content without a name was let go of.
+    /// Pins were removed.
     Unpinned {
-        /// How many let go of it.
+        /// How many were removed.
         pins: u64,
-        /// Whether there are more: ask again.
+        /// Whether pins remain, in which case the caller repeats the command.
         more: bool,
     },
-    /// What was due is gone.
+    /// Due entries were purged.
     Purged {
-        /// Entries that are done with.
+        /// The number of entries that were completed.
         entries: u64,
-        /// Versions that were removed.
+        /// The number of rows that were removed, such as versions.
         versions: u64,
-        /// Whether some entries have more to remove: ask again.
+        /// Whether work remains, in which case the caller repeats the command.
         more: bool,
     },
     /// A session was opened.
@@ -65,36 +66,36 @@ pub enum Outcome {
         /// Its number: the first eight bytes of its uploads, big-endian.
         session: u64,
     },
-    /// A lease was renewed, or given.
+    /// A lease was granted or renewed.
     Leased {
-        /// What an `Expire` must name.
+        /// The log index of this renewal, which an `Expire` must match.
         renewals: u64,
     },
-    /// Whether an `Expire` ended its lease.
+    /// The result of an `Expire`.
     Expired {
-        /// Not so if it was renewed meanwhile, or had ended.
+        /// False if the lease had been renewed or had already ended.
         ended: bool,
     },
-    /// The lock is the asker's.
+    /// The requesting owner holds the lock.
     Granted {
         /// The fencing token.
         fence: u64,
-        /// How long it lasts without a renewal, in milliseconds.
+        /// The lease's time to live, in milliseconds.
         ttl_ms: u64,
     },
-    /// The lock is somebody else's; the asker waits.
+    /// Another owner holds the lock, and the request is queued.
     Queued {
-        /// How many are before it, and one.
+        /// The position in the queue, starting at 1.
         position: u32,
     },
-    /// A ticket was made.
+    /// A ticket was created.
     Invited {
-        /// By which it is revoked.
+        /// The id for revoking it.
         id: u64,
     },
     /// The peer is a member.
     Joined {
-        /// Its id in Raft.
+        /// Its Raft id.
         raft_id: u64,
     },
     /// The topology was replaced.
@@ -106,7 +107,7 @@ pub enum Outcome {
     S3(S3Outcome),
 }
 
-/// Returns the bytes of an answer, as it travels between peers.
+/// Encodes a command's response.
 ///
 /// # Errors
 /// [`FormatError::TooLong`] beyond [`ANSWER_BYTES_MAX`].
@@ -114,7 +115,7 @@ pub fn encode_answer(answer: &Result<Outcome, Refusal>) -> Result<Bytes, FormatE
     encode("a response", answer, ANSWER_BYTES_MAX)
 }
 
-/// Returns the answer of its bytes.
+/// Decodes a command's response.
 ///
 /// # Errors
 /// Any [`FormatError`].
@@ -123,7 +124,7 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Result<Outcome, Refusal>, FormatErr
 }
 
 impl Outcome {
-    /// Returns the bytes of this outcome.
+    /// Encodes the outcome.
     ///
     /// # Errors
     /// [`FormatError::TooLong`] beyond [`ANSWER_BYTES_MAX`].
@@ -131,7 +132,7 @@ impl Outcome {
         encode("an outcome", self, ANSWER_BYTES_MAX)
     }
 
-    /// Returns the outcome of its bytes.
+    /// Decodes an outcome.
     ///
     /// # Errors
     /// Any [`FormatError`].

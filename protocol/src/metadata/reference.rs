@@ -1,6 +1,6 @@
-//! Names and pins of content that its client uploaded in parts: what they say of it, and whether that is so.
-//!
-//! Never: looks at content; [`crate::dag::Audit`] does.
+//! Checks that content which a client uploaded block by block matches the object or pin that
+//! commits it. [`crate::dag::Audit`] reads the content; this module compares the result with the
+//! command.
 
 use super::command::Op;
 use crate::dag::{Audited, Content};
@@ -10,33 +10,33 @@ use crate::{Cid, OwnerId};
 /// The content type of an object whose content is a directory tree.
 pub const DIRECTORY_TYPE: &str = "inode/directory";
 
-/// What a change says of the content that it refers to.
+/// The content that a command commits, as the command describes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reference {
     /// Its root.
     pub root: Cid,
-    /// How many bytes it has: those of a file; of a directory, those of all its blocks ([`Audited::dag_bytes`]).
+    /// The size of a file, or the total size of a directory's blocks ([`Audited::dag_bytes`]).
     pub size: u64,
-    /// Which upload has it.
+    /// The upload that owns the blocks.
     pub upload: OwnerId,
     /// Whether it becomes an object that must be a file.
     pub is_named: bool,
 }
 
-/// Why content cannot be referred to as it was asked.
+/// A mismatch between a command and the content that it commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {
-    /// It has another size.
+    /// The size differs.
     #[error("{root} has {found} bytes, which does not match size={size}")]
     Size {
         /// Its root.
         root: Cid,
-        /// The size that it has.
+        /// The actual size.
         found: u64,
-        /// The size that it should have.
+        /// The declared size.
         size: u64,
     },
-    /// It is no file.
+    /// The content is a directory, but a file is required.
     #[error(
         "{root} is a directory and cannot be the content of a file object; pin it instead, or name it with the content type {DIRECTORY_TYPE}"
     )]
@@ -47,7 +47,7 @@ pub enum Misfit {
 }
 
 impl Misfit {
-    /// Returns the kind of failure this is to whoever asked.
+    /// Returns the error kind to report to the client.
     #[must_use]
     pub const fn kind(&self) -> Kind {
         match self {
@@ -57,7 +57,7 @@ impl Misfit {
 }
 
 impl Reference {
-    /// Returns what a change refers to; `None` for one that brings no content.
+    /// Returns the content that `op` commits, if any.
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others bring no content")]
     pub const fn of(op: &Op) -> Option<Self> {
@@ -79,7 +79,7 @@ impl Reference {
         })
     }
 
-    /// Returns whether a change names its content as a directory, by its content type.
+    /// Returns whether `op` declares its content to be a directory through its content type.
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others name no content")]
     pub fn names_directory(op: &Op) -> bool {
@@ -91,7 +91,7 @@ impl Reference {
         content.content_type.as_str() == DIRECTORY_TYPE
     }
 
-    /// Checks what was found at the root.
+    /// Compares the reference with the audited content.
     ///
     /// # Errors
     /// Any [`Misfit`].

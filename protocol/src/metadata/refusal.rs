@@ -1,7 +1,7 @@
-//! Refusals: why a command was not carried out, and what to do about it.
+//! The reasons for which the state machine rejects a command.
 //!
-//! A refusal changes nothing. Its kind and its text are the same wherever it is told.
-//! Never: failures of a peer; those are [`super::ApplyError`].
+//! A rejected command changes nothing. Its error kind and message are the same on every peer.
+//! Failures of the peer itself are [`super::ApplyError`].
 
 use core::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::limits::ANSWER_BYTES_MAX;
 use crate::topology::Epoch;
 use crate::{Cid, OwnerId, PeerId, WallTime};
 
-/// Something whose number is bounded.
+/// A resource whose count has a fixed limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Bounded {
     /// Users of the cluster.
@@ -28,9 +28,9 @@ pub enum Bounded {
     Buckets,
     /// Members of the cluster.
     Members,
-    /// Tickets that are remembered.
+    /// Stored tickets, including used and expired ones.
     Tickets,
-    /// Leases at a time.
+    /// Active leases.
     Leases,
     /// Waiters of one lock.
     Waiters,
@@ -40,7 +40,7 @@ pub enum Bounded {
     CatalogEntries,
 }
 
-/// A bound of a bucket.
+/// The kinds of bucket quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Quota {
     /// Bytes of all versions.
@@ -49,22 +49,22 @@ pub enum Quota {
     Objects,
 }
 
-/// What somebody was not allowed to do.
+/// The permission that a denied command required.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Need {
-    /// Only administrators may.
+    /// The administrator role.
     Admin,
-    /// Only the owner of the bucket, or an administrator, may.
+    /// Ownership of the bucket, or the administrator role.
     BucketOwner {
-        /// Which bucket.
+        /// The bucket.
         bucket: BucketName,
     },
-    /// Only whose it is, or an administrator, may.
+    /// Being the given user, or an administrator.
     Owner {
-        /// Whose it is.
+        /// The user who owns the resource.
         user: UserName,
     },
-    /// Only a user may, not a peer for itself.
+    /// A user as the actor, rather than a peer.
     User,
     /// Write access to a bucket.
     WriteAccess {
@@ -75,54 +75,54 @@ pub enum Need {
     BucketLock,
 }
 
-/// Why a command was not carried out.
+/// Why a command was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// There is no cluster yet.
+    /// The cluster has not been created.
     #[error("the cluster is not initialized; create a cluster or join one with a ticket")]
     NotFounded,
-    /// There is one already.
+    /// The cluster has already been created.
     #[error("the cluster is already initialized; join it with a ticket")]
     AlreadyFounded,
-    /// A value that is never right.
+    /// An argument is invalid.
     #[error("{detail}")]
     Invalid {
-        /// Which, and what it may be.
+        /// The argument and its valid values.
         detail: String,
     },
-    /// The asker is no user, any more.
+    /// The actor's user no longer exists.
     #[error("user {user} no longer exists; ask an administrator for a new token")]
     UnknownActor {
-        /// Who.
+        /// The user.
         user: UserName,
     },
-    /// The asker may not.
+    /// The actor lacks a permission.
     #[error("permission denied for {actor}: {}", needed(need))]
     Denied {
-        /// Who asked.
+        /// The actor's name.
         actor: String,
-        /// Who may.
+        /// The missing permission.
         need: Need,
     },
-    /// There are as many as there may be.
+    /// A resource has reached its limit.
     #[error("{} (the limit is {limit})", bounded(*what))]
     TooMany {
-        /// Of what.
+        /// The resource.
         what: Bounded,
-        /// How many there may be.
+        /// Its limit.
         limit: u64,
     },
 
     /// The name is taken.
     #[error("user {user} already exists; choose another name")]
     UserExists {
-        /// Which.
+        /// The user.
         user: UserName,
     },
     /// No such user.
     #[error("user {user} does not exist; list users with `shoal user ls`")]
     NoUser {
-        /// Which.
+        /// The user.
         user: UserName,
     },
     /// The user owns buckets.
@@ -130,41 +130,41 @@ pub enum Refusal {
         "user {user} owns {buckets} buckets; remove them or transfer them to another user first"
     )]
     UserOwnsBuckets {
-        /// Which.
+        /// The user.
         user: UserName,
-        /// How many.
+        /// The number of buckets.
         buckets: u64,
     },
-    /// Nobody could do anything any more.
+    /// The cluster would be left without a permanent administrator token.
     #[error(
         "this would leave the cluster without an administrator token that does not expire; first create another token for {user}, or one for an administrator other than {user}"
     )]
     LastAdmin {
-        /// Which.
+        /// The user.
         user: UserName,
     },
-    /// Two tokens would have one secret.
+    /// Another token has the same secret.
     #[error("a token with this secret already exists; use a different secret")]
     TokenExists,
     /// No such token.
     #[error("token {id} does not exist; it may already have been revoked")]
     NoToken {
-        /// Which.
+        /// The token's id.
         id: u64,
     },
 
     /// The name is taken.
     #[error("bucket {bucket} already exists and belongs to {owner}; choose another name")]
     BucketExists {
-        /// Which.
+        /// The bucket.
         bucket: BucketName,
-        /// Whose it is.
+        /// Its owner.
         owner: UserName,
     },
     /// No such bucket.
     #[error("bucket {bucket} does not exist; create it with `shoal bucket create {bucket}`")]
     NoBucket {
-        /// Which.
+        /// The bucket.
         bucket: BucketName,
     },
     /// The bucket is not empty.
@@ -172,21 +172,21 @@ pub enum Refusal {
         "bucket {bucket} holds {objects} objects and {versions} versions; remove them first (versions of deleted objects expire after the grace period)"
     )]
     BucketNotEmpty {
-        /// Which.
+        /// The bucket.
         bucket: BucketName,
         /// Objects in it.
         objects: u64,
-        /// Versions of objects and of deleted ones.
+        /// Versions in it, including those of deleted objects.
         versions: u64,
     },
-    /// A bound of the bucket would be exceeded.
+    /// A bucket quota would be exceeded.
     #[error("bucket {bucket} would exceed its quota of {limit} {}", quota_advice(*quota))]
     QuotaExceeded {
-        /// Which.
+        /// The bucket.
         bucket: BucketName,
-        /// Which bound.
+        /// The kind of quota.
         quota: Quota,
-        /// The bound.
+        /// Its value.
         limit: u64,
     },
     /// No such object, or it was deleted.
@@ -206,67 +206,67 @@ pub enum Refusal {
         bucket: BucketName,
         /// Its key.
         key: ObjectKey,
-        /// Which.
+        /// The version number.
         version: u64,
     },
-    /// The object is in another state than the asker wants it to be.
+    /// The object does not meet the precondition.
     #[error("precondition failed: {}; check the current state before retrying", state(current.as_ref()))]
     PreconditionFailed {
-        /// What it is in: version and root; none: there is no such object.
+        /// The current version and root, or `None` if the object does not exist.
         current: Option<(u64, Cid)>,
     },
-    /// Nobody keeps the blocks of the upload any more.
+    /// The upload has ended, so its blocks may have been freed.
     #[error(
         "upload {upload} has ended and its blocks may have been deleted; upload the content again"
     )]
     UploadExpired {
-        /// Which.
+        /// The upload's id.
         upload: OwnerId,
     },
-    /// An upload is one content.
+    /// The upload was already committed with different content.
     #[error(
         "upload {upload} is already used for {root} ({size} bytes); start a new upload for different content"
     )]
     UploadMismatch {
-        /// Which.
+        /// The upload's id.
         upload: OwnerId,
-        /// What it is of.
+        /// The root that it was committed with.
         root: Cid,
-        /// How many bytes that has.
+        /// The size of that content, in bytes.
         size: u64,
     },
-    /// The content is not kept without a name.
+    /// The root is not pinned.
     #[error("{root} is not pinned; it may belong to a named object or already have been removed")]
     NoPin {
-        /// Which.
+        /// The root CID.
         root: Cid,
     },
 
     /// A lease has ended.
     #[error("the lease of {lease} was lost; another client may now hold the resource")]
     LeaseLost {
-        /// Which.
+        /// The lease.
         lease: LeaseId,
     },
 
-    /// No such ticket.
+    /// No ticket has this secret.
     #[error(
         "the ticket is unknown: this cluster did not issue it, or it is too old; create a new one with `shoal cluster invite`"
     )]
     TicketUnknown,
-    /// No such ticket to take back.
+    /// No ticket has this id.
     #[error("ticket {id} does not exist; it may already have been removed")]
     NoTicket {
-        /// Which.
+        /// The ticket's id.
         id: u64,
     },
-    /// Two tickets would have one secret.
+    /// Another ticket has the same secret.
     #[error("a ticket with this secret already exists; use a different secret")]
     TicketExists,
-    /// The ticket came too late.
+    /// The ticket has expired.
     #[error("the ticket expired; create a new one with `shoal cluster invite`")]
     TicketExpired {
-        /// When it ended.
+        /// When it expired.
         expires: WallTime,
     },
     /// The ticket was used.
@@ -274,15 +274,15 @@ pub enum Refusal {
         "the ticket was used by another peer and is valid only once; create a new one with `shoal cluster invite`"
     )]
     TicketUsed,
-    /// The ticket was taken back.
+    /// The ticket was revoked.
     #[error("the ticket was revoked; create a new one with `shoal cluster invite`")]
     TicketRevoked,
-    /// The id was removed, and may never vote again.
+    /// The Raft id was removed and may never vote again.
     #[error(
         "this peer (Raft ID {raft_id:x}) was removed from the cluster; start it with an empty data directory and a new ticket"
     )]
     MemberRemoved {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
     },
     /// Another peer has this id.
@@ -290,7 +290,7 @@ pub enum Refusal {
         "Raft ID {raft_id:x} belongs to another peer because a data directory was copied; start this peer with an empty data directory"
     )]
     MemberExists {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
     },
     /// The peer is a member under another id.
@@ -298,38 +298,38 @@ pub enum Refusal {
         "peer {peer} is already a member with a different data directory; remove that member first"
     )]
     PeerIsMember {
-        /// Which.
+        /// The peer's id.
         peer: PeerId,
     },
     /// No such member.
     #[error("no member has Raft ID {raft_id:x}; list members with `shoal cluster peers`")]
     NoMember {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
     },
-    /// The cluster would be gone.
+    /// The only member cannot be removed.
     #[error("cannot remove the last member of a cluster")]
     LastMember,
     /// The member is not draining.
     #[error("the member with Raft ID {raft_id:x} is not draining")]
     NotDraining {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
     },
-    /// Somebody else was first.
+    /// Another topology was committed first.
     #[error("the topology changed concurrently and is now at epoch {}; retry", current.0)]
     EpochMoved {
         /// The current epoch.
         current: Epoch,
     },
 
-    /// The token is not valid any more.
+    /// The actor's token was revoked.
     #[error("token {id} was revoked or its user was removed; use another token")]
     TokenRevoked {
-        /// Which.
+        /// The token's id.
         id: u64,
     },
-    /// Whoever holds a lock waits for it no more.
+    /// The owner tried to leave the queue of a lock that it already holds.
     #[error("{owner} holds {name}; releasing the lock requires its fencing token")]
     HoldsLock {
         /// The lock.
@@ -450,7 +450,7 @@ fn state(current: Option<&(u64, Cid)>) -> String {
 }
 
 impl Refusal {
-    /// Returns what to do about it.
+    /// Returns the error kind, which tells a client how to react.
     #[must_use]
     pub const fn kind(&self) -> Kind {
         match self {
@@ -511,7 +511,7 @@ impl Refusal {
         }
     }
 
-    /// Returns the bytes of this refusal.
+    /// Encodes the refusal.
     ///
     /// # Errors
     /// [`FormatError::TooLong`] beyond [`ANSWER_BYTES_MAX`].
@@ -519,7 +519,7 @@ impl Refusal {
         encode("an error response", self, ANSWER_BYTES_MAX)
     }
 
-    /// Returns the refusal of its bytes.
+    /// Decodes a refusal.
     ///
     /// # Errors
     /// Any [`FormatError`].
@@ -531,7 +531,7 @@ impl Refusal {
 impl From<Refusal> for Fault {
     fn from(refusal: Refusal) -> Self {
         let kind = refusal.kind();
-        // Guess: a lease or a place is given up within a second where so many are in use.
+        // An estimate: with this many leases or waiters, one is likely to end within a second.
         let retry_after = matches!(kind, Kind::Busy).then_some(Duration::from_secs(1));
         Self { kind, detail: refusal.to_string(), retry_after }
     }

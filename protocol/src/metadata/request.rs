@@ -1,7 +1,8 @@
-//! Requests: which one a change belongs to, over all its repetitions.
+//! Request ids, which make retries idempotent.
 //!
-//! A client names what it asks for, so that it can ask again when no answer came. The name holds for one user and one
-//! change: under the same name, anything else is a request of its own. Never: remembers answers; `apply` does.
+//! A client chooses an id and reuses it if the response is lost. The id is scoped to one user and
+//! one change, so the same id with other parameters is a separate request. `apply` stores the
+//! responses.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +13,7 @@ use crate::cid::{Cid, Codec};
 use crate::format::{FormatError, encode};
 use crate::limits::COMMAND_BYTES_MAX;
 
-/// Names one request over all its repetitions. Chosen by chance by whoever asks.
+/// Identifies a request across its retries. The client chooses it at random.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId(pub [u8; 16]);
 
@@ -22,36 +23,38 @@ impl core::fmt::Debug for RequestId {
     }
 }
 
-/// What a client asks for, as far as each repetition says the same.
+/// The parameters of a request that are the same in every retry.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub enum Asked<'a> {
-    /// A change without bytes.
+    /// An operation without a request body.
     Change(&'a Op),
-    /// An object. Its bytes are not known when its answer is looked for: whoever finds one must compare them.
+    /// An object write. The body is unknown when the stored response is looked up, so the caller
+    /// must compare it with the content in that response.
     Put {
-        /// Which.
+        /// The object.
         name: &'a ObjectName,
         /// Its media type.
         content_type: &'a ContentType,
         /// Its tags.
         tags: &'a Tags,
-        /// Whether others than members may find and read it.
+        /// Whether non-members may find and read it.
         public: bool,
-        /// Of the object as it is.
+        /// The condition on the current version.
         precondition: &'a Precondition,
     },
-    /// A change of some bytes of an object, which are not known either.
+    /// A partial overwrite or an append. As with `Put`, the body is unknown.
     Edit {
-        /// Which.
+        /// The object.
         name: &'a ObjectName,
-        /// From this byte on; behind the last one when absent.
+        /// The byte offset, or `None` to append.
         offset: Option<u64>,
-        /// Of the object as it is.
+        /// The condition on the current version.
         precondition: &'a Precondition,
-        /// How often it was built on a version that was not current any more: every attempt is a command of its own.
+        /// How often the edit was rebuilt after a concurrent write. Each attempt is a separate
+        /// command.
         attempt: u32,
     },
-    /// Content without a name.
+    /// A pin.
     Pin {
         /// Its root.
         root: Cid,
@@ -61,13 +64,14 @@ pub enum Asked<'a> {
 }
 
 impl RequestId {
-    /// Returns the id under which the cluster knows what `actor` asks for under this one: the first half of the SHA-256 of all
-    /// three, so that an answer reaches nobody and nothing else.
+    /// Derives the id that the cluster uses: the first half of the SHA-256 of this id, the actor
+    /// and the parameters. A stored response can therefore never be returned to another user or
+    /// request.
     ///
     /// # Errors
-    /// [`FormatError::TooLong`] for what no command can say.
+    /// [`FormatError::TooLong`] if the parameters exceed the size of a command.
     pub fn to(self, actor: &Actor, asked: &Asked<'_>) -> Result<Self, FormatError> {
-        // With whichever token it is asked again, it is the same user who does.
+        // A retry may use another token of the same user.
         let actor = &actor.user().map_or(Actor::System, |user| Actor::User(user.clone()));
         let bytes = encode("a request", &(self, actor, asked), COMMAND_BYTES_MAX)?;
         let mut id = [0; 16];

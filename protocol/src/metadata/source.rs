@@ -1,9 +1,8 @@
-//! Where the state lies: an ordered map of bytes, and changes to it that are not written yet.
+//! The storage interface of the state machine, and a write buffer over it.
 //!
-//! A [`Source`] is what a peer has on disk. A [`Draft`] lies over one: it reads through its own changes, collects
-//! them, and what they mean to others ([`Effect`]), until its owner writes them in one batch. A draft over a draft
-//! is how a command that is refused half-way leaves nothing behind.
-//! Never: writes anything itself; loads more than was asked for.
+//! A [`Source`] is an ordered byte map, normally on disk. A [`Draft`] buffers changes to a source
+//! and their [`Effect`]s until its owner writes them in one batch. Reads see the buffered changes.
+//! Each command runs in a nested draft, so one that is rejected halfway leaves no trace.
 
 use core::fmt;
 use core::ops::Bound;
@@ -13,15 +12,15 @@ use bytes::Bytes;
 
 use super::effect::Effect;
 
-/// The disk failed, or holds what nobody wrote.
+/// The disk failed or holds corrupt data.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{detail}")]
 pub struct SourceError {
-    /// What failed, on what, why.
+    /// A description of the failure.
     pub detail: String,
 }
 
-/// An ordered map of bytes that the state lives in. Reads block.
+/// The ordered byte map that holds the state. Reads block.
 pub trait Source {
     /// Returns the value of a key.
     ///
@@ -29,7 +28,8 @@ pub trait Source {
     /// [`SourceError`] when the disk failed.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, SourceError>;
 
-    /// Returns the first entries, at most `limit`, with `from <= key < until`, in order. No `until`: to the end.
+    /// Returns the first `limit` entries with `from <= key < until`, in order. Without `until`, the
+    /// range has no upper bound.
     ///
     /// # Errors
     /// [`SourceError`] when the disk failed.
@@ -60,7 +60,7 @@ impl Source for BTreeMap<Bytes, Bytes> {
     }
 }
 
-/// Returns the entries of a map in a range; none when it ends before it begins.
+/// Like [`BTreeMap::range`], but an inverted range is empty and does not panic.
 fn rows<'a, V>(
     map: &'a BTreeMap<Bytes, V>,
     from: &[u8],
@@ -72,10 +72,10 @@ fn rows<'a, V>(
     range.into_iter().flatten()
 }
 
-/// Changes to a [`Source`] that are not written yet, and what they mean to others.
+/// Buffered changes to a [`Source`], and their effects.
 pub struct Draft<'a, S: Source + ?Sized> {
     base: &'a S,
-    /// `None`: deleted.
+    /// `None` marks a deletion.
     changes: BTreeMap<Bytes, Option<Bytes>>,
     effects: Vec<Effect>,
 }
@@ -102,7 +102,7 @@ impl<'a, S: Source + ?Sized> Draft<'a, S> {
         self.changes.into_iter().collect()
     }
 
-    /// Returns what the changes since the last call mean to others, in the order they came about.
+    /// Returns the effects since the last call, oldest first.
     pub fn take_effects(&mut self) -> Vec<Effect> {
         core::mem::take(&mut self.effects)
     }
@@ -118,13 +118,13 @@ impl<'a, S: Source + ?Sized> Draft<'a, S> {
     }
 
     pub(super) fn effect(&mut self, effect: Effect) {
-        // One hint of a kind is as good as many.
+        // Effects are hints, so a repetition adds nothing.
         if self.effects.last() != Some(&effect) {
             self.effects.push(effect);
         }
     }
 
-    /// Returns the changes and effects, to be put into the draft below with [`Self::absorb`].
+    /// Returns the changes and effects, for the parent draft to [`Self::absorb`].
     pub(super) fn into_parts(self) -> (BTreeMap<Bytes, Option<Bytes>>, Vec<Effect>) {
         (self.changes, self.effects)
     }
@@ -154,7 +154,7 @@ impl<S: Source + ?Sized> Source for Draft<'_, S> {
         while found.len() < limit {
             let page_rows = limit - found.len();
             let page = self.base.scan(&from, until, page_rows)?;
-            // What lies behind the last row of a full page is for the next one.
+            // Changes after the last row of a full page are merged with the next page.
             let last = if page.len() < page_rows { None } else { page.last().map(|row| &row.0) };
             let next = last.map(|last| after(last));
             let end = next.as_deref().or(until);
@@ -167,7 +167,7 @@ impl<S: Source + ?Sized> Source for Draft<'_, S> {
     }
 }
 
-/// Appends the rows of a page as they are after the changes.
+/// Appends the rows of `page` to `found`, with `changes` applied.
 fn merge<'a>(
     page: impl Iterator<Item = &'a (Bytes, Bytes)>,
     changes: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
@@ -178,7 +178,7 @@ fn merge<'a>(
         while let Some(row) = page.next_if(|row| row.0 < *key) {
             found.push(row.clone());
         }
-        // The change stands for the row of the same key.
+        // The change replaces a row with the same key.
         page.next_if(|row| row.0 == *key);
         if let Some(value) = change {
             found.push((key.clone(), value.clone()));
@@ -187,7 +187,7 @@ fn merge<'a>(
     found.extend(page.cloned());
 }
 
-/// Returns the first key behind `key`.
+/// Returns the smallest key greater than `key`.
 fn after(key: &[u8]) -> Bytes {
     let mut next = Vec::with_capacity(key.len() + 1);
     next.extend_from_slice(key);
@@ -253,7 +253,7 @@ mod tests {
                 let until = until.as_deref();
                 prop_assert_eq!(upper.scan(from, until, *limit), plain.scan(from, until, *limit));
             }
-            // And what is written from them is the same map.
+            // And writing the changes produces the same map.
             let parts = upper.into_parts();
             lower.absorb(parts);
             let changes = lower.into_changes();

@@ -10,7 +10,6 @@ use super::source::Source;
 use crate::OwnerId;
 use crate::format::{FormatError, decode, encode};
 
-/// Returns the value of a key.
 pub(super) fn get<T: DeserializeOwned>(
     source: &dyn Source,
     key: &[u8],
@@ -18,17 +17,17 @@ pub(super) fn get<T: DeserializeOwned>(
     source.get(key)?.map(|bytes| value(key, &bytes)).transpose()
 }
 
-/// Returns what the bytes of a key's value hold.
+/// Decodes a value. `key` is only for the error message.
 pub(super) fn value<T: DeserializeOwned>(key: &[u8], bytes: &[u8]) -> Result<T, ApplyError> {
     decode("a value", bytes, usize::MAX).map_err(|error| corrupt(key, &error))
 }
 
-/// Returns the bytes of a value.
+/// Encodes a value. `key` is only for the error message.
 pub(super) fn bytes(key: &[u8], value: &impl Serialize) -> Result<Bytes, ApplyError> {
     encode("a value", value, usize::MAX).map_err(|error| corrupt(key, &error))
 }
 
-/// Returns the first rows of a table whose keys begin with `prefix`, from `from` on when it is given.
+/// Returns up to `limit` rows under `prefix`, starting at `from` if it is given.
 pub(super) fn rows(
     source: &dyn Source,
     prefix: &[u8],
@@ -38,7 +37,7 @@ pub(super) fn rows(
     Ok(source.scan(from.unwrap_or(prefix), Some(&keys::behind(prefix)), limit)?)
 }
 
-/// Returns the first values of a table whose keys begin with `prefix`.
+/// Like [`rows`], but returns the decoded values.
 pub(super) fn values<T: DeserializeOwned>(
     source: &dyn Source,
     prefix: &[u8],
@@ -57,20 +56,21 @@ pub(super) fn number_in(key: &[u8]) -> Result<u64, ApplyError> {
     })
 }
 
-/// Returns the number of the session that an upload began in: the log index at which it was opened.
+/// Returns the session in which an upload began. A session's number is the log index that opened
+/// it.
 #[must_use]
 pub fn session_of(upload: OwnerId) -> u64 {
     let [a, b, c, d, e, f, g, h, ..] = *upload.as_bytes();
     u64::from_be_bytes([a, b, c, d, e, f, g, h])
 }
 
-/// Returns the error of a key whose parts are no names.
+/// Returns the error for a key that contains an invalid name.
 pub(super) fn corrupt_name(key: &[u8]) -> ApplyError {
     let detail = "the key does not end in a name".to_owned();
     corrupt(key, &FormatError::Malformed { what: "a key", detail })
 }
 
-/// Returns the error of a value that another one says is there.
+/// Returns the error for a missing row that another row refers to.
 pub(super) fn missing(key: &[u8]) -> ApplyError {
     corrupt(
         key,
@@ -79,13 +79,12 @@ pub(super) fn missing(key: &[u8]) -> ApplyError {
 }
 
 pub(super) fn corrupt(key: &[u8], error: &FormatError) -> ApplyError {
-    // The table and the beginning of the key tell where to look; a key can be a kilobyte long.
+    // A key can be a kilobyte long. Its start is enough to locate the row.
     let shown = key.get(..key.len().min(64)).unwrap_or_default();
     ApplyError::Corrupt { key: shown.escape_ascii().to_string(), detail: error.to_string() }
 }
 
-/// Returns the id of an upload that begins in a session: the session's number, and one that its peer never gave
-/// to another upload of the session.
+/// Builds an upload id from a session and a number that is unique within that session.
 #[must_use]
 pub fn upload_in(session: u64, number: u64) -> OwnerId {
     let mut bytes = [0; 16];

@@ -1,7 +1,6 @@
-//! What the tables hold: one type for each kind of value.
+//! The records that the metadata tables store and queries return.
 //!
-//! These are also what queries answer. Their bytes are fixed (see [`crate::format`]): a field more is a new version.
-//! Never: texts for people; `api` has those.
+//! Their encoding is frozen (see [`crate::format`]), so adding a field needs a new format version.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,27 +12,27 @@ use super::name::{
 use crate::topology::{ReplicaCount, Zone};
 use crate::{Cid, ClusterId, OwnerId, PeerId, WallTime};
 
-/// What the whole cluster goes by.
+/// Cluster-wide settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    /// Which cluster this is.
+    /// The cluster's id.
     pub cluster: ClusterId,
-    /// Its name, for people.
+    /// Its display name.
     pub name: DisplayName,
-    /// Copies of a block, unless an upload says otherwise.
+    /// The default number of replicas of each block.
     pub replicas: ReplicaCount,
-    /// How long deleted content can be had back, in milliseconds.
+    /// How long deleted content stays recoverable, in milliseconds of cluster time.
     pub grace_ms: u64,
-    /// When it was founded.
+    /// When the cluster was created.
     pub founded: WallTime,
 }
 
 /// What a user may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
-    /// Everything.
+    /// May do everything.
     Admin,
-    /// Make buckets, and write in their own.
+    /// May create buckets, and write to owned and granted ones.
     User,
 }
 
@@ -44,84 +43,84 @@ pub struct User {
     pub name: UserName,
     /// What the user may do.
     pub role: Role,
-    /// When the user was made.
+    /// When the user was created.
     pub created: WallTime,
-    /// Buckets that belong to the user.
+    /// The number of buckets that the user owns.
     pub buckets: u64,
-    /// Tokens that make requests as the user.
+    /// The number of the user's tokens.
     pub tokens: u32,
 }
 
-/// A token: whoever shows the secret of its hash acts as its user.
+/// A bearer token. Anyone who presents its secret acts as its user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
-    /// By which it is listed and revoked.
+    /// The id for listing and revoking it: the log index that created it.
     pub id: u64,
-    /// Whose requests it makes.
+    /// The user that it authenticates.
     pub user: UserName,
     /// SHA-256 of the secret.
     pub hash: [u8; 32],
-    /// For what, for people.
+    /// The token's purpose.
     pub label: Label,
-    /// When it was made.
+    /// When it was created.
     pub created: WallTime,
 }
 
-/// A bucket, with the counts of what is in it.
+/// A bucket's settings and usage counters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bucket {
     /// The name.
     pub name: BucketName,
-    /// The user who may write in it.
+    /// The owner.
     pub owner: UserName,
-    /// When it was made.
+    /// When it was created.
     pub created: WallTime,
-    /// Versions with content that are kept of one object; all without a bound.
+    /// How many versions with content to keep of each object. `None` keeps all.
     pub keep_versions: Option<u32>,
-    /// Bytes of all versions that it may have.
+    /// The limit on the total size of all versions.
     pub quota_bytes: Option<u64>,
-    /// Objects that it may have.
+    /// The limit on the number of objects.
     pub quota_objects: Option<u64>,
-    /// Objects: keys whose current version is no delete marker.
+    /// The number of keys whose current version is not a delete marker.
     pub objects: u64,
-    /// Versions, delete markers included.
+    /// The number of versions, including delete markers.
     pub versions: u64,
-    /// Bytes of all versions, each counted whole.
+    /// The total size of all versions, before deduplication.
     pub bytes: u64,
 }
 
-/// Bytes that were uploaded, and what they are.
+/// The content of an object version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
-    /// The name of their DAG.
+    /// The root CID of its DAG.
     pub root: Cid,
-    /// How many they are.
+    /// The size in bytes.
     pub size: u64,
-    /// What they are.
+    /// The media type.
     pub content_type: ContentType,
-    /// Who refers to their blocks.
+    /// The upload that owns the blocks.
     pub upload: OwnerId,
 }
 
 /// One version of an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectVersion {
-    /// Which: the log index of the command that wrote it. Text: decimal.
+    /// The version number: the log index of the command that wrote it. APIs show it in decimal.
     pub version: u64,
     /// The user who wrote it.
     pub owner: UserName,
     /// When it was written.
     pub modified: WallTime,
-    /// Its bytes; none: a delete marker.
+    /// The content, or `None` for a delete marker.
     pub content: Option<Content>,
-    /// Names and values for people and searches.
+    /// Searchable key-value tags.
     pub tags: Tags,
-    /// Whether others than members may find and read it.
+    /// Whether non-members may find and read it.
     pub public: bool,
 }
 
 impl ObjectVersion {
-    /// Says whether this version says that the object was deleted.
+    /// Returns whether this version marks the object as deleted.
     #[must_use]
     pub const fn is_delete_marker(&self) -> bool {
         self.content.is_none()
@@ -134,148 +133,148 @@ impl ObjectVersion {
     }
 }
 
-/// An upload that versions or pins refer to, or did until a short time ago.
+/// A committed upload that is referenced or within its grace period.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upload {
     /// The root of what was uploaded.
     pub root: Cid,
-    /// Bytes of the content.
+    /// The size of the content, in bytes.
     pub size: u64,
-    /// Versions and pins that refer to it. 0: on the due list.
+    /// The number of versions and pins that refer to it. At zero, it is on the due list.
     pub count: u64,
 }
 
-/// Content without a name, kept by its CID.
+/// Keeps content alive by its CID, without an object name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pin {
     /// The root.
     pub root: Cid,
-    /// The user who keeps it.
+    /// The user who pinned it.
     pub user: UserName,
-    /// Bytes of the content.
+    /// The size of the content, in bytes.
     pub size: u64,
-    /// Who refers to its blocks.
+    /// The upload that owns the blocks.
     pub upload: OwnerId,
-    /// Since when.
+    /// When it was pinned.
     pub created: WallTime,
 }
 
-/// A right that ends when it is not renewed.
+/// A claim on a resource that expires unless it is renewed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// Which.
+    /// What the lease protects.
     pub id: LeaseId,
-    /// How long it lasts without a renewal, in milliseconds.
+    /// The lease's time to live, in milliseconds.
     pub ttl_ms: u64,
-    /// The log index of its last renewal, or of its beginning: never the same twice.
+    /// The log index of its creation or last renewal. Despite the name, it is not a count.
     pub renewals: u64,
-    /// The user that it belongs to; none: a peer's own.
+    /// The user who holds it, or `None` for a peer.
     pub user: Option<UserName>,
 }
 
-/// A peer's right to have uploads in progress.
+/// An open upload session. It protects the blocks of a peer's uncommitted uploads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
-    /// The member whose it is.
+    /// The member that opened it.
     pub raft_id: u64,
 }
 
-/// Who has a lock.
+/// The holder of a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockHolder {
-    /// The owner that asked for it.
+    /// The owner name that the client gave.
     pub owner: LockName,
     /// The fencing token: the log index of the grant.
     pub fence: u64,
 }
 
-/// A lock that is held. One that nobody holds has no record.
+/// A held lock. A free lock has no record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {
     /// The name.
     pub name: LockName,
-    /// Who has it.
+    /// The holder.
     pub holder: LockHolder,
-    /// How many wait for it.
+    /// The number of waiters.
     pub waiting: u32,
 }
 
-/// Somebody who waits for a lock.
+/// An entry in a lock's queue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockWaiter {
-    /// The owner that asked for it.
+    /// The owner name that the client gave.
     pub owner: LockName,
-    /// Its place: the log index at which it asked first. Lower is earlier.
+    /// The log index at which it joined the queue. The lowest is served first.
     pub place: u64,
 }
 
-/// How a member stands to the cluster.
+/// Whether a member stores blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberState {
-    /// It holds blocks, as its capacity says.
+    /// It stores blocks in proportion to its capacity.
     Active,
-    /// It is giving its blocks to others.
+    /// Its blocks are moving to other members.
     Draining,
-    /// It holds nothing that others do not hold: it can be switched off.
+    /// Other members hold all its blocks, so it can be switched off.
     Drained,
 }
 
 /// A peer of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its id in Raft, bound to its data directory.
+    /// Its Raft id, which is tied to its data directory.
     pub raft_id: u64,
-    /// Who.
+    /// Its peer id.
     pub peer: PeerId,
-    /// Its name, for people.
+    /// Its display name.
     pub name: DisplayName,
-    /// Where.
+    /// Its zone.
     pub zone: Zone,
-    /// Bytes of blocks that it offers to hold. 0: a gateway.
+    /// The bytes that it offers for blocks. A gateway offers 0.
     pub capacity_bytes: u64,
-    /// Multiaddresses it is reached by: at most [`crate::limits::PEER_ADDRESSES_MAX`].
+    /// Its multiaddresses, at most [`crate::limits::PEER_ADDRESSES_MAX`].
     pub addresses: Vec<String>,
-    /// How it stands.
+    /// Whether it is active, draining or drained.
     pub state: MemberState,
     /// When it joined.
     pub joined: WallTime,
 }
 
-/// What became of a ticket.
+/// Whether a ticket can still be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TicketState {
     /// It can be used until it expires.
     Open,
     /// A member joined with it.
     Used {
-        /// Which.
+        /// The member's Raft id.
         raft_id: u64,
     },
-    /// Somebody took it back.
+    /// It was revoked.
     Revoked,
 }
 
-/// A ticket: whoever shows its secret may join, once.
+/// A join ticket. Its secret admits one peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket {
-    /// By which it is listed and revoked.
+    /// The id for listing and revoking it: the log index that created it.
     pub id: u64,
     /// SHA-256 of the secret.
     pub secret_hash: [u8; 32],
-    /// Until when it may be used.
+    /// When it expires, on the wall clock.
     pub expires: WallTime,
-    /// For whom, for people.
+    /// A note on whom it is for.
     pub label: Label,
-    /// When it was made.
+    /// When it was created.
     pub created: WallTime,
-    /// What became of it.
+    /// Whether it is open, used or revoked.
     pub state: TicketState,
 }
 
-/// Something that goes for good at its time.
+/// Something that is scheduled for permanent removal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Due {
-    /// An upload that nothing refers to.
+    /// An upload whose grace period is running.
     Upload(OwnerId),
     /// An object that was deleted, with all its versions.
     Object {
@@ -286,7 +285,7 @@ pub enum Due {
     },
     /// A ticket that cannot be used any more, by the hash of its secret.
     Ticket([u8; 32]),
-    /// What is remembered of a session that is closed.
+    /// The tombstones of a closed session.
     Session(u64),
     /// An S3 multipart upload that ended or was abandoned, with its parts.
     Multipart {
@@ -297,21 +296,21 @@ pub enum Due {
     },
 }
 
-/// An entry of the due list.
+/// An entry of the due list, which schedules permanent removals.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DueEntry {
-    /// When.
+    /// The deadline, in cluster time once that has started and in wall time before.
     pub at: WallTime,
-    /// What.
+    /// What to remove.
     pub due: Due,
 }
 
-/// How many there are of what is bounded.
+/// The counts of resources that have a limit, and the last session number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totals {
     /// Users.
     pub users: u64,
-    /// Users who may do everything.
+    /// Administrators.
     pub admins: u64,
     /// Buckets.
     pub buckets: u64,
@@ -330,24 +329,24 @@ pub struct Totals {
 pub struct Published {
     /// Its name.
     pub name: ObjectName,
-    /// Which change of the catalog it came with. Counted by what is public alone: the places of the log would tell how much else
-    /// is written.
+    /// The catalog's sequence number when the entry was added. It counts only public changes,
+    /// because a log index would reveal how much private data is written.
     pub sequence: u64,
 }
 
-/// How the catalog stands: what the cluster tells everybody of.
+/// The version and size of the cluster's public catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Catalog {
-    /// How often it was begun anew: another history of the log is another epoch.
+    /// Increases when disaster recovery starts a new history of the log.
     pub epoch: u64,
-    /// How often it changed in this epoch.
+    /// Increases with every change.
     pub sequence: u64,
-    /// Objects in it.
+    /// The number of objects in it.
     pub entries: u64,
 }
 
 impl Default for Catalog {
-    /// Returns the catalog that a cluster begins with.
+    /// Returns the catalog of a new cluster.
     fn default() -> Self {
         Self { epoch: 1, sequence: 0, entries: 0 }
     }

@@ -1,11 +1,12 @@
-//! Who votes: the next change of the voters of a cluster, one at a time.
+//! Chooses which members are Raft voters, one change at a time.
 //!
-//! A cluster of 1 or 2 members has one voter, of 3 or 4 three, of 5 or 6 five, of 7 and more seven: what an odd number of
-//! voters gains in losses survived, without a majority that is slow to reach. They are spread over zones, so that the
-//! loss of a zone is the loss of as few as can be. Learners become voters before voters become learners, unless that
-//! would put a majority at risk. Facts come from the leader; the same facts give the same change.
-//! Never: a change after which the live voters are no majority; who is live is seen once more before a vote is taken
-//! ([`is_confirmed`]).
+//! The target is one voter for 1 or 2 members, three for 3 or 4, five for 5 or 6, and seven for
+//! more. An even count would tolerate no more failures, and a larger quorum would be slow. Voters
+//! are spread across zones, so that losing a zone costs as few as possible. Promotions come before
+//! demotions unless that would endanger the quorum.
+//!
+//! The choice is a pure function of the leader's view. No change may leave the live voters without
+//! a majority, and [`is_confirmed`] checks liveness again before a demotion.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,25 +17,24 @@ use crate::topology::Zone;
 /// A member, as the leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterView {
-    /// Its id in Raft.
+    /// Its Raft id.
     pub raft_id: u64,
-    /// Where.
+    /// Its zone.
     pub zone: Zone,
-    /// Whether it is draining or drained: it votes only if there is nobody else.
+    /// Whether it is draining or drained. Such a member votes only if no other can.
     pub draining: bool,
-    /// How long the leader has not heard from it.
+    /// The time since the leader last heard from it.
     pub away: Duration,
-    /// Log entries that it is behind.
+    /// How many log entries it is behind the leader.
     pub lag: u64,
 }
 
 impl VoterView {
-    /// Says whether it has been heard of lately.
     fn is_live(&self) -> bool {
         self.away < VOTER_AWAY
     }
 
-    /// Says whether it could vote at once.
+    /// Returns whether it is live and has caught up enough to vote.
     fn is_ready(&self) -> bool {
         self.is_live() && self.lag <= VOTER_LAG_MAX
     }
@@ -47,7 +47,7 @@ pub enum Change {
     Promote(u64),
     /// A voter becomes a learner.
     Demote(u64),
-    /// A learner takes a voter's place, in one change.
+    /// A learner and a voter swap roles in one change.
     Replace {
         /// The learner.
         promote: u64,
@@ -57,7 +57,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// Returns whose vote it takes.
+    /// Returns the voter that this change demotes.
     #[must_use]
     pub const fn demoted(self) -> Option<u64> {
         match self {
@@ -82,7 +82,7 @@ impl Change {
     }
 }
 
-/// Returns how many voters a cluster should have with this many members that may vote.
+/// Returns the target number of voters for this many eligible members.
 #[must_use]
 pub const fn voter_count(members: usize) -> usize {
     match members {
@@ -93,11 +93,11 @@ pub const fn voter_count(members: usize) -> usize {
     }
 }
 
-/// Returns the next change of the voters; none when they are as they should be, or cannot be changed safely now.
+/// Returns the next change, or `None` if none is needed or none is safe now.
 ///
-/// `members`: all members, the leader included. `voters`: who votes now; those who are no members any more leave as
-/// soon as the others can do without them. `leader`: the asking leader itself, which is always kept for the last.
-/// Cost: O(members · voters).
+/// `members` includes the leader. A voter that is no longer a member is demoted as soon as the
+/// quorum allows. Among otherwise equal voters, `leader` is demoted last. Cost: O(members ·
+/// voters).
 #[must_use]
 pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -> Option<Change> {
     let views: BTreeMap<u64, &VoterView> = members.iter().map(|m| (m.raft_id, m)).collect();
@@ -105,11 +105,12 @@ pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -
     plan.candidates().into_iter().find(|change| plan.is_safe(*change))
 }
 
-/// Says whether a change may be made now that has been called for since `wanted_for`: whether of the voters, before and
-/// after it, more than half were heard of in that time.
+/// Returns whether a change that has been pending for `wanted_for` may proceed. The leader must
+/// have heard from a majority of both the old and the new voters during that time.
 ///
-/// Whoever died a moment ago counts as live for [`VOTER_AWAY`], which is right for keeping its vote and wrong for
-/// taking another's. A learner that becomes a voter is one more that is there, and needs no such proof.
+/// A member that just crashed counts as live for [`VOTER_AWAY`]. That is good enough to keep its
+/// vote, but not to justify demoting another voter. A promotion adds a live voter and needs no
+/// confirmation.
 #[must_use]
 pub fn is_confirmed(
     change: Change,
@@ -125,9 +126,10 @@ pub fn is_confirmed(
         || (has_majority(voters) && has_majority(&change.applied(voters)))
 }
 
-/// Says whether the others could still agree without a member that votes until somebody takes its vote.
+/// Returns whether the other live voters keep a quorum if this member stops before it is demoted.
 ///
-/// `live`: Raft ids of the members that are there, with or without it. One that does not vote may always leave.
+/// `live` holds the Raft ids of the online members and may include this one. A learner may always
+/// leave.
 #[must_use]
 pub fn may_leave(raft_id: u64, live: &BTreeSet<u64>, voters: &BTreeSet<u64>) -> bool {
     let left = voters.iter().filter(|voter| **voter != raft_id && live.contains(voter)).count();
@@ -140,18 +142,19 @@ struct Plan<'a> {
     leader: u64,
 }
 
-/// How little a voter is worth keeping; higher goes first. Members that are gone, away, draining; then those in the
-/// fullest zones; the leader last.
+/// The order in which voters are demoted, highest first: by status ([`GONE`] to [`KEPT`]), then by
+/// the number of voters in their zone, with the leader last and the Raft id as the tie-breaker.
 type Burden = (u8, usize, bool, u64);
 
 impl Plan<'_> {
-    /// Returns how many voters there should be: as many members as do not drain decide, or all if those are none.
+    /// Returns the target number of voters. Draining members count only if all members are
+    /// draining.
     fn wanted(&self) -> usize {
         let staying = self.views.values().filter(|view| !view.draining).count();
         voter_count(if staying == 0 { self.views.len() } else { staying })
     }
 
-    /// Returns changes in the order in which they are wanted.
+    /// Returns the possible changes, most preferred first.
     fn candidates(&self) -> Vec<Change> {
         let wanted = self.wanted();
         let best = self.best_learner();
@@ -166,14 +169,16 @@ impl Plan<'_> {
         if self.voters.len() >= wanted {
             changes.extend(self.replacement());
         } else if best.is_none() {
-            // Too few, and nobody to be promoted: a voter that is gone for good only counts against a majority.
+            // No learner can be promoted, but a removed voter only makes the quorum harder to
+            // reach.
             let gone = worst.filter(|(burden, _)| burden.0 == GONE);
             changes.extend(gone.map(|(_, voter)| Change::Demote(voter)));
         }
         changes
     }
 
-    /// Returns a change by which a voter that should not be one makes room for a learner that should.
+    /// Returns a change that replaces the worst voter with a better learner, or demotes a removed
+    /// voter.
     fn replacement(&self) -> Option<Change> {
         let (burden, demote) = self.worst_voter()?;
         let promote = self.best_learner();
@@ -183,7 +188,7 @@ impl Plan<'_> {
         match promote {
             Some(promote) => {
                 let view = self.views.get(&promote)?;
-                // Nothing is gained by one draining voter for another.
+                // Swapping one draining member for another gains nothing.
                 (burden.0 > DRAINING || !view.draining)
                     .then_some(Change::Replace { promote, demote })
             }
@@ -210,7 +215,8 @@ impl Plan<'_> {
         zones
     }
 
-    /// Returns the learner to be promoted: one that does not drain, in the emptiest zone, the least behind.
+    /// Returns the ready learner to promote. It prefers one that is not draining, then the zone
+    /// with the fewest voters, then the lowest lag.
     fn best_learner(&self) -> Option<u64> {
         let zones = self.votes_by_zone(self.voters);
         let learners = self.views.values().filter(|view| !self.voters.contains(&view.raft_id));
@@ -221,7 +227,7 @@ impl Plan<'_> {
         learners.filter(|view| view.is_ready()).min_by_key(worth).map(|view| view.raft_id)
     }
 
-    /// Returns the voter to be demoted, and why.
+    /// Returns the voter to demote first, and its rank.
     fn worst_voter(&self) -> Option<(Burden, u64)> {
         let zones = self.votes_by_zone(self.voters);
         let burden = |voter: &u64| match self.views.get(voter) {
@@ -239,8 +245,8 @@ impl Plan<'_> {
         self.voters.iter().map(|voter| (burden(voter), *voter)).max()
     }
 
-    /// Says whether the live voters are a majority before and after a change, and there is a voter at all. A
-    /// replacement passes through both sets at once, so it needs a majority of both.
+    /// Returns whether the live voters are a majority both before and after a change. A replacement
+    /// passes through a joint configuration, which needs both majorities.
     fn is_safe(&self, change: Change) -> bool {
         let is_live = |voter: &&u64| self.views.get(*voter).is_some_and(|view| view.is_live());
         let has_majority =
@@ -249,11 +255,11 @@ impl Plan<'_> {
     }
 }
 
-/// No member any more.
+/// The voter is no longer a member.
 const GONE: u8 = 3;
-/// A member that has been away for long.
+/// The voter has been unreachable for [`VOTER_AWAY`].
 const AWAY: u8 = 2;
-/// A member that drains.
+/// The voter is draining or drained.
 const DRAINING: u8 = 1;
-/// A member that votes well.
+/// The voter is live and active.
 const KEPT: u8 = 0;

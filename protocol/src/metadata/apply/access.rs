@@ -1,4 +1,4 @@
-//! Users, their tokens, and who may do what.
+//! Creates and removes users and their tokens.
 
 use super::step::{Rights, Step, Stop, check_room, invalid};
 use crate::WallTime;
@@ -62,7 +62,7 @@ impl Step<'_> {
         }
         totals.users = totals.users.saturating_sub(1);
         self.set_totals(&totals)?;
-        // All of them: their number is bounded.
+        // The number of tokens is bounded, so one page holds them all.
         let limit = USER_TOKENS_MAX as usize;
         let rows = table::rows(&self.draft, &keys::tokens_of(name).end(), None, limit)?;
         for (key, _) in rows {
@@ -150,7 +150,7 @@ impl Step<'_> {
         let hash: Option<[u8; 32]> = self.get(&keys::token_id(id))?;
         let token: Option<Token> = hash.map_or(Ok(None), |hash| self.get(&keys::token(&hash)))?;
         let token = token.ok_or(Refusal::NoToken { id })?;
-        // Whose token it is, is nobody else's business.
+        // Do not reveal that another user's token exists.
         if let Rights::User(name) = &self.rights
             && *name != token.user
         {
@@ -172,7 +172,8 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    /// Returns whether another user has an administrator token that does not expire. Cost: O(users), which are bounded.
+    /// Returns whether another user has an administrator token that does not expire. Cost:
+    /// O(users), which is bounded.
     fn has_other_admin(&self, name: &UserName) -> Result<bool, Stop> {
         let limit = usize::try_from(USERS_MAX).unwrap_or(usize::MAX);
         let users: Vec<User> = table::values(&self.draft, &[keys::table::USER], None, limit)?;

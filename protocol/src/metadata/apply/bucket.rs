@@ -1,4 +1,4 @@
-//! Buckets: made, changed, removed when empty.
+//! Creates, changes and removes buckets.
 
 use super::step::{Rights, Step, Stop, check_room, invalid};
 use crate::limits::{BUCKETS_MAX, KEEP_VERSIONS_MAX};
@@ -20,7 +20,7 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    /// Makes a bucket that belongs to whoever asks.
+    /// Creates a bucket that the actor owns.
     pub(super) fn new_bucket(&mut self, name: &BucketName) -> Result<(), Stop> {
         let owner = match &self.rights {
             Rights::System => UserName::admin(),

@@ -1,4 +1,4 @@
-//! The cluster itself: founded once, its settings, its topologies.
+//! Creates the cluster, and changes its settings, catalog key and topology.
 
 use super::step::{Step, Stop, invalid};
 use crate::PeerId;
@@ -70,7 +70,7 @@ impl Step<'_> {
                 "this is not the key that cluster {cluster} was founded with"
             )));
         }
-        // The same one, since the id tells it from all others.
+        // Only one key matches the cluster id, so this cannot replace a different key.
         self.set(keys::CATALOG_KEY.to_vec(), &seed.0)?;
         self.effect(Effect::SettingsChanged);
         Ok(Outcome::Done)
@@ -129,7 +129,7 @@ impl Step<'_> {
     }
 }
 
-/// What placement says where it has no peer.
+/// The placeholder that placement uses for an empty slot.
 const NOBODY: PeerId = PeerId::from_public_key([0; 32]);
 
 fn check_grace(grace_ms: u64) -> Result<(), Stop> {

@@ -1,7 +1,7 @@
-//! The due list: what goes for good at its time, when the leader proposes it.
+//! Maintains the due list, which schedules permanent removals in cluster time, and applies purges.
 //!
-//! An entry lies under its time, and its time under the entry, so that it can be found from both sides. A purge
-//! removes at most [`PURGE_STEP`] versions, however much is due; what is left of an entry stays on the list.
+//! The list is indexed both by time and by entry. One purge removes at most [`PURGE_STEP`] rows,
+//! and an unfinished entry stays on the list.
 
 use super::step::{Step, Stop, invalid};
 use super::upload::Release;
@@ -55,7 +55,7 @@ impl Step<'_> {
         }
         let (mut done, mut removed, mut more) = (0, 0, false);
         for DueEntry { at, due } in entries {
-            // Whoever proposed it may have looked before something took the entry off the list.
+            // The entry may have been removed or rescheduled since the proposer read it.
             if *at > self.cluster_time() || self.due_at(due)? != Some(*at) {
                 continue;
             }
@@ -76,7 +76,8 @@ impl Step<'_> {
         Ok(Outcome::Purged { entries: done, versions: removed as u64, more })
     }
 
-    /// Removes at most `budget` rows of what is due. Returns how many, and whether that was all.
+    /// Removes at most `budget` rows of an entry. Returns how many, and whether the entry is
+    /// complete.
     fn purge_one(&mut self, due: &Due, budget: usize) -> Result<(usize, bool), Stop> {
         match due {
             Due::Upload(id) => {
@@ -109,7 +110,8 @@ impl Step<'_> {
         }
     }
 
-    /// Removes versions of a deleted object, the marker last, so that it stays deleted until the end.
+    /// Removes a deleted object's versions. The delete marker goes last, so that a partial purge
+    /// cannot resurrect the object.
     fn purge_object(
         &mut self,
         bucket: &BucketName,

@@ -1,4 +1,4 @@
-//! The one mechanism behind sessions, uploads, locks and places in their queues.
+//! Creates, renews and expires the leases of sessions, uploads, locks and lock waiters.
 
 use super::step::{Step, Stop, check_room, invalid};
 use crate::limits::{LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX};
@@ -16,14 +16,14 @@ impl Step<'_> {
         Ok(self.draft.get(key)?.is_some())
     }
 
-    /// Gives a lease that did not exist.
+    /// Creates a lease for the actor.
     pub(super) fn begin_lease(&mut self, id: LeaseId, ttl_ms: u64) -> Result<(), Stop> {
         check_ttl(ttl_ms)?;
         let user = self.user().cloned();
         self.begin_lease_of(id, ttl_ms, user)
     }
 
-    /// Gives a lease to a user; to a peer when there is none.
+    /// Creates a lease for `user`, or for a peer if that is `None`.
     pub(super) fn begin_lease_of(
         &mut self,
         id: LeaseId,
@@ -40,7 +40,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Renews a lease, with another length when one is given.
+    /// Renews a lease, and changes its TTL if one is given.
     pub(super) fn renew_lease(
         &mut self,
         id: &LeaseId,
@@ -59,7 +59,7 @@ impl Step<'_> {
         Ok(Outcome::Leased { renewals })
     }
 
-    /// Ends a lease. Says whether there was one.
+    /// Ends a lease and returns whether it existed.
     pub(super) fn end_lease(&mut self, id: &LeaseId) -> Result<bool, Stop> {
         if !self.draft_has(&keys::lease(id))? {
             return Ok(false);
@@ -72,7 +72,7 @@ impl Step<'_> {
         Ok(true)
     }
 
-    /// Ends a lease and what hangs on it, unless it was renewed since the leader looked.
+    /// Ends a lease and releases its resource, unless it was renewed after the leader read it.
     pub(super) fn expire(&mut self, id: &LeaseId, renewals: u64) -> Result<Outcome, Stop> {
         self.need_admin()?;
         let lease: Option<Lease> = self.get(&keys::lease(id))?;

@@ -1,7 +1,7 @@
-//! Locks: one holder, and a queue in the order of asking.
+//! Applies lock commands. A lock has one holder and a FIFO queue of waiters.
 //!
-//! A grant's fencing token is the log index at which it was applied: a command makes at most one grant, so tokens rise
-//! over all locks, and a store that remembers the highest it saw can refuse a holder that lost its lock.
+//! A fencing token is the log index of its grant. A command makes at most one grant, so tokens
+//! increase across all locks. A store that remembers the highest token can reject a stale holder.
 
 use super::step::{Step, Stop, check_room};
 use crate::limits::LOCK_WAITERS_MAX;
@@ -51,7 +51,7 @@ impl Step<'_> {
         Ok(Outcome::Queued { position: lock.waiting })
     }
 
-    /// Returns how many have a place up to this one.
+    /// Returns a waiter's position in the queue, starting at 1.
     fn position(&self, name: &LockName, place: u64) -> Result<u32, Stop> {
         let from = keys::waiters(name).end();
         let until = keys::next(keys::waiter(name, place));
@@ -59,7 +59,7 @@ impl Step<'_> {
         Ok(u32::try_from(rows.len()).unwrap_or(LOCK_WAITERS_MAX))
     }
 
-    /// Gives a lock to an owner, whose lease is there already.
+    /// Grants a lock to an owner whose lease has already been created.
     fn grant(&mut self, name: &LockName, owner: &LockName, waiting: u32) -> Result<(), Stop> {
         let holder = LockHolder { owner: owner.clone(), fence: self.index };
         let lock = Lock { name: name.clone(), holder, waiting };
@@ -104,7 +104,7 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    /// Takes a lock from its holder and gives it to the first who waits.
+    /// Releases a lock and grants it to the first waiter.
     pub(super) fn pass_on(&mut self, name: &LockName) -> Result<(), Stop> {
         let Some(lock) = self.get::<Lock>(&keys::lock(name))? else { return Ok(()) };
         let fence = lock.holder.fence;
@@ -121,7 +121,8 @@ impl Step<'_> {
         self.end_lease(&waited)?;
         self.delete(keys::waiter(name, first.place));
         self.delete(keys::waiter_of(name, &first.owner));
-        // Whose token asked for the lock then, not who gave it up or found it expired now.
+        // The lease belongs to the waiter's user, not to the actor that released or expired the
+        // lock.
         let id = LeaseId::LockHolder { name: name.clone(), fence: self.index };
         self.begin_lease_of(id, lease.ttl_ms, lease.user)?;
         self.grant(name, &first.owner, lock.waiting.saturating_sub(1))
@@ -130,7 +131,8 @@ impl Step<'_> {
     pub(super) fn withdraw(&mut self, name: &LockName, owner: &LockName) -> Result<Outcome, Stop> {
         self.need_lock(name)?;
         let lock: Option<Lock> = self.get(&keys::lock(name))?;
-        // Told that it has no place any more, a holder would keep everybody waiting for as long as its lease lasts.
+        // A holder that was told it had left the queue would block all waiters until its lease
+        // expired.
         if let Some(lock) = lock.filter(|lock| lock.holder.owner == *owner) {
             return Err(Refusal::HoldsLock { name: lock.name, owner: lock.holder.owner }.into());
         }

@@ -1,4 +1,4 @@
-//! Members: who is in the cluster, and how each stands to it.
+//! Adds, changes, drains and removes cluster members.
 
 use super::step::{Step, Stop, check_room, invalid};
 use crate::limits::{CLUSTER_PEERS_MAX, PEER_ADDRESSES_MAX};
@@ -11,7 +11,7 @@ use crate::metadata::value::{Member, MemberState};
 use crate::wire::is_address;
 
 impl Step<'_> {
-    /// Makes a peer a member, active from now on.
+    /// Adds a peer as an active member.
     pub(super) fn add_member(&mut self, member: &Member) -> Result<(), Stop> {
         let Member { raft_id, peer, .. } = *member;
         check_addresses(&member.addresses)?;
@@ -40,7 +40,7 @@ impl Step<'_> {
         Ok(member.ok_or(Refusal::NoMember { raft_id })?)
     }
 
-    /// Writes a member that is another than before; the same one changes nothing.
+    /// Stores `after` and emits an effect, unless it equals `before`.
     fn change_member(&mut self, before: &Member, after: &Member) -> Result<Outcome, Stop> {
         if before != after {
             self.set(keys::member(after.raft_id), after)?;
@@ -95,7 +95,7 @@ impl Step<'_> {
         self.need_admin()?;
         let before = self.member(raft_id)?;
         if before.state == MemberState::Active {
-            // It was taken back meanwhile.
+            // The drain was cancelled in the meantime.
             return Err(Refusal::NotDraining { raft_id }.into());
         }
         let after = Member { state: MemberState::Drained, ..before.clone() };
@@ -123,7 +123,8 @@ impl Step<'_> {
         }
         self.delete(keys::member(raft_id));
         self.delete(keys::member_peer(member.peer));
-        // For ever: its directory may hold votes and a log that nobody else has.
+        // The id is banned permanently, because its data directory may hold stale votes and log
+        // entries.
         let at = self.at;
         self.set(keys::removed(raft_id), &at)?;
         self.effect(Effect::MembersChanged);

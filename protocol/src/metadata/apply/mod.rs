@@ -1,8 +1,8 @@
-//! One command, carried out.
+//! Applies one Raft command to the state. The result depends only on the log entry, its index and
+//! the state.
 //!
-//! A command works on a draft of its own, which is thrown away when it is refused. What it answered is remembered for
-//! [`REQUESTS_REMEMBERED`] log positions, so that a request whose answer was lost can be repeated.
-//! Never: looks at anything but the command, its index and the state.
+//! A command runs in its own draft, which is discarded if the command is rejected. The response is
+//! stored for [`REQUESTS_REMEMBERED`] log entries, so that a client can safely retry.
 
 mod access;
 mod audit;
@@ -44,16 +44,16 @@ use step::{Step, Stop};
 pub use access::may_write;
 pub use object::check;
 
-/// Why a peer cannot go on: it must stop, and never skip the command.
+/// A fatal error. The peer must stop, and must never skip the command.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     /// The disk failed.
     #[error("cannot read the metadata: {0}")]
     Source(#[from] SourceError),
-    /// The disk holds what this version did not write.
+    /// A stored row is missing or cannot be decoded.
     #[error("the metadata at {key} is corrupt: {detail}")]
     Corrupt {
-        /// Where.
+        /// The start of the row's key.
         key: String,
         /// What is wrong.
         detail: String,
@@ -63,7 +63,7 @@ pub enum ApplyError {
     Unsupported(super::UnsupportedLevel),
 }
 
-/// For queries in a reader's hands: it can do no more about a corrupt value than about a failing disk.
+/// Queries report a corrupt row like a disk failure, because a reader can fix neither.
 impl From<ApplyError> for SourceError {
     fn from(error: ApplyError) -> Self {
         match error {
@@ -75,14 +75,15 @@ impl From<ApplyError> for SourceError {
     }
 }
 
-/// Carries out a command, and returns what it did or why it was refused.
+/// Applies a command, and returns its outcome or the reason for rejecting it.
 ///
-/// `index`: the position in the Raft log, higher than that of every command before. A request that was carried
-/// out within the last [`REQUESTS_REMEMBERED`] positions is not carried out again; its answer is. A refused
-/// command changes nothing but this memory. Cost: a bounded number of reads, some tens for most commands.
+/// `index` is its Raft log index, which must exceed that of every earlier command. A request that
+/// was applied within the last [`REQUESTS_REMEMBERED`] entries returns its stored response. A
+/// rejected command only stores its response. Cost: a bounded number of reads, a few dozen for most
+/// commands.
 ///
 /// # Errors
-/// [`ApplyError`] when the state cannot be read: the draft is worth nothing then, and the peer must stop.
+/// [`ApplyError`] if the state cannot be read. The caller must then discard the draft and stop.
 pub fn apply<S: Source + ?Sized>(
     draft: &mut Draft<'_, S>,
     index: u64,
@@ -132,7 +133,7 @@ fn apply_at<S: Source + ?Sized>(
     Ok(answer)
 }
 
-/// Returns what was answered to a request within the last [`REQUESTS_REMEMBERED`] positions; `None` for one that is not known.
+/// Returns the stored response to a request from the last [`REQUESTS_REMEMBERED`] log entries.
 ///
 /// # Errors
 /// [`ApplyError`] when the state cannot be read.
@@ -145,8 +146,8 @@ pub fn recall(
     answer.map(|bytes| decode_answer(&bytes).map_err(|error| corrupt(&key, &error))).transpose()
 }
 
-/// Notes the answer of a request. The slot of a position is used again [`REQUESTS_REMEMBERED`] positions later,
-/// and the answer in it forgotten then.
+/// Stores a response in a ring of [`REQUESTS_REMEMBERED`] slots, and evicts the slot's previous
+/// one.
 fn remember<S: Source + ?Sized>(
     draft: &mut Draft<'_, S>,
     index: u64,

@@ -1,6 +1,7 @@
-//! What users do to objects.
+//! Applies the native object commands (put, delete, copy, restore and set), and checks
+//! preconditions.
 //!
-//! Order of refusals: what does not exist, who may not, the precondition, the upload, the quotas.
+//! Checks run in this order: existence, permission, precondition, upload, quotas.
 
 use super::step::{Step, Stop, invalid};
 use super::upload::Release;
@@ -14,7 +15,7 @@ use crate::metadata::s3::{self, Attributes, S3Refusal};
 use crate::metadata::value::{Bucket, Content, ObjectVersion};
 use crate::metadata::{keys, query};
 
-/// What a version is made of.
+/// The caller-supplied fields of a new version.
 pub(super) struct NewVersion {
     pub(super) content: Content,
     pub(super) tags: Tags,
@@ -22,7 +23,7 @@ pub(super) struct NewVersion {
 }
 
 impl NewVersion {
-    /// Returns what an older version was made of; none for a delete marker.
+    /// Takes the fields of an existing version. Returns `None` for a delete marker.
     pub(super) fn of(version: ObjectVersion) -> Option<Self> {
         let ObjectVersion { content, tags, public, .. } = version;
         content.map(|content| Self { content, tags, public })
@@ -47,7 +48,7 @@ impl Step<'_> {
         self.write(&record, key, new, attributes)
     }
 
-    /// Makes a new version current. `record`: the bucket as it was before the command, with its quotas.
+    /// Makes a new version current. `record` is the bucket before the command, for the quota check.
     pub(super) fn write(
         &mut self,
         record: &Bucket,
@@ -64,7 +65,7 @@ impl Step<'_> {
         Ok(Outcome::Written(Written { version, root, size, modified, replaced }))
     }
 
-    /// Returns the version that this command writes: of content, or a delete marker.
+    /// Builds the version that this command writes, which is a delete marker if `new` is `None`.
     fn version_of(&self, record: &Bucket, new: Option<NewVersion>) -> ObjectVersion {
         let (content, tags, public) = match new {
             Some(NewVersion { content, tags, public }) => (Some(content), tags, public),
@@ -74,7 +75,7 @@ impl Step<'_> {
         ObjectVersion { version, owner, modified, content, tags, public }
     }
 
-    /// Returns whose a version is: the asker's, or for a peer the bucket's owner's.
+    /// Returns the owner of a new version: the actor, or the bucket's owner if the actor is a peer.
     fn writer(&self, record: &Bucket) -> UserName {
         self.user().unwrap_or(&record.owner).clone()
     }
@@ -136,7 +137,7 @@ impl Step<'_> {
         check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
         let attributes = self.inherited(&from.bucket, &from.key, &source)?;
         let mut new = NewVersion::of(source).ok_or_else(|| no_object(&from.bucket, &from.key))?;
-        // To publish is a decision of its own.
+        // Publishing is always explicit.
         new.public = false;
         if let Some(tags) = tags {
             new.tags = tags.clone();
@@ -160,7 +161,8 @@ impl Step<'_> {
         check(precondition, current.as_ref())?;
         let attributes = self.inherited(bucket, key, &old)?;
         let mut new = NewVersion::of(old).ok_or_else(|| no_object(bucket, key))?;
-        // To publish is a decision of its own: this one may never have been public, or was taken back.
+        // Publishing is always explicit, and the object may have been unpublished since this
+        // version.
         new.public = false;
         self.write(&record, key, new, attributes)
     }
@@ -211,11 +213,11 @@ impl Step<'_> {
         Ok(Outcome::Written(Written { version, root, size, modified, replaced }))
     }
 
-    /// Says whether a version tells nothing else of its content than the one before, which has the same.
+    /// Returns whether replacing `before` with `after` would change nothing.
     fn says_as_much(&self, before: &ObjectVersion, after: &ObjectVersion) -> Result<bool, Stop> {
         let is_same = (&before.content, &before.tags, before.public)
             == (&after.content, &after.tags, after.public);
-        // What an earlier build made public is in no catalog before it is written again.
+        // An object that an earlier build published enters the catalog only when it is rewritten.
         Ok(is_same && (!before.public || self.draft_has(&keys::public(before.version))?))
     }
 
@@ -245,11 +247,11 @@ pub(super) fn no_object(bucket: &BucketName, key: &ObjectKey) -> Refusal {
     Refusal::NoObject { bucket: bucket.clone(), key: key.clone() }
 }
 
-/// Checks a precondition against the object as it is: its current version, or the one that a command names, if there is one.
-/// Source: RFC 9110, sections 13.1.1 and 13.1.2.
+/// Checks a precondition against the current version, or against the version that the command names
+/// (RFC 9110, sections 13.1.1 and 13.1.2).
 ///
 /// # Errors
-/// [`Refusal::PreconditionFailed`], and [`Refusal::Invalid`] when it names too many states.
+/// [`Refusal::PreconditionFailed`], or [`Refusal::Invalid`] if it lists too many tags.
 pub fn check(precondition: &Precondition, current: Option<&ObjectVersion>) -> Result<(), Refusal> {
     let sides = [&precondition.if_match, &precondition.if_none_match];
     for side in sides.into_iter().flatten() {

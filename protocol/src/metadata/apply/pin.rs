@@ -1,4 +1,4 @@
-//! Content without a name: kept by its CID, for a user.
+//! Creates, publishes and removes pins, which keep content for a user by its CID.
 
 use super::step::{Rights, Step, Stop, invalid};
 use super::upload::Release;
@@ -24,7 +24,7 @@ impl Step<'_> {
         }
         let key = keys::pin(root, &user);
         let before: Option<Pin> = self.get(&key)?;
-        // The new one first, so that an upload that is pinned again is at no moment without a reference.
+        // Add the new reference first, so that the count of a re-pinned upload never drops to zero.
         self.hold_upload(upload, *root, size)?;
         if let Some(before) = before {
             self.drop_upload(before.upload, Release::AfterGrace)?;

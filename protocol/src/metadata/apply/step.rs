@@ -1,4 +1,4 @@
-//! One command under way: its draft, who asks, and typed access to the tables.
+//! The context of the command being applied: its draft, typed table access and permission checks.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,10 +18,10 @@ use crate::metadata::source::{Draft, Source, SourceError};
 use crate::metadata::table;
 use crate::metadata::value::{Bucket, Role, Settings, Totals};
 
-/// Why a command goes no further.
+/// Why a command ended early.
 #[derive(Debug)]
 pub(super) enum Stop {
-    /// It is refused.
+    /// The command is rejected.
     Refused(Refusal),
     /// The peer must stop.
     Failed(ApplyError),
@@ -45,7 +45,7 @@ impl From<SourceError> for Stop {
     }
 }
 
-/// Who asks, and with which rights.
+/// The actor and their role.
 #[derive(Clone, Debug)]
 pub(super) enum Rights {
     System,
@@ -53,10 +53,10 @@ pub(super) enum Rights {
     User(UserName),
 }
 
-/// One command under way.
+/// The context of the command being applied.
 pub(super) struct Step<'a> {
     pub(super) draft: Draft<'a, dyn Source + 'a>,
-    /// The position in the log.
+    /// The command's log index.
     pub(super) index: u64,
     /// The timestamp for what it writes. Deadlines use [`Self::cluster_time`] instead.
     pub(super) at: WallTime,
@@ -81,7 +81,8 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Finds out the rights of whoever asks, in a cluster that was founded.
+    /// Checks that the cluster exists and the actor's token is valid, and loads the actor's
+    /// permissions.
     pub(super) fn enter(&mut self, actor: &Actor) -> Result<(), Stop> {
         if self.draft.get(keys::SETTINGS)?.is_none() {
             return Err(Refusal::NotFounded.into());
@@ -126,7 +127,7 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    /// Sets a key that says all there is to say.
+    /// Stores a key with an empty value.
     pub(super) fn mark(&mut self, key: Vec<u8>) {
         self.draft.put(key, Vec::new());
     }
@@ -162,7 +163,7 @@ impl<'a> Step<'a> {
 
     // ---- Rights ----------------------------------------------------------------------------
 
-    /// Returns the asking user; none for a peer itself.
+    /// Returns the acting user, or `None` for a peer.
     pub(super) const fn user(&self) -> Option<&UserName> {
         match &self.rights {
             Rights::System => None,
@@ -175,7 +176,7 @@ impl<'a> Step<'a> {
         Refusal::Denied { actor, need }.into()
     }
 
-    /// Refuses everybody but administrators and the peers themselves.
+    /// Requires an administrator or a peer.
     pub(super) fn need_admin(&self) -> Result<(), Stop> {
         match &self.rights {
             Rights::System | Rights::Admin(_) => Ok(()),
@@ -183,7 +184,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Refuses everybody but `user`, administrators and the peers themselves.
+    /// Requires `user`, an administrator or a peer.
     pub(super) fn need_self(&self, user: &UserName) -> Result<(), Stop> {
         match &self.rights {
             Rights::System | Rights::Admin(_) => Ok(()),
@@ -192,7 +193,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Refuses everybody but users.
+    /// Requires a user rather than a peer.
     pub(super) fn need_user(&self) -> Result<UserName, Stop> {
         self.user().cloned().ok_or_else(|| self.denied(Need::User))
     }
@@ -226,12 +227,12 @@ impl<'a> Step<'a> {
     }
 }
 
-/// Refuses a number that has reached its bound.
+/// Rejects an addition once `count` has reached `limit`.
 pub(super) fn check_room(what: Bounded, count: u64, limit: u64) -> Result<(), Refusal> {
     if count < limit { Ok(()) } else { Err(Refusal::TooMany { what, limit }) }
 }
 
-/// Returns the refusal of a value that is never right.
+/// Rejects an invalid argument.
 pub(super) fn invalid(detail: impl Into<String>) -> Stop {
     Refusal::Invalid { detail: detail.into() }.into()
 }

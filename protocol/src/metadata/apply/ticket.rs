@@ -1,7 +1,7 @@
-//! Tickets: each lets one peer in, once, until it expires.
+//! Creates, revokes and redeems join tickets. A ticket admits one peer before it expires.
 //!
-//! The cluster knows the hash of a ticket's secret only. A ticket is remembered for a day after its end, so that a
-//! refusal can say why; and so that a peer whose answer was lost may ask again.
+//! Only the hash of the secret is stored. A ticket is kept for a day of cluster time after it ends,
+//! so that an error can give the reason and a peer whose response was lost can retry.
 
 use super::step::{Step, Stop, check_room};
 use crate::WallTime;
@@ -67,7 +67,8 @@ impl Step<'_> {
     }
 
     pub(super) fn join(&mut self, hash: &[u8; 32], member: &Member) -> Result<Outcome, Stop> {
-        // The peer that the newcomer asked proposes it; the ticket is the newcomer's right.
+        // The member that the joining peer contacted proposes this. The ticket authorizes the
+        // joiner.
         self.need_admin()?;
         let ticket: Option<Ticket> = self.get(&keys::ticket(hash))?;
         let ticket = ticket.ok_or(Refusal::TicketUnknown)?;
@@ -92,7 +93,7 @@ impl Step<'_> {
             return Err(Refusal::TicketExpired { expires: ticket.expires }.into());
         }
         if is_known {
-            // A member has no use for the ticket; somebody else may.
+            // The peer is already a member, so the ticket stays open for another.
             return Ok(Outcome::Joined { raft_id });
         }
         self.add_member(member)?;

@@ -1,8 +1,9 @@
-//! Uploads: who refers to them, in which sessions they began, and when they are dead for good.
+//! Counts references to uploads, and manages the sessions and leases that protect uncommitted ones.
 //!
-//! An upload can be referred to for the first time only while its session or its own lease lives, and again only while
-//! it is in the table. Sessions are numbered by the log, so a closed one is never opened again; an upload that was
-//! purged before its session closed leaves a mark (`tomb`) until then. So dead is for ever.
+//! A dead upload can never be referenced again. The first reference needs an open session or the
+//! upload's own lease, and later ones need its row in the upload table. Sessions are numbered by
+//! log index, so a closed one never reopens. An upload that is purged while its session is open
+//! leaves a tombstone until the session closes.
 
 use super::step::{Step, Stop};
 use crate::limits::MEMBER_SESSIONS_MAX;
@@ -18,7 +19,7 @@ use crate::metadata::table::{self, session_of};
 use crate::metadata::value::{Due, Lease, Member, Session, Upload};
 use crate::{Cid, OwnerId};
 
-/// When an upload that nothing refers to any more is dead.
+/// When an upload dies after losing its last reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Release {
     /// A grace period from now.
@@ -30,7 +31,7 @@ pub(super) enum Release {
 impl Step<'_> {
     // ---- References ------------------------------------------------------------------------
 
-    /// Refuses an upload whose blocks nobody promises to keep.
+    /// Rejects an upload whose blocks may have been freed.
     pub(super) fn check_upload(&self, upload: OwnerId) -> Result<(), Stop> {
         match query::state(&self.draft, upload)? {
             query::Known::Referenced | query::Known::Open => Ok(()),
@@ -40,7 +41,7 @@ impl Step<'_> {
         }
     }
 
-    /// Notes one more reference to an upload.
+    /// Adds a reference to an upload.
     pub(super) fn hold_upload(&mut self, id: OwnerId, root: Cid, size: u64) -> Result<(), Stop> {
         let known: Option<Upload> = self.get(&keys::upload(id))?;
         let mut upload = known.unwrap_or(Upload { root, size, count: 0 });
@@ -55,12 +56,12 @@ impl Step<'_> {
         Ok(self.set(keys::upload(id), &upload)?)
     }
 
-    /// Notes one reference less.
+    /// Removes a reference to an upload.
     pub(super) fn drop_upload(&mut self, id: OwnerId, release: Release) -> Result<(), Stop> {
         let Some(mut upload) = self.get::<Upload>(&keys::upload(id))? else { return Ok(()) };
         upload.count = upload.count.saturating_sub(1);
         let due = Due::Upload(id);
-        // From level 3 every reference that goes starts a grace period, and the last to end decides.
+        // From level 3 each removed reference starts a grace period, and the latest end applies.
         let tracks_each = self.level()? >= FeatureLevel::DATA_SAFETY;
         let pending = if tracks_each { self.due_at(&due)? } else { None };
         if upload.count == 0 && release == Release::Now && pending.is_none() {
@@ -74,7 +75,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Forgets an upload that nothing refers to, and sees to it that nothing ever will.
+    /// Removes an unreferenced upload and ensures that it can never be referenced again.
     pub(super) fn bury_upload(&mut self, id: OwnerId) -> Result<(), Stop> {
         self.delete(keys::upload(id));
         if self.draft_has(&keys::manifest(id))? {
@@ -97,7 +98,8 @@ impl Step<'_> {
         }
         let mut sessions: Vec<u64> = self.get(&keys::member_sessions(raft_id))?.unwrap_or_default();
         if sessions.len() >= MEMBER_SESSIONS_MAX {
-            // A daemon opens no more than that: the oldest one's process is gone.
+            // A daemon never holds more sessions than this, so the oldest belongs to a dead
+            // process.
             let oldest = sessions.remove(0);
             self.close_session(oldest)?;
         }
@@ -123,7 +125,7 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    /// Closes a session; uploads that nothing refers to and that have no lease of their own are dead from now on.
+    /// Closes a session. Its uploads that have neither a reference nor a lease are then dead.
     pub(super) fn close_session(&mut self, session: u64) -> Result<(), Stop> {
         let Some(Session { raft_id }) = self.get(&keys::session(session))? else { return Ok(()) };
         self.delete(keys::session(session));
@@ -135,7 +137,7 @@ impl Step<'_> {
         } else {
             self.set(keys::member_sessions(raft_id), &sessions)?;
         }
-        // From now on the session's being closed says what the marks say.
+        // A closed session makes its tombstones redundant.
         if !table::rows(&self.draft, &keys::tombs_of(session).end(), None, 1)?.is_empty() {
             self.add_due(Due::Session(session), self.cluster_time())?;
         }
@@ -143,7 +145,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    // ---- Uploads over several requests -----------------------------------------------------
+    // ---- Multi-request uploads -------------------------------------------------------------
 
     pub(super) fn begin_upload(&mut self, upload: OwnerId, ttl_ms: u64) -> Result<Outcome, Stop> {
         let id = LeaseId::Upload(upload);
@@ -165,7 +167,8 @@ impl Step<'_> {
     fn renew_own(&mut self, id: &LeaseId, upload: OwnerId) -> Result<Outcome, Stop> {
         let lease: Option<Lease> = self.get(&keys::lease(id))?;
         let lease = lease.ok_or(Refusal::UploadExpired { upload })?;
-        // Not even by an administrator: a renewal says that whose it is was there.
+        // Not even an administrator may renew it: a renewal implies that the lease's user still
+        // exists.
         if query::is_left_behind(&self.draft, &lease)? {
             return Err(Refusal::UploadExpired { upload }.into());
         }

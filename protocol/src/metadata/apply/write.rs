@@ -1,7 +1,9 @@
-//! Versions come and go: the one place that keeps tables, counts, owners' index, catalog and due list of objects in step.
+//! Adds and removes object versions, and keeps the indexes, bucket counters, catalog and due list
+//! consistent with them.
 //!
-//! A version lies in the table of versions; the current one, unless it is a delete marker, in the table of objects too,
-//! and under its owner. Every version with content holds its upload once.
+//! Every version is in the version table. The current one, unless it is a delete marker, is also in
+//! the object table and the owner index. Each version with content holds one reference to its
+//! upload.
 
 use super::step::{Step, Stop};
 use super::upload::Release;
@@ -17,7 +19,7 @@ use crate::metadata::table;
 use crate::metadata::value::{Bucket, Due, ObjectVersion};
 
 impl Step<'_> {
-    /// Returns the current version of an object; none when there is no object, or it is deleted.
+    /// Returns an object's current version, or `None` if it is missing or deleted.
     pub(super) fn current(
         &self,
         bucket: &BucketName,
@@ -36,7 +38,7 @@ impl Step<'_> {
         Ok(table::values(&self.draft, &keys::versions(bucket, key), None, limit)?)
     }
 
-    /// Writes a version, newer than all there are, and lets go of those beyond the bucket's bound.
+    /// Adds the newest version of an object, and drops those beyond the bucket's `keep_versions`.
     pub(super) fn add_version(
         &mut self,
         bucket: &BucketName,
@@ -59,8 +61,8 @@ impl Step<'_> {
         Ok(self.set_bucket_value(&record)?)
     }
 
-    /// Writes a version in the place of the current one, whose content it has: what is said of content takes no room, and pushes out no
-    /// older one.
+    /// Replaces the current version with one that has the same content. A metadata change therefore
+    /// uses no quota and evicts no older version.
     pub(super) fn amend_version(
         &mut self,
         bucket: &BucketName,
@@ -72,7 +74,7 @@ impl Step<'_> {
             return Err(S3Refusal::Locked.into());
         }
         let mut record = self.bucket(bucket)?;
-        // Before the other lets go of the upload that both have.
+        // Insert first, so that the shared upload never loses its last reference.
         self.insert_version(&mut record, key, version)?;
         self.renumber_version(bucket, key, current, version)?;
         self.inherit_times(bucket, key, current, version)?;
@@ -81,7 +83,7 @@ impl Step<'_> {
         Ok(self.set_bucket_value(&record)?)
     }
 
-    /// Removes a version; what was before it becomes current if it was.
+    /// Removes a version. If it was current, the previous version becomes current.
     pub(super) fn remove_version(
         &mut self,
         bucket: &BucketName,
@@ -97,7 +99,8 @@ impl Step<'_> {
         if let Some(newest) = &newest {
             self.clear_withdrawn_acl(bucket, key, newest)?;
         }
-        // It may have been taken back from the public since it was current: to publish is a decision of its own.
+        // The object may have been unpublished since this version was current, so it becomes
+        // private.
         if let Some(newest) = newest.as_mut().filter(|newest| newest.public)
             && before.as_ref().map(|before| before.version) != Some(newest.version)
         {
@@ -112,7 +115,7 @@ impl Step<'_> {
         Ok(self.set_bucket_value(&record)?)
     }
 
-    /// Adds a version to its table and the counts, and holds its upload.
+    /// Stores a version, updates the bucket's counters and references its upload.
     pub(super) fn insert_version(
         &mut self,
         record: &mut Bucket,
@@ -128,7 +131,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Removes a version from its table and the counts, and lets go of its upload.
+    /// Deletes a version, updates the bucket's counters and releases its upload.
     pub(super) fn drop_version(
         &mut self,
         record: &mut Bucket,
@@ -174,7 +177,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Puts a deleted object on the due list, if it is not there already; takes any other off it.
+    /// Schedules the purge of a deleted object unless one is scheduled, or cancels that of a live
+    /// one.
     fn list_object(
         &mut self,
         bucket: &BucketName,
@@ -189,9 +193,10 @@ impl Step<'_> {
         }
     }
 
-    /// Removes the oldest versions, so that `keep` with content stay; the current one always does.
+    /// Drops the oldest unlocked versions, keeping the current one and `keep` with content.
     fn trim(&mut self, record: &mut Bucket, key: &ObjectKey, keep: usize) -> Result<(), Stop> {
-        // Delete markers between contents are rare; what they push out of the window goes with a later write.
+        // Delete markers between versions are rare. A later write trims what they push out of this
+        // page.
         let limit = 2 * keep + TRIM_VERSIONS_STEP;
         let mut kept = 0;
         for version in self.newest(&record.name, key, limit)? {
@@ -203,7 +208,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Refuses what brought a bucket above its quotas, or further above.
+    /// Rejects a command that grew a bucket beyond its quotas.
     pub(super) fn check_quotas(&self, before: &Bucket) -> Result<(), Stop> {
         let after = self.bucket(&before.name)?;
         if after.objects > before.objects {

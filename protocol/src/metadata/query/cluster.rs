@@ -1,4 +1,4 @@
-//! The cluster: settings, members, tickets, topologies, and what is due.
+//! Queries for cluster settings, members, tickets, topologies and the due list.
 
 use super::page;
 use crate::limits::TOPOLOGIES_KEPT;
@@ -9,67 +9,67 @@ use crate::metadata::value::{Catalog, DueEntry, Member, Settings, Ticket, Totals
 use crate::topology::{Epoch, Topology};
 use crate::{PeerId, WallTime};
 
-/// Returns the settings of the cluster; none before it was founded. Cost: one read.
+/// Returns the cluster's settings, or `None` before it is created. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn settings(source: &dyn Source) -> Result<Option<Settings>, SourceError> {
     Ok(table::get(source, keys::SETTINGS)?)
 }
 
-/// Returns the secret that the cluster signs its catalog with; none in a cluster that was founded without one. Cost: one read.
+/// Returns the catalog's signing key, or `None` if the cluster has none. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn catalog_key(source: &dyn Source) -> Result<Option<[u8; 32]>, SourceError> {
     Ok(table::get(source, keys::CATALOG_KEY)?)
 }
 
-/// Returns how the catalog stands. Cost: one read.
+/// Returns the catalog's version and size. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn catalog(source: &dyn Source) -> Result<Catalog, SourceError> {
     Ok(table::get(source, keys::CATALOG)?.unwrap_or_default())
 }
 
-/// Returns how many there are of what is bounded. Cost: one read.
+/// Returns the counts of resources that have a limit. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn totals(source: &dyn Source) -> Result<Totals, SourceError> {
     Ok(table::get(source, keys::TOTALS)?.unwrap_or_default())
 }
 
-/// Returns a member by its id in Raft. Cost: one read.
+/// Returns a member by its Raft id. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn member(source: &dyn Source, raft_id: u64) -> Result<Option<Member>, SourceError> {
     Ok(table::get(source, &keys::member(raft_id))?)
 }
 
-/// Says whether a member was removed, by its id in Raft: it can never come back. Cost: one read.
+/// Returns whether a Raft id was removed, and so can never rejoin. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn is_removed(source: &dyn Source, raft_id: u64) -> Result<bool, SourceError> {
     Ok(source.get(&keys::removed(raft_id))?.is_some())
 }
 
-/// Returns the member that a peer is. Cost: two reads.
+/// Returns a member by its peer id. Cost: two reads.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn member_of(source: &dyn Source, peer: PeerId) -> Result<Option<Member>, SourceError> {
     let raft_id: Option<u64> = table::get(source, &keys::member_peer(peer))?;
     raft_id.map_or(Ok(None), |raft_id| member(source, raft_id))
 }
 
-/// Returns members in order of their ids in Raft, behind `after`.
+/// Returns a page of members, sorted by Raft id.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn members(
     source: &dyn Source,
     after: Option<u64>,
@@ -82,15 +82,15 @@ pub fn members(
 /// Returns a ticket by the SHA-256 of its secret. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn ticket(source: &dyn Source, hash: &[u8; 32]) -> Result<Option<Ticket>, SourceError> {
     Ok(table::get(source, &keys::ticket(hash))?)
 }
 
-/// Returns tickets in the order in which they were made, behind `after`; used and expired ones for a day too.
+/// Returns a page of tickets, oldest first. Used, revoked and expired ones stay listed for a day.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn tickets(
     source: &dyn Source,
     after: Option<u64>,
@@ -106,10 +106,10 @@ pub fn tickets(
     Ok(tickets)
 }
 
-/// Returns the current topology; none before the cluster was founded. Cost: two reads.
+/// Returns the current topology, or `None` before the cluster is created. Cost: two reads.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn topology(source: &dyn Source) -> Result<Option<Topology>, SourceError> {
     let epoch: Option<Epoch> = table::get(source, keys::EPOCH)?;
     let Some(epoch) = epoch else { return Ok(None) };
@@ -119,7 +119,7 @@ pub fn topology(source: &dyn Source) -> Result<Option<Topology>, SourceError> {
 /// Returns the current topology and the earlier ones that are kept, newest first.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn topologies(source: &dyn Source) -> Result<Vec<Topology>, SourceError> {
     let limit = TOPOLOGIES_KEPT + 1;
     let mut kept: Vec<Topology> = table::values(source, &[keys::table::TOPOLOGY], None, limit)?;
@@ -127,10 +127,10 @@ pub fn topologies(source: &dyn Source) -> Result<Vec<Topology>, SourceError> {
     Ok(kept)
 }
 
-/// Returns what is due by `now`, the earliest first.
+/// Returns the entries that are due by the cluster time `now`, earliest first.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn due(source: &dyn Source, now: WallTime, limit: usize) -> Result<Vec<DueEntry>, SourceError> {
     let until = keys::due_until(now);
     let rows = source.scan(&[keys::table::DUE], Some(&until), page(limit))?;

@@ -1,7 +1,8 @@
-//! Listings: a bucket's objects by prefix and delimiter, page by page.
+//! Lists a bucket's objects by prefix and delimiter.
 //!
-//! Keys that go on behind the delimiter are folded into one prefix, and the scan goes on behind all of them at once. So a
-//! page costs what it shows: a row, or for a prefix a seek. By owner, the owners' index is walked in the same way.
+//! Keys that contain the delimiter after the prefix are grouped into a common prefix, which the
+//! scan skips with one seek. A page therefore costs one row for each object and one seek for each
+//! prefix. A listing by owner scans the owner index in the same way.
 
 use super::{NamedObject, page};
 use crate::limits::SCAN_ROWS;
@@ -13,23 +14,25 @@ use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table::{self, corrupt_name, missing};
 use crate::metadata::value::ObjectVersion;
 
-/// What is to be listed.
+/// The parameters of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListQuery {
-    /// Keys begin with it; may be empty.
+    /// Only keys that start with this. It may be empty.
     pub prefix: String,
-    /// What folds keys into a prefix: up to and with its first occurrence behind `prefix`. Empty: as none.
+    /// Groups keys by their text up to and including its first occurrence after `prefix`. An empty
+    /// delimiter is ignored.
     pub delimiter: Option<String>,
-    /// Rows lie behind it: a key, or the `next` of the page before.
+    /// The exclusive start: a key, or the previous page's `next`.
     pub after: Option<String>,
     /// Only objects that this user wrote.
     pub owner: Option<UserName>,
-    /// Objects and prefixes of the page: at most [`crate::limits::LIST_ROWS_MAX`]. 0 lists nothing.
+    /// The most objects and prefixes to return, capped at [`crate::limits::LIST_ROWS_MAX`]. 0 lists
+    /// nothing.
     pub limit: usize,
 }
 
 impl Default for ListQuery {
-    /// Asks for the first page of everything.
+    /// Requests the first page, without filters.
     fn default() -> Self {
         let limit = crate::limits::LIST_ROWS_MAX;
         Self { prefix: String::new(), delimiter: None, after: None, owner: None, limit }
@@ -41,16 +44,17 @@ impl Default for ListQuery {
 pub struct Listing {
     /// Objects in order of their keys.
     pub objects: Vec<NamedObject>,
-    /// Prefixes in order.
+    /// Common prefixes, sorted.
     pub prefixes: Vec<String>,
-    /// What to pass as `after` for the next page; none at the end.
+    /// The `after` for the next page, or `None` at the end.
     pub next: Option<String>,
 }
 
-/// Returns a page of a bucket. Cost: in proportion to the rows of the page; for an owner a read more for each.
+/// Returns a page of a bucket. Cost: proportional to the page, plus a read for each row if filtered
+/// by owner.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn list(
     source: &dyn Source,
     bucket: &BucketName,
@@ -71,7 +75,7 @@ struct Walk<'a> {
     source: &'a dyn Source,
     bucket: &'a BucketName,
     query: &'a ListQuery,
-    /// What all keys of the table begin with that are of the bucket.
+    /// The key prefix of the bucket's rows in the scanned table.
     base: Vec<u8>,
     /// Older versions were written by a removed user with the owner's name.
     since: Option<u64>,
@@ -84,7 +88,7 @@ impl Walk<'_> {
         [&self.base, text.as_bytes()].concat()
     }
 
-    /// Returns the prefix that a key is folded into.
+    /// Returns the common prefix that a key is grouped under.
     fn folded<'k>(&self, key: &'k str) -> Option<&'k str> {
         let delimiter = self.query.delimiter.as_deref().filter(|text| !text.is_empty())?;
         let rest = key.strip_prefix(&self.query.prefix)?;
@@ -104,7 +108,7 @@ impl Walk<'_> {
             };
             from = from.max(behind);
         }
-        // Few rows where the next prefix may begin soon, more while none does.
+        // With a delimiter, read ahead little at first, because a common prefix discards the rest.
         let mut chunk = if self.query.delimiter.is_some() { 2 } else { limit + 1 };
         if limit == 0 {
             return Ok(self.page);
@@ -125,7 +129,7 @@ impl Walk<'_> {
                 }
                 let folded = self.folded(key.as_str()).map(str::to_owned);
                 if self.rows == limit {
-                    // There is more: the page ends with the row before.
+                    // Another row exists, so the full page keeps its `next`.
                     return Ok(self.page);
                 }
                 self.rows += 1;

@@ -1,4 +1,4 @@
-//! Locks and leases.
+//! Queries for locks and leases.
 
 use super::page;
 use crate::OwnerId;
@@ -10,10 +10,10 @@ use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
 use crate::metadata::value::{Lease, Lock, LockWaiter};
 
-/// Returns a lock; none when nobody holds it. Cost: one read.
+/// Returns a lock, or `None` if it is free. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn lock(source: &dyn Source, name: &LockName) -> Result<Option<Lock>, SourceError> {
     Ok(table::get(source, &keys::lock(name))?)
 }
@@ -21,7 +21,7 @@ pub fn lock(source: &dyn Source, name: &LockName) -> Result<Option<Lock>, Source
 /// Returns a page of held locks, sorted by name.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn locks(
     source: &dyn Source,
     after: Option<&LockName>,
@@ -46,19 +46,19 @@ pub(in crate::metadata) fn locks_under(
     Ok(table::values(source, &prefix, from.as_deref(), page(limit))?)
 }
 
-/// Returns who waits for a lock, the next one first: at most [`LOCK_WAITERS_MAX`].
+/// Returns a lock's waiters in queue order. There are at most [`LOCK_WAITERS_MAX`].
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn lock_waiters(source: &dyn Source, name: &LockName) -> Result<Vec<LockWaiter>, SourceError> {
     let limit = LOCK_WAITERS_MAX as usize;
     Ok(table::values(source, &keys::waiters(name).end(), None, limit)?)
 }
 
-/// Returns leases in a fixed order, behind `after`: what a new leader begins its countdowns with.
+/// Returns a page of leases in key order. A new leader starts its timers from these.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn leases(
     source: &dyn Source,
     after: Option<&LeaseId>,

@@ -1,8 +1,7 @@
-//! What can be asked of the state, each question at the cost of what it answers.
+//! Read-only queries on the metadata. They check no permissions; [`super::Principal`] does.
 //!
-//! Every function reads one consistent state, given as a [`super::Source`]. Pages are in order; to go on, pass the last
-//! one's key as `after`. A `limit` above [`LIST_ROWS_MAX`] counts as that.
-//! Never: changes anything; decides who may ask ([`super::Principal`] does).
+//! Each function reads one consistent [`super::Source`]. Pages are sorted: pass the key of a page's
+//! last row as `after` to get the next. `limit` is capped at [`LIST_ROWS_MAX`].
 
 mod access;
 mod blocks;
@@ -53,7 +52,7 @@ pub(super) use lock::locks_under;
 pub(super) use object::owned_in;
 pub(super) use upload::{Known, is_left_behind, state};
 
-/// An object under its name.
+/// An object's name and current version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedObject {
     /// Its name.

@@ -1,4 +1,4 @@
-//! Objects, their versions, buckets and content without a name.
+//! Queries for objects, versions, buckets, pins and public roots.
 
 use bytes::Bytes;
 
@@ -12,10 +12,10 @@ use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table::{self, corrupt_name, missing};
 use crate::metadata::value::{Bucket, ObjectVersion, Pin, Published};
 
-/// Returns the current version of an object; none when there is no object, or it is deleted. Cost: one read.
+/// Returns an object's current version, or `None` if it is missing or deleted. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn object(
     source: &dyn Source,
     bucket: &BucketName,
@@ -27,7 +27,7 @@ pub fn object(
 /// Returns one version of an object, which may be a delete marker. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn version(
     source: &dyn Source,
     bucket: &BucketName,
@@ -40,7 +40,7 @@ pub fn version(
 /// Returns versions of an object, delete markers included, newest first, older than `after`.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn versions(
     source: &dyn Source,
     bucket: &BucketName,
@@ -55,15 +55,15 @@ pub fn versions(
 /// Returns a bucket. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn bucket(source: &dyn Source, name: &BucketName) -> Result<Option<Bucket>, SourceError> {
     Ok(table::get(source, &keys::bucket(name))?)
 }
 
-/// Returns buckets in order of their names, behind `after`.
+/// Returns a page of buckets, sorted by name.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn buckets(
     source: &dyn Source,
     after: Option<&BucketName>,
@@ -73,10 +73,10 @@ pub fn buckets(
     Ok(table::values(source, &[keys::table::BUCKET], from.as_deref(), page(limit))?)
 }
 
-/// Returns objects that a user wrote, over all buckets, in order of their names, behind `after`.
+/// Returns a page of the objects that a user wrote, sorted by bucket and key.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn owned(
     source: &dyn Source,
     user: &UserName,
@@ -120,7 +120,7 @@ pub(in crate::metadata) fn owned_in(
     Ok(found)
 }
 
-/// Returns the object that an entry of the owners' index stands for.
+/// Loads the object that a row of the owner index refers to.
 fn named(source: &dyn Source, prefix: &[u8], key: &Bytes) -> Result<NamedObject, ApplyError> {
     let text = |bytes: &[u8]| core::str::from_utf8(bytes).map(str::to_owned).ok();
     let rest = key.get(prefix.len()..).unwrap_or_default();
@@ -135,10 +135,10 @@ fn named(source: &dyn Source, prefix: &[u8], key: &Bytes) -> Result<NamedObject,
     Ok(NamedObject { name, object })
 }
 
-/// Returns content that is kept without a name, in order of its CIDs and then users, behind `after`.
+/// Returns a page of pins, sorted by CID and then by user.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn pins(
     source: &dyn Source,
     after: Option<(&Cid, &UserName)>,
@@ -148,10 +148,10 @@ pub fn pins(
     Ok(table::values(source, &[keys::table::PIN], from.as_deref(), page(limit))?)
 }
 
-/// Returns what a user keeps of a root without a name, and whether that is public; none when the user does not. Cost: two reads.
+/// Returns a user's pin of a root, and whether it is public. Cost: two reads.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn pin(
     source: &dyn Source,
     root: &Cid,
@@ -161,19 +161,19 @@ pub fn pin(
     Ok(Some((pin, source.get(&keys::public_pin(root, user))?.is_some())))
 }
 
-/// Returns who keeps a root without a name, in order of users.
+/// Returns the pins of a root, sorted by user.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn pins_of(source: &dyn Source, root: &Cid, limit: usize) -> Result<Vec<Pin>, SourceError> {
     Ok(table::values(source, &keys::pins_of(root).end(), None, page(limit))?)
 }
 
-/// Returns public objects by the versions of them that are current, in that order, behind `after`.
-/// Check each row with [`super::is_listed`] before disclosing it.
+/// Returns a page of catalog rows, keyed and sorted by the object's current version. Check each row
+/// with [`super::is_listed`] before disclosing it.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn published(
     source: &dyn Source,
     after: Option<u64>,
@@ -184,11 +184,11 @@ pub fn published(
     rows.iter().map(|(key, row)| Ok((table::number_in(key)?, table::value(key, row)?))).collect()
 }
 
-/// Returns roots of what is public, each once, in their order behind `after`: as many as there are among so many rows, and whether
-/// there may be more. The roots of a bucket that was just made private linger here, so check each with [`is_public`].
+/// Returns the distinct public roots in the next `limit` rows, sorted, and whether more may follow.
+/// The roots of a bucket that was just made private linger here, so check each with [`is_public`].
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn public_roots(
     source: &dyn Source,
     after: Option<&Cid>,
@@ -205,11 +205,12 @@ pub fn public_roots(
     Ok((roots, rows.len() == page(limit)))
 }
 
-/// Returns whether a root belongs to a public object, an object in a public bucket, or a public pin.
-/// Cost: one seek, plus a read and a seek for each bucket that was just made private and holds the root.
+/// Returns whether a root belongs to a public object, an object in a public bucket, or a public
+/// pin. Cost: one seek, plus a read and a seek for each bucket that was just made private and holds
+/// the root.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn is_public(source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
     let (prefix, mut from) = (keys::public_roots(root).end(), None::<Vec<u8>>);
     while let Some((key, value)) = table::rows(source, &prefix, from.as_deref(), 1)?.pop() {

@@ -1,4 +1,4 @@
-//! Whether the blocks of an upload may be freed.
+//! Decides whether an upload's blocks may be freed, and who owns a multi-request upload.
 
 use crate::OwnerId;
 use crate::metadata::apply::ApplyError;
@@ -9,42 +9,43 @@ use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table::{self, session_of};
 use crate::metadata::value::{Lease, Totals};
 
-/// What is to be done with the blocks of an upload.
+/// Whether an upload's blocks must be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UploadState {
-    /// Keep them: versions or pins refer to the upload, or did until a short time ago.
+    /// Keep them: the upload is referenced or within its grace period.
     Referenced,
-    /// Keep them: something may come to refer to the upload.
+    /// Keep them: the upload may still be committed.
     InProgress,
-    /// Free them: nothing refers to the upload, and nothing ever will, on any peer.
+    /// Free them: no peer can ever reference the upload again.
     Dead,
 }
 
-/// The same, and why.
+/// [`UploadState`] in more detail, regardless of whether garbage collection is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::metadata) enum Known {
-    /// It is in the table.
+    /// It has a row in the upload table.
     Referenced,
-    /// Its session or its own lease lives.
+    /// Its session is open or it has its own lease.
     Open,
-    /// Its session was not opened yet, as far as this state knows: it may be behind.
+    /// This replica has not seen its session open, perhaps because it lags.
     NotOpened,
     /// Nothing refers to it, and nothing ever will.
     Dead,
 }
 
-/// Returns what is to be done with the blocks of an upload. Cost: at most five reads.
+/// Returns whether an upload's blocks must be kept. Cost: at most six reads.
 ///
-/// `Dead` is for ever, in this state and in every later one: to refer to an upload takes that it is in the table, or that
-/// its session or own lease lives and it was not purged. A session that is closed is never opened again, as
-/// sessions are numbered by the log; a lease of an upload begins in a live session only; a purge ends the lease and, while the
-/// session lives, leaves a mark. A state that is behind others knows sessions of higher numbers than it ever opened
-/// only as not opened yet, never as closed.
+/// `Dead` is final, because:
+/// - A reference needs the upload's row, or else an open session or a lease and no tombstone.
+/// - A closed session never reopens, since sessions are numbered by log index.
+/// - An upload's lease can begin only while its session is open.
+/// - A purge ends the lease, and leaves a tombstone if the session is open.
+/// - A lagging replica treats a session above its last one as not yet opened, never as closed.
 ///
 /// While garbage collection is paused, dead uploads are reported as in progress.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn upload_state(source: &dyn Source, upload: OwnerId) -> Result<UploadState, SourceError> {
     Ok(match state(source, upload)? {
         Known::Referenced => UploadState::Referenced,
@@ -54,11 +55,11 @@ pub fn upload_state(source: &dyn Source, upload: OwnerId) -> Result<UploadState,
     })
 }
 
-/// Says whether an upload over several requests goes on, and is this actor's: not that of a user of the same name who was
-/// removed. Cost: at most three reads.
+/// Returns whether a multi-request upload is in progress and belongs to `actor`, rather than to a
+/// removed user of the same name. Cost: at most three reads.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn is_upload_of(
     source: &dyn Source,
     upload: OwnerId,
@@ -71,10 +72,10 @@ pub fn is_upload_of(
     Ok(!is_left_behind(source, &lease)?)
 }
 
-/// Says whether the user of a lease was removed since its last renewal, whoever has the name now.
+/// Returns whether a lease's user was removed, even if a new user has the same name.
 ///
-/// Both are numbers of the log, and nobody renews a lease that was left behind. A user of whom no making is known is older
-/// than that was noted, and all leases of such are theirs.
+/// An orphaned lease is never renewed, so its last renewal precedes the new user's creation in the
+/// log. A user without a creation index predates that record and owns every lease under the name.
 pub(in crate::metadata) fn is_left_behind(
     source: &dyn Source,
     lease: &Lease,
@@ -103,7 +104,8 @@ pub(in crate::metadata) fn state(
         return Ok(Known::Open);
     }
     let totals: Totals = table::get(source, keys::TOTALS)?.unwrap_or_default();
-    // No session has number 0: those are owners that are no uploads (repairs, and blocks of a lost index).
+    // Session 0 never exists. It marks block owners that are not uploads: repairs, and blocks
+    // recovered after an index was lost.
     if session == 0 || session > totals.session_last {
         return Ok(Known::NotOpened);
     }

@@ -1,4 +1,4 @@
-//! Users and their tokens.
+//! Queries for users and their tokens.
 
 use super::page;
 use crate::metadata::command::Actor;
@@ -11,15 +11,15 @@ use crate::metadata::value::{Token, User};
 /// Returns a user. Cost: one read.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn user(source: &dyn Source, name: &UserName) -> Result<Option<User>, SourceError> {
     Ok(table::get(source, &keys::user(name))?)
 }
 
-/// Returns users in order of their names, behind `after`.
+/// Returns a page of users, sorted by name.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn users(
     source: &dyn Source,
     after: Option<&UserName>,
@@ -29,10 +29,10 @@ pub fn users(
     Ok(table::values(source, &[keys::table::USER], from.as_deref(), page(limit))?)
 }
 
-/// Returns the user whose requests a token makes, and the token's id, by the SHA-256 of its secret. Cost: two reads.
+/// Looks up a token by the SHA-256 of its secret, and returns its user and id. Cost: two reads.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn user_of_token(
     source: &dyn Source,
     hash: &[u8; 32],
@@ -42,11 +42,11 @@ pub fn user_of_token(
     Ok(user(source, &token.user)?.map(|user| (user, token.id)))
 }
 
-/// Says whether whoever acts may still do so as the user they are: their token is valid, where they act by one.
-/// Cost: two reads.
+/// Returns false if the actor's token was revoked or belongs to another user. It does not check
+/// expiry. Cost: two reads.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn is_valid(source: &dyn Source, actor: &Actor) -> Result<bool, SourceError> {
     let Actor::Bearer { user, token } = actor else { return Ok(true) };
     let hash: Option<[u8; 32]> = table::get(source, &keys::token_id(*token))?;
@@ -55,10 +55,10 @@ pub fn is_valid(source: &dyn Source, actor: &Actor) -> Result<bool, SourceError>
     Ok(found.is_some_and(|found| found.user == *user))
 }
 
-/// Returns tokens in the order in which they were made, behind `after`: of one user, or of all.
+/// Returns a page of tokens, oldest first, for one user or for all.
 ///
 /// # Errors
-/// [`SourceError`] when the state cannot be read.
+/// [`SourceError`] if the state cannot be read.
 pub fn tokens(
     source: &dyn Source,
     of: Option<&UserName>,
