@@ -1,4 +1,4 @@
-//! Founding, users, tokens, tickets, members and topologies.
+//! Tests of cluster creation, users, tokens, tickets, members and topologies.
 
 use super::command::{Actor, Op};
 use super::name::{DisplayName, Label};
@@ -59,7 +59,7 @@ fn users_make_and_revoke_tokens_of_their_own_only() {
     assert_eq!(query::tokens(&world.map, None, None, 10).unwrap().len(), 3);
     assert_eq!(query::tokens(&world.map, Some(&user("ann")), None, 10).unwrap().len(), 1);
     assert_eq!(query::tokens(&world.map, None, Some(id), 10).unwrap().len(), 1);
-    // Another's token is none, as far as a user can tell.
+    // Another user's token is reported as missing.
     assert_eq!(world.user("bob", Op::RevokeToken { id }), Err(Refusal::NoToken { id }));
     let bearer = |token| Actor::Bearer { user: user("ann"), token };
     let op = |name| Op::CreateBucket { name: bucket(name) };
@@ -70,10 +70,10 @@ fn users_make_and_revoke_tokens_of_their_own_only() {
     assert_eq!(world.run(bearer(of_bob), op("stolen")), stolen);
     world.user("ann", Op::RevokeToken { id }).unwrap();
     assert_eq!(query::user_of_token(&world.map, &[1; 32]).unwrap(), None);
-    // A peer that has not heard of it yet proposes in vain.
+    // The command fails even if the proposing peer has not seen the revocation.
     assert_eq!(world.run(bearer(id), op("after")), Err(Refusal::TokenRevoked { id }));
     world.check();
-    // And a user who goes takes the tokens along.
+    // Removing a user removes their tokens.
     world.user("admin", Op::RemoveUser { name: user("bob") }).unwrap();
     assert_eq!(query::user_of_token(&world.map, &[3; 32]).unwrap(), None);
     world.check();
@@ -89,7 +89,7 @@ fn users_who_are_needed_stay() {
     assert_eq!(world.user("admin", remove("admin")), Err(last));
     assert!(matches!(world.user("ann", remove("bob")), Err(Refusal::Denied { .. })));
     world.user("admin", Op::CreateUser { name: user("eve"), role: Role::Admin }).unwrap();
-    // Somebody without a token cannot stand in.
+    // An administrator without a token does not count.
     let last = Refusal::LastAdmin { user: user("admin") };
     assert_eq!(world.user("admin", remove("admin")), Err(last.clone()));
     let founding = query::tokens(&world.map, Some(&user("admin")), None, 10).unwrap()[0].id;
@@ -123,13 +123,13 @@ fn a_ticket_lets_one_peer_in_once() {
     assert_eq!(world.system(join(2, 2)), Err(Refusal::TicketUnknown));
     assert_eq!(world.system(join(1, 2)), Ok(Outcome::Joined { raft_id: 2 }));
     assert!(world.effects.contains(&Effect::MembersChanged));
-    // The same peer may ask again, even after the end of the ticket; nobody else may.
+    // The same peer may retry, even after the ticket expires. No other peer may use it.
     world.pass(6000);
     assert_eq!(world.system(join(1, 2)), Ok(Outcome::Joined { raft_id: 2 }));
     assert_eq!(world.system(join(1, 3)), Err(Refusal::TicketUsed));
     let state = query::ticket(&world.map, &[1; 32]).unwrap().unwrap().state;
     assert_eq!(state, TicketState::Used { raft_id: 2 });
-    // A day later nobody knows of it.
+    // A day later the ticket is purged.
     world.pass(TICKET_MEMORY_MS);
     world.purge();
     assert_eq!(world.system(join(1, 3)), Err(Refusal::TicketUnknown));
@@ -167,11 +167,11 @@ fn an_id_that_was_removed_never_comes_back() {
         invite(&mut world, hash, 5000);
     }
     world.system(join(1, 2)).unwrap();
-    // A directory that was copied has the id and another key.
+    // A copied data directory has the same Raft id and another key.
     let copied = Member { peer: member(9).peer, ..member(2) };
     let join_as = |hash: u8, member: Member| Op::Join { secret_hash: [hash; 32], member };
     assert_eq!(world.system(join_as(2, copied)), Err(Refusal::MemberExists { raft_id: 2 }));
-    // A directory that was wiped has the key and another id.
+    // A wiped data directory has the same key and another Raft id.
     let peer = member(2).peer;
     let wiped = Member { peer, ..member(3) };
     assert_eq!(world.system(join_as(2, wiped.clone())), Err(Refusal::PeerIsMember { peer }));
@@ -181,7 +181,7 @@ fn an_id_that_was_removed_never_comes_back() {
     assert!(world.effects.contains(&Effect::SessionClosed { session }));
     assert_eq!(world.system(join(1, 2)), Err(Refusal::MemberRemoved { raft_id: 2 }));
     assert_eq!(world.system(join(2, 2)), Err(Refusal::MemberRemoved { raft_id: 2 }));
-    // With a fresh id it is welcome, by a ticket that no refusal used up.
+    // It can join under a new Raft id. The rejected attempts did not consume the ticket.
     assert_eq!(world.system(join_as(2, wiped)), Ok(Outcome::Joined { raft_id: 3 }));
     world.user("admin", Op::RemoveMember { raft_id: 3 }).unwrap();
     assert_eq!(world.user("admin", Op::RemoveMember { raft_id: 1 }), Err(Refusal::LastMember));

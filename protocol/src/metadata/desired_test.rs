@@ -1,4 +1,4 @@
-//! Topologies that follow the members.
+//! Tests that the desired topology follows changes of membership.
 
 use super::desired_topology;
 use super::testing::member;
@@ -21,7 +21,7 @@ fn the_topology_follows_its_members_one_epoch_at_a_time() {
     let first = desired_topology(&members, replicas(), None).unwrap();
     assert_eq!((first.epoch(), first.peers().len()), (Epoch(1), 4));
     assert_eq!(next(&members, &first), None);
-    // When one joins and one is moved.
+    // One member joins and another changes its zone.
     members.push(member(5));
     members[0].zone = Zone::new("y").unwrap();
     let second = next(&members, &first).unwrap();
@@ -29,7 +29,7 @@ fn the_topology_follows_its_members_one_epoch_at_a_time() {
     assert_eq!(second.peer(members[0].peer).unwrap().zone, members[0].zone);
     assert_eq!(second.weights().len(), 5);
     assert_eq!(next(&members, &second), None);
-    // When one drains, it stays without a capacity; when it is removed, it goes.
+    // A draining member stays with zero capacity until it is removed.
     members[4].state = MemberState::Draining;
     let third = next(&members, &second).unwrap();
     assert_eq!(third.peer(members[4].peer).unwrap().capacity_bytes, 0);
@@ -38,7 +38,7 @@ fn the_topology_follows_its_members_one_epoch_at_a_time() {
     members.pop();
     let fourth = next(&members, &third).unwrap();
     assert_eq!((fourth.epoch(), fourth.peers().len()), (Epoch(4), 4));
-    // Whose weights did not change, but for those who had to shed, moved nothing.
+    // The weights are stable: tuning them again changes nothing.
     let placement = Placement::new(&fourth);
     assert_eq!(placement.tuned_topology(), fourth);
 }

@@ -1,8 +1,8 @@
-//! The bytes of everything that is stored or sent, as they were and shall stay.
+//! Golden vectors for the encodings of commands, responses, records and keys.
 //!
-//! `golden.txt` has a line for each kind of command, answer and value. A change of a line is a change of the format:
-//! peers of two versions would apply one log to two states. It takes a new version, and an entry in `docs/design-decisions.md`. Lines are
-//! only added. `golden_bytes_are_as_they_were` prints what it found where it differs.
+//! `golden.txt` has a line for each, and lines are only added. A changed line is a changed format,
+//! under which peers of two builds would diverge. That needs a new format version and an entry in
+//! `docs/design-decisions.md`. On a mismatch, the test prints the actual lines.
 
 use std::collections::BTreeMap;
 
@@ -194,7 +194,7 @@ fn outcomes() -> Vec<Outcome> {
     ]
 }
 
-/// Returns one of each, as long as it can be where it has texts.
+/// Returns a sample of each refusal that `golden.txt` covers.
 pub(super) fn refusals() -> Vec<Refusal> {
     let (user, bucket, key) = (user("ann"), bucket("docs"), key("a/b"));
     let (upload, root, raft_id, id) = (upload(300, 2), root(1), 300, 300);
@@ -252,7 +252,7 @@ pub(super) fn refusals() -> Vec<Refusal> {
     ]
 }
 
-/// Lines of what the bytes are.
+/// The actual encodings, in the format of `golden.txt`.
 #[derive(Default)]
 struct Golden(String);
 

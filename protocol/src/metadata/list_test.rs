@@ -1,4 +1,4 @@
-//! Listings against the plain filtering of all keys.
+//! Compares paginated listings with a naive filter over all keys.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,10 +11,10 @@ use super::query::{self, ListQuery, list};
 use super::testing::{World, bucket, object, put, upload, user};
 use super::{Source, SourceError};
 
-/// Returns the world in which `keys` are in `docs`, written by `ann` and `admin` by turns.
+/// Returns a cluster with `keys` in `docs`, written alternately by `ann` and `admin`.
 fn world(keys: &BTreeSet<String>) -> World {
     let (mut world, session) = World::founded();
-    // Buckets whose names go on where this one's ends.
+    // Buckets whose names share a prefix with `docs` must not leak into its listing.
     for name in ["docs-a", "docs.b", "doc"] {
         world.user("ann", Op::CreateBucket { name: bucket(name) }).unwrap();
         let id = upload(session, 1_000_000);
@@ -28,7 +28,7 @@ fn world(keys: &BTreeSet<String>) -> World {
     world
 }
 
-/// Counts what it is asked for.
+/// A source that counts calls and scanned rows.
 struct Counted<'a> {
     base: &'a BTreeMap<Bytes, Bytes>,
     rows: Cell<usize>,
@@ -54,7 +54,7 @@ impl Source for Counted<'_> {
     }
 }
 
-/// Returns all rows of a listing: keys and prefixes as they would be shown.
+/// Computes the expected keys and common prefixes of a whole listing.
 fn plain(keys: &BTreeSet<String>, query: &ListQuery) -> (Vec<String>, Vec<String>) {
     let (mut objects, mut prefixes) = (Vec::new(), BTreeSet::new());
     for (number, key) in keys.iter().enumerate() {
@@ -97,7 +97,7 @@ proptest! {
             let page = list(&source, &bucket("docs"), &query).unwrap();
             let rows = page.objects.len() + page.prefixes.len();
             prop_assert!(rows <= limit);
-            // A page costs what it shows: for each row a few, however much lies between.
+            // The cost is proportional to the page, however many keys it skips.
             prop_assert!(source.rows.get() <= 4 * rows + 4, "{} rows", source.rows.get());
             prop_assert!(source.calls.get() <= 2 * rows + 4, "{} calls", source.calls.get());
             objects.extend(page.objects.iter().map(|row| row.name.key.as_str().to_owned()));

@@ -1,4 +1,4 @@
-//! Locks against a queue in a list.
+//! Tests of locks and leases, including a comparison with a simple FIFO model.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,7 +23,7 @@ fn a_lock_goes_to_those_who_wait_in_the_order_of_asking() {
     };
     assert_eq!(world.user("ann", acquire(&lock, &b)), Ok(Outcome::Queued { position: 1 }));
     assert_eq!(world.user("bob", acquire(&lock, &c)), Ok(Outcome::Queued { position: 2 }));
-    // Asking again keeps the place, and the holder's lock.
+    // Repeating the request keeps a waiter's position and the holder's lock.
     assert_eq!(world.user("ann", acquire(&lock, &b)), Ok(Outcome::Queued { position: 1 }));
     let kept = Outcome::Granted { fence: first, ttl_ms: 1000 };
     assert_eq!(world.user("ann", acquire(&lock, &a)), Ok(kept));
@@ -38,12 +38,12 @@ fn a_lock_goes_to_those_who_wait_in_the_order_of_asking() {
     let granted = Effect::LockGranted { name: lock.clone(), owner: b.clone(), fence: second };
     assert!(world.effects.contains(&granted));
     assert_eq!(world.user("bob", acquire(&lock, &c)), Ok(Outcome::Queued { position: 1 }));
-    // Who holds the lock does not wait for it.
+    // The holder cannot withdraw from the queue.
     let withdraw = |owner: &LockName| Op::LockWithdraw { name: lock.clone(), owner: owner.clone() };
     let holds = Refusal::HoldsLock { name: lock.clone(), owner: b.clone() };
     assert_eq!(world.user("ann", withdraw(&b)), Err(holds));
     assert_eq!(world.user("ann", withdraw(&a)), Ok(Outcome::Done));
-    // The old fence opens nothing.
+    // The old fencing token is rejected.
     let lease = LeaseId::LockHolder { name: lock.clone(), fence: first };
     assert_eq!(
         world.user("ann", release(&a, first)),
@@ -62,7 +62,7 @@ fn a_lease_that_was_renewed_meanwhile_does_not_expire() {
     let fence = world.index;
     let seen = query::leases(&world.map, None, 100).unwrap();
     let lease = seen.into_iter().find(|l| matches!(l.id, LeaseId::LockHolder { .. })).unwrap();
-    // Given a leader that saw no renewal, and one that was committed before its proposal.
+    // A renewal is committed after the leader read the lease, but before its `Expire`.
     let renew = Op::LockRenew { name: lock.clone(), owner: a, fence, ttl_ms: 2000 };
     world.system(renew).unwrap();
     let (id, renewals) = (lease.id.clone(), world.index);
@@ -99,7 +99,7 @@ fn the_length_of_a_lease_is_bounded() {
     }
 }
 
-/// Who holds each lock with which fence, and who waits, the next first.
+/// The model: each lock's holder, fencing token and queue of waiters.
 #[derive(Default)]
 struct Queues {
     locks: BTreeMap<LockName, (LockName, u64, VecDeque<LockName>)>,
@@ -168,7 +168,7 @@ proptest! {
                     }
                 }
                 _ => {
-                    // When a holder or a waiter dies, and the leader has seen it.
+                    // The lease of a holder or a waiter expires.
                     let leases = query::leases(&world.map, None, 1000).unwrap();
                     let Some(at) = prng.index(leases.len()) else { continue };
                     let lease = leases[at].clone();

@@ -1,4 +1,4 @@
-//! Names, versions, counts and uploads against a model that does everything the plain way.
+//! Compares objects, versions, counters and uploads with a naive model under random commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,14 +30,14 @@ struct ModelBucket {
     quota_objects: Option<u64>,
 }
 
-/// Everything in lists; whatever can be counted is counted when it is asked for.
+/// The reference model. It keeps plain lists and computes every count on demand.
 #[derive(Clone, Debug, Default)]
 struct Model {
     buckets: BTreeMap<BucketName, ModelBucket>,
     /// Oldest first.
     versions: BTreeMap<ObjectName, Vec<ModelVersion>>,
     pins: BTreeMap<(Cid, UserName), OwnerId>,
-    /// Uploads that something refers to, or did within the grace period.
+    /// Uploads that are referenced or within their grace period.
     table: BTreeMap<OwnerId, (Cid, u64)>,
     due: BTreeMap<Due, WallTime>,
     purged: BTreeSet<OwnerId>,
@@ -45,7 +45,7 @@ struct Model {
     opened: BTreeSet<u64>,
 }
 
-/// What a command says when it is not refused.
+/// A command's outcome, or `None` if it is rejected.
 type Said = Option<Outcome>;
 
 impl Model {
@@ -95,7 +95,7 @@ impl Model {
             && !precondition.if_none_match.as_ref().is_some_and(matches)
     }
 
-    /// Carries a command out. On `None` the model must be thrown away.
+    /// Applies a command. After `None`, the model is inconsistent and must be discarded.
     fn apply(&mut self, index: u64, at: WallTime, actor: &Actor, op: &Op) -> Said {
         match actor.user() {
             Some(name) if !["admin", "ann", "bob"].contains(&name.as_str()) => return None,
@@ -189,7 +189,7 @@ impl Model {
                 let before = list.len();
                 let was_last = list.last().is_some_and(|last| last.version == *version);
                 list.retain(|other| other.version != *version);
-                // What becomes current by that is not public.
+                // A version that becomes current this way is private.
                 if was_last && let Some(last) = list.last_mut() {
                     last.public = false;
                 }
@@ -234,7 +234,7 @@ impl Model {
                 }
                 let before = self.clone();
                 self.mark(index, at, actor, from);
-                // Quotas hold against the bucket as it was before the command.
+                // Quotas are checked against the bucket as it was before the command.
                 let (content, tags) = (source.content?, &source.tags);
                 return self.write_since(
                     &before,
@@ -272,7 +272,7 @@ impl Model {
                 if !is_same {
                     (new.version, new.modified) = (index, at);
                     new.owner = self.owner(actor, bucket);
-                    // In the place of the one that says something else of the same content.
+                    // The new version replaces the current one.
                     *self.versions.get_mut(&name)?.last_mut()? = new.clone();
                 }
                 return Some(Outcome::Written(super::Written {
@@ -451,7 +451,7 @@ impl Model {
             && fits(record.quota_objects, objects_before, objects)
     }
 
-    /// Returns how many rows go.
+    /// Returns the number of removed rows.
     fn purge(&mut self, due: &Due) -> u64 {
         match due {
             Due::Upload(id) => {
@@ -480,7 +480,7 @@ impl Model {
         }
     }
 
-    /// Remembers that an upload is dead, where its session does not say so.
+    /// Records a tombstone if the upload's session is still open.
     fn bury(&mut self, id: OwnerId) {
         let session = u64::from_be_bytes(*id.as_bytes().first_chunk().unwrap());
         if self.open.contains(&session) {
@@ -488,7 +488,7 @@ impl Model {
         }
     }
 
-    /// Puts on the due list what belongs there, and takes the rest off.
+    /// Recomputes the due list.
     fn settle(&mut self, at: WallTime) {
         let grace = at.after_millis(GRACE_MS);
         self.versions.retain(|_, list| !list.is_empty());

@@ -1,4 +1,4 @@
-//! What happens to objects, one story at a time.
+//! Scenario tests of objects, versions, uploads, pins and request retries.
 
 use super::command::{Actor, Match, Op, Precondition, Tag};
 use super::refusal::{Need, Quota};
@@ -26,7 +26,7 @@ fn of_ten_writers_who_want_the_name_to_be_free_one_wins() {
         })
         .count();
     assert_eq!(wins, 1);
-    // And of ten who want it to be as they read it.
+    // The same holds for ten writers that require the version they read.
     let read = world.version(&name).unwrap();
     let precondition = Precondition::is(Tag::Version(read));
     let answers: Vec<_> = (10..20)
@@ -46,7 +46,7 @@ fn a_deleted_object_counts_as_absent() {
     world.user("ann", delete(&name)).unwrap();
     let refused = world.user("ann", put(&name, upload(session, 2), any));
     assert_eq!(refused, Err(Refusal::PreconditionFailed { current: None }));
-    // And deleting it again says that there was nothing.
+    // Deleting it again is a no-op.
     assert_eq!(world.user("ann", delete(&name)), Ok(Outcome::Deleted { version: None }));
     world.user("ann", put(&name, upload(session, 2), Precondition::absent())).unwrap();
 }
@@ -61,7 +61,7 @@ fn a_user_writes_in_buckets_of_their_own_only() {
     assert_eq!(world.user("bob", write.clone()), denied);
     let unknown = Err(Refusal::UnknownActor { user: user("eve") });
     assert_eq!(world.user("eve", write.clone()), unknown);
-    // An administrator may, and the version is the administrator's.
+    // An administrator may write, and owns the version.
     world.user("admin", write).unwrap();
     assert_eq!(world.versions(&name)[0].owner, user("admin"));
     let ann = query::user(&world.map, &user("ann")).unwrap().unwrap();
@@ -78,7 +78,7 @@ fn deleted_content_can_be_had_back_until_its_grace_is_over() {
     world.user("ann", put(&name, first, Precondition::default())).unwrap();
     let version = world.version(&name).unwrap();
     world.user("ann", delete(&name)).unwrap();
-    // When nearly all of the grace has passed.
+    // Restore it just before the grace period ends.
     world.pass(GRACE_MS - 1);
     assert!(world.due().is_empty());
     let (bucket_name, key_name) = (name.bucket.clone(), name.key.clone());
@@ -89,11 +89,11 @@ fn deleted_content_can_be_had_back_until_its_grace_is_over() {
         precondition: Precondition::absent(),
     };
     world.user("ann", restore.clone()).unwrap();
-    // Then it is off the list, and its older versions stay.
+    // The purge is cancelled, and the older versions stay.
     world.pass(10 * GRACE_MS);
     assert!(world.due().is_empty());
     assert_eq!(world.versions(&name).len(), 3);
-    // When it is deleted again, and nobody comes back.
+    // Delete it again and let the grace period end.
     world.user("ann", delete(&name)).unwrap();
     world.pass(GRACE_MS);
     world.purge();
@@ -101,7 +101,7 @@ fn deleted_content_can_be_had_back_until_its_grace_is_over() {
     assert_eq!(state(&world, first), UploadState::Dead);
     assert_eq!(world.bucket("docs").versions, 0);
     world.check();
-    // Then its blocks cannot be named again, though the session is open still.
+    // The upload cannot be committed again, although its session is still open.
     let again = world.user("ann", put(&name, first, Precondition::default()));
     assert_eq!(again, Err(Refusal::UploadExpired { upload: first }));
     assert_eq!(
@@ -132,11 +132,11 @@ fn a_purge_takes_nothing_before_its_time_or_that_was_moved_on_the_list() {
     let later = world.at.after_millis(GRACE_MS);
     let entries = query::due(&world.map, later, 10).unwrap();
     assert_eq!(entries.len(), 1);
-    // Given a proposal from a leader whose clock is ahead of the one that committed it.
+    // The entry is proposed before it is due.
     world.pass(GRACE_MS - 1);
     let nothing = Ok(Outcome::Purged { entries: 0, versions: 0, more: false });
     assert_eq!(world.system(Op::Purge { entries: entries.clone() }), nothing);
-    // And one from before the object was written and deleted again.
+    // The entry was read before the object was rewritten and deleted again.
     world.user("ann", put(&name, upload(session, 2), Precondition::default())).unwrap();
     world.user("ann", delete(&name)).unwrap();
     world.pass(1);
@@ -164,7 +164,7 @@ fn a_copy_keeps_the_blocks_of_a_deleted_original() {
     world.pass(GRACE_MS);
     world.purge();
     assert_eq!(state(&world, id), UploadState::Referenced);
-    // When the copy is overwritten, its old version stays listed, and goes with its own end only.
+    // Overwriting the copy keeps its old version, which holds the upload until it is removed.
     world.user("ann", put(&copy, upload(session, 2), Precondition::default())).unwrap();
     let old = world.versions(&copy)[1].version;
     let (bucket, key) = (copy.bucket.clone(), copy.key.clone());
@@ -207,7 +207,7 @@ fn a_version_is_removed_only_while_it_is_what_its_asker_says() {
     let is_any = || Precondition { if_match: Some(Match::Any), if_none_match: None };
     let root = |number: u64| content(upload(session, number)).root;
     let [old, current] = versions;
-    // What is true of the current one says nothing of the older one.
+    // The precondition applies to the named version, not to the current one.
     for precondition in [
         Precondition::is(Tag::Root(root(2))),
         Precondition::is(Tag::Version(current)),
@@ -221,7 +221,7 @@ fn a_version_is_removed_only_while_it_is_what_its_asker_says() {
     }
     let removed = world.user("ann", remove(old, Precondition::is(Tag::Root(root(1)))));
     assert_eq!(removed, Ok(Outcome::Deleted { version: Some(old) }));
-    // Where there is no such version, whoever wants one is told; whoever wants none has what they want.
+    // For a missing version, `If-Match: *` fails and `If-None-Match: *` succeeds.
     let refused = world.user("ann", remove(old, is_any()));
     assert_eq!(refused, Err(Refusal::PreconditionFailed { current: None }));
     let nothing = world.user("ann", remove(old, Precondition::absent()));
@@ -234,7 +234,7 @@ fn a_version_is_removed_only_while_it_is_what_its_asker_says() {
     assert_eq!(refused, Err(Refusal::PreconditionFailed { current: None }));
     world.user("ann", remove(marker, is_any())).unwrap();
     assert_eq!(world.version(&name), Some(current));
-    // Whose it is comes first.
+    // Permissions are checked before the precondition.
     let denied = world.user("bob", remove(current, Precondition::absent()));
     assert!(matches!(denied, Err(Refusal::Denied { .. })), "{denied:?}");
 }
@@ -304,7 +304,7 @@ fn a_bound_on_versions_that_is_lowered_works_with_the_next_write() {
     assert_eq!(world.versions(&name).len(), 9);
     world.user("ann", put(&name, upload(session, 9), Precondition::default())).unwrap();
     assert_eq!(world.versions(&name).len(), 3);
-    // A delete marker takes no place of a version that can be had back.
+    // A delete marker does not count towards `keep_versions`.
     world.user("ann", delete(&name)).unwrap();
     assert_eq!(world.versions(&name).len(), 4);
     world.check();
@@ -325,7 +325,7 @@ fn an_upload_lives_by_its_session_its_own_lease_or_what_refers_to_it() {
     assert_eq!(states(&world), [Referenced, InProgress, Dead]);
     let late = world.user("ann", put(&object("docs", "b"), left, Precondition::default()));
     assert_eq!(late, Err(Refusal::UploadExpired { upload: left }));
-    // Somebody else's upload is not theirs to keep, to add to or to end.
+    // Another user cannot renew, extend or end the upload.
     for op in [Op::RenewUpload { upload: begun }, Op::EndUpload { upload: begun }] {
         let denied = world.user("bob", op);
         assert!(matches!(denied, Err(Refusal::Denied { .. })), "{denied:?}");
@@ -377,7 +377,7 @@ fn who_gets_the_name_of_a_removed_user_gets_none_of_their_uploads() {
     world.user("bob", Op::RenewUpload { upload: begun }).unwrap();
     assert!(is_bobs(&world, begun));
     world.system(Op::RemoveUser { name: user("bob") }).unwrap();
-    // Nobody keeps it up for whoever comes next.
+    // Not even an administrator can renew it.
     assert_eq!(world.user("admin", Op::RenewUpload { upload: begun }), over(begun));
     world.system(Op::CreateUser { name: user("bob"), role: Role::User }).unwrap();
     assert!(!is_bobs(&world, begun));
@@ -385,11 +385,11 @@ fn who_gets_the_name_of_a_removed_user_gets_none_of_their_uploads() {
         assert_eq!(world.user(actor, Op::RenewUpload { upload: begun }), over(begun));
         assert_eq!(world.user(actor, begin(begun)), over(begun));
     }
-    // What they begin themselves is theirs, and others go on with what is.
+    // The new user's own uploads work normally.
     world.user("bob", begin(kept)).unwrap();
     world.user("bob", Op::RenewUpload { upload: kept }).unwrap();
     assert!(is_bobs(&world, kept));
-    // It ends as any does that nobody renews.
+    // The orphaned lease expires like any other.
     let lease = LeaseId::Upload(begun);
     let leases = query::leases(&world.map, None, 10).unwrap();
     let renewals = leases.iter().find(|other| other.id == lease).unwrap().renewals;
@@ -415,7 +415,7 @@ fn a_peer_that_is_behind_calls_no_upload_dead_that_others_may_name() {
     let behind = world.clone();
     let session = world.session();
     assert_eq!(state(&behind, upload(session, 1)), UploadState::InProgress);
-    // Owners that are no uploads are nobody's to free.
+    // Blocks of owners that are not uploads are never reported as dead.
     assert_eq!(state(&world, crate::OwnerId::REPAIR), UploadState::InProgress);
 }
 
@@ -483,10 +483,10 @@ fn answers_are_forgotten_when_their_slot_comes_round() {
     assert_eq!(world.clone().apply(&make), Ok(Outcome::Done));
     let mut world = world;
     world.apply(&make).unwrap();
-    // As late as it can be, the answer is the same.
+    // At the end of the window, a retry still gets the stored response.
     world.index = slot + crate::limits::REQUESTS_REMEMBERED - 2;
     assert_eq!(world.apply(&make), Ok(Outcome::Done));
-    // When the position that shares its slot was applied, it is a command like any other.
+    // Once its slot is reused, the retry is applied as a new command.
     let rows = world.map.len();
     let other = super::Command {
         request: super::RequestId([2; 16]),

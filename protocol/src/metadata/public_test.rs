@@ -1,4 +1,4 @@
-//! Tests of what is public: only what its owner published, and nothing that comes back by another way.
+//! Tests that content is public only after it is published explicitly.
 
 use super::command::{ObjectName, Op, Precondition};
 use super::testing::{World, content, object, put, upload};
@@ -12,7 +12,7 @@ fn publish(name: &ObjectName, upload: crate::OwnerId) -> Op {
     op
 }
 
-/// Returns whether what an upload brought is public.
+/// Returns whether an upload's content is public.
 fn is_public(world: &World, upload: crate::OwnerId) -> bool {
     query::is_public(&world.map, &content(upload).root).unwrap()
 }
@@ -28,7 +28,7 @@ fn an_older_version_that_is_current_again_is_private_until_it_is_published() {
         let (bucket, key) = (name.bucket.clone(), name.key.clone());
         Op::Restore { bucket, key, version, precondition: Precondition::default() }
     };
-    // Never published, or published and taken back: by a deletion, or by a private version.
+    // The old version was either never public, or was public until it was deleted.
     for was_public in [false, true] {
         let (mut world, session) = World::founded();
         let [draft, clean] = [1, 2].map(|number| upload(session, number));

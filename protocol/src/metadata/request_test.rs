@@ -1,11 +1,11 @@
-//! Whose request is whose.
+//! Tests that request ids are scoped to one user and one change.
 
 use std::collections::BTreeSet;
 
 use super::testing::{object, root, upload, user};
 use super::{Actor, Asked, ContentType, Op, Precondition, RequestId, Tags};
 
-/// The ids of one request of each kind, which peers of several versions must agree on.
+/// Golden ids for each kind of request. Peers of different builds must derive the same ones.
 const GOLDEN: [&str; 4] = [
     "6d38c968b8b1d9ae03b34600c3348018",
     "53607b765d744fdf732b4e5006d59148",
@@ -58,7 +58,7 @@ fn an_id_holds_for_one_user_and_one_change() {
                 let id = client.to(&actor, asked).unwrap();
                 assert!(seen.insert(id), "{client:?} of {actor:?} for {asked:?} is taken");
                 assert_eq!(client.to(&actor, asked).unwrap(), id);
-                // The same user with another token is the same.
+                // Another token of the same user gives the same id.
                 if let Actor::User(user) = &actor {
                     let bearer = Actor::Bearer { user: user.clone(), token: 7 };
                     assert_eq!(client.to(&bearer, asked).unwrap(), id);

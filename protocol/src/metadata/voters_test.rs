@@ -1,4 +1,4 @@
-//! What holds for the voters of any cluster, however its members come and go.
+//! Tests that voter changes keep a quorum and converge as members join, fail and leave.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ fn draining(view: VoterView) -> VoterView {
     VoterView { draining: true, ..view }
 }
 
-/// Returns the voters when nothing is left to change, and what was changed on the way.
+/// Applies changes until none is left. Returns the final voters and the changes.
 fn settled(members: &[VoterView], voters: &[u64], leader: u64) -> (BTreeSet<u64>, Vec<Change>) {
     let mut voters: BTreeSet<u64> = voters.iter().copied().collect();
     let mut changes = Vec::new();
@@ -44,7 +44,7 @@ fn nobody_leaves_a_cluster_without_a_majority() {
     assert!(!may_leave(1, &[1, 2], &[1, 2, 3]), "one of three would be left");
     assert!(may_leave(3, &[1, 2], &[1, 2, 3]), "who is away already is not missed");
     assert!(may_leave(9, &[1, 2], &[1, 2, 3]), "who does not vote is not missed either");
-    // Two were removed a moment ago and still have their votes.
+    // Two members were just removed but are still voters.
     assert!(!may_leave(1, &[1, 2, 3], &[1, 2, 3, 4, 5]));
     assert!(!may_leave(1, &[1, 2], &[1]), "the only vote cannot leave before another one has it");
 }
@@ -70,7 +70,7 @@ fn a_voter_that_stays_away_is_replaced_by_one_that_is_there() {
     assert_eq!(settled(&members, &[1, 2, 3], 1).1, []);
     members[2].away = VOTER_AWAY;
     assert_eq!(settled(&members, &[1, 2, 3], 1).1, [Change::Replace { promote: 4, demote: 3 }]);
-    // Not by one that is away too, or far behind.
+    // An offline or lagging learner is not promoted.
     members[3].lag = 1_000_000;
     assert_eq!(settled(&members, &[1, 2, 3], 1).1, []);
     members[3] = away(view(4, "z"));
@@ -83,7 +83,7 @@ fn votes_are_spread_over_zones() {
         [(1, "a"), (2, "a"), (3, "a"), (4, "b"), (5, "c")].map(|(id, zone)| view(id, zone)).into();
     let (voters, _) = settled(&members[..4], &[1], 1);
     assert_eq!(voters, BTreeSet::from([1, 2, 4]));
-    // A zone that comes later gets a vote too.
+    // A zone that is added later also gets a voter.
     let later: Vec<VoterView> = members.iter().filter(|m| m.raft_id != 4).cloned().collect();
     let (voters, changes) = settled(&later, &[1, 2, 3], 1);
     assert_eq!((voters, changes.len()), (BTreeSet::from([1, 2, 5]), 1));
@@ -94,7 +94,7 @@ fn who_drains_votes_only_if_there_is_nobody_else() {
     let mut members: Vec<VoterView> = (1..=4).map(|id| view(id, "z")).collect();
     members[1] = draining(view(2, "z"));
     assert_eq!(settled(&members, &[1, 2, 3], 1).0, BTreeSet::from([1, 3, 4]));
-    // Two stay, who have one vote; those who leave have none.
+    // The two remaining members need one voter, and the draining ones lose their votes.
     members[2] = draining(view(3, "z"));
     assert_eq!(settled(&members, &[1, 2, 3], 1).0, BTreeSet::from([1]));
     let all: Vec<VoterView> = (1..=3).map(|id| draining(view(id, "z"))).collect();
@@ -108,7 +108,7 @@ fn whoever_was_removed_stops_voting() {
     assert_eq!(voters.len(), 3);
     assert!(!voters.contains(&9));
     assert_eq!(changes, [Change::Replace { promote: 3, demote: 9 }]);
-    // And where nobody can take the place.
+    // The same holds if no learner can replace it.
     let (voters, _) = settled(&members[..2], &[1, 2, 9], 1);
     assert_eq!(voters, BTreeSet::from([1]));
 }
@@ -138,7 +138,7 @@ proptest! {
             }
             members.push(member);
         }
-        // Some that are no members any more, and the leader, who is there.
+        // Add some voters that are no longer members, and the live leader.
         let mut voters: BTreeSet<u64> = (1..=count + 2).filter(|_| prng.chance(1, 2)).collect();
         voters.insert(1);
         members[0].lag = 0;
@@ -150,9 +150,9 @@ proptest! {
         let mut changes = 0;
         while let Some(change) = next_change(&members, &voters, 1) {
             let after = change.applied(&voters);
-            // Never without a majority that is there, before or after.
+            // The live voters are a majority before and after each change.
             prop_assert!(live(&voters) > voters.len() / 2 && live(&after) > after.len() / 2);
-            // One change at a time: each set has a majority in common with the next.
+            // Changes are single steps, so the quorums of consecutive sets overlap.
             prop_assert!(after.symmetric_difference(&voters).count() <= 2);
             voters = after;
             changes += 1;
@@ -169,14 +169,14 @@ proptest! {
             .collect();
         let staying = members.iter().filter(|m| !m.draining).count();
         let wanted = voter_count(staying);
-        // Then nobody votes who should not, where somebody could instead.
+        // No unsuitable member votes while a suitable learner exists.
         if !ready.is_empty() {
             prop_assert!(voters.len() >= wanted, "{:?} of {wanted}", voters);
             for id in &voters {
                 let member = find(*id);
                 prop_assert!(member.is_some_and(|m| !m.draining && m.away < VOTER_AWAY), "{id}");
             }
-            // And no zone has two votes more than one that could have another.
+            // No zone has two more voters than a zone with a suitable learner.
             let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
             voters.iter().filter_map(|id| find(*id)).for_each(|m| *zones.entry(m.zone.name()).or_default() += 1);
             let most = zones.values().max().copied().unwrap_or(0);
@@ -199,13 +199,13 @@ fn no_vote_is_taken_before_enough_others_were_heard_of_since_it_was_called_for()
     assert_eq!(change, Change::Demote(3));
     assert!(!is_confirmed(change, &members, &voters, Duration::ZERO), "nobody was heard of since");
     assert!(is_confirmed(change, &members, &voters, second));
-    // Two died just before: without the third, the others are two of four.
+    // Two voters just crashed. The leader has heard from only two of the four.
     for id in [3, 4] {
         members[id].away = second * 2;
     }
     assert_eq!(next_change(&members, &voters, 1), Some(change), "they may be back soon");
     assert!(!is_confirmed(change, &members, &voters, second));
-    // One of them is back.
+    // One of them comes back.
     members[3].away = Duration::ZERO;
     assert!(is_confirmed(change, &members, &voters, second));
     let replace = Change::Replace { promote: 6, demote: 3 };
