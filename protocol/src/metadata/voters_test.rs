@@ -138,7 +138,7 @@ proptest! {
             }
             members.push(member);
         }
-        // Add some voters that are no longer members, and the live leader.
+        // The voters include the leader, and may include removed members.
         let mut voters: BTreeSet<u64> = (1..=count + 2).filter(|_| prng.chance(1, 2)).collect();
         voters.insert(1);
         members[0].lag = 0;
