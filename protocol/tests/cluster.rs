@@ -1,4 +1,4 @@
-//! A metadata state in memory, and short ways to write commands.
+//! An in-memory metadata state, with helpers that build and apply commands.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

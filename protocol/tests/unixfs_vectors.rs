@@ -1,6 +1,6 @@
-//! Roots of files and directories, compared with those that IPFS tools computed.
+//! Compares the root CIDs of files and directories with those that IPFS tools computed.
 //!
-//! `vectors/unixfs-v1-2025.jsonl`: one vector a line. How the bytes are made is told at [`Stream`].
+//! `vectors/unixfs-v1-2025.jsonl` has one vector per line. [`Stream`] generates their content.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 const VECTORS: &str = include_str!("vectors/unixfs-v1-2025.jsonl");
 
-/// Files above this are hashed by optimised builds only: others take minutes for them.
+/// Only optimised builds hash larger files, which would take minutes in a debug build.
 const DEBUG_BYTES_MAX: u64 = 16 << 20;
 
 /// The bytes of a vector: 32-bit word number `i` is `mix(seed + (i + 1) * 0x9E3779B9)`, little-endian.
@@ -35,7 +35,7 @@ impl Stream {
         (x ^ (x >> 16)).to_le_bytes()
     }
 
-    /// Returns the next bytes: `bytes_max`, a multiple of 4, or what is left.
+    /// Returns up to `bytes_max` more bytes. `bytes_max` must be a multiple of 4.
     fn next(&mut self, bytes_max: usize) -> Option<Bytes> {
         let len = self.left.min(bytes_max as u64);
         self.left -= len;
@@ -98,10 +98,10 @@ fn every_file_has_the_root_that_ipfs_tools_compute() {
     assert!(count >= 10, "{count} vectors were checked");
 }
 
-/// A directory as the vectors tell it: paths, with the bytes of each file.
+/// A directory tree in a vector: the path and size of each file.
 type Tree = Vec<(String, u64)>;
 
-/// Builds the directory of `files`, whose numbers choose their bytes, and those in it.
+/// Builds a directory and its subdirectories. Each file's number seeds its content.
 fn build_tree(files: &[(usize, &str, u64)], blocks: &mut Vec<Block>) -> Root {
     let mut entries = Vec::new();
     let mut below: BTreeMap<&str, Vec<(usize, &str, u64)>> = BTreeMap::new();

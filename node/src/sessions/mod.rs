@@ -35,7 +35,8 @@ impl Upload {
         self.owner
     }
 
-    /// Leaves the upload to a lease of its own, which has been committed.
+    /// Hands the upload over to its own committed lease, so that dropping this value does not end
+    /// it.
     pub(crate) fn leave_to_lease(mut self) {
         self.is_leased = true;
     }

@@ -1,7 +1,8 @@
-//! Every decoder of bytes that come from somebody else, against random and mutated input.
+//! Feeds random and mutated input to every decoder of untrusted bytes.
 //!
-//! The smoke for every run; `testnet/fuzz` has the same checks for a coverage-guided fuzzer. A new
-//! decoder gets a check here, valid bytes in `samples`, a line in `DECODERS` and a target there.
+//! This is the quick version. `testnet/fuzz` runs the same checks under a coverage-guided fuzzer. A
+//! new decoder needs a check here, valid bytes in `samples`, an entry in `DECODERS` and a fuzz
+//! target.
 
 pub(crate) mod s3_request;
 mod samples;
@@ -39,10 +40,9 @@ const INPUTS: u32 = 20_000;
 /// Longest random input, in bytes.
 const INPUT_BYTES_MAX: u64 = 400;
 
-/// One decoder: valid inputs to start from, and a check of one input that says whether it was
-/// accepted.
+/// A decoder's seed inputs, and a check that returns whether an input was accepted.
 ///
-/// The check fails if what was accepted does not survive being encoded and decoded again.
+/// The check panics if an accepted value does not survive a round trip.
 struct Decoder {
     name: &'static str,
     valid: fn() -> Vec<Vec<u8>>,
@@ -132,7 +132,7 @@ fn check_summary(input: &[u8]) -> bool {
 }
 
 fn check_catalog_head(input: &[u8]) -> bool {
-    // One that is altered is signed by nobody.
+    // An altered head has no valid signature.
     catalog::Head::checked(input).is_ok()
 }
 
@@ -266,7 +266,7 @@ fn check_index_key(input: &[u8]) -> bool {
         assert_eq!(index::reference_keys(&at.cid, &at.owner)[0], input);
         return true;
     }
-    // From the owner; behind the owner it ends with the block.
+    // An entry that is keyed by owner ends with the block.
     match (index::owner_before_block(input), index::block_in(input)) {
         (Some(owner), Some(cid)) => input == index::reference_keys(&cid, &owner)[1],
         _ => false,
@@ -279,7 +279,7 @@ fn check_index_value(input: &[u8]) -> bool {
         index::Totals::decode(input).map(index::Totals::encode),
         index::Segment::decode(input).map(index::Segment::encode),
     ];
-    // Every value has one form.
+    // The encoding is canonical.
     assert!(again.iter().flatten().all(|value| value == input));
     again.iter().any(Option::is_some)
 }
@@ -300,7 +300,7 @@ fn check_answer(input: &[u8]) -> bool {
 
 fn check_repair_question(input: &[u8]) -> bool {
     let Ok(question) = repair::Question::decode(input) else { return false };
-    // Every value has one form.
+    // The encoding is canonical.
     assert_eq!(question.encode(), input);
     true
 }
@@ -335,7 +335,7 @@ fn check_welcome(input: &[u8]) -> bool {
     let mut answer = decode_welcome(input);
     let again = decode_welcome(&encode_welcome(&answer));
     if let Ok(welcome) = &mut answer {
-        // No more are ever sent.
+        // A sender never includes more peers than this.
         welcome.peers.truncate(WELCOME_PEERS_MAX);
     }
     assert_eq!(again, answer, "a welcome or a refusal");
@@ -380,10 +380,11 @@ fn check_tag_text(input: &[u8]) -> bool {
     true
 }
 
-/// Checks a value of Raft, in a message without the checksum, which no altered one passes, or on the disk.
+/// Checks a Raft value as it is stored or sent. The message checksum is left out, because no
+/// mutated input would pass it.
 fn check_raft<T: Serialize + DeserializeOwned + PartialEq + Debug>(input: &[u8]) -> bool {
     let Ok(value) = raft::decode::<T>("value", input) else { return false };
-    // A number may be written longer than it has to be, but never the other way round.
+    // The input may use overlong varints, so re-encoding can shorten it but never lengthen it.
     let again = raft::encode("value", &value).expect("it was within the bound");
     assert_eq!(raft::decode::<T>("value", &again), Ok(value));
     true
@@ -418,7 +419,7 @@ fn no_input_makes_a_decoder_panic_or_accept_what_it_cannot_repeat() {
             assert!((decoder.check)(input), "{}: a valid input was refused", decoder.name);
         }
         let accepted = (0..INPUTS).filter(|_| (decoder.check)(&input(&mut prng, &valid))).count();
-        // Not vacuous: some inputs pass, some do not.
+        // The test is meaningful only if some inputs are accepted and some are rejected.
         let share = 1..INPUTS as usize;
         assert!(share.contains(&accepted), "{}: {accepted} accepted", decoder.name);
     }

@@ -1,4 +1,4 @@
-//! Valid bytes of every kind, which other inputs are made from.
+//! Valid encodings of every kind, which seed the mutated inputs.
 
 use bytes::Bytes;
 use core::time::Duration;
@@ -30,7 +30,7 @@ pub(super) fn summaries() -> Vec<Vec<u8>> {
     vec![outline.encode().expect("it is short").to_vec()]
 }
 
-/// Returns the golden vectors of a kind: lines of kind, name and hexadecimal digits.
+/// Returns the golden vectors of one kind. Each line has a kind, a name and hexadecimal bytes.
 pub(super) fn golden(kind: &str) -> Vec<Vec<u8>> {
     let (metadata, work) =
         (include_str!("../../src/metadata/golden.txt"), include_str!("../../src/work/golden.txt"));

@@ -1,4 +1,4 @@
-//! Short ways to write S3 commands for the bucket `box`, which `bob` owns.
+//! Helpers that build S3 commands for the bucket `box`, which `bob` owns.
 
 use protocol::OwnerId;
 use protocol::metadata::s3::{

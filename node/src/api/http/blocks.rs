@@ -1,4 +1,5 @@
-//! `/api/v1/blocks` and `/api/v1/uploads`: blocks of clients that build their DAGs themselves.
+//! `/api/v1/blocks` and `/api/v1/uploads`: block-level reads and uploads, for clients that build
+//! their own DAGs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -156,7 +157,7 @@ pub(super) async fn store(
     Query(query): Query<Vec<(String, String)>>,
     body: Body,
 ) -> Result<StatusCode, Failure> {
-    // First, so that also a body that is refused unread is read to its end.
+    // Wrap the body first, so that it is drained even if the request is rejected early.
     let pieces = body::pieces(api.node.env().clone(), body);
     let cid = parse_cid(cid)?;
     let mut params = Params::new(query);

@@ -1,4 +1,5 @@
-//! Bodies: what comes in as a stream that cannot stall for ever, and what goes out.
+//! Streams request and response bodies. A request body has a stall timeout, and is drained if the
+//! handler abandons it.
 
 use std::time::Duration;
 
@@ -10,22 +11,22 @@ use protocol::{Fault, Kind};
 use crate::env::Env;
 use crate::objects::Download;
 
-/// How long a client may send nothing in the middle of a body: longer than a lost Wi-Fi takes to return.
+/// How long a client may send nothing in the middle of a body. It outlasts a brief Wi-Fi outage.
 const STALL_MAX: Duration = Duration::from_secs(60);
 
-/// How long the rest of a refused body is read and thrown away. A connection that is closed with bytes
-/// unread is reset, and the client never sees why it was refused.
+/// How long to read and discard the rest of a rejected body. Closing a connection with unread input
+/// resets it, and the client would never see the error.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
 
-/// A body that is read to its end by somebody: by its owner, or else until [`DRAIN_MAX`] is over.
+/// A request body that, when dropped, is drained for up to [`DRAIN_MAX`].
 struct Unread<E: Env> {
     env: E,
-    // `None` once it has ended, one way or the other.
+    // `None` once the body has ended or failed.
     data: Option<BodyDataStream>,
 }
 
 impl<E: Env> Unread<E> {
-    /// Notes that nothing more can be had.
+    /// Marks the body as finished, so that it is not drained.
     fn end(&mut self) {
         self.data = None;
     }
@@ -47,8 +48,8 @@ impl<E: Env> Drop for Unread<E> {
     }
 }
 
-/// Returns the pieces of a body; one that breaks off or stalls ends in an error. Dropped before its end,
-/// the rest is read and thrown away, while the answer goes out.
+/// Returns a body as a stream, which ends in an error if the body is cut off or stalls. If the
+/// stream is dropped early, the rest is drained in the background while the response is sent.
 pub(in crate::api) fn pieces<E: Env>(
     env: E,
     body: Body,
@@ -77,8 +78,8 @@ pub(in crate::api) fn pieces<E: Env>(
     }))
 }
 
-/// Returns the body of a download. An error in the middle ends the connection without its last bytes, which
-/// is how HTTP tells a client that a body is not whole.
+/// Returns a download as a response body. An error closes the connection before the last byte,
+/// which is how HTTP signals a truncated body.
 pub(super) fn of_download(download: Download) -> Body {
     Body::from_stream(stream::unfold(Some(download), |state| async {
         let mut download = state?;
@@ -88,10 +89,10 @@ pub(super) fn of_download(download: Download) -> Body {
     }))
 }
 
-/// Returns a whole small body, of its pieces.
+/// Collects a small body in memory.
 ///
 /// # Errors
-/// [`Kind::Invalid`] when it is longer than `max` bytes, breaks off or stalls.
+/// [`Kind::Invalid`] if it exceeds `max` bytes, is cut off or stalls.
 pub(super) async fn whole(
     mut pieces: impl Stream<Item = Result<Bytes, Fault>> + Unpin,
     max: usize,

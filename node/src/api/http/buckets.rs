@@ -159,7 +159,7 @@ fn set_op(name: BucketName, set: api::SetBucket) -> Result<Op, Failure> {
     Ok(Op::SetBucket {
         name,
         owner: set.owner.map(|owner| named(UserName::new(&owner))).transpose()?,
-        // 0 takes a bound away.
+        // 0 removes a limit.
         keep_versions: set.keep_versions.map(|count| (count > 0).then_some(count)),
         quota_bytes: set.quota_bytes.map(|bytes| (bytes > 0).then_some(bytes)),
         quota_objects: set.quota_objects.map(|count| (count > 0).then_some(count)),

@@ -1,4 +1,4 @@
-//! `/api/v1/catalog`: other clusters, as this peer knows them.
+//! `/api/v1/catalog`: the other clusters that this peer knows, and the state of their catalogs.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ pub(super) async fn clusters(
     let wall = api.node.env().wall();
     let known = api.node.catalogs().known();
     let part = |known: &Known| {
-        // Searches ask it when that promises something.
+        // Only a summary of this catalog is stored, so searches query its cluster if it may match.
         let is_asked = api.node.catalogs().is_summed(known.cluster);
         let asked = is_asked.then_some(Asked::Answered);
         Part { asked, ..Part::of(known.clone(), wall) }

@@ -20,16 +20,16 @@ use crate::cluster::removal;
 use crate::env::Env;
 use crate::meta::Freshness;
 
-/// How long a ticket may be used unless its maker says.
+/// The default lifetime of a join ticket.
 const TICKET_VALID: Duration = Duration::from_secs(24 * 3600);
 
-/// How long one may be valid at most: a forgotten one must not open the cluster years later.
+/// The longest lifetime, so that a forgotten ticket cannot admit a peer years later.
 const TICKET_VALID_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// How long one request waits for a peer to be drained; asking again goes on waiting.
+/// How long one request waits for a drain. The client repeats it to wait longer.
 const DRAIN_WAIT_MAX: Duration = Duration::from_secs(300);
 
-/// How often the state of a draining peer is looked at.
+/// The poll interval while waiting for a drain.
 const DRAIN_LOOK: Duration = Duration::from_millis(200);
 
 /// Returns the cluster and its members, as this peer sees them.
@@ -44,7 +44,7 @@ pub(super) async fn peers(State(api): State<Arc<Api>>) -> Result<Json<api::Clust
     Ok(Json(cluster(&api.node).await?))
 }
 
-/// Returns the member that a path names by its peer id.
+/// Looks up a member by the peer id in a request path.
 async fn member(api: &Api, peer: &str) -> Result<Member, Failure> {
     let peer = named(peer.parse::<PeerId>())?;
     let read = move |state: &dyn Source| query::member_of(state, peer);

@@ -1,4 +1,4 @@
-//! `/api/v1/content`: bytes by their root CID.
+//! `/api/v1/content`: stores, pins and serves content by its root CID.
 
 use std::sync::Arc;
 
@@ -22,16 +22,15 @@ use super::problem::Failure;
 use super::{Api, body, documents, info, limit_of, named, proposed, request_id};
 use crate::objects::{Root, UploadOptions, within_quota};
 
-/// The end of a path that should be a CID, or why it is not even text.
+/// The CID segment of a path, or the error if it is not valid UTF-8.
 pub(super) type CidPath = Result<Path<String>, PathRejection>;
 
-/// Returns the CID of a path, or says why it is none.
 pub(super) fn parse_cid(path: CidPath) -> Result<Cid, Failure> {
     let Path(text) = path.map_err(|rejection| Failure::invalid(rejection.body_text()))?;
     text.parse().map_err(|error: protocol::cid::CidError| Failure::invalid(error.to_string()))
 }
 
-/// Returns a number of copies, or says why it is none.
+/// Parses the value of a `replicas` parameter.
 pub(super) fn replicas(text: &str) -> Result<ReplicaCount, Failure> {
     let count = text.parse().ok().and_then(ReplicaCount::new);
     count.ok_or_else(|| {
@@ -39,7 +38,7 @@ pub(super) fn replicas(text: &str) -> Result<ReplicaCount, Failure> {
     })
 }
 
-/// Takes how content is stored out of a query.
+/// Takes the `chunker` and `replicas` parameters.
 pub(super) fn options(params: &mut Params) -> Result<UploadOptions, Failure> {
     let chunker = match params.take("chunker")?.as_deref() {
         None | Some("fixed") => Chunker::Fixed,
@@ -52,7 +51,7 @@ pub(super) fn options(params: &mut Params) -> Result<UploadOptions, Failure> {
     Ok(UploadOptions { replicas, chunker })
 }
 
-/// Takes the upload that a request is part of out of a query.
+/// Takes the `upload` parameter, which names a multi-request upload.
 pub(super) fn upload_of(params: &mut Params) -> Result<Option<OwnerId>, Failure> {
     let upload: Option<OwnerId> =
         params.parse("upload", "the id of an upload (32 hexadecimal digits)")?;
@@ -76,7 +75,7 @@ pub(super) async fn store(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Failure> {
-    // First, so that also a body that is refused unread is read to its end.
+    // Wrap the body first, so that it is drained even if the request is rejected early.
     let pieces = body::pieces(api.node.env().clone(), body);
     let mut params = Params::new(query);
     let options = options(&mut params)?;
@@ -176,7 +175,7 @@ pub(super) async fn pins(
     Ok(Json(api.node.meta().read(GUARDED, read).await?))
 }
 
-/// Returns where a page of pins begins: behind one root and user.
+/// Parses the `ROOT/USER` cursor of a pin listing.
 fn pin_after(text: &str) -> Result<(Cid, UserName), Failure> {
     let (root, user) = text.split_once('/').ok_or_else(|| {
         Failure::invalid(format!(
@@ -254,7 +253,8 @@ pub(super) async fn delete(
 ) -> Result<StatusCode, Failure> {
     let root = parse_cid(cid)?;
     let mut any = false;
-    // The client's id is that of the first step: under the same one, a second would get the first one's answer.
+    // Only the first command uses the client's request id. Under the same id, later ones would get
+    // the first one's stored response.
     let mut headers = headers;
     loop {
         let outcome = proposed(&api, &caller, &headers, Op::Unpin { root }).await?;

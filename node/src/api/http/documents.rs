@@ -1,4 +1,4 @@
-//! The cluster's values as documents of the API.
+//! Converts metadata records to the JSON types of the API.
 
 use protocol::api;
 use protocol::metadata::{
@@ -11,14 +11,14 @@ use time::format_description::well_known::Rfc3339;
 
 use crate::objects::Description;
 
-/// Returns a time as RFC 3339 has it, in UTC with milliseconds.
+/// Formats a time as RFC 3339, in UTC with millisecond precision.
 pub(super) fn time_text(at: WallTime) -> String {
     let nanos = i128::from(at.as_unix_millis()) * 1_000_000;
     let time = OffsetDateTime::from_unix_timestamp_nanos(nanos).ok();
     time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
 }
 
-/// Returns a text with everything but letters, digits and a few signs as `%XX`, fit for a header.
+/// Percent-encodes text for use in a header value.
 pub(super) fn percent_encoded(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -31,7 +31,7 @@ pub(super) fn percent_encoded(text: &str) -> String {
     encoded
 }
 
-/// Returns a version of an object. `current`: whether a read without a version gets it.
+/// Describes an object version. `current` says whether it is the current one.
 pub(super) fn object(name: &ObjectName, version: &ObjectVersion, current: bool) -> api::Object {
     let content = version.content.as_ref();
     api::Object {
@@ -50,7 +50,7 @@ pub(super) fn object(name: &ObjectName, version: &ObjectVersion, current: bool) 
     }
 }
 
-/// Returns an object that was written just now.
+/// Describes a new version from the request that wrote it, without reading the metadata.
 pub(super) fn written(
     name: &ObjectName,
     written: &Written,
@@ -73,7 +73,7 @@ pub(super) fn written(
     }
 }
 
-/// Returns content without a name.
+/// Describes a pin.
 pub(super) fn pin((pin, is_public): &(Pin, bool)) -> api::Object {
     api::Object {
         bucket: None,
@@ -112,7 +112,6 @@ pub(super) fn bucket(
     Ok(api::BucketDetails { bucket, access: access.to_string(), public, scanning })
 }
 
-/// Returns a user.
 pub(super) fn user(principal: &Principal) -> api::UserDetails {
     let User { name, role, created, .. } = principal.user();
     let role = match role {
@@ -154,7 +153,7 @@ pub(super) fn invite(ticket: &Ticket) -> api::Invite {
     }
 }
 
-/// Returns the failure of an answer that belongs to another question.
+/// Returns the error for a command outcome of the wrong type.
 pub(super) fn other_answer() -> Fault {
     Fault::new(Kind::Internal, "internal error: the command returned an unexpected result")
 }

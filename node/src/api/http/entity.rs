@@ -31,7 +31,7 @@ const FILE_NAME_BYTES_MAX: usize = 255;
 /// Where the bytes of a response come from.
 pub(in crate::api) enum Payload {
     File(Root),
-    /// A file that only other clusters are asked for.
+    /// A file that is fetched only from other clusters.
     Remote(Cid),
     Block(Bytes),
 }

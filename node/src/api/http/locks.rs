@@ -16,15 +16,16 @@ use super::problem::Failure;
 use super::{Api, documents, limit_of, proposed};
 use crate::objects::{Acquire, acquire_lock, lock_name};
 
-/// How long a lock is kept without a renewal unless its owner says.
+/// The default lease time of a lock.
 const TTL: Duration = Duration::from_secs(30);
 
-/// Bounds of what an owner may say: a renewal takes a commit, and a dead holder must not block for ever.
+/// The shortest lease time, which leaves room for a renewal to commit.
 const TTL_MIN: Duration = Duration::from_millis(500);
-/// See [`TTL_MIN`].
+/// The longest lease time, so that a crashed holder cannot block a lock forever.
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// How long one request may wait: proxies in between give up on longer ones. Asking again keeps the place.
+/// How long one request may wait, because proxies time out longer ones. Repeating the request keeps
+/// the position in the queue.
 const WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// Acquires, renews or releases a lock.
@@ -67,7 +68,7 @@ pub(super) async fn change(
             Some(fence) => {
                 proposed(&api, &caller, &headers, Op::LockRelease { name, owner, fence }).await?
             }
-            // Whoever waits has no fence.
+            // A waiter has no fencing token.
             None => proposed(&api, &caller, &headers, Op::LockWithdraw { name, owner }).await?,
         },
     };

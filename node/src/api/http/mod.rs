@@ -72,19 +72,19 @@ use session_store::SessionStore;
 pub use health_socket::HealthSocket;
 pub use server::{ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
 
-/// Rows of one page of any listing, and as many unless asked for fewer.
+/// The default and maximum page size of a listing.
 const PAGE_MAX: usize = 1000;
 
-/// What every handler is given.
+/// The state that all handlers share.
 #[derive(Debug)]
 pub struct Api {
-    /// The peer that answers.
+    /// This peer.
     pub node: Node<RealEnv>,
     /// The metrics of all its services.
     pub registry: Registry,
-    /// Set when the peer stops: it wants no new requests.
+    /// Set when shutdown begins, so that readiness probes fail and event streams end.
     pub stopping: AtomicBool,
-    /// Whether those who watch the daemon need a token too.
+    /// Whether `/healthz`, `/readyz` and `/metrics` require a token.
     pub private_metrics: bool,
 }
 
@@ -257,13 +257,13 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>) -> Router {
         .with_state(api)
 }
 
-/// Has routes take the query parameters that they describe, and no others.
+/// Makes `routes` reject query parameters that their OpenAPI description does not list.
 fn described(routes: OpenApiRouter<Arc<Api>>) -> OpenApiRouter<Arc<Api>> {
     let described = params::Described::of(routes.get_openapi());
     routes.route_layer(middleware::from_fn_with_state(described, params::described))
 }
 
-/// Proposes a change on behalf of a caller, who may repeat the request.
+/// Proposes a command for the caller, under the client's request id if it sent one.
 async fn proposed(
     api: &Api,
     caller: &Caller,
@@ -275,12 +275,12 @@ async fn proposed(
     Ok(propose(meta, request, op, caller.actor()).await?)
 }
 
-/// Returns under which id a request is asked for: the client's, or one that nobody else has.
+/// Returns the client's request id, or a random one.
 fn request_id(api: &Api, headers: &HeaderMap) -> Result<RequestId, Failure> {
     Ok(params::request_id(headers)?.unwrap_or_else(|| new_request(api.node.env())))
 }
 
-/// Returns what was read of a request's text, or says what is wrong with it.
+/// Converts a parse error to an invalid-request error.
 fn named<T>(read: Result<T, impl std::fmt::Display>) -> Result<T, Failure> {
     read.map_err(|error| Failure::invalid(error.to_string()))
 }
@@ -291,7 +291,7 @@ fn id_of(text: &str, what: &str) -> Result<u64, Failure> {
     })
 }
 
-/// Takes the number of rows that a page may have out of a query.
+/// Takes the `limit` parameter, capped at [`PAGE_MAX`].
 fn limit_of(params: &mut Params) -> Result<usize, Failure> {
     match params.parse::<usize>("limit", "a number of rows")? {
         None => Ok(PAGE_MAX),

@@ -37,7 +37,7 @@ const OWNER: HeaderName = HeaderName::from_static("x-shoal-owner");
 /// Header with one tag of an object.
 const TAG: HeaderName = HeaderName::from_static("x-shoal-tag");
 
-/// Returns the object that a path names.
+/// Validates the bucket and key of a request path.
 pub(super) fn name_of(bucket: &str, key: &str) -> Result<ObjectName, Failure> {
     Ok(ObjectName { bucket: named(BucketName::new(bucket))?, key: named(ObjectKey::new(key))? })
 }
@@ -48,7 +48,7 @@ pub(super) fn version_of(text: &str) -> Result<u64, Failure> {
     })
 }
 
-/// Returns what a change is, of the parts that all changes of one object have.
+/// Collects the actor, request id and precondition of a write.
 fn change_of(
     api: &Api,
     caller: &Caller,
@@ -78,7 +78,7 @@ pub(super) async fn put(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Failure> {
-    // First, so that also a body that is refused unread is read to its end.
+    // Wrap the body first, so that it is drained even if the request is rejected early.
     let pieces = body::pieces(api.node.env().clone(), body);
     let mut params = Params::new(query);
     let options = content::options(&mut params)?;
@@ -210,7 +210,7 @@ pub(super) async fn delete(
     let precondition = params::precondition(&headers)?;
     let op = match version {
         None => Op::Delete { bucket: name.bucket, key: name.key, precondition },
-        // What peers of earlier builds know, where it says all there is to say.
+        // Earlier builds know only this variant, so use it if there is no precondition.
         Some(version) if precondition == Precondition::default() => {
             Op::DeleteVersion { bucket: name.bucket, key: name.key, version }
         }
@@ -461,8 +461,9 @@ async fn look(
     Ok(api.node.meta().read(freshness, read).await?)
 }
 
-/// Answers with a version that was written just now. Versions are numbered by the entries that wrote them.
-/// One that was removed since, by the next writers where few versions are kept, is described by what its request `told`.
+/// Responds with a version that was just written. Its number is a log index, so the read waits for
+/// that entry. If later writes have already trimmed the version, it is described from `told`, the
+/// metadata in the request.
 async fn object_at(
     api: &Api,
     caller: &Caller,
@@ -481,7 +482,7 @@ async fn object_at(
     Ok(answered(StatusCode::OK, object))
 }
 
-/// Returns what a change says of the object beside its bytes.
+/// Returns the content type, tags and visibility that a command sets.
 fn told_of(op: &Op) -> Description {
     let (tags, content_type, public) = if let Op::Put { tags, content, public, .. } = op {
         (Some(tags), Some(&content.content_type), Some(*public))

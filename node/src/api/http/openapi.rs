@@ -1,4 +1,4 @@
-//! `/openapi.json`: what the API is, generated from the routes that serve it.
+//! `/openapi.json`: the OpenAPI description, generated from the routes.
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -35,7 +35,7 @@ const PARAMETERS: &[(&str, &str)] = &[
 /// Name of the bearer token security scheme.
 const TOKEN: &str = "token";
 
-/// Returns the document of the description that the routes gave.
+/// Completes the routes' description and serializes it.
 pub(super) fn document(mut description: OpenApi) -> Bytes {
     description.info = InfoBuilder::new()
         .title("Shoal")
@@ -57,8 +57,8 @@ pub(super) fn document(mut description: OpenApi) -> Bytes {
     document.to_string().into()
 }
 
-/// Adds what the routes say by being what they are: parameters of their paths, names of their operations, what a
-/// status means, and those that watch the daemon.
+/// Adds what the route annotations leave out: path parameters, operation ids, status descriptions,
+/// and the health and metrics routes.
 fn complete(document: &mut Value) {
     let Some(paths) = document.get_mut("paths").and_then(Value::as_object_mut) else { return };
     for (path, answers) in [
@@ -84,7 +84,7 @@ fn complete(document: &mut Value) {
     }
     let described = std::mem::take(paths);
     for (path, mut item) in described {
-        // Routes say `{*key}` for a key with slashes; OpenAPI has no word for that.
+        // OpenAPI has no equivalent of the wildcard in `{*key}`.
         let path = path.replace("{*", "{");
         for (method, operation) in item.as_object_mut().into_iter().flatten() {
             complete_operation(&path, method, operation);
@@ -147,7 +147,7 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
     if let Some(responses) = &mut responses
         && path.starts_with("/api/")
     {
-        // Whatever is refused is told in one form, by whichever status.
+        // Every error is a problem document, whatever its status.
         let schema = json!({ "$ref": "#/components/schemas/Problem" });
         let content = json!({ "application/problem+json": { "schema": schema } });
         let refused = json!({ "description": "The request failed", "content": content });
@@ -163,7 +163,7 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
     }
 }
 
-/// Says of a body of bytes that it is one: routes can only call it an array.
+/// Marks an octet-stream body as binary. The annotations can only describe it as an array.
 fn tell_bytes(body: &mut Value) {
     let contents = body.get_mut("content").and_then(Value::as_object_mut);
     for (kind, content) in contents.into_iter().flatten() {
@@ -173,14 +173,15 @@ fn tell_bytes(body: &mut Value) {
     }
 }
 
-/// Says whether changes at this path take the id of a request. What makes secrets does not: they are told once.
+/// Returns whether writes to this path accept `X-Shoal-Request`. Routes that create a secret do
+/// not, because a retry could not return the same secret.
 fn is_repeatable(path: &str) -> bool {
     let rest = path.strip_prefix("/api/v1/").unwrap_or_default();
     let is_kind = ["buckets", "grants", "users", "content", "locks", "cluster/peers"];
     is_kind.iter().any(|kind| rest.starts_with(kind)) && !rest.ends_with("tokens")
 }
 
-/// Returns the operation that answers as this `GET` does, without a body.
+/// Derives the `HEAD` operation from a `GET` operation.
 fn head_of(mut get: Value) -> Value {
     let name = get["operationId"].as_str().unwrap_or_default().replacen("get", "head", 1);
     get["operationId"] = name.into();
@@ -196,7 +197,6 @@ fn parameter(name: &str, place: &str) -> Value {
     json!({ "name": name, "in": place, "required": place == "path", "schema": { "type": "string" } })
 }
 
-/// Answers with the document.
 pub(super) fn answer(document: Bytes) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], document).into_response()
 }

@@ -1,4 +1,4 @@
-//! Query parameters and headers of requests, read strictly: what is not understood is refused by name.
+//! Strict parsing of query parameters and request headers. An error names the offending one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,18 +13,17 @@ use utoipa::openapi::{OpenApi, RefOr};
 
 use super::problem::Failure;
 
-/// Repeats a request safely: the same value gives the same answer, once applied.
+/// The idempotency key. A retry with the same value gets the first response and is not reapplied.
 const REQUEST_HEADER: HeaderName = HeaderName::from_static("x-shoal-request");
 
-/// The query parameters that each route takes, by path and method.
+/// The names of each route's query parameters, by path and method.
 type Taken = BTreeMap<(String, Method), BTreeSet<String>>;
 
-/// The query parameters that there are, as the routes describe them: nothing is taken that is not described.
+/// The query parameters that each route accepts, according to its OpenAPI description.
 #[derive(Clone, Debug)]
 pub(super) struct Described(Arc<Taken>);
 
 impl Described {
-    /// Returns those of a description.
     pub(super) fn of(description: &OpenApi) -> Self {
         let mut taken = Taken::new();
         for (path, item) in &description.paths.paths {
@@ -43,14 +42,14 @@ impl Described {
         Self(Arc::new(taken))
     }
 
-    /// Says what is wrong with a query, if a parameter of it is not described.
+    /// Rejects a query with a parameter that the route does not accept.
     fn check(
         &self,
         path: &str,
         method: &Method,
         query: &[(String, String)],
     ) -> Result<(), Failure> {
-        // What answers `GET` answers `HEAD`.
+        // The `GET` handler also serves `HEAD`.
         let method = if method == Method::HEAD { Method::GET } else { method.clone() };
         let Some(taken) = self.0.get(&(path.to_owned(), method)) else { return Ok(()) };
         let Some((name, _)) = query.iter().find(|(name, _)| !taken.contains(name)) else {
@@ -75,7 +74,7 @@ fn query_of(operation: &Operation) -> BTreeSet<String> {
     parameters.map(|parameter| parameter.name.clone()).collect()
 }
 
-/// Refuses query parameters that the route does not describe, before anything is done.
+/// Middleware that rejects unknown query parameters before the handler runs.
 pub(super) async fn described(
     State(described): State<Described>,
     path: MatchedPath,
@@ -89,7 +88,7 @@ pub(super) async fn described(
     }
 }
 
-/// The query of a request, in its order. That it has no parameter but those of its route was looked at before ([`described`]).
+/// A request's query parameters, in order. [`described`] has already rejected unknown ones.
 #[derive(Debug)]
 pub(super) struct Params(Vec<(String, String)>);
 
@@ -98,7 +97,7 @@ impl Params {
         Self(query)
     }
 
-    /// Takes a parameter that may stand once.
+    /// Takes a parameter that may appear at most once.
     pub(super) fn take(&mut self, name: &str) -> Result<Option<String>, Failure> {
         let mut found = self.take_all(name);
         let first = found.pop();
@@ -110,7 +109,7 @@ impl Params {
         }
     }
 
-    /// Takes a parameter that may stand any number of times.
+    /// Takes all values of a repeatable parameter.
     pub(super) fn take_all(&mut self, name: &str) -> Vec<String> {
         let (found, left) =
             std::mem::take(&mut self.0).into_iter().partition(|(key, _)| key == name);
@@ -118,7 +117,7 @@ impl Params {
         found.into_iter().map(|(_, value): (String, String)| value).collect()
     }
 
-    /// Takes a parameter and reads it; `expected` says in a few words what it should be.
+    /// Takes and parses a parameter. `expected` describes a valid value for the error message.
     pub(super) fn parse<T: std::str::FromStr>(
         &mut self,
         name: &str,
@@ -131,7 +130,7 @@ impl Params {
         }
     }
 
-    /// Takes a parameter that is true or false, or stands without a value, which means true.
+    /// Takes a boolean parameter. An empty value means true.
     pub(super) fn flag(&mut self, name: &str) -> Result<Option<bool>, Failure> {
         match self.take(name)?.as_deref() {
             None => Ok(None),
@@ -156,7 +155,7 @@ pub(super) fn pairs(what: &str, texts: Vec<String>) -> Result<BTreeMap<String, S
     Ok(pairs)
 }
 
-/// Returns the preconditions of a request. Source: RFC 9110, section 13.1.
+/// Parses `If-Match` and `If-None-Match` (RFC 9110, section 13.1).
 pub(super) fn precondition(headers: &HeaderMap) -> Result<Precondition, Failure> {
     Ok(Precondition {
         if_match: condition(headers, &header::IF_MATCH)?,
@@ -177,7 +176,7 @@ fn condition(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Match>, Fa
                 ))
             })?;
             is_present = true;
-            // A weak tag says that something is much the same: enough to save a download, not to replace it (13.1.1).
+            // `If-Match` uses strong comparison, so a weak tag never matches (section 13.1.1).
             if name != header::IF_MATCH || !text.starts_with("W/") {
                 tags.push(tag);
             }
@@ -186,7 +185,7 @@ fn condition(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Match>, Fa
     Ok(is_present.then_some(Match::OneOf(tags)))
 }
 
-/// Returns the id of a request that its client may repeat.
+/// Parses the `X-Shoal-Request` header.
 pub(super) fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Failure> {
     let Some(value) = headers.get(&REQUEST_HEADER) else { return Ok(None) };
     let text = text_of(&REQUEST_HEADER, value)?;

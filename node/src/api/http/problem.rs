@@ -1,4 +1,4 @@
-//! Failures as problem documents (RFC 9457). Never: invents a status; `protocol::error` maps kinds to them.
+//! Renders errors as problem documents (RFC 9457). `protocol::error` maps each kind to its status.
 
 use std::any::Any;
 
@@ -9,10 +9,10 @@ use protocol::api::Problem;
 use protocol::{Fault, Kind};
 use tracing::error;
 
-/// Bytes of a refusal of the HTTP library that are passed on.
+/// The longest axum rejection message that is passed on.
 const REFUSAL_BYTES_MAX: usize = 4096;
 
-/// A failure on its way to an HTTP client.
+/// An error that a handler returns to the client.
 #[derive(Debug)]
 pub(in crate::api) struct Failure(pub(super) Fault);
 
@@ -52,8 +52,8 @@ fn respond(status: StatusCode, problem: &Problem, retry_after_s: Option<u64>) ->
     response
 }
 
-/// Makes a problem document of a refusal by the HTTP library, which knows plain text only: a path that is no text, a
-/// body that is no JSON.
+/// Converts axum's plain-text rejections, such as an invalid path or JSON body, to problem
+/// documents.
 pub(super) async fn documented(response: Response) -> Response {
     let status = response.status();
     let is_text = response
@@ -79,7 +79,7 @@ pub(super) async fn no_such_method(method: Method, uri: Uri) -> Response {
     at_status(StatusCode::METHOD_NOT_ALLOWED, &fault)
 }
 
-/// Returns a failure for which HTTP has a status that says more than the one of its kind.
+/// Returns a problem document with a more specific status than that of the fault's kind.
 pub(in crate::api) fn at_status(status: StatusCode, fault: &Fault) -> Response {
     let problem = Problem { status: status.as_u16(), ..Problem::from(fault) };
     respond(status, &problem, None)

@@ -20,7 +20,7 @@ use crate::env::Env;
 use crate::index::Page;
 use crate::search::{Asked, FoundHit, Part, Scope, Searched};
 
-/// Hits of a page unless more are asked for.
+/// The default page size.
 const HITS: usize = 20;
 
 /// Searches the local objects that the caller can see, and the published objects of other clusters.
@@ -105,8 +105,8 @@ fn document(searched: Searched, page: Page, took_ms: u64) -> api::Found {
     }
 }
 
-/// Returns the clusters that an answer names: this one, those that had hits or were asked, and others while there is room. Anybody can
-/// found thousands.
+/// Selects the clusters to list in a response. This one and those that had hits or were queried
+/// come first. The list is capped, because anyone can create thousands of clusters.
 fn named(clusters: &[Part], with_hits: BTreeSet<usize>) -> Vec<&Part> {
     let says_much = |at: usize, part: &Part| {
         part.reach.is_none()
@@ -125,7 +125,7 @@ fn searched_of(part: &Part) -> api::Searched {
     api::Searched { id, name, age_ms: part.age.map(millis), state: state_of(part) }
 }
 
-/// Returns how a cluster's part stands.
+/// Returns whether and how a cluster was searched.
 pub(super) fn state_of(part: &Part) -> api::SearchState {
     match part.asked {
         Some(Asked::Answered) => return api::SearchState::Asked,

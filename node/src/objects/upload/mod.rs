@@ -54,7 +54,7 @@ pub struct UploadOptions {
 /// An acknowledged upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Uploaded {
-    /// Identifies the content.
+    /// The root of the stored DAG.
     pub root: Root,
     /// Number of distinct blocks.
     pub blocks: u64,
@@ -69,7 +69,7 @@ pub(super) enum Piece {
     Bytes(Bytes),
     /// A leaf that the cluster already stores. Its boundaries are kept.
     Leaf {
-        /// Identifies the content.
+        /// The leaf's CID.
         cid: Cid,
         /// Size in bytes.
         bytes_len: u32,
