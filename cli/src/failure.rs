@@ -1,21 +1,18 @@
-//! Why a command ends early, and the exit status that tells it.
-//!
-//! Failures are [`Fault`]s, whose kinds decide the exit status in `protocol::error`; the only other ways to
-//! end early are that nobody reads the output any more, and that a command that was run failed. Never: prints.
+//! The ways in which a command can end early, and their exit statuses.
 
 use std::io;
 use std::path::Path;
 
 use protocol::{Fault, Kind};
 
-/// How a command ends when it does not end well.
+/// Why a command ended early.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// Something failed: one line on standard error, and the exit status of its kind.
+    /// An error. It is printed on standard error, and its kind sets the exit status.
     Told(Fault),
-    /// Whoever read standard output has enough, as `head` does. Not an error.
+    /// The reader closed standard output, as `head` does. This is not an error.
     OutputClosed,
-    /// The command that was run ended with this status, which says all.
+    /// Exit with this status and print nothing further.
     Status(u8),
 }
 
@@ -26,7 +23,6 @@ impl From<Fault> for Failure {
 }
 
 impl Failure {
-    /// Returns the exit status. A reader that left got what it wanted.
     pub(crate) fn exit_status(&self) -> u8 {
         match self {
             Self::Told(fault) => fault.kind.exit_status(),
@@ -36,7 +32,7 @@ impl Failure {
     }
 }
 
-/// Returns the failure of writing to standard output.
+/// Classifies an error from writing to standard output.
 pub(crate) fn stdout_failure(error: &io::Error) -> Failure {
     if error.kind() == io::ErrorKind::BrokenPipe {
         return Failure::OutputClosed;
@@ -44,7 +40,7 @@ pub(crate) fn stdout_failure(error: &io::Error) -> Failure {
     Failure::Told(Fault::new(io_kind(error), format!("cannot write to standard output: {error}")))
 }
 
-/// Returns the fault of a file operation. `doing`: such as `"cannot read"`.
+/// Converts a file error. `doing` starts the message, as in `"cannot read"`.
 pub(crate) fn io_fault(doing: &str, path: &Path, error: &io::Error) -> Fault {
     Fault::new(io_kind(error), format!("{doing} {}: {error}", path.display()))
 }

@@ -15,13 +15,13 @@ use protocol::{Fault, Kind};
 use crate::args::{Action, Command, parse};
 use crate::failure::Failure;
 
-/// Threads that move bytes; hashing and files have their own.
+/// Threads for network I/O. Hashing and file I/O use the blocking threads.
 const WORKER_THREADS: usize = 2;
 /// Threads for hashing and file I/O. Each of up to 64 sync jobs can hold one while it needs another.
 const BLOCKING_THREADS_MAX: usize = 160;
-/// A command line without a command shows the help, too.
+/// The clap error for a missing subcommand, which prints the help.
 const SHOWS_HELP: ErrorKind = ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
-/// Exit status of a command that Ctrl-C ended, as shells tell it.
+/// The exit status after Ctrl-C, as in shells.
 const INTERRUPTED: u8 = 130;
 
 fn main() -> ExitCode {
@@ -57,12 +57,12 @@ fn main() -> ExitCode {
         tokio::select! {
             biased; // what is done is done, whatever came at the same time
             ended = commands::run(&cli) => Some(ended),
-            // What was running is dropped, and removes what it left half done.
-            // A command that runs under a lock is told first; that is done where it runs.
+            // Dropping the command cancels it and cleans up its unfinished work. `shoal lock`
+            // handles the signal itself and forwards it to its child.
             _ = tokio::signal::ctrl_c(), if !is_lock => None,
         }
     });
-    // A thread may wait for standard input for ever; nobody needs it now.
+    // Do not wait for a thread that is blocked on standard input.
     runtime.shutdown_background();
     match ended {
         Some(Ok(())) => ExitCode::SUCCESS,

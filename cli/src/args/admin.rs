@@ -1,4 +1,4 @@
-//! The options of the commands about locks, buckets, users, tokens and the cluster.
+//! Arguments of the lock, bucket, user, token and cluster commands.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -10,8 +10,9 @@ use protocol::timeouts::TimeoutPreset;
 
 use super::value::{Limit, byte_limit, bytes, count_limit, duration, identifier};
 
-/// Shortest and longest lease of a lock: shorter ones are lost to a change of leader, which takes a second
-/// or two; after a longer one nobody remembers who died.
+/// The shortest and longest lease of a lock. A shorter one would not survive a leader election,
+/// which takes a second or two. A longer one would let a crashed holder block the lock for too
+/// long.
 const TTL_MIN: Duration = Duration::from_secs(1);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 /// The server's limit, checked here so that the error names the flag.

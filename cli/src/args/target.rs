@@ -1,8 +1,7 @@
-//! What a command acts on: an object by its name, or content by its CID.
+//! Parses the remote targets of commands (`BUCKET/KEY`, `BUCKET/PREFIX` and CIDs), and encodes them
+//! as URL paths.
 //!
-//! `BUCKET/KEY` names an object, a bare CID names content. A key is percent-encoded on its way into a path;
-//! its slashes stay, unless what is between them would be read as steps between directories.
-//! Never: asks a peer whether the target exists.
+//! A key is percent-encoded. Its slashes are kept unless it has a `.` or `..` segment.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,13 +10,13 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use protocol::Cid;
 use protocol::api::Source;
 
-/// What is encoded in a segment of a path: all but RFC 3986's unreserved characters.
+/// The characters to encode in a path segment: all but RFC 3986's unreserved ones.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// Marks the remote side of a sync. Optional in other commands.
 pub(crate) const SCHEME: &str = "shoal://";
 
-/// Where an object is: `BUCKET/KEY`.
+/// An object name, `BUCKET/KEY`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name {
     pub(crate) bucket: String,
@@ -25,7 +24,7 @@ pub(crate) struct Name {
 }
 
 impl Name {
-    /// Returns the name, if it is one that a path can hold.
+    /// Validates a name that will be used in a URL path. The error is a usage message.
     ///
     /// # Errors
     /// What is wrong with it.
@@ -39,7 +38,7 @@ impl Name {
         Ok(name)
     }
 
-    /// Returns the name, if it is one. It may be one that [`Name::path`] would lead elsewhere with.
+    /// Like [`Self::new`], but allows the keys `.` and `..`, which [`Self::path`] cannot express.
     ///
     /// # Errors
     /// What is wrong with it.
@@ -51,12 +50,12 @@ impl Name {
         Ok(Self { bucket: bucket.to_owned(), key: key.to_owned() })
     }
 
-    /// Returns its path in the API, such as below `objects`.
+    /// Returns the object's API path under a collection such as `objects`.
     pub(crate) fn path(&self, below: &str) -> String {
         format!("{below}/{}/{}", segment(&self.bucket), segments(&self.key))
     }
 
-    /// Reads the name of an object that is only told in the body of a request: it may be any.
+    /// Parses a name that is sent only in a request body, where any key is allowed.
     ///
     /// # Errors
     /// What is wrong with it.
@@ -65,13 +64,13 @@ impl Name {
         Self::new_in_body(bucket, key)
     }
 
-    /// Returns the last part of the key, if a file can be called so.
+    /// Returns the key's last segment, if that is a valid file name.
     pub(crate) fn file_name(&self) -> Option<&str> {
         let last = self.key.rsplit('/').next().unwrap_or(&self.key);
         (!last.is_empty() && !last.contains('\0') && !is_step(last)).then_some(last)
     }
 
-    /// Returns it as the source of a copy.
+    /// Returns the name as the source of a copy or move.
     pub(crate) fn source(&self, version: Option<&str>) -> Source {
         Source {
             bucket: self.bucket.clone(),
@@ -103,7 +102,7 @@ fn split(text: &str) -> Result<(&str, &str), String> {
         .ok_or_else(|| "expected BUCKET/KEY, such as photos/2024/oslo.jpg".to_owned())
 }
 
-/// An object or content.
+/// An object name or a CID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     Name(Name),
@@ -131,7 +130,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// A bucket, or the part of it whose keys begin alike: `BUCKET[/PREFIX]`.
+/// A bucket and an optional key prefix: `BUCKET[/PREFIX]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) bucket: String,
@@ -139,20 +138,20 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// Returns the object called `name` in this place.
+    /// Appends `name` to the prefix, with a slash in between.
     ///
     /// # Errors
-    /// What is wrong with that name.
+    /// A usage message if the result is not a valid name.
     pub(crate) fn join(&self, name: &str) -> Result<Name, String> {
         let between = if self.prefix.is_empty() || self.prefix.ends_with('/') { "" } else { "/" };
         Name::new(&self.bucket, &format!("{}{between}{name}", self.prefix))
     }
 
-    /// Returns the object of this name, unless it ends a folder, and the place of all that is below it: what only begins alike is something
-    /// else.
+    /// Returns the object that the prefix names exactly, if it can name one, and the folder below
+    /// it. The folder ends in a slash, so that `a` never includes `ab`.
     ///
     /// # Errors
-    /// What is wrong with that name.
+    /// A usage message if the prefix is not a valid name.
     pub(crate) fn at_and_below(&self) -> Result<(Option<Name>, Self), String> {
         let mut below = self.clone();
         if self.prefix.is_empty() || self.prefix.ends_with('/') {
@@ -180,7 +179,7 @@ impl fmt::Display for Place {
     }
 }
 
-/// Where something is put: an object's name, or, ending in `/`, a place for several.
+/// The destination of a write: an object name, or a folder if it ends in `/`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Destination {
     Name(Name),
@@ -204,21 +203,22 @@ impl FromStr for Destination {
     }
 }
 
-/// Returns one segment of a path in the API.
+/// Percent-encodes one path segment.
 pub(crate) fn segment(text: &str) -> String {
     utf8_percent_encode(text, ENCODED).to_string()
 }
 
-/// Returns the segments of a key. Peers read the same key whether its slashes are encoded or not.
+/// Percent-encodes a key. Peers decode the same key whether or not its slashes are encoded.
 fn segments(key: &str) -> String {
-    // Every reader of URLs takes them away, also as `%2E`; within a longer segment they stay.
+    // URL parsers remove dot segments, even as `%2E`. Encoding the slashes makes the key one
+    // segment.
     if key.split('/').any(is_step) {
         return segment(key);
     }
     key.split('/').map(segment).collect::<Vec<_>>().join("/")
 }
 
-/// Says whether a segment of a path is a step between directories.
+/// Returns whether a path segment is `.` or `..`.
 fn is_step(part: &str) -> bool {
     matches!(part, "." | "..")
 }

@@ -1,17 +1,15 @@
-//! The values that options take: ranges, tags, byte counts, times, versions.
-//!
-//! Never: asks a peer whether a value makes sense there.
+//! Parsers for option values: ranges, tags, preconditions, sizes and durations.
 
 use std::str::FromStr;
 use std::time::Duration;
 
 use protocol::{Cid, byte_count};
 
-/// Units of times, in milliseconds.
+/// Duration suffixes and their lengths in milliseconds.
 const TIME_UNITS: [(&str, u64); 5] =
     [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 
-/// Bytes of a file as `--range` names them: first, and last if there is one, both included.
+/// The inclusive byte range of `--range`. Without `last`, it extends to the end of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Range {
     pub(crate) first: u64,
@@ -58,17 +56,17 @@ impl FromStr for Tag {
 pub(crate) struct Match(String);
 
 impl Match {
-    /// Returns the match with this version and no other.
+    /// Matches exactly this version.
     pub(crate) fn version(version: &str) -> Self {
         Self(version.to_owned())
     }
 
-    /// Says whether it names one version or content, and so cannot be meant for several objects.
+    /// Returns whether it is a version or CID rather than `*`, and so applies to a single object.
     pub(crate) fn is_one(&self) -> bool {
         self.0 != "*"
     }
 
-    /// Says whether it holds of an object at this version with this content, as peers judge it.
+    /// Evaluates it against an object's version and CID, as a peer would.
     pub(crate) fn holds_of(&self, version: &str, cid: Option<&str>) -> bool {
         match self.0.parse::<u64>() {
             Ok(wanted) => version.parse() == Ok(wanted),
@@ -90,7 +88,7 @@ impl FromStr for Match {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // Entity tags are quoted in headers; who copied one from there means the same.
+        // Accept the quotes of an `ETag` that was copied from a header.
         let text = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(text);
         let is_name = text.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !text.is_empty();
         if is_name || text == "*" {
@@ -135,7 +133,7 @@ fn limit(text: &str, parsed: Option<u64>, expected: &str) -> Result<Limit, Strin
     Ok(Limit(parsed))
 }
 
-/// Reads a time: `90` and `90s` are seconds; `500ms`, `10m`, `24h` and `7d`.
+/// Parses a duration such as `500ms`, `90s`, `10m`, `24h` or `7d`. A bare number is seconds.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     with_unit(text, &TIME_UNITS, 1_000).map(Duration::from_millis).ok_or_else(|| {
         "expected a duration, such as 30 (seconds), 500ms, 10m, 24h or 7d".to_owned()

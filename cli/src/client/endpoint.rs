@@ -1,9 +1,8 @@
-//! The peers that are asked, and how one takes over for another.
+//! The HTTP client and its endpoints, with failover and retries.
 //!
-//! [`Endpoints::ask`] is the one place that decides which peer is asked next: after a peer that cannot be
-//! reached, breaks off, is busy or has a bad copy, the next one is. A peer that failed is asked last from
-//! then on. Owns the HTTP client. Never: trusts bytes (blocks are verified here), or sends a token that was
-//! found on this machine to another one.
+//! [`Endpoints::ask`] tries the next endpoint if one is unreachable, drops the connection, is busy
+//! or returns corrupt data. An endpoint that failed is tried last until it succeeds again. Every
+//! block is verified against its CID. The local daemon's token is sent only to loopback addresses.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: it waits in real time"
@@ -31,48 +30,49 @@ use crate::client::token::Token;
 use crate::client::{address, tls};
 use crate::output;
 
-/// How long a connection is silent before it is looked whether the other side is there.
+/// Idle time before TCP keepalive probes start.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
-/// How long a connection may take to be made. A peer that takes longer costs more than it brings.
+/// The connect timeout. It is short, because another endpoint may be faster.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Replaces the connect and probe timeouts for HTTPS, to leave time for the handshake.
 const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a peer may take to answer a question without bytes: longer than it looks for a leader, and then another
-/// one is asked.
+/// The timeout for a request without a large body. It exceeds the time that a peer waits for a
+/// leader.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a peer may take to say that it is there, where others could be asked instead. One that hangs, as a stopped
-/// process does, takes connections and says nothing.
+/// The timeout for probing an endpoint when there are others. It detects a hung or stopped process,
+/// which accepts connections but never responds.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a transfer may stand still.
+/// How long a transfer may make no progress.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often all peers are asked while they are busy: every third time the pause is doubled, so that many clients of one peer all have
-/// their turn, and half a minute goes by where a peer asks for a second.
+/// Rounds over all endpoints while they are busy. The pause doubles every third round, so that the
+/// clients of one peer all get a turn. With `Retry-After: 1`, the rounds take about half a minute.
 const ROUNDS_MAX: u32 = 10;
-/// For how long peers are asked again that cannot do something for now and do not say when they could, as while one that was killed
-/// is thought to be there. Those that answer at once have refused [`ROUNDS_MAX`] times sooner: after seven seconds.
+/// How long to retry `Unavailable` errors without a `Retry-After`, such as those before a crashed
+/// peer is detected. If the errors come at once, [`ROUNDS_MAX`] ends the retries after seven
+/// seconds.
 pub(crate) const UNAVAILABLE_PATIENCE: Duration = Duration::from_secs(10);
-/// Peers that can be named: more are a mistake, and each costs a try when all are gone.
+/// The most endpoints. A longer list is a mistake, and each costs an attempt during an outage.
 const ENDPOINTS_MAX: usize = 64;
-/// Requests for blocks under way at a time, over all transfers of this process.
+/// Concurrent block requests, across all transfers of this process.
 pub(crate) const BLOCK_REQUESTS_MAX: usize = 16;
-/// How long a responsive peer may take for a block that it fetches over a slow link, behind all others.
+/// The timeout for a block from a responsive peer, which may queue it behind others on a slow link.
 const QUEUED_BLOCK_TIMEOUT: Duration = protocol::timeouts::QUEUED_REQUEST_TIMEOUT;
 
-/// Where `localhost` is. The port is that of the address.
+/// The addresses of `localhost`. The port comes from the URL.
 const LOOPBACK: [SocketAddr; 2] = [
     SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0),
     SocketAddr::new(IpAddr::V6(Ipv6Addr::LOCALHOST), 0),
 ];
 
-/// Which peer is asked first.
+/// Which endpoint a request tries first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum First {
-    /// The one named first that answers.
+    /// The first working one, in the configured order.
     Named,
-    /// Another one each time, so that all work.
+    /// Round robin, to spread the load.
     InTurn,
-    /// The one that last did what it was asked, and no other: what it is asked about is its own.
+    /// Only the one that last succeeded, for requests about that peer's own state.
     Same,
 }
 
@@ -80,22 +80,22 @@ pub(crate) enum First {
 #[derive(Debug)]
 pub(crate) struct Endpoint {
     url: Url,
-    /// What it is sent as `Authorization`. Printed as "Sensitive".
+    /// The `Authorization` header, marked sensitive so that `Debug` hides it.
     token: Option<HeaderValue>,
     /// The message for a 401 response.
     pub(super) rejection: &'static str,
-    /// Whether it answered once: another one need not be probed for it.
+    /// Whether it has responded to a probe, and so needs no further one.
     is_known: AtomicBool,
     has_failed: AtomicBool,
 }
 
-/// The peers that were named.
+/// The configured endpoints and their shared HTTP client.
 #[derive(Debug)]
 pub(crate) struct Endpoints {
     http: reqwest::Client,
     peers: Vec<Endpoint>,
     turn: AtomicUsize,
-    /// Who last did what it was asked.
+    /// The index of the endpoint that last succeeded.
     last: AtomicUsize,
     block_requests: Semaphore,
 }
@@ -130,13 +130,13 @@ impl Endpoints {
             output::warning("--ca-cert has no effect because no endpoint starts with https://");
         }
         let http = builder
-            // Who waits for long finds out that the other machine has gone.
+            // Detects a dead machine during a long wait.
             .tcp_keepalive(KEEPALIVE)
             .tcp_nodelay(true)
-            // Peers are named directly; a proxy of the environment is meant for the web.
+            // Proxy variables are meant for the web, not for cluster endpoints.
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
-            // The name is trusted with a token of this machine, so no name server may say where it leads.
+            // `localhost` receives the local admin token, so DNS must not be able to redirect it.
             .resolve_to_addrs("localhost", &LOOPBACK)
             .user_agent(concat!("shoal/", env!("CARGO_PKG_VERSION")))
             .build()
@@ -148,10 +148,11 @@ impl Endpoints {
         Ok(Self { http, peers, turn, last, block_requests })
     }
 
-    /// Asks one peer after the other until one does it, and again while all are busy, or for a while cannot do it.
+    /// Runs `attempt` on each endpoint until one succeeds. Retries while they are busy or
+    /// unavailable.
     ///
     /// # Errors
-    /// The most telling of the refusals.
+    /// The most specific error from the endpoints.
     pub(crate) async fn ask<T>(
         &self,
         first: First,
@@ -160,7 +161,7 @@ impl Endpoints {
         self.ask_for(first, UNAVAILABLE_PATIENCE, attempt).await
     }
 
-    /// The same, where those that cannot do it and do not say when they could are asked again for so long.
+    /// Like [`Self::ask`], but retries `Unavailable` errors without a `Retry-After` for `patience`.
     ///
     /// # Errors
     /// As [`Self::ask`].
@@ -205,12 +206,12 @@ impl Endpoints {
         }
     }
 
-    /// Finds out whether a peer that was not asked before is there, where there are others.
+    /// Checks that an endpoint responds before its first use, if there are others to fall back on.
     async fn probe(&self, peer: &Endpoint) -> Result<(), Refusal> {
         if self.peers.len() > 1 && !peer.is_known.load(Ordering::Relaxed) {
             let request = self.http.get(peer.url_of("readyz"));
             match answer(peer, "connect", request, peer.probe_timeout()).await {
-                // Whatever it says of its health, it says something.
+                // Any response shows that it is reachable, even "not ready".
                 Ok(_) | Err(Refusal::Final(_) | Refusal::Answered(_)) => {}
                 Err(refusal @ Refusal::Unreachable(_)) => return Err(refusal),
             }
@@ -236,12 +237,12 @@ impl Endpoints {
             First::InTurn => self.turn.fetch_add(1, Ordering::Relaxed),
         };
         let mut order: Vec<usize> = (0..count).map(|i| (start.wrapping_add(i)) % count).collect();
-        // Stable: among those that work, and among those that do not, the order stays.
+        // The sort is stable, so the working endpoints keep their order, as do the failed ones.
         order.sort_by_key(|index| self.peers[*index].has_failed.load(Ordering::Relaxed));
         order
     }
 
-    /// Returns what failed, and what to do about it.
+    /// Converts the final refusal to an error with a remedy.
     fn advised(&self, refusal: Refusal) -> Fault {
         let advice = match &refusal {
             Refusal::Unreachable(fault) if fault.kind == Kind::Unavailable => {
@@ -264,7 +265,7 @@ impl Endpoints {
         fault
     }
 
-    /// Returns a request to `peer`, with its token. `url`: one of the peer's.
+    /// Builds a request with the token for `peer`. `url` must belong to that peer.
     pub(crate) fn request(&self, peer: &Endpoint, method: Method, url: Url) -> RequestBuilder {
         let request = self.http.request(method, url);
         match &peer.token {
@@ -273,7 +274,7 @@ impl Endpoints {
         }
     }
 
-    /// Says whether `peer` answers and takes requests.
+    /// Fails unless `peer` reports that it is ready.
     pub(crate) async fn is_ready(&self, peer: &Endpoint) -> Result<(), Refusal> {
         let request = self.http.get(peer.url_of("readyz"));
         answer(peer, "connect", request, ANSWER_TIMEOUT).await.map(drop)
@@ -286,16 +287,17 @@ impl Endpoints {
         answer(peer, "connect", request, peer.probe_timeout()).await.is_ok()
     }
 
-    /// Returns the bytes of a block, verified. A corrupt copy is asked for elsewhere.
+    /// Fetches and verifies a block. After a corrupt response, tries the next endpoint.
     ///
     /// # Errors
-    /// The most telling of the peers' refusals: [`Kind::Corrupt`] if one had only a corrupt copy.
+    /// The most specific error from the endpoints, which is [`Kind::Corrupt`] if one sent corrupt
+    /// bytes.
     pub(crate) async fn block(&self, origin: Origin<'_>, cid: Cid) -> Result<Bytes, Fault> {
         self.block_below(origin, &[], cid).await
     }
 
-    /// Returns the bytes of a block, verified, of this cluster or of another's public content. `above`: the blocks that lead to it,
-    /// from the root on.
+    /// Like [`Self::block`], with the path `above` from the root to the block's parent. The path
+    /// also gives access to another cluster's public content.
     ///
     /// # Errors
     /// As [`Self::block`].
@@ -307,7 +309,8 @@ impl Endpoints {
     ) -> Result<Bytes, Fault> {
         let permit = self.block_requests.acquire().await;
         let _permit = permit.expect("the semaphore is never closed");
-        // Nobody of another cluster answers for one that is deeper, and this one needs no way.
+        // Other clusters reject a longer path, and this cluster can find its own blocks without
+        // one.
         let above = if above.len() > WAY_BLOCKS_MAX { &[] } else { above };
         let below = above.iter().map(Cid::to_string).collect::<Vec<_>>().join(",");
         let question = Question::get(format!("blocks/{cid}"), format!("get block {cid}"))
@@ -333,10 +336,10 @@ impl Endpoints {
         .await
     }
 
-    /// Stores a block, as `question` says, on its holders; returns when it is durable.
+    /// Sends a block upload request, and returns once the block is durable.
     ///
     /// # Errors
-    /// The most telling of the peers' refusals.
+    /// The most specific error from the endpoints.
     pub(crate) async fn put_block(&self, question: &Question) -> Result<(), Fault> {
         let permit = self.block_requests.acquire().await;
         let _permit = permit.expect("the semaphore is never closed");
@@ -363,7 +366,7 @@ impl Endpoint {
         self.url.scheme() == "https"
     }
 
-    /// Returns the address of `path`, percent-encoded, below this one.
+    /// Appends a percent-encoded `path` to the endpoint's base URL.
     pub(crate) fn url_of(&self, path: &str) -> Url {
         let mut url = self.url.clone();
         url.set_path(&format!("{}{path}", self.url.path()));
@@ -387,7 +390,7 @@ impl Endpoint {
         self.broken(doing, &format!("{why}{hint}"))
     }
 
-    /// Returns the refusal of a peer that broke off. `doing`: what was tried.
+    /// Returns the refusal for a failed connection. `doing` describes the operation.
     pub(crate) fn broken(&self, doing: &str, why: &dyn Display) -> Refusal {
         let detail = format!("cannot {doing}: {self}: {why}");
         Refusal::Unreachable(Fault::new(Kind::Unavailable, detail))
@@ -415,7 +418,7 @@ mod tests {
     fn endpoints(urls: &[&str]) -> Endpoints {
         let urls: Vec<_> = urls.iter().map(|url| (*url).to_owned()).collect();
         let endpoints = Endpoints::new(&urls, &Token::default()).unwrap();
-        // Nobody is there to be probed.
+        // Skip the probes, because these endpoints do not exist.
         endpoints.peers.iter().for_each(|peer| peer.is_known.store(true, Ordering::Relaxed));
         endpoints
     }
@@ -463,7 +466,7 @@ mod tests {
         assert_eq!(run(endpoints.ask(First::Named, async |peer| answers(peer))), Ok(()));
         let mut asked = Vec::new();
         for _ in 0..2 {
-            // It stops, and says when to come again.
+            // The peer is stopping and sends a `Retry-After`.
             let answer = run(endpoints.ask(First::Same, async |peer| {
                 asked.push(peer.to_string());
                 Err::<(), _>(Refusal::of_answer(Fault::busy("stopping", Duration::from_secs(5))))
@@ -511,7 +514,7 @@ mod tests {
             if asked < 9 { Err(unavailable()) } else { Ok(()) }
         }));
         assert_eq!(answer, Ok(()));
-        // Where each of them looks for ten seconds, once is enough.
+        // If each attempt takes ten seconds, one round uses up the retry time.
         for (takes, most) in [(0, 10), (10, 20)] {
             let (answer, elapsed) = run(async {
                 let begun = tokio::time::Instant::now();

@@ -1,29 +1,28 @@
-//! Why a peer did not do what it was asked, and what that says: whether others may, whose word is reported, and when to ask again.
-//!
-//! Never: asks anybody; that is done in [`crate::client::endpoint`].
+//! Classifies the failure of a request to one endpoint: whether to fail over, when to retry, and
+//! which error to report.
 
 use std::time::Duration;
 
 use protocol::{Fault, Kind};
 
-/// How long a busy peer is left alone if it does not say.
+/// The retry delay if the peer sends no `Retry-After`.
 const BUSY_WAIT: Duration = Duration::from_millis(250);
-/// Longest time that is waited for a busy peer, whatever it asks for.
+/// The longest retry delay, whatever `Retry-After` says.
 pub(crate) const BUSY_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Why one peer did not do what it was asked.
+/// Why a request to one endpoint failed.
 #[derive(Debug)]
 pub(crate) enum Refusal {
-    /// It cannot be reached, or broke off. Says nothing about what was asked for.
+    /// The connection failed, so nothing is known about the request itself.
     Unreachable(Fault),
-    /// It answered, and the answer was no.
+    /// The peer returned an error that another peer might not.
     Answered(Fault),
-    /// Asking another peer would not help.
+    /// Another peer would fail in the same way.
     Final(Fault),
 }
 
 impl Refusal {
-    /// Returns the refusal by a peer that answered with `fault`.
+    /// Classifies an error response.
     pub(crate) fn of_answer(fault: Fault) -> Self {
         match fault.kind {
             Kind::Busy | Kind::Unavailable | Kind::Corrupt | Kind::NotFound | Kind::Internal => {
@@ -35,7 +34,7 @@ impl Refusal {
         }
     }
 
-    /// Orders refusals by how much they say; the most telling one is reported.
+    /// Ranks refusals by how specific they are. The highest is reported.
     pub(crate) fn weight(&self) -> u8 {
         match self {
             // A TLS error says more than a refused connection.
@@ -43,7 +42,7 @@ impl Refusal {
             Self::Answered(fault) => match fault.kind {
                 Kind::NotFound => 2,
                 Kind::Internal => 3,
-                // Whoever misses peers cannot say that something does not exist.
+                // This outranks "not found", because an unreachable peer may have the data.
                 Kind::Unavailable | Kind::Busy => 4,
                 Kind::Corrupt => 5,
                 Kind::Invalid | Kind::Denied | Kind::Conflict | Kind::Precondition | Kind::Full => {
@@ -54,7 +53,7 @@ impl Refusal {
         }
     }
 
-    /// Says whether the peer is at fault rather than the question: others are asked before it from then on.
+    /// Returns whether the peer is at fault rather than the request. It is then tried last.
     pub(crate) fn is_the_peers(&self) -> bool {
         match self {
             Self::Unreachable(_) => true,
@@ -65,20 +64,21 @@ impl Refusal {
         }
     }
 
-    /// Says whether another peer may do what this one did not: all of one cluster know the same objects.
+    /// Returns whether failover could help. "Not found" does not count, as all peers share the
+    /// metadata.
     pub(crate) fn others_may_help(&self) -> bool {
         let has_bad_copy = matches!(self, Self::Answered(fault) if fault.kind == Kind::Corrupt);
         has_bad_copy || self.is_the_peers()
     }
 
-    /// Returns how long to leave a busy peer alone; `None` if asking again would not help, or if it does not say when it would and
-    /// `is_patient` is not set.
+    /// Returns the delay before a retry, or `None` if a retry would not help. An `Unavailable`
+    /// error without a `Retry-After` is retried only if `is_patient`.
     pub(crate) fn busy_wait(&self, is_patient: bool) -> Option<Duration> {
         match self {
             Self::Answered(fault) if fault.kind == Kind::Busy => {
                 Some(fault.retry_after.unwrap_or(BUSY_WAIT).min(BUSY_WAIT_MAX))
             }
-            // Such as a cluster that is choosing its next leader, and says when it will have one.
+            // For example, during a leader election.
             Self::Answered(fault) if fault.kind == Kind::Unavailable => {
                 let unsaid = is_patient.then_some(BUSY_WAIT);
                 fault.retry_after.map(|wait| wait.min(BUSY_WAIT_MAX)).or(unsaid)
@@ -87,7 +87,6 @@ impl Refusal {
         }
     }
 
-    /// Returns what was refused, and why.
     pub(crate) fn into_fault(self) -> Fault {
         match self {
             Self::Unreachable(fault) | Self::Answered(fault) | Self::Final(fault) => fault,

@@ -1,8 +1,7 @@
-//! One question to the cluster: what is asked, before it is known which peer answers.
+//! Builds API requests independently of the endpoint that will serve them.
 //!
-//! A question that changes something has an id of its own, the same whichever peer is asked and however
-//! often: a peer that answered it already, in an answer that was lost, gives that answer again.
-//! Never: decides which peer is asked; that is done in [`crate::client::endpoint`].
+//! A write carries a request id that stays the same across retries and endpoints. If its response
+//! is lost, the retry gets the original result.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -20,7 +19,7 @@ use crate::client::endpoint::{ANSWER_TIMEOUT, Endpoint, Endpoints, First, UNAVAI
 use crate::client::refusal::Refusal;
 use crate::client::response::{answer, json_body};
 
-/// Header with the id of a question that changes something.
+/// The idempotency key of a write.
 const REQUEST_HEADER: &str = "x-shoal-request";
 
 /// A request below `/api/v1/`.
@@ -32,14 +31,14 @@ pub(crate) struct Question {
     headers: Vec<(&'static str, String)>,
     body: Bytes,
     within: Duration,
-    /// For how long peers are asked again that cannot answer for now.
+    /// How long to retry `Unavailable` errors without a `Retry-After`.
     patience: Duration,
-    /// What is tried, for people: `read photos/oslo.jpg`.
+    /// The operation, for error messages: `read photos/oslo.jpg`.
     pub(crate) doing: String,
 }
 
 impl Question {
-    /// Returns a question that changes nothing. `path`: percent-encoded.
+    /// Builds a `GET` request. `path` must be percent-encoded.
     pub(crate) fn get(path: impl Into<String>, doing: impl Into<String>) -> Self {
         Self {
             method: Method::GET,
@@ -53,7 +52,7 @@ impl Question {
         }
     }
 
-    /// Returns a question that changes something, with a new id.
+    /// Builds a write request with a new request id.
     pub(crate) fn change(
         method: Method,
         path: impl Into<String>,
@@ -63,7 +62,7 @@ impl Question {
         question.header(REQUEST_HEADER, random_hex())
     }
 
-    /// Returns the question what is said of an object.
+    /// Builds a request for an object's metadata.
     pub(crate) fn about(name: &Name, version: Option<&str>) -> Self {
         let doing = match version {
             Some(version) => format!("read version {version} of {name}"),
@@ -74,7 +73,7 @@ impl Question {
             .parameter_if("version", version.map(str::to_owned))
     }
 
-    /// Returns the question to do `op` to an object.
+    /// Builds a request that applies `op` to an object.
     pub(crate) fn on_object(name: &Name, op: &ObjectOp, doing: impl Into<String>) -> Self {
         Self::change(Method::POST, name.path("objects"), doing).json(op)
     }
@@ -127,13 +126,13 @@ impl Question {
         self
     }
 
-    /// Sets how long one peer may take to answer.
+    /// Sets the timeout for each endpoint.
     pub(crate) fn within(mut self, within: Duration) -> Self {
         self.within = within;
         self
     }
 
-    /// Leaves it to the caller to ask again peers that cannot answer for now and do not say when they could.
+    /// Leaves the retrying of `Unavailable` errors without a `Retry-After` to the caller.
     pub(crate) const fn impatient(mut self) -> Self {
         self.patience = Duration::ZERO;
         self
@@ -158,10 +157,10 @@ impl Question {
         request
     }
 
-    /// Asks `peer`.
+    /// Sends the request to one endpoint, without retries.
     ///
     /// # Errors
-    /// Its refusal.
+    /// A connection failure or an error response.
     pub(crate) async fn ask_peer(
         &self,
         endpoints: &Endpoints,
@@ -174,10 +173,10 @@ impl Question {
         answer(peer, &self.doing, request, self.within).await
     }
 
-    /// Returns the status and the JSON that the peers answer.
+    /// Sends the request with failover, and returns the status and the JSON body.
     ///
     /// # Errors
-    /// The most telling of the peers' refusals.
+    /// The most specific error from the endpoints.
     pub(crate) async fn ask_status<T: DeserializeOwned>(
         &self,
         endpoints: &Endpoints,
@@ -191,18 +190,18 @@ impl Question {
             .await
     }
 
-    /// Returns the JSON that the peers answer.
+    /// Sends the request with failover, and returns the JSON body.
     ///
     /// # Errors
-    /// The most telling of the peers' refusals.
+    /// The most specific error from the endpoints.
     pub(crate) async fn ask<T: DeserializeOwned>(&self, endpoints: &Endpoints) -> Result<T, Fault> {
         self.ask_status(endpoints).await.map(|(_, answer)| answer)
     }
 
-    /// Asks for something whose answer is only that it was done.
+    /// Sends the request with failover, and ignores the response body.
     ///
     /// # Errors
-    /// The most telling of the peers' refusals.
+    /// The most specific error from the endpoints.
     pub(crate) async fn tell(&self, endpoints: &Endpoints) -> Result<(), Fault> {
         endpoints
             .ask_for(First::Named, self.patience, async |peer| {
@@ -211,10 +210,10 @@ impl Question {
             .await
     }
 
-    /// The same, of the peer alone that last answered.
+    /// Like [`Self::tell`], but uses only the endpoint that last succeeded.
     ///
     /// # Errors
-    /// Its refusal.
+    /// That endpoint's error.
     pub(crate) async fn tell_it(&self, endpoints: &Endpoints) -> Result<(), Fault> {
         endpoints
             .ask(First::Same, async |peer| self.ask_peer(endpoints, peer).await.map(drop))
@@ -222,7 +221,7 @@ impl Question {
     }
 }
 
-/// Returns 32 hexadecimal digits that nobody else has: the system seeds every `RandomState`.
+/// Returns 32 random hexadecimal digits. The operating system seeds `RandomState`.
 pub(crate) fn random_hex() -> String {
     let random = RandomState::new();
     format!("{:016x}{:016x}", random.hash_one(0_u8), random.hash_one(1_u8))

@@ -1,7 +1,5 @@
-//! What a peer answers: yes, no and why, or nothing in time.
-//!
-//! Problem documents become [`Fault`]s, bodies are read up to a bound, blocks are hashed before they count.
-//! Never: asks another peer; that is decided in [`crate::client::endpoint`].
+//! Reads HTTP responses: converts problem documents to [`Fault`]s, bounds the size of bodies, and
+//! verifies blocks.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: it has real deadlines, and hashes beside the network"
@@ -18,12 +16,12 @@ use tokio::time::timeout;
 use crate::client::endpoint::{Endpoint, IDLE_TIMEOUT};
 use crate::client::refusal::Refusal;
 
-/// Largest answer other than a block, in bytes: 10,000 peers of a cluster with their addresses.
+/// The largest response other than a block. It fits a list of 10,000 peers with their addresses.
 const ANSWER_BYTES_MAX: usize = 32 << 20;
-/// Longest detail of a peer that is shown, in characters.
+/// The longest error detail to show from a peer.
 const DETAIL_CHARS_MAX: usize = 500;
 
-/// Sends a request with a short body or none, and returns the answer if it is a yes and comes `within` a time.
+/// Sends a request without a large body, and waits up to `within` for a successful response.
 pub(crate) async fn answer(
     peer: &Endpoint,
     doing: &str,
@@ -39,10 +37,10 @@ pub(crate) async fn answer(
     }
 }
 
-/// Returns `response` if it says yes, and what it says if not.
+/// Returns `response` if its status is a success.
 ///
 /// # Errors
-/// The peer's refusal.
+/// The peer's error, with `doing` as its context.
 pub(crate) async fn accepted(
     peer: &Endpoint,
     doing: &str,
@@ -66,7 +64,7 @@ pub(crate) async fn accepted(
     let redirect = location.and_then(|value| value.to_str().ok()).map(|location| {
         format!(" (redirect to {location:.200}); redirects are not followed, so correct --endpoint")
     });
-    // The status alone tells enough if the document does not arrive.
+    // If the body is lost, the status alone is enough.
     let document = body(peer, response, ANSWER_BYTES_MAX).await.unwrap_or_default();
     let mut fault = fault_of(status, &document);
     fault.retry_after = fault.retry_after.or(seconds.map(Duration::from_secs));
@@ -74,13 +72,13 @@ pub(crate) async fn accepted(
     fault.detail.extend(redirect);
     if status == StatusCode::UNAUTHORIZED {
         fault.detail = format!("{}; {}", fault.detail, peer.rejection);
-        // Another peer may be one that gets a token.
+        // Fail over, because the token may be valid for another endpoint.
         return Err(Refusal::Answered(fault));
     }
     Err(Refusal::of_answer(fault))
 }
 
-/// A problem document, as far as it is read.
+/// The fields of a problem document that the client uses.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Problem {
@@ -90,7 +88,7 @@ struct Problem {
     retry_after_ms: Option<u64>,
 }
 
-/// Returns what a refusal says: its document, and where that says nothing, its status.
+/// Builds the error from the problem document, and falls back on the status for missing fields.
 fn fault_of(status: StatusCode, document: &[u8]) -> Fault {
     let problem: Problem = serde_json::from_slice(document).unwrap_or_default();
     let kind = problem.kind.as_deref().and_then(Kind::from_name).unwrap_or(match status.as_u16() {
@@ -110,7 +108,7 @@ fn fault_of(status: StatusCode, document: &[u8]) -> Fault {
     Fault { kind, detail, retry_after: problem.retry_after_ms.map(Duration::from_millis) }
 }
 
-/// Returns the body of an answer, of at most `bytes_max` bytes.
+/// Reads a response body of at most `bytes_max` bytes.
 pub(crate) async fn body(
     peer: &Endpoint,
     mut response: Response,
@@ -133,10 +131,10 @@ pub(crate) async fn body(
     }
 }
 
-/// Returns the body of an answer as JSON; no body at all is `null`.
+/// Parses a response body as JSON. An empty body counts as `null`.
 ///
 /// # Errors
-/// A refusal if it is something else: perhaps the address belongs to another program.
+/// A refusal if the body has another format, as when the endpoint is not a Shoal peer.
 pub(crate) async fn json_body<T: serde::de::DeserializeOwned>(
     peer: &Endpoint,
     doing: &str,
@@ -150,7 +148,7 @@ pub(crate) async fn json_body<T: serde::de::DeserializeOwned>(
     })
 }
 
-/// Returns `bytes` if they are the block `cid`. Hashes on another thread, beside the network.
+/// Returns `bytes` if they hash to `cid`. Hashing runs on a blocking thread, so transfers continue.
 pub(crate) async fn verified(peer: &Endpoint, cid: Cid, bytes: Bytes) -> Result<Bytes, Refusal> {
     let hashed = tokio::task::spawn_blocking(move || (Cid::of(cid.codec(), &bytes), bytes)).await;
     let (found, bytes) = hashed.map_err(|error| {
@@ -163,7 +161,7 @@ pub(crate) async fn verified(peer: &Endpoint, cid: Cid, bytes: Bytes) -> Result<
     Err(Refusal::Answered(Fault::new(Kind::Corrupt, detail)))
 }
 
-/// Returns the cause at the bottom of an error; the layers above it only say that there was one.
+/// Returns the root cause of an error. The outer layers add no information.
 pub(crate) fn innermost(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(below) = cause.source() {

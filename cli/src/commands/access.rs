@@ -1,6 +1,5 @@
-//! `shoal user` and `shoal key`: who may ask, and the tokens that say who asks.
-//!
-//! Never: stores a token; it is printed once.
+//! `shoal user` and `shoal key`: manage users and tokens. A new token is printed once and not
+//! stored.
 
 use protocol::api::{
     NewToken, NewUser, SecretDetails, SetQuota, SetUser, Token, TokenDetails, TokenList,
@@ -17,10 +16,10 @@ use crate::commands::list::Pages;
 use crate::failure::Failure;
 use crate::output;
 
-/// Does what is asked with users.
+/// Runs a `shoal user` subcommand.
 ///
 /// # Errors
-/// The most telling of the peers' refusals.
+/// The most specific error from the endpoints.
 pub(crate) async fn users(
     endpoints: &Endpoints,
     what: &UserCommand,
@@ -83,10 +82,10 @@ fn show(user: &UserDetails, json: bool) -> Result<(), Failure> {
     output::line(&output::plain(&format!("user {}  role {}", user.user.name, role(user))))
 }
 
-/// Does what is asked with tokens.
+/// Runs a `shoal key` subcommand.
 ///
 /// # Errors
-/// The most telling of the peers' refusals.
+/// The most specific error from the endpoints.
 pub(crate) async fn keys(
     endpoints: &Endpoints,
     what: &KeyCommand,

@@ -1,7 +1,8 @@
-//! `shoal download` and `shoal cat`: verified bytes to a file, a directory tree or standard output.
+//! `shoal download` and `shoal cat`: write verified content to a file, a directory or standard
+//! output.
 //!
-//! A file is written beside its target and renamed when it is whole; a tree is put together in a directory
-//! beside its target. Never: overwrites without being told to, or writes outside the target.
+//! A file or tree is built beside its target and renamed into place once it is complete. Nothing is
+//! overwritten without `--force`, and no name in a tree can lead outside it.
 
 use std::fs::File;
 use std::os::fd::AsFd;
@@ -36,7 +37,7 @@ const PRESERVE_NEEDS: &str =
 /// Downloads to a file, a directory or standard output.
 ///
 /// # Errors
-/// [`Kind::Conflict`], before anything is fetched, if the target exists; those of fetching and writing.
+/// [`Kind::Conflict`], before any transfer, if the target exists. Otherwise a fetch or write error.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> Result<(), Failure> {
     let invalid = |why: String| {
         Fault::new(Kind::Invalid, format!("cannot download {:?}: {why}; see --help", args.target))
@@ -126,16 +127,17 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
 /// Writes a file to standard output.
 ///
 /// # Errors
-/// Those of fetching and writing; [`Failure::OutputClosed`] if nobody reads on.
+/// A fetch or write error, or [`Failure::OutputClosed`] if the pipe is closed.
 pub(crate) async fn cat(endpoints: &Endpoints, args: &Cat, json: bool) -> Result<(), Failure> {
     let version = args.version.as_deref();
     to_stdout(endpoints, (&args.target, version), args.range, json).await
 }
 
-/// Returns the CID of a target, and what is said of it if it has a name.
+/// Resolves a target to its CID and, if it is an object, its metadata.
 ///
 /// # Errors
-/// [`Kind::NotFound`] if there is no such object or it was deleted; [`Kind::Invalid`] for a version of a CID.
+/// [`Kind::NotFound`] if the object is missing or deleted, or [`Kind::Invalid`] if a CID is given
+/// with a version.
 pub(super) async fn subject(
     endpoints: &Endpoints,
     target: &Target,
@@ -160,7 +162,7 @@ pub(super) const fn origin<'a>(target: &'a Target, version: Option<&'a str>) -> 
     }
 }
 
-/// Returns the name of the file that a target is downloaded to if none is said.
+/// Returns the default output file name.
 fn own_name(target: &Target) -> Result<PathBuf, Fault> {
     match target {
         Target::Content(cid) => Ok(PathBuf::from(cid.to_string())),
@@ -281,7 +283,7 @@ fn fetch<'a>(
     Fetch { endpoints, origin, cid, root, above: &[], range, window_bytes, progress }
 }
 
-/// Returns the range that is meant, cut to the file as HTTP does.
+/// Converts `--range` and clamps its end to the file size, as HTTP does.
 fn byte_range(cid: Cid, range: Option<Range>, size: u64) -> Result<ByteRange, Fault> {
     let Some(range) = range else { return Ok(ByteRange::default()) };
     if range.first >= size {

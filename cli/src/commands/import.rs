@@ -1,6 +1,7 @@
-//! `shoal download CID --import`: another cluster's public content becomes an object of this one.
+//! `shoal download CID --import`: stores another cluster's public content as an object in this one.
 //!
-//! The peers bring it among themselves, block by block, as it is: it keeps its CID. Never: passes its bytes through this client.
+//! The peers copy the blocks directly, so the CID is preserved and no data passes through the
+//! client.
 
 use std::time::Duration;
 
@@ -14,15 +15,15 @@ use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output;
 
-/// How long the peers may take to bring it: a terabyte over a slow line. Whoever has enough of waiting ends the command, and with it the
+/// The timeout, which allows for a terabyte over a slow link. Ending the command cancels the
 /// import.
 const WITHIN: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// Imports content and shows the object that it is now.
+/// Imports content and prints the new object. On failure, the copied blocks are freed.
 ///
 /// # Errors
-/// [`Kind::NotFound`] if no cluster that is known has made it public; [`Kind::Invalid`] for a name instead of a CID. What was
-/// brought is freed then.
+/// [`Kind::NotFound`] if no known cluster has published it, or [`Kind::Invalid`] if the target is
+/// not a CID.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     target: &Target,
@@ -41,7 +42,7 @@ pub(crate) async fn run(
         Ok(object) => output::object(object, json),
         Err(fault) => {
             let path = format!("uploads/{}", begun.upload);
-            // It ends by itself, too.
+            // If this fails, the upload's lease expires.
             let _ends_later =
                 Question::change(Method::DELETE, path, "end the import").tell(endpoints).await;
             Err(fault.into())

@@ -17,13 +17,13 @@ use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output::{self, JsonRows, visibility};
 
-/// Rows of one page: the most that a peer gives.
+/// The largest page that a peer returns.
 pub(crate) const PAGE_ROWS_MAX: u64 = 1000;
 
-/// Lists buckets, objects, or content without a name.
+/// Lists buckets, objects or pins.
 ///
 /// # Errors
-/// The most telling of the peers' refusals, after the pages that came before.
+/// The most specific error from the endpoints. Earlier pages have already been printed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Result<(), Failure> {
     let question = match (&args.place, &args.owner) {
         (Some(place), owner) => {
@@ -65,7 +65,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
     }
 }
 
-/// Returns the question for a page of `place`.
+/// Builds the request that lists `place`.
 pub(crate) fn in_bucket(place: &Place, is_delimited: bool) -> Question {
     let question =
         Question::get(format!("objects/{}", segment(&place.bucket)), format!("list {place}"))
@@ -187,13 +187,13 @@ fn page_text(page: &ObjectInfoList, has_bucket: bool, with_labels: bool) -> Stri
     }
     lines.extend(page.prefixes.iter().map(|prefix| (prefix.as_str(), row("-", "", prefix))));
     if has_bucket {
-        // A page has objects and prefixes in two lists, each in order; here they are one.
+        // Merge the page's sorted objects and sorted prefixes.
         lines.sort_by(|a, b| a.0.cmp(b.0));
     }
     lines.into_iter().map(|(_, line)| line).collect()
 }
 
-/// A page of something, and where the next one begins.
+/// One page of a paginated response.
 pub(crate) trait Page: DeserializeOwned {
     fn row_count(&self) -> usize;
     fn next(&self) -> Option<&String>;
@@ -289,7 +289,7 @@ impl Page for TokenList {
     }
 }
 
-/// Asks for page after page, up to a number of rows.
+/// Fetches the pages of a listing, up to an optional number of rows.
 #[derive(Debug)]
 pub(crate) struct Pages<'a> {
     endpoints: &'a Endpoints,
@@ -300,7 +300,7 @@ pub(crate) struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    /// Returns the pages that `question` asks for, of which `limit` rows are wanted.
+    /// Starts after the cursor `after`, and stops after `limit` rows.
     pub(crate) fn new(
         endpoints: &'a Endpoints,
         question: Question,
@@ -310,10 +310,10 @@ impl<'a> Pages<'a> {
         Self { endpoints, question, rows_left: limit, after, has_ended: false }
     }
 
-    /// Returns the next page, or `None` after the last one or when all wanted rows are there.
+    /// Returns the next page, or `None` at the end of the listing or the limit.
     ///
     /// # Errors
-    /// The most telling of the peers' refusals.
+    /// The most specific error from the endpoints.
     pub(crate) async fn next<T: Page>(&mut self) -> Result<Option<T>, Fault> {
         if self.has_ended || self.rows_left == Some(0) {
             return Ok(None);
@@ -324,7 +324,7 @@ impl<'a> Pages<'a> {
         let page: T = question.ask(self.endpoints).await?;
         let row_count = page.row_count() as u64;
         let next = page.next().cloned();
-        // A peer may give fewer rows than asked for, also none, but it must get on.
+        // A page may be short or even empty, but the cursor must advance.
         if next.is_some() && next == self.after {
             let detail =
                 format!("cannot {}: the peer returned the same page twice", question.doing);
@@ -336,12 +336,12 @@ impl<'a> Pages<'a> {
         Ok(Some(page))
     }
 
-    /// Returns what to go on from, null at the end.
+    /// Returns the cursor for continuing the listing, or null at its end.
     pub(crate) fn rest(&self) -> Value {
         if self.has_ended { Value::Null } else { self.after.clone().into() }
     }
 
-    /// Says on standard error that there is more, where --limit ended the listing.
+    /// Prints the cursor on standard error if `--limit` cut the listing short.
     pub(crate) fn tell_rest(&self) -> Result<(), Failure> {
         if let (false, Some(after)) = (self.has_ended, &self.after) {
             output::warning(&format!(

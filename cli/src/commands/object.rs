@@ -12,10 +12,10 @@ use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output;
 
-/// How often what is said of an object is read and set because somebody else wrote the object in between.
+/// Attempts of a read-modify-write that keeps conflicting with other writers.
 pub(crate) const CHANGE_ATTEMPTS_MAX: u32 = 8;
 
-/// Returns what is said of an object, or of a version of it.
+/// Fetches the metadata of an object or one of its versions.
 ///
 /// # Errors
 /// [`Kind::NotFound`] if there is none.
@@ -27,12 +27,12 @@ pub(crate) async fn look(
     Question::about(name, version).ask(endpoints).await
 }
 
-/// Returns what is said of an object of which `if_match` holds, and the condition that this is still so.
+/// Fetches an object's metadata, checks `if_match`, and returns a precondition on that version.
 ///
-/// Whoever writes back what was read gives that condition along, and so undoes nothing that somebody else did.
+/// A write with that precondition cannot undo a concurrent change.
 ///
 /// # Errors
-/// [`Kind::NotFound`] if there is none, [`Kind::Precondition`] if it is not the one that was meant.
+/// [`Kind::NotFound`] if the object is missing, or [`Kind::Precondition`] if `if_match` fails.
 pub(crate) async fn look_to_change(
     endpoints: &Endpoints,
     name: &Name,
@@ -71,7 +71,7 @@ pub(crate) fn cid_of(name: &Name, object: &Object) -> Result<Cid, Fault> {
     })
 }
 
-/// Fails if a version of a CID is asked for.
+/// Rejects `--version` for a CID.
 ///
 /// # Errors
 /// [`Kind::Invalid`].
@@ -98,10 +98,11 @@ pub(crate) async fn restore(
     output::object(object, json)
 }
 
-/// Sets and removes tags, or shows them. Those of somebody who does the same meanwhile stay, too.
+/// Sets, removes or shows tags. Concurrent changes to other tags are preserved.
 ///
 /// # Errors
-/// [`Kind::Precondition`] if it is not the one that was meant, or others write it all the time; the most telling of the peers' refusals.
+/// [`Kind::Precondition`] if `--if-match` fails or every attempt conflicts. Otherwise the most
+/// specific error from the endpoints.
 pub(crate) async fn tag(endpoints: &Endpoints, args: &Tags, json: bool) -> Result<(), Failure> {
     let Tags { name, tags, remove, if_match } = args;
     let mut attempt = 1;

@@ -1,6 +1,7 @@
-//! `shoal write` and `shoal append`: some bytes of an object, replaced or added.
+//! `shoal write` and `shoal append`: overwrite part of an object, or append to it.
 //!
-//! The peer builds the new version from the old one's blocks. Never: reads the object.
+//! The peer builds the new version from the old one's blocks, so the client never downloads the
+//! object.
 
 use std::path::Path;
 
@@ -22,7 +23,7 @@ use crate::transfer::source::Source;
 /// Overwrites a range of an object.
 ///
 /// # Errors
-/// Those of reading the source; the most telling of the peers' refusals.
+/// A read error from the source, or the most specific error from the endpoints.
 pub(crate) async fn write(endpoints: &Endpoints, args: &Write, json: bool) -> Result<(), Failure> {
     let doing = format!("write to {} at byte {}", args.name, args.offset);
     let request = patch(&args.name, doing, args.if_match.as_ref());

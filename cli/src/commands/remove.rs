@@ -1,6 +1,4 @@
-//! `shoal rm`: objects, versions of them, whole places, or content without a name.
-//!
-//! Never: removes what only begins like the key that was named.
+//! `shoal rm`: removes objects, versions, folders and pins.
 
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol::api::{Deleted, Listing};
@@ -17,7 +15,7 @@ use crate::commands::object;
 use crate::failure::Failure;
 use crate::output::{self, JsonRows};
 
-/// Objects that are removed at a time. Each waits for an agreement of the peers, so several do.
+/// Concurrent requests. Each waits for a metadata commit.
 const REMOVALS_AT_A_TIME: usize = 16;
 
 /// What was removed.
@@ -30,13 +28,13 @@ struct Removed {
     version: Option<String>,
 }
 
-/// Removes every target, in order, and shows what was removed.
+/// Removes every target in order, and prints what was removed.
 ///
 /// # Errors
-/// The first one that happens: [`Kind::NotFound`] if there is nothing to remove. What was removed before is
-/// shown all the same.
+/// The first failure, which is [`Kind::NotFound`] if a target does not exist. Earlier removals are
+/// still printed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Result<(), Failure> {
-    // All are read before one is removed: a slip in the last one costs nothing.
+    // Parse everything first, so that a typo removes nothing.
     let jobs = args.targets.iter().map(|target| job(target, args));
     let jobs: Vec<Job> = jobs.collect::<Result<_, _>>()?;
     let mut report = Report { rows: json.then(JsonRows::array), count: 0 };
@@ -54,7 +52,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Res
     ended.and(report.rows.map_or(Ok(()), JsonRows::close_array))
 }
 
-/// Shows what was removed, as it is.
+/// Prints each removal as it happens.
 struct Report {
     rows: Option<JsonRows>,
     count: u64,
@@ -75,7 +73,7 @@ impl Report {
 enum Job {
     Object(Name),
     Content(Cid),
-    /// The object of that name, and all whose keys have it and a slash before them.
+    /// The object with this key, and all objects below `KEY/`.
     Below(Place),
 }
 
@@ -134,7 +132,7 @@ async fn content(endpoints: &Endpoints, cid: Cid, report: &mut Report) -> Result
     report.add(Removed { cid: Some(cid.to_string()), ..Removed::default() })
 }
 
-/// Removes a page of objects before the next one is asked for.
+/// Removes a folder, one page of its listing at a time.
 async fn below(endpoints: &Endpoints, place: &Place, report: &mut Report) -> Result<(), Failure> {
     let unfit = |why| Fault::new(Kind::Invalid, format!("cannot remove {place}: {why}"));
     let removed_before = report.count;
@@ -146,7 +144,7 @@ async fn below(endpoints: &Endpoints, place: &Place, report: &mut Report) -> Res
     }
     let mut pages = Pages::new(endpoints, in_bucket(&folder, false), None, None);
     while let Some(page) = pages.next::<Listing>().await? {
-        // A key that no path can hold would remove another object.
+        // Reject the keys `.` and `..`, whose URLs would lead to another object.
         let names = page.objects.iter().filter_map(|object| object.key.as_deref());
         let names = names.map(|key| Name::new(&place.bucket, key).map_err(unfit));
         let removals =
@@ -163,7 +161,7 @@ async fn below(endpoints: &Endpoints, place: &Place, report: &mut Report) -> Res
     Ok(())
 }
 
-/// Removes an object if it is there.
+/// Removes an object if it exists.
 async fn delete(endpoints: &Endpoints, name: &Name) -> Result<Option<Removed>, Fault> {
     let doing = format!("remove {name}");
     let question = Question::change(Method::DELETE, name.path("objects"), doing);

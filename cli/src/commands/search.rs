@@ -1,6 +1,4 @@
-//! `shoal search`: objects by words of their names and tags.
-//!
-//! Never: ranks; shows control characters of names.
+//! `shoal search`: searches names and tags, and prints the hits and any gaps in the results.
 
 use protocol::api::{Found, Hit, Marked, SearchState, Searched};
 use protocol::catalog::refresh_period;
@@ -13,19 +11,19 @@ use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output::{self, Marker};
 
-/// How many times older than between two heads of a cluster an answer is that people are told of.
+/// A cached catalog is reported as old once it has missed this many refresh periods.
 const OLD_HEADS: u32 = 2;
 
-/// Characters of a cluster's id that tell it from others.
+/// The length of the id prefix that distinguishes clusters with the same name.
 const ID_SHOWN: usize = 8;
 
-/// Clusters in the same state that people are told of one by one.
+/// The most clusters in one state that get their own warning.
 const ALIKE_MAX: usize = 3;
 
-/// Shows what the first peer that answers finds.
+/// Runs the search on the first peer that responds.
 ///
 /// # Errors
-/// The most telling of the peers' refusals; a query that says where it is wrong.
+/// A syntax error in the query, or the most specific error from the endpoints.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Result<(), Failure> {
     let query = query(args)?;
     let mut all = Found::default();
@@ -57,7 +55,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     Ok(())
 }
 
-/// Returns what peers are asked: the words and the tags.
+/// Joins the words and `--tag` options into one query.
 fn query(args: &Search) -> Result<String, Fault> {
     let mut words = args.query.clone();
     for tag in &args.tags {
@@ -72,7 +70,8 @@ fn query(args: &Search) -> Result<String, Fault> {
     Ok(words.join(" "))
 }
 
-/// Returns what a hit's cluster is called, with the beginning of its id where another one has that name: anybody can take any name.
+/// Returns the name of a hit's cluster. Names are not unique, so an ambiguous one gets an id
+/// prefix.
 fn cluster(hit: &Hit, found: &Found) -> String {
     let is_other = |id: &str, name: &str| name == hit.cluster && id != hit.cluster_id;
     let is_shared = found.clusters.iter().any(|other| is_other(&other.id, &other.name))
@@ -81,7 +80,7 @@ fn cluster(hit: &Hit, found: &Found) -> String {
     if is_shared { format!("{} ({id})", hit.cluster) } else { hit.cluster.clone() }
 }
 
-/// Returns one line, without control characters but those of the marker.
+/// Formats a hit as one line. Its only control characters are the highlighting.
 fn row(hit: &Hit, cluster: &str, marker: Marker) -> String {
     let marked = |text: &str, part: Marked, tag: Option<&str>| {
         let marks = hit.marks.iter().filter(|mark| mark.part == part && mark.tag.as_deref() == tag);
@@ -104,7 +103,7 @@ fn row(hit: &Hit, cluster: &str, marker: Marker) -> String {
     )
 }
 
-/// Returns what people should know of an answer: that there is more, and what is missing or old.
+/// Returns warnings about further results, and about clusters whose results are missing or old.
 fn remarks(found: &Found) -> Vec<String> {
     let mut remarks = Vec::new();
     if found.hits.is_empty() {
@@ -136,13 +135,13 @@ fn remarks(found: &Found) -> Vec<String> {
     remarks
 }
 
-/// Returns how old an answer is that people are told of: other clusters say that all is as it was the more rarely, the more there are.
+/// Returns the age from which a catalog is reported as old. Refreshes are rarer with more clusters.
 fn old_ms(found: &Found) -> u64 {
     let clusters = usize::try_from(found.clusters_total).unwrap_or(usize::MAX);
     u64::try_from((refresh_period(clusters) * OLD_HEADS).as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Returns what people should know of a cluster's part, where so many hits are shown.
+/// Returns the warning for one cluster, if any. `shown` is the number of hits.
 fn remark(part: &Searched, shown: usize, old_ms: u64) -> Option<String> {
     let Searched { name, age_ms, state, .. } = part;
     let seconds = age_ms.map(|age| age / 1000);
@@ -175,10 +174,10 @@ fn remark(part: &Searched, shown: usize, old_ms: u64) -> Option<String> {
     })
 }
 
-/// Returns what is said where no results: somebody may look for what was written a moment ago.
+/// Returns the message for no results, which mentions that recent writes may not be indexed yet.
 fn nothing(found: &Found) -> String {
     let searched = found.clusters.iter().filter(|part| part.state == SearchState::Searched);
-    // Older ones are told of one by one.
+    // Older catalogs get their own warning.
     let ages =
         searched.filter_map(|part| part.age_ms).filter(|age| (1..old_ms(found)).contains(age));
     match ages.max() {
@@ -271,7 +270,7 @@ mod tests {
             assert!(told.contains(part), "{told}");
         }
         assert_eq!(remarks(&Found::default()), ["no results"]);
-        // Anybody can found many clusters, and give them any name.
+        // Anyone can create many clusters and give them any name.
         let clusters = vec![of(None, SearchState::Unreachable); 5];
         let many = Found { clusters, clusters_total: 90, ..found.clone() };
         let told = remarks(&many);

@@ -20,14 +20,14 @@ use crate::commands::{bucket, object};
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
 
-/// Blocks of one file that are told apart: a TiB of fixed chunks, some 60 MiB of memory. Larger files are
-/// shown without a count.
+/// The most blocks to count for one file: 1 TiB of fixed chunks, in about 60 MiB of memory. Larger
+/// files are shown without a count.
 const BLOCKS_MAX: usize = 1 << 20;
 
-/// Shows what a target is.
+/// Describes a target.
 ///
 /// # Errors
-/// Those of fetching its nodes; [`Kind::Invalid`] if it is neither file nor directory.
+/// An error from fetching its nodes, or [`Kind::Invalid`] if it is neither a file nor a directory.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Result<(), Failure> {
     let version = args.version.as_deref();
     let row = match &args.target {
@@ -71,7 +71,7 @@ async fn look_at_object(
     object: Object,
 ) -> Result<ObjectRow, Fault> {
     if object.cid.is_none() {
-        // A delete marker, which was asked for by its version.
+        // The requested version is a delete marker.
         return Ok(ObjectRow::of(object));
     }
     let origin = Origin::Object(name, object.version.as_deref());
@@ -162,7 +162,7 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
     output::text(&lines.concat())
 }
 
-/// Returns what `cid` is, and its blocks if it is a file that is not too large.
+/// Describes `cid`, and returns its blocks if it is a file that is not too large.
 async fn look(
     endpoints: &Endpoints,
     origin: Origin<'_>,
@@ -188,13 +188,13 @@ async fn look(
     Ok((row, blocks))
 }
 
-/// The blocks of a file, each once, with their bytes.
+/// The distinct blocks of a file and their sizes.
 #[derive(Debug, Default)]
 struct Blocks(BTreeSet<(Cid, u64)>);
 
 impl Blocks {
-    /// Returns the blocks of the file `cid`, or `None` if they are [`BLOCKS_MAX`] or more. `root`: its
-    /// verified root block.
+    /// Walks the file `cid` from its verified `root` block. Returns `None` after [`BLOCKS_MAX`]
+    /// steps.
     async fn of_file(
         endpoints: &Endpoints,
         origin: Origin<'_>,
@@ -204,7 +204,8 @@ impl Blocks {
         let wrong = |error: DagError| dag_fault(cid, &error);
         let mut blocks = BTreeSet::from([(cid, root.len() as u64)]);
         let mut leaves = Leaves::new(cid, size);
-        // Steps, not blocks: a few blocks can name each other as often as a hostile hand likes.
+        // Count steps rather than blocks: a malicious DAG can link to a few blocks any number of
+        // times.
         for _ in 0..BLOCKS_MAX {
             match leaves.step().map_err(wrong)? {
                 LeafStep::End => return Ok(Some(Self(blocks))),
@@ -225,28 +226,28 @@ impl Blocks {
         Ok(None)
     }
 
-    /// Returns how many of the blocks are not among `others`, and their bytes.
+    /// Returns the number and total size of the blocks that are not in `others`.
     fn count_without(&self, others: &Self) -> (u64, u64) {
         let own = self.0.difference(&others.0);
         own.fold((0, 0), |(count, sum), (_, bytes)| (count + 1, u64::saturating_add(sum, *bytes)))
     }
 }
 
-/// Returns how many links the block `cid` has, and the bytes of all blocks from it down, as it says.
+/// Returns a block's number of links, and the size of its DAG according to those links.
 ///
 /// # Errors
-/// [`DagError`] if it is not the block of a node.
+/// [`DagError`] if a DAG-PB block cannot be decoded.
 pub(crate) fn links_of(cid: Cid, block: &Bytes) -> Result<(u64, u64), DagError> {
     let links = match cid.codec() {
         Codec::Raw => Vec::new(),
         Codec::DagPb => Node::decode(block, usize::MAX)?.links,
     };
-    // Whoever made the block may have written any numbers.
+    // The sizes are untrusted and may overflow.
     let below = links.iter().fold(0_u64, |sum, link| sum.saturating_add(link.dag_bytes));
     Ok((links.len() as u64, below.saturating_add(block.len() as u64)))
 }
 
-/// Returns the fault of content that cannot be read although its blocks are sound.
+/// Returns the error for a malformed DAG whose blocks match their CIDs.
 pub(crate) fn dag_fault(cid: Cid, error: &DagError) -> Fault {
     Fault::new(error.kind(), format!("cannot read {cid}: {error}"))
 }

@@ -1,7 +1,7 @@
-//! What people and programs see: lines, JSON, tables and progress.
+//! Prints lines, JSON, tables and progress bars.
 //!
-//! The only file that prints. Results go to standard output, progress and errors to standard error.
-//! Text from a peer is shown without characters that a terminal or a reader of text acts upon. Never: decides what happened.
+//! Results go to standard output, and progress and errors to standard error. Text from a peer is
+//! sanitised, so that it cannot control the terminal or disguise a name.
 
 pub(crate) mod layout;
 pub(crate) mod status;
@@ -20,13 +20,13 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::failure::{Failure, stdout_failure};
 
-/// One object, as every command and the HTTP interface show it. What it has no name for is null.
+/// An object or CID in JSON output. The object fields are null for a bare CID.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct ObjectRow {
     pub(crate) bucket: Option<String>,
     pub(crate) key: Option<String>,
     pub(crate) cid: Option<String>,
-    /// Bytes of a file; of a directory, bytes of all its blocks.
+    /// The size of a file, or the total size of a directory's blocks.
     pub(crate) size: u64,
     pub(crate) version: Option<String>,
     pub(crate) content_type: Option<String>,
@@ -42,31 +42,31 @@ pub(crate) struct ObjectRow {
     pub(crate) current: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) deleted: Option<bool>,
-    /// `file` or `directory`; absent where only the name was looked at.
+    /// `file` or `directory`. Absent if the content was not inspected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) kind: Option<&'static str>,
     /// The path on this machine that was read or written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) path: Option<String>,
-    /// Bytes of all blocks of the DAG, each occurrence counted.
+    /// The total size of the DAG's blocks, counting duplicates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) dag_bytes: Option<u64>,
     /// Links of the root block.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) links: Option<u64>,
-    /// Blocks of a file, each counted once.
+    /// The number of distinct blocks in a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) blocks: Option<u64>,
-    /// Their bytes.
+    /// Their total size.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) block_bytes: Option<u64>,
-    /// Those of them that the version before does not have.
+    /// The number of those blocks that the previous version lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) new_blocks: Option<u64>,
-    /// Their bytes.
+    /// Their total size.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) new_block_bytes: Option<u64>,
-    /// Bytes written by a download, and how many of them an earlier one had left.
+    /// The size of a download's output. `bytes_resumed` of it came from an interrupted run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) bytes_written: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -74,12 +74,11 @@ pub(crate) struct ObjectRow {
 }
 
 impl ObjectRow {
-    /// Returns the row of content that has no name in the cluster.
+    /// Describes a bare CID.
     pub(crate) fn new(cid: Cid, kind: &'static str, size: u64) -> Self {
         Self { cid: Some(cid.to_string()), kind: Some(kind), size, ..Self::default() }
     }
 
-    /// Returns the row of an object.
     pub(crate) fn of(object: Object) -> Self {
         Self {
             bucket: object.bucket,
@@ -99,7 +98,7 @@ impl ObjectRow {
     }
 }
 
-/// Prints an object as people read it, on one line, or as JSON. Errors as [`line()`].
+/// Prints an object as one line or as JSON. Errors as [`line()`].
 pub(crate) fn object(object: Object, json_wanted: bool) -> Result<(), Failure> {
     if json_wanted {
         return json(&ObjectRow::of(object));
@@ -107,33 +106,33 @@ pub(crate) fn object(object: Object, json_wanted: bool) -> Result<(), Failure> {
     line(&object_line(&object))
 }
 
-/// Returns CID, name and version of an object, as people read them.
+/// Formats an object's CID, name and version as one line.
 pub(crate) fn object_line(object: &Object) -> String {
     let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
     let name = format!("{}/{}", or_dash(&object.bucket), or_dash(&object.key));
     plain(&format!("{}  {name}  version {}", or_dash(&object.cid), or_dash(&object.version)))
 }
 
-/// Prints a long array, or an object with one in it, row by row, so that its rows need no memory.
+/// Streams a JSON array, alone or inside an object, without holding its rows in memory.
 #[derive(Debug)]
 pub(crate) struct JsonRows {
-    /// What comes before the first row, until it is printed: a question that is refused prints nothing.
+    /// The opening text. It waits for the first rows, so that a failed request prints nothing.
     head: String,
     has_rows: bool,
 }
 
 impl JsonRows {
-    /// Returns an object with the array `name`. Prints nothing yet.
+    /// Starts an object whose first field is the array `name`. Prints nothing yet.
     pub(crate) fn open(name: &str) -> Self {
         Self { head: format!("{{\"{name}\":["), has_rows: false }
     }
 
-    /// Returns an array that stands alone. Prints nothing yet.
+    /// Starts a top-level array. Prints nothing yet.
     pub(crate) fn array() -> Self {
         Self { head: "[".to_owned(), has_rows: false }
     }
 
-    /// Prints the end of an array that stands alone. Errors as [`line()`].
+    /// Ends a top-level array. Errors as [`line()`].
     pub(crate) fn close_array(mut self) -> Result<(), Failure> {
         line(&format!("{}]", std::mem::take(&mut self.head)))
     }
@@ -149,7 +148,7 @@ impl JsonRows {
         text(&out)
     }
 
-    /// Prints the end of the array, what else the object has, and its end. Errors as [`line()`].
+    /// Ends the array, adds the fields `rest`, and ends the object. Errors as [`line()`].
     pub(crate) fn close(mut self, rest: &[(&str, serde_json::Value)]) -> Result<(), Failure> {
         let rest = rest.iter().map(|(name, value)| format!(",\n\"{name}\":{}", json_text(value)));
         let head = std::mem::take(&mut self.head);
@@ -160,12 +159,12 @@ impl JsonRows {
 /// Prints one line to standard output.
 ///
 /// # Errors
-/// [`Failure::OutputClosed`] if nobody reads it any more.
+/// [`Failure::OutputClosed`] if the pipe is closed.
 pub(crate) fn line(line: &str) -> Result<(), Failure> {
     text(&format!("{line}\n"))
 }
 
-/// Prints `text` as it is: lines that end already. Errors as [`line()`].
+/// Prints `text` without adding a newline. Errors as [`line()`].
 pub(crate) fn text(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
@@ -176,9 +175,9 @@ fn json_text<T: Serialize>(value: &T) -> String {
     escaped(&serde_json::to_string(value).expect("keys are strings, numbers are finite"))
 }
 
-/// Returns the same JSON, in which characters that a terminal acts upon are written as numbers.
+/// Replaces terminal control characters in JSON with `\u` escapes.
 fn escaped(json: &str) -> String {
-    // They stand in strings only, but for what ends the lines of the document itself.
+    // Except for the document's own newlines, these occur only inside strings.
     let is_hidden = |c: char| c != '\n' && acts(c);
     if !json.contains(is_hidden) {
         return json.to_owned();
@@ -186,7 +185,7 @@ fn escaped(json: &str) -> String {
     let mut text = String::with_capacity(json.len() + 16);
     for c in json.chars() {
         if is_hidden(c) {
-            // All of them are in the first plane.
+            // All are in the Basic Multilingual Plane, so none needs a surrogate pair.
             text.push_str(&format!("\\u{:04x}", u32::from(c)));
         } else {
             text.push(c);
@@ -206,7 +205,7 @@ pub(crate) fn json<T: Serialize>(value: &T) -> Result<(), Failure> {
     line(&escaped(&text))
 }
 
-/// Prints rows below their headings, columns aligned, the last one free. Errors as [`line()`].
+/// Prints a table with aligned columns. Errors as [`line()`].
 pub(crate) fn table<const N: usize>(
     headings: [&str; N],
     rows: &[[String; N]],
@@ -228,9 +227,9 @@ pub(crate) fn table<const N: usize>(
     Ok(())
 }
 
-/// Prints what failed, as one line on standard error.
+/// Prints an error as one line on standard error.
 pub(crate) fn fault(fault: &Fault) {
-    // Nothing can be done about a closed standard error; the exit status still tells.
+    // If standard error is closed, the exit status still reports the failure.
     drop(writeln!(io::stderr().lock(), "shoal: {}", plain(&fault.detail)));
 }
 
@@ -255,18 +254,18 @@ pub(crate) fn duration_text(millis: u64) -> String {
     indicatif::HumanDuration(Duration::from_millis(millis)).to_string()
 }
 
-/// Prints what somebody should know although all went well, as one line on standard error.
+/// Prints a warning as one line on standard error.
 pub(crate) fn warning(text: &str) {
     drop(writeln!(io::stderr().lock(), "shoal: {}", plain(text)));
 }
 
-/// Returns `text` on one line without what could rewrite a terminal, or show a name as another one.
+/// Replaces with spaces the characters that could control a terminal or disguise a name.
 pub(crate) fn plain(text: &str) -> String {
     text.chars().map(|c| if acts(c) { ' ' } else { c }).collect()
 }
 
-/// Says whether a character is an order rather than a sign: control characters, what ends a line or a paragraph, and marks that
-/// turn the direction of what follows. Source: Unicode Standard Annex 9, table 1.
+/// Returns whether `c` is a control character, a line or paragraph separator, or a bidirectional
+/// formatting character (Unicode Standard Annex 9, table 1).
 fn acts(c: char) -> bool {
     c.is_control()
         || matches!(
@@ -275,27 +274,26 @@ fn acts(c: char) -> bool {
         )
 }
 
-/// Marks parts of texts, on a terminal and nowhere else.
+/// Highlights parts of a text on a terminal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Marker {
     is_on: bool,
 }
 
 impl Marker {
-    /// Returns what marks nothing.
+    /// Never highlights.
     #[cfg(test)]
     pub(crate) const OFF: Self = Self { is_on: false };
-    /// Returns what marks, whatever reads it.
+    /// Always highlights.
     #[cfg(test)]
     pub(crate) const ON: Self = Self { is_on: true };
 
-    /// Returns what marks when standard output is a terminal. `no_color`: the variable of that name, which speaks against it unless
-    /// it is empty.
+    /// Highlights if standard output is a terminal and `NO_COLOR` is unset or empty.
     pub(crate) fn of_stdout(no_color: Option<&str>) -> Self {
         Self { is_on: no_color.unwrap_or_default().is_empty() && io::stdout().is_terminal() }
     }
 
-    /// Returns `text` as [`plain`] does, with these ranges of its characters marked: in order, and apart from each other.
+    /// Sanitises `text` like [`plain`], and highlights the given sorted, disjoint character ranges.
     pub(crate) fn text(self, text: &str, ranges: &[(usize, usize)]) -> String {
         let text = plain(text);
         if !self.is_on {
@@ -303,7 +301,7 @@ impl Marker {
         }
         let style = Style::new().bold().underline();
         let (mut shown, mut is_marked) = (String::new(), false);
-        // A place behind the last character, where no mark goes on.
+        // The extra `None` closes a highlight that reaches the end.
         for (at, letter) in text.chars().map(Some).chain([None]).enumerate() {
             let is_wanted =
                 letter.is_some() && ranges.iter().any(|(start, end)| (*start..*end).contains(&at));
@@ -319,17 +317,17 @@ impl Marker {
     }
 }
 
-/// Returns a number of bytes as people read it: `1.5 GiB`.
+/// Formats a size in binary units: `1.5 GiB`.
 pub(crate) fn bytes_text(bytes: u64) -> String {
     indicatif::BinaryBytes(bytes).to_string()
 }
 
-/// A progress bar on a terminal; nothing in a pipe.
+/// A progress bar, which is hidden unless standard error is a terminal.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress(ProgressBar);
 
 impl Progress {
-    /// Returns a bar for `bytes_total` bytes, or one without an end.
+    /// Starts a bar for `bytes_total` bytes, or a spinner if the total is unknown.
     pub(crate) fn start(label: &str, bytes_total: Option<u64>) -> Self {
         let bar = ProgressBar::with_draw_target(bytes_total, ProgressDrawTarget::stderr());
         let template = if bytes_total.is_some() {
@@ -347,17 +345,16 @@ impl Progress {
         Self(bar)
     }
 
-    /// Counts bytes that are done.
     pub(crate) fn add(&self, bytes: u64) {
         self.0.inc(bytes);
     }
 
-    /// Takes back bytes that have to be done again.
+    /// Subtracts bytes that must be transferred again.
     pub(crate) fn take_back(&self, bytes: u64) {
         self.0.dec(bytes);
     }
 
-    /// Does something that prints, without the bar in between.
+    /// Hides the bar while `print` runs.
     pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
         self.0.suspend(print)
     }
@@ -413,7 +410,7 @@ mod tests {
             Marker::ON.text(text, &[(4, 8), (9, 10)]),
             format!(" [2J{on}øslo{off} {on}b{off}")
         );
-        // What a peer says of places that are not there.
+        // A peer may send ranges that lie outside the text.
         assert_eq!(Marker::ON.text("a", &[(1, 1), (5, 9)]), "a");
         assert_eq!(Marker::ON.text("ab", &[(1, 9)]), format!("a{on}b{off}"));
     }

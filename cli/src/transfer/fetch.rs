@@ -1,8 +1,8 @@
-//! One file out of the cluster: many blocks at a time, in order at the end, through a bounded window.
+//! Downloads one file. Blocks are fetched in parallel within a bounded window and written in order.
 //!
-//! `protocol::dag::Reader` says which blocks are due; they come from all peers in turn, each verified
-//! before it counts. Bytes that an earlier download left are used as far as they hash to what they should.
-//! Never: hands out a byte that was not verified.
+//! `protocol::dag::Reader` chooses the blocks, and requests rotate over the endpoints. Every byte
+//! is verified before it is written. The output of an interrupted download is reused up to the
+//! first leaf that does not match its CID.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: writing blocks a thread of its own"
@@ -30,19 +30,19 @@ use crate::commands::stat::dag_fault;
 use crate::failure::io_fault;
 use crate::output::Progress;
 
-/// Pieces that wait to be written: they bridge a slow disk and are 4 MiB at most.
+/// Pieces queued for the writer. They smooth over a slow disk and total at most 4 MiB.
 const PIECES_TO_WRITE: usize = 4;
 
-/// Why a file did not come to its end.
+/// Why a download failed.
 #[derive(Debug)]
 pub(crate) enum FetchError {
-    /// It could not be fetched.
+    /// A block could not be fetched.
     Fetch(Fault),
-    /// It could not be written.
+    /// The output could not be written.
     Write(io::Error),
 }
 
-/// A file that is to be fetched.
+/// The parameters of one file's download.
 #[derive(Clone, Debug)]
 pub(crate) struct Fetch<'a> {
     pub(crate) endpoints: &'a Endpoints,
@@ -50,20 +50,21 @@ pub(crate) struct Fetch<'a> {
     pub(crate) cid: Cid,
     /// The verified root block.
     pub(crate) root: Bytes,
-    /// The blocks that lead to it from the directory that is downloaded; none for a file alone.
+    /// The path from the downloaded directory's root to this file's parent. Empty for a single
+    /// file.
     pub(crate) above: &'a [Cid],
     pub(crate) range: ByteRange,
-    /// Bytes that may be under way or wait for their turn.
+    /// The limit on bytes that are in flight or waiting to be written in order.
     pub(crate) window_bytes: u64,
     pub(crate) progress: &'a Progress,
 }
 
-/// What was written, in bytes.
+/// The byte counts of a finished download.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Written {
-    /// In the output now.
+    /// The size of the output.
     pub(crate) bytes: u64,
-    /// Of these, left by an earlier download.
+    /// How much of it came from an interrupted download.
     pub(crate) bytes_resumed: u64,
 }
 
@@ -101,11 +102,11 @@ impl Fetch<'_> {
 
     /// Writes the file to `output`.
     ///
-    /// `leftover`: the bytes that `output` is said to begin with already. What of it is not what it should
-    /// be is cut off. 0 if `output` cannot be read.
+    /// `leftover` is the number of unverified bytes already in `output`, or 0 if that is not
+    /// readable. They are truncated at the first mismatch.
     ///
     /// # Errors
-    /// Those of the first block that no peer has, a DAG that does not fit together, and of writing.
+    /// Fails if a block is unavailable, the DAG is inconsistent, or a write fails.
     pub(crate) async fn run(self, output: File, leftover: u64) -> Result<Written, FetchError> {
         let mut reader = Reader::new(self.cid, self.range);
         reader.next_wanted().expect("a reader wants its root");
@@ -124,16 +125,16 @@ impl Fetch<'_> {
         let writer = tokio::task::spawn_blocking(move || write_all(output, to_write));
         let fetched = self.fetch(&mut reader, &mut ways, first, pieces).await;
         let wrote = writer.await.unwrap_or_else(|error| Err(io::Error::other(error)));
-        // A writer that failed is the cause of a fetch that ended early.
+        // Report a write error first, because it also ends the fetch early.
         let bytes_new = wrote.map_err(FetchError::Write)?;
         fetched?;
         written.bytes = written.bytes_resumed + bytes_new;
         Ok(written)
     }
 
-    /// Supplies leaves from the beginning of `output`, as far as they are there and right.
+    /// Feeds the leaves already in `output` to the reader, up to the first missing or corrupt one.
     ///
-    /// Returns how many bytes that is, and the wanted block that ended it.
+    /// Returns their total size and the first block that must be fetched.
     async fn resume(
         &self,
         reader: &mut Reader,
@@ -145,7 +146,7 @@ impl Fetch<'_> {
         while reader.bytes_ready() == 0 {
             let Some(wanted) = reader.next_wanted() else { break };
             if wanted.bytes_hint == 0 {
-                // A node, which is not part of the output.
+                // An interior node, which the output does not contain.
                 let above = self.above(ways, wanted.cid)?;
                 let block = self.endpoints.block_below(self.origin, &above, wanted.cid).await;
                 let block = block.map_err(FetchError::Fetch)?;
@@ -159,7 +160,7 @@ impl Fetch<'_> {
             let Some(bytes) = is_there.then(|| leaf_at(output, resumed, wanted)).flatten() else {
                 return Ok((resumed, Some(wanted)));
             };
-            // Nobody is asked for it: its way is not needed any more.
+            // The leaf is not requested, so discard its path.
             ways.to(wanted.cid).map_err(|error| self.wrong(&error))?;
             reader.supply(wanted.cid, bytes).map_err(|error| self.wrong(&error))?;
             while let Some(bytes) = reader.next_bytes() {
@@ -169,7 +170,8 @@ impl Fetch<'_> {
         Ok((resumed, None))
     }
 
-    /// Hands the bytes of the range to `pieces`, in order. Ends early, without an error, when nobody takes them.
+    /// Sends the range's bytes to `pieces` in order. Returns early without an error if the receiver
+    /// closes.
     async fn fetch(
         &self,
         reader: &mut Reader,
@@ -224,7 +226,7 @@ impl Fetch<'_> {
         }
     }
 
-    /// Returns the blocks that lead to one, from the root on.
+    /// Returns the path from the root to the parent of `cid`.
     fn above(&self, ways: &mut Ways, cid: Cid) -> Result<Vec<Cid>, FetchError> {
         let mut way = ways.to(cid).map_err(|error| self.wrong(&error))?;
         way.pop();
@@ -236,14 +238,14 @@ impl Fetch<'_> {
     }
 }
 
-/// Returns the bytes of `output` at `start` if they are the leaf that is wanted.
+/// Reads the bytes at `start`, and returns them if they match the wanted leaf.
 fn leaf_at(output: &File, start: u64, wanted: Wanted) -> Option<Bytes> {
     let mut bytes = vec![0; usize::try_from(wanted.bytes_hint).ok()?];
     output.read_exact_at(&mut bytes, start).ok()?;
     wanted.cid.matches(&bytes).then(|| bytes.into())
 }
 
-/// Makes `output` go on after its first `bytes` bytes.
+/// Truncates `output` to `bytes` and seeks to its end.
 fn prepare(mut output: &File, bytes: u64) -> io::Result<()> {
     output.set_len(bytes)?;
     io::Seek::seek(&mut output, io::SeekFrom::Start(bytes)).map(drop)

@@ -29,7 +29,7 @@ use crate::transfer::source::{Reading, Source};
 /// socket buffers.
 const UNREPLICATED_BYTES_MAX: u64 = 2 * protocol::limits::UPLOAD_WINDOW_BYTES as u64;
 
-/// What every answer to stored content says.
+/// The fields that every response to an upload has.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Receipt {
@@ -37,29 +37,29 @@ struct Receipt {
     size: u64,
 }
 
-/// What was sent, and what the peer answered.
+/// The result of an upload request.
 #[derive(Debug)]
 pub(crate) struct Sent {
-    /// The root of the bytes that were read; `None` if it was not asked for.
+    /// The root of the input, or `None` if no chunker was given.
     pub(crate) root: Option<Root>,
     /// The response body.
     pub(crate) response: Value,
 }
 
-/// One source on its way to one peer after the other.
+/// An upload of one source in one request, with failover.
 #[derive(Debug)]
 pub(crate) struct Sending<'a> {
     pub(crate) endpoints: &'a Endpoints,
     pub(crate) source: &'a Source,
     /// The request that takes the bytes as its body.
     pub(crate) request: &'a Question,
-    /// How the peer cuts the bytes, which its answer is checked with; `None` if it stores more than them.
+    /// The peer's chunker, for checking the CID that it returns. `None` for an edit, whose CID
+    /// covers more than the body.
     pub(crate) chunker: Option<Chunker>,
     pub(crate) progress: &'a Progress,
 }
 
 impl Storage {
-    /// Returns how a file is cut.
     pub(crate) fn chunker(self) -> Chunker {
         match self.chunker {
             None | Some(ChunkerName::Fixed) => Chunker::Fixed,
@@ -78,16 +78,16 @@ impl Storage {
 }
 
 impl Sending<'_> {
-    /// Sends the bytes to the first peer that takes them all.
+    /// Sends the source to the first endpoint that accepts all of it.
     ///
     /// # Errors
-    /// [`Kind::Corrupt`] if the peer stored something else, [`Kind::Conflict`] if the file changed meanwhile,
-    /// those of reading it, and the most telling of the peers' refusals.
+    /// [`Kind::Corrupt`] if the peer stored different content, [`Kind::Conflict`] if the file
+    /// changed, a read error, or the most specific error from the endpoints.
     pub(crate) async fn run(&self) -> Result<Sent, Fault> {
         if self.source.is_rereadable() {
             return self.endpoints.ask(First::Named, async |peer| self.send(peer).await).await;
         }
-        // Bytes that come once are sent to one peer only, so it is asked first whether it is there.
+        // A stream can be sent only once, so check first that the peer is ready.
         self.endpoints
             .ask(First::Named, async |peer| {
                 self.endpoints.is_ready(peer).await?;
@@ -130,11 +130,11 @@ impl Sending<'_> {
         if self.chunker.is_none() {
             return Ok(Sent { root: None, response: answer });
         }
-        // The thread ends soon: the pieces were taken, or whoever takes them is gone.
+        // The reader thread ends soon, because the body was either consumed or dropped.
         let root = root.await.map_err(|error| self.stopped(&error))?;
         let root = match root {
             Some(root) => root,
-            // It may know the answer from before, when it was lost, and need no bytes for it.
+            // On a retry, the peer can return its stored response without reading the body.
             None if self.source.is_rereadable() => self.root_of_source(chunker).await?,
             None => {
                 return Err(Refusal::Final(failed.get().cloned().unwrap_or_else(|| {
@@ -150,7 +150,7 @@ impl Sending<'_> {
         Ok(Sent { root: Some(root), response: answer })
     }
 
-    /// Reads the source once more, without sending it; returns its root.
+    /// Hashes the source again without sending it, and returns its root.
     async fn root_of_source(&self, chunker: Chunker) -> Result<Root, Refusal> {
         let Reading { mut blocks, failed, root } = self.source.read(chunker);
         while blocks.recv().await.is_some() {}
@@ -166,7 +166,7 @@ impl Sending<'_> {
         Refusal::Final(Fault::new(Kind::Internal, detail))
     }
 
-    /// Sends the request and waits for the head of the answer, while bytes go on moving.
+    /// Sends the request, and waits for the response headers as long as the upload makes progress.
     async fn post(
         &self,
         peer: &Endpoint,
@@ -193,7 +193,7 @@ impl Sending<'_> {
                 () = tokio::time::sleep(IDLE_TIMEOUT) => {}
             }
             let bytes = bytes_sent.load(Ordering::Relaxed);
-            // A slow pipe is nobody's fault, so its silence is not held against the peer.
+            // A stall may be the input pipe's fault, so it does not count against the peer.
             if bytes != bytes_before || !self.source.is_rereadable() {
                 (bytes_before, stalled) = (bytes, std::time::Duration::ZERO);
                 continue;
@@ -208,7 +208,7 @@ impl Sending<'_> {
         }
     }
 
-    /// Fails unless `root` is also what the peer says it stored.
+    /// Fails unless the peer's response has the CID and size of `root`.
     fn confirmed(&self, peer: &Endpoint, root: &Root, answer: &Value) -> Result<(), Refusal> {
         let receipt = Receipt::deserialize(answer).unwrap_or_default();
         let cid = receipt.cid.unwrap_or_else(|| "an unknown CID".to_owned());
@@ -226,7 +226,7 @@ impl Sending<'_> {
     }
 }
 
-/// Returns the refusal of bytes that come only once: nobody else can be given them.
+/// Makes a refusal final, because a stream cannot be sent to another endpoint.
 fn unrepeatable(refusal: Refusal) -> Refusal {
     let others_may_help = refusal.others_may_help();
     let mut fault = refusal.into_fault();

@@ -1,8 +1,8 @@
-//! A directory tree out of the cluster, put together beside its target and renamed when it is whole.
+//! Downloads a directory DAG into a temporary directory beside the target, and renames it into
+//! place.
 //!
-//! Names come from whoever made the tree: `protocol::dag` lets none through that leads out of a directory,
-//! and everything is made new in a directory of our own, so nothing that exists can be written to.
-//! Never: goes deeper or makes more files than a bound, whatever the DAG says.
+//! The DAG is untrusted. `protocol::dag` rejects names that would leave their directory, every
+//! entry is created exclusively, and the depth and number of entries are bounded.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -27,33 +27,34 @@ use crate::transfer::fetch::{Fetch, FetchError};
 use crate::transfer::part::{parent_of, rename_new, sync_parent};
 use crate::transfer::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 
-/// Window of each file of a tree: with all at a time, that of a single file.
+/// The window of each file. The windows of all concurrent files add up to that of a single
+/// download.
 const WINDOW_BYTES: u64 = BLOCK_BYTES_MAX as u64;
 
-/// A file or directory that is still to be fetched.
+/// An entry that has yet to be fetched.
 #[derive(Debug)]
 struct Task {
     cid: Cid,
-    /// The blocks that lead to it, from the root on; one list for all that a block names.
+    /// The path from the root to its parent block, shared with its siblings in that block.
     above: Arc<[Cid]>,
     path: PathBuf,
     depth: usize,
 }
 
-/// What came of a task.
+/// The result of a task.
 enum Outcome {
-    /// A file, with its bytes.
+    /// A file and its size.
     File(u64),
-    /// A directory, with what is in it.
+    /// A directory and its entries.
     Folder(Vec<Task>),
 }
 
-/// Downloads the directory `cid` to `target`, which must not exist; returns the bytes of its files.
-/// `root`: its verified block.
+/// Downloads the directory `cid`, whose verified block is `root`, to the new path `target`. Returns
+/// the total size of its files.
 ///
 /// # Errors
-/// Those of every block; [`Kind::Invalid`] for a tree that is too deep, too large or badly named;
-/// [`Kind::Conflict`] if something came to be at `target` meanwhile.
+/// A fetch error, [`Kind::Invalid`] if the tree is too deep or large or has an unsafe name, or
+/// [`Kind::Conflict`] if `target` exists.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     (origin, cid): (Origin<'_>, Cid),
@@ -68,7 +69,7 @@ pub(crate) async fn run(
         );
         return Err(Fault::new(Kind::Conflict, detail));
     }
-    // Removed with all that is in it when this function ends, however it does.
+    // Dropping this removes the temporary directory and its contents, on every exit path.
     let beside =
         tempfile::Builder::new().prefix(".shoal.").suffix(".part").tempdir_in(parent_of(target));
     let beside = beside.map_err(failed)?;
@@ -163,7 +164,7 @@ impl TreeDownload<'_> {
         }
     }
 
-    /// Makes the directory of `task`, and returns what is to be fetched into it.
+    /// Creates a directory, and returns a task for each of its entries.
     async fn list(&self, task: &Task, root: &Bytes) -> Result<Vec<Task>, Fault> {
         if task.depth > TREE_DEPTH_MAX {
             let detail = format!(
@@ -184,7 +185,7 @@ impl TreeDownload<'_> {
         Ok(tasks.collect())
     }
 
-    /// Returns what is in the directory of `task`, with the blocks that lead to each.
+    /// Returns a directory's entries, each with the path to its parent block.
     async fn entries(&self, task: &Task, root: &Bytes) -> Result<Vec<(Entry, Arc<[Cid]>)>, Fault> {
         let cid = task.cid;
         let wrong = |error| dag_fault(cid, &error);
@@ -192,7 +193,7 @@ impl TreeDownload<'_> {
         ways.learn(cid, root).map_err(wrong)?;
         let mut listing = Listing::new(cid);
         listing.next_wanted().expect("a listing wants its root");
-        // The way to a block of the directory, itself at the end.
+        // The full path to one of the directory's blocks, including that block.
         let to = |way: Vec<Cid>| -> Arc<[Cid]> {
             task.above.iter().copied().chain([cid]).chain(way).collect()
         };
@@ -227,7 +228,8 @@ impl TreeDownload<'_> {
 
 /// Makes everything below `path` durable.
 ///
-/// At once for the whole file system: a sync for each of thousands of small files takes minutes.
+/// It syncs the whole file system, because syncing thousands of small files one by one takes
+/// minutes.
 fn make_durable(path: &Path) -> std::io::Result<()> {
     #[cfg(target_os = "linux")]
     rustix::fs::syncfs(File::open(path)?)?;

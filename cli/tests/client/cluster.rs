@@ -1,4 +1,4 @@
-//! What administrators do: peers, buckets, users and tokens.
+//! The administrative commands: peers, buckets, users and tokens.
 
 use std::fs;
 
@@ -36,7 +36,7 @@ fn users_and_tokens_come_page_by_page() {
         let table = text(&run(&args));
         assert!(wanted.iter().all(|name| table.contains(name)), "{table}");
     }
-    // A peer that repeats itself is not asked for ever.
+    // A peer that repeats a page must not cause an endless loop.
     peer.script(&format!("{}&after=c%26d", first[0]), &[(200, &users(&["eve"], Some("c&d")))]);
     assert_exit(&run(&["user", "ls"]), 1, "the same page");
     peer.script(&format!("{}&after=7", first[1]), &[(200, &tokens(&["8"], Some("7")))]);

@@ -1,4 +1,4 @@
-//! What must be so of an object before it is replaced or labelled, while others change it, too.
+//! Preconditions of `update` and `tag` under concurrent changes.
 
 use std::fs;
 use std::process::Output;
@@ -14,7 +14,7 @@ const LOOK: &str = "GET /api/v1/objects/b/k?meta";
 const SET: &str = "POST /api/v1/objects/b/k";
 const PUT: &str = "PUT /api/v1/objects/b/k";
 
-/// Returns the object at a version, with the tag `a` of this value, as JSON.
+/// Returns the JSON of an object version whose tag `a` has the given value.
 fn at(version: u64, cid: Cid, a: &str) -> String {
     let text = object("b", "k", &json!({ "cid": cid.to_string(), "size": 3 }), "text/plain");
     let mut object: Value = serde_json::from_str(&text).unwrap();
@@ -28,7 +28,7 @@ fn moved() -> String {
     String::from_utf8(problem(412, "precondition_failed", detail)).unwrap()
 }
 
-/// A peer with an object of two contents, and a file with the second one.
+/// A fake peer, the old and new content of an object, and a local file with the new content.
 struct Scene {
     peer: Fake,
     home: TempDir,
@@ -48,7 +48,7 @@ impl Scene {
         shoal(&[&self.peer.url], args, self.home.path())
     }
 
-    /// Returns the tag `a` and the condition of every change that begins with `line`.
+    /// Returns the tag `a` and the precondition of each write request that starts with `line`.
     fn asked(&self, line: &str) -> Vec<(String, String)> {
         let tag_of = |line: &str, body: &str| match line.split_once("tag=a%3D") {
             Some((_, value)) => value.to_owned(),
@@ -109,17 +109,17 @@ fn an_update_under_a_condition_keeps_the_labels_of_the_version_that_it_holds_of(
     let failed = scene.run(&["update", "in", "b/k", "--if-match", "5"]);
     assert_exit(&failed, 4, "it is at version 7");
     assert!(scene.asked(PUT).is_empty(), "no byte is sent");
-    // The same content with other labels is still the content that was named.
+    // A CID precondition still holds after the tags change.
     peer.script(LOOK, &[(200, &at(7, *old, "1")), (200, &at(8, *old, "2"))]);
     peer.script(PUT, &[(412, &moved()), (200, &at(9, *new, "2"))]);
     let by_content = ["update", "in", "b/k", "--if-match", &old.to_string()];
     assert_exit(&scene.run(&by_content), 0, "");
     assert_eq!(scene.asked(PUT), pairs(&[("1", "7"), ("2", "8")]));
-    // Other content is not.
+    // It fails after the content changes.
     peer.script(LOOK, &[(200, &at(7, *old, "1")), (200, &at(8, *new, "2"))]);
     peer.script(PUT, &[(412, &moved())]);
     assert_exit(&scene.run(&by_content), 4, "it is at version 8");
-    // A version that changed is not either, whatever changed of it.
+    // A version precondition fails after any change.
     peer.script(LOOK, &[(200, &at(7, *old, "1")), (200, &at(8, *old, "2"))]);
     let by_version = ["update", "in", "b/k", "--if-match", "7"];
     assert_exit(&scene.run(&by_version), 4, "it is at version 8");
@@ -138,7 +138,7 @@ fn tags_are_set_under_a_condition() {
     assert_exit(&failed, 4, "it is at version 7");
     assert_exit(&scene.run(&["tag", "b/k", "--if-match", &new.to_string()]), 4, "version 7");
     assert_eq!(scene.asked(SET).len(), 1, "nothing is set");
-    // By content, and somebody else sets a tag meanwhile.
+    // With a CID precondition, while another client sets a tag.
     peer.script(LOOK, &[(200, &at(7, *old, "1")), (200, &at(8, *old, "2"))]);
     peer.script(SET, &[(412, &moved()), (200, &at(9, *old, "2"))]);
     let by_content = ["tag", "b/k", "c=3", "--if-match", &old.to_string()];

@@ -1,4 +1,4 @@
-//! Content by its CID: uploads, downloads, trees, ranges, faults.
+//! Uploads and downloads by CID: files, trees, ranges and peer failures.
 
 use std::fs;
 use std::io::Write;
@@ -30,7 +30,7 @@ fn files_get_the_cids_that_everybody_computes_and_come_back() {
         let uploaded = shoal(&[&peer.url], &["upload", "in"], home.path());
         assert_exit(&uploaded, 0, "");
         assert_eq!(text(&uploaded), format!("{cid}  in\n"));
-        // Silent in a pipe.
+        // No progress is printed to a pipe.
         assert!(uploaded.stderr.is_empty());
         assert_exit(&shoal(&[&peer.url], &["download", cid], home.path()), 0, "");
         assert!(fs::read(home.path().join(cid)).unwrap() == bytes, "{count}");
@@ -66,7 +66,7 @@ fn directories_get_the_cids_that_everybody_computes() {
 fn trees_come_back_as_they_were() {
     let (peer, home) = (Fake::start(), home());
     let mut entries = nested_tree();
-    // Names so long that their directory is spread over many blocks.
+    // Enough long names to shard the directory.
     entries.extend((0..1000).map(|k| (format!("wide/{k:0240}"), 3)));
     write_tree(&home.path().join("in"), &entries);
     let row = &json(&shoal(&[&peer.url], &["upload", "in", "--json"], home.path()))[0];
@@ -221,7 +221,7 @@ fn a_download_that_was_cut_goes_on_where_it_stopped() {
     let failed = shoal(&[&peer.url], &["download", &cid, "-o", "out"], home.path());
     assert_exit(&failed, 6, "no holder answers");
     assert!(!home.path().join("out").exists());
-    // Given whatever that left: three leaves, of which the third one rotted.
+    // Plant a partial file with three leaves, the third of them corrupt.
     let part = home.path().join(format!(".out.{cid}.part"));
     let mut left = bytes[..3 * MIB].to_vec();
     left[2 * MIB + 5] ^= 1;
@@ -282,7 +282,7 @@ fn what_is_below_a_directory_is_asked_for_by_the_way_that_leads_to_it() {
     let root = directory("inner", inner);
     let fetched = shoal(&[&peer.url], &["download", &root.to_string(), "-o", "tree"], home.path());
     assert_exit(&fetched, 0, "");
-    // Another cluster's peers answer for nothing else.
+    // Another cluster serves a block only if the request has its path from the root.
     let asked = |cid: Cid, above: &[Cid]| {
         let way: Vec<String> = above.iter().map(Cid::to_string).collect();
         let way = if way.is_empty() { way.concat() } else { format!("?below={}", way.join("%2C")) };
@@ -309,7 +309,7 @@ fn hostile_trees_write_nothing() {
         assert_exit(&refused, 2, &cid);
         assert_eq!(names_in(home.path()), [""; 0], "{names:?}");
     }
-    // Given directories in each other, deeper than any path.
+    // Nested directories, deeper than any path can be.
     let mut deepest = directory(vec![link("file")]);
     for _ in 0..300 {
         deepest = directory(vec![Link { cid: deepest, ..link("d") }]);

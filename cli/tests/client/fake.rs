@@ -1,6 +1,5 @@
-//! A peer that is not one: enough of the HTTP interface to see what the client does, faults included.
-//!
-//! One thread a connection, standard library only. Never: checks what it is given more than it must.
+//! A fake peer that implements enough of the HTTP API to record the client's requests and inject
+//! faults. It uses one thread per connection and validates almost nothing.
 #![expect(clippy::disallowed_methods, reason = "the fake peer is a real server for a real client")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,9 +19,9 @@ pub(crate) enum OnContent {
     Store,
     /// Closes the connection after some bytes.
     CutAfter(usize),
-    /// Says no: status and problem document.
+    /// Rejects it with this status and problem document.
     Refuse(u16, String),
-    /// Stores it, but answers with the name of something else.
+    /// Stores it, but responds with the wrong CID.
     AnswerWrongly,
 }
 
@@ -34,30 +33,30 @@ pub(crate) struct State {
     pub(crate) corrupt: BTreeSet<Cid>,
     /// Blocks that are refused with this status and document.
     pub(crate) refused: BTreeMap<Cid, (u16, String)>,
-    /// The next so many requests for blocks are answered with "busy".
+    /// How many of the next block requests get a "busy" response.
     pub(crate) busy_count: usize,
-    /// First lines of all requests.
+    /// The request line of every request.
     pub(crate) requests: Vec<String>,
-    /// What is answered to requests that begin so.
+    /// Scripted responses.
     pub(crate) scripts: Vec<Script>,
-    /// Requests with everything, but for the bodies of content.
+    /// Every request in full, except for content bodies.
     pub(crate) seen: Vec<Seen>,
 }
 
-/// Answers to requests that begin with some text, in order; the last one is repeated.
+/// The responses to requests with a given prefix, in order. The last one repeats.
 #[derive(Debug)]
 pub(crate) struct Script {
     begins: String,
     answers: VecDeque<(u16, String)>,
 }
 
-/// The status of an answer that gets lost: the request is taken, and the connection closed.
+/// A pseudo-status for a lost response: the peer reads the request and closes the connection.
 pub(crate) const LOST: u16 = 0;
 
-/// The status of an answer that never comes: the request is taken, and the connection stays open.
+/// A pseudo-status for a hung peer: it reads the request and never responds.
 pub(crate) const SILENT: u16 = 1;
 
-/// A request that was made.
+/// A recorded request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seen {
     pub(crate) line: String,
@@ -96,11 +95,12 @@ impl Fake {
         self.state.lock().unwrap().requests.iter().filter(|line| line.contains(text)).count()
     }
 
-    /// Sets what is answered to requests that begin with `begins`, such as `"POST /api/v1/locks/x"`.
+    /// Scripts the responses to requests that start with `begins`, such as `"POST
+    /// /api/v1/locks/x"`.
     pub(crate) fn script(&self, begins: &str, answers: &[(u16, &str)]) {
         let answers = answers.iter().map(|(status, body)| (*status, (*body).to_owned())).collect();
         let script = Script { begins: begins.to_owned(), answers };
-        // The latest counts.
+        // The newest script takes precedence.
         self.state.lock().unwrap().scripts.insert(0, script);
     }
 
@@ -110,7 +110,7 @@ impl Fake {
         state.seen.iter().filter(|seen| seen.line.starts_with(begins)).cloned().collect()
     }
 
-    /// Stores a file as a peer does; returns its root.
+    /// Stores a file's blocks and returns its root.
     pub(crate) fn add_file(&self, bytes: &[u8]) -> Root {
         let mut input = bytes;
         store(&self.state, &mut input, Chunker::Fixed).unwrap()
@@ -122,7 +122,7 @@ impl Fake {
         cid
     }
 
-    /// Answers requests until the client goes, or a fault is to be played.
+    /// Serves requests until the client disconnects or an injected fault closes the connection.
     fn serve(&self, stream: &TcpStream) -> Option<()> {
         stream.set_nodelay(true).ok()?;
         let mut input = BufReader::new(stream);
@@ -208,7 +208,7 @@ impl Fake {
         }
     }
 
-    /// Returns status and body, or `None` to break off.
+    /// Returns the status and body, or `None` to close the connection.
     fn answer(
         &self,
         method: &str,
@@ -297,7 +297,7 @@ impl Fake {
     }
 }
 
-/// Returns an object as JSON. `stored`: its CID and size. Keys that need no encoding only.
+/// Returns an object's JSON. `stored` holds its CID and size. The key must need no encoding.
 pub(crate) fn object(
     bucket: &str,
     key: &str,
@@ -320,7 +320,7 @@ pub(crate) fn problem(status: u16, kind: &str, detail: &str) -> Vec<u8> {
         .into_bytes()
 }
 
-/// Returns the same as an answer.
+/// Returns a status and its problem document, for use in a script.
 pub(crate) fn refused(status: u16, kind: &str, detail: &str) -> (u16, String) {
     (status, String::from_utf8(problem(status, kind, detail)).unwrap())
 }
@@ -351,7 +351,7 @@ fn store(state: &Mutex<State>, input: &mut dyn Read, chunker: Chunker) -> Option
     Some(root)
 }
 
-/// A body in chunks; one that ends before its last chunk is an error.
+/// Decodes a chunked body. Ending before the last chunk is an error.
 struct Chunked<'a, R> {
     input: &'a mut R,
     left: u64,

@@ -1,4 +1,4 @@
-//! Commands under a lock.
+//! `shoal lock` with a command.
 
 use std::fs;
 use std::path::Path;
@@ -16,7 +16,7 @@ const GRANTED_LONG: &str = r#"{"state":"granted","fence":7,"expires_in_ms":60000
 const QUEUED: &str = r#"{"state":"queued","position":3}"#;
 const RELEASED: &str = r#"{"state":"released"}"#;
 
-/// Returns the operations that were asked for, with the requests.
+/// Returns the operation and JSON body of each lock request.
 fn operations(peer: &Fake) -> Vec<(String, Value)> {
     let bodies = peer.seen(LOCK).into_iter();
     let bodies = bodies.map(|seen| serde_json::from_str::<Value>(&seen.body).unwrap());
@@ -58,7 +58,7 @@ fn a_command_runs_with_its_fence_and_its_exit_status_is_ours() {
 #[test]
 fn a_place_in_the_queue_is_asked_for_again_by_the_same_owner() {
     let (peer, home) = (Fake::start(), home());
-    // While it waits, an answer is lost, and the cluster has no leader for a moment.
+    // During the wait, a response is lost and the cluster briefly has no leader.
     let no_leader = String::from_utf8(problem(503, "unavailable", "no leader")).unwrap();
     let answers = [
         (202, QUEUED),
@@ -106,7 +106,7 @@ fn a_lost_lease_ends_the_command_and_what_it_started() {
     assert_eq!((renewed.0.as_str(), &renewed.1["fence"]), ("renew", &json!(7)));
 }
 
-/// Says whether a process ends: one that was killed is there until it is next given a processor.
+/// Waits for a process to exit. A killed one lingers until it is next scheduled.
 #[expect(clippy::disallowed_methods, reason = "a real process ends in real time")]
 fn ends(pid: &str) -> bool {
     let begun = Instant::now();
@@ -117,7 +117,7 @@ fn ends(pid: &str) -> bool {
 }
 
 fn is_running(pid: &str) -> bool {
-    // One that ended and whom nobody waited for is still listed, without a command line.
+    // A zombie is still listed, but has an empty command line.
     fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty())
 }
 
@@ -169,7 +169,8 @@ fn an_interrupted_wait_gives_the_place_up() {
 #[test]
 fn an_interrupted_wait_releases_what_was_granted_meanwhile() {
     let holds = String::from_utf8(problem(400, "invalid", "release needs the fence")).unwrap();
-    // Told so, or told that the place is given up, just before the acquisition came in.
+    // The withdrawal either is rejected because the lock is held, or succeeds just before the
+    // acquisition arrives.
     for withdrawn in [(400, &*holds), (200, RELEASED)] {
         for holder in [None, Some("somebody else")] {
             let (peer, home) = (Fake::start(), home());

@@ -1,4 +1,4 @@
-//! The client as people run it, against peers that are made to fail.
+//! Runs the `shoal` binary against fake peers that inject faults.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod car;
@@ -29,7 +29,7 @@ use tokio::net::TcpSocket;
 
 const MIB: usize = 1 << 20;
 
-/// Bytes of the vectors' generator.
+/// Generates the same bytes as the UnixFS test vectors.
 fn bytes_of(seed: u32, count: usize) -> Vec<u8> {
     let mut out = Vec::with_capacity(count + 4);
     let mut word = seed;
@@ -44,7 +44,7 @@ fn bytes_of(seed: u32, count: usize) -> Vec<u8> {
     out
 }
 
-/// A directory of its own, in memory where the system has such: some disks take minutes to remove
+/// Creates a temporary directory, in memory if possible: some disks take minutes to remove
 /// thousands of files.
 fn home() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
@@ -94,7 +94,7 @@ fn names_in(directory: &Path) -> Vec<String> {
     entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
 
-/// An address where nobody listens, nor can begin to: the socket is bound and stays so.
+/// An address that refuses connections. Its socket stays bound, so no other test can listen there.
 struct Dead {
     url: String,
     _bound: TcpSocket,

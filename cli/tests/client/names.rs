@@ -1,4 +1,4 @@
-//! Objects by their names.
+//! Commands that address objects by name.
 
 use std::fs;
 use std::process::Stdio;
@@ -385,7 +385,7 @@ fn keys_with_dots_between_their_slashes_are_named_like_others() {
     assert_exit(&run(&["rm", "-r", "b/p/"]), 0, "");
     assert_exit(&run(&["download", "b/a/."]), 2, "name one with -o");
 
-    // Alone, they are steps to every reader of URLs; only a body can name them.
+    // URL parsers remove the keys `.` and `..`, so only a request body can name them.
     let before = peer.state.lock().unwrap().requests.len();
     for name in ["b/..", "b/."] {
         assert_exit(&run(&["stat", name]), 2, "no URL can name");

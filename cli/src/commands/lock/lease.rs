@@ -1,6 +1,4 @@
-//! What is asked of the cluster about one lock, by one owner.
-//!
-//! Never: waits longer than one question takes; when to ask again is decided in [`super`].
+//! The requests that acquire, renew and release one lock. [`super`] decides when to repeat them.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: a lease counts from the real time of its question"
@@ -17,21 +15,22 @@ use crate::args::target::segment;
 use crate::client::endpoint::Endpoints;
 use crate::client::request::{Question, random_hex};
 
-/// How long one peer may take to renew or release, at most, and at least: a synced agreement on slow disks.
+/// Bounds on the timeout for a renewal or release, which needs a durable Raft commit.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 const ANSWER_MIN: Duration = Duration::from_millis(500);
-/// How long one peer may take to answer beyond the time it was asked to wait.
+/// Added to the requested wait to give the timeout of an acquisition.
 const WAIT_SLACK: Duration = Duration::from_secs(10);
-/// Part of the lease that one peer may take to renew it: a peer that hangs leaves time for others.
+/// A renewal times out after this fraction of the lease, so that a hung peer leaves time for
+/// others.
 const ANSWER_PART: u32 = 6;
 
-/// A lock, as one owner asks for it.
+/// A lock, and this process's identity as its owner.
 #[derive(Debug)]
 pub(super) struct Lease<'a> {
     endpoints: &'a Endpoints,
     pub(super) name: &'a str,
     owner: String,
-    /// How long the lock is kept without a renewal.
+    /// The lease time to request.
     pub(super) ttl: Duration,
 }
 
@@ -39,14 +38,14 @@ pub(super) struct Lease<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Grant {
     pub(super) fence: u64,
-    /// Until when at least.
+    /// The earliest time at which the lease can expire.
     pub(super) until: Instant,
-    /// How long a lease lasts: what was asked for, or less if the cluster allows no more.
+    /// The lease time: the requested one, or less if the cluster shortened it.
     pub(super) lasts: Duration,
 }
 
 impl<'a> Lease<'a> {
-    /// Returns the lock for an owner of its own: this machine and process, for people, and what makes it unique.
+    /// Creates a unique owner name. It includes the host name and process id for diagnosis.
     pub(super) fn new(endpoints: &'a Endpoints, name: &'a str, ttl: Duration) -> Self {
         let uname = rustix::system::uname();
         let host = uname.nodename().to_string_lossy();
@@ -54,10 +53,10 @@ impl<'a> Lease<'a> {
         Self { endpoints, name, owner, ttl }
     }
 
-    /// Asks for the lock, or for the place in its queue, and waits up to `wait` for its turn.
+    /// Acquires the lock or joins its queue, and waits up to `wait` for the grant.
     ///
     /// # Errors
-    /// The most telling of the peers' refusals.
+    /// The most specific error from the endpoints.
     pub(super) async fn acquire(&self, wait: Duration) -> Result<LockAnswer, Fault> {
         let request = LockRequest {
             ttl_ms: Some(millis(self.ttl)),
@@ -70,7 +69,7 @@ impl<'a> Lease<'a> {
     /// Renews the lease.
     ///
     /// # Errors
-    /// [`Kind::Conflict`] if it is over; the most telling of the peers' refusals.
+    /// [`Kind::Conflict`] if the lease was lost, or the most specific error from the endpoints.
     pub(super) async fn renew(&self, fence: u64) -> Result<Grant, Fault> {
         let asked_at = Instant::now();
         let request = LockRequest {
@@ -87,8 +86,7 @@ impl<'a> Lease<'a> {
         Ok(self.grant(fence, asked_at, &answer))
     }
 
-    /// Returns the lock as it was just granted, if the answer took so short a time that little of the lease can
-    /// be over.
+    /// Returns the grant if the response came quickly enough that most of the lease must remain.
     pub(super) fn fresh_grant(
         &self,
         fence: u64,
@@ -100,30 +98,30 @@ impl<'a> Lease<'a> {
     }
 
     fn grant(&self, fence: u64, asked_at: Instant, answer: &LockAnswer) -> Grant {
-        // A peer that promises more than was asked for does not make it so.
+        // Never rely on a longer lease than was requested.
         let lasts = answer.expires_in_ms.map_or(self.ttl, Duration::from_millis).min(self.ttl);
         Grant { fence, until: asked_at + lasts, lasts }
     }
 
-    /// Gives the lock up.
+    /// Releases the lock.
     ///
     /// # Errors
-    /// [`Kind::Conflict`] if it was over before; the most telling of the peers' refusals.
+    /// [`Kind::Conflict`] if the lease was lost, or the most specific error from the endpoints.
     pub(super) async fn release(&self, fence: u64) -> Result<(), Fault> {
         let request = self.request(LockOp::Release, Some(fence));
         self.question(&request, "release").within(ANSWER_MAX).tell(self.endpoints).await
     }
 
-    /// Gives up the place in the queue, or the lock if it was granted meanwhile. If that fails, it is lost with
-    /// its lease.
+    /// Leaves the queue, or releases the lock if it was granted meanwhile. On failure, the lease
+    /// expires.
     pub(super) async fn withdraw(&self) {
         let request = self.request(LockOp::Release, None);
         let told = self.question(&request, "release").within(ANSWER_MAX).tell(self.endpoints).await;
         if told.is_err_and(|fault| matches!(fault.kind, Kind::Unavailable | Kind::Busy)) {
             return;
         }
-        // A holder is refused without its fence, which nobody told us; and what we asked for last may come in after
-        // the place was given up.
+        // The lock may be ours: it was granted before the withdrawal, or our last acquisition
+        // arrived after it. Releasing it needs the fencing token, so read that.
         let asked = Question::get(self.path(), format!("read lock {}", self.name));
         let seen = asked.within(ANSWER_MAX).impatient().ask::<LockView>(self.endpoints).await;
         let held = seen.ok().filter(|lock| lock.owner.as_ref() == Some(&self.owner));

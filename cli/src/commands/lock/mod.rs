@@ -1,8 +1,9 @@
-//! `shoal lock`: a command that runs while, and only while, a lock of the cluster is held.
+//! `shoal lock`: runs a command while holding a cluster lock, and stops it before the lease can
+//! expire.
 //!
-//! [`lease`] asks the cluster, [`running`] has the command, [`signals`] what the system tells; here they
-//! meet. Time is counted from when a question was sent, so that the lease ends here before it ends there.
-//! Never: lets the command go on when the lease may be over.
+//! [`lease`] sends the requests, [`running`] controls the child process and [`signals`] receives
+//! signals. A lease is timed from when its request was sent, so it always ends here before it ends
+//! in the cluster.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: leases, waits and signals are of real time"
@@ -30,16 +31,16 @@ use lease::{Grant, Lease};
 use running::Running;
 use signals::Signals;
 
-/// Longest time that one request waits for its turn: well below the time after which a peer counts as gone.
+/// The longest wait in one request. It is well below the time after which a peer counts as failed.
 const POLL_MAX: Duration = Duration::from_secs(20);
-/// Pause before a peer is asked again that could not be reached while waiting or holding.
+/// The delay before retrying a failed acquisition or renewal.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// How long before the end of the lease the command is told to end, if nobody could renew it: as long as it
-/// may take to end. Less where that would be most of the lease.
+/// If renewals fail, the command gets SIGTERM this long before the lease ends, so that it has time
+/// to exit. A short lease gets a shorter margin (see [`PARTS`]).
 const LAST_CALL: Duration = running::GRACE;
-/// The part of the lease that is spent before it is renewed, and the part that the last call is at most.
+/// A lease is renewed after this fraction of its time. The same fraction caps [`LAST_CALL`].
 const PARTS: u32 = 3;
-/// What is added to the number of a signal for the exit status, as shells do.
+/// Added to a signal's number to form the exit status, as in shells.
 const SIGNAL_STATUS: i32 = 128;
 
 /// Runs a command while holding a lock, or shows the lock if there is no command.
@@ -69,7 +70,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Lock, json: bool) -> Resul
     let released = lease.release(grant.fence).await;
     let status = ended?;
     match released {
-        // It was over before the command was.
+        // The lease was lost before the command finished.
         Err(fault) if fault.kind == Kind::Conflict => return Err(fault.into()),
         Err(fault) => output::warning(&format!(
             "{}; the lock is released when its {} s lease expires",
@@ -98,14 +99,14 @@ async fn show(endpoints: &Endpoints, name: &str, json: bool) -> Result<(), Failu
     output::line(&output::plain(&format!("lock {}  {held}  waiting {}", lock.name, lock.waiting)))
 }
 
-/// Waits for the lock, and keeps the place in its queue.
+/// Waits for the lock, renewing the queue entry meanwhile.
 async fn acquire(
     lease: &Lease<'_>,
     wait: Option<Duration>,
     signals: &mut Signals,
 ) -> Result<Grant, Failure> {
     let until = wait.map(|wait| Instant::now() + wait);
-    // When the place in the queue was last confirmed; it is kept for a lease.
+    // When the queue entry was last confirmed. It lasts for one lease time from then.
     let mut heard_at: Option<Instant> = None;
     loop {
         let left = until.map(|until| until.saturating_duration_since(Instant::now()));
@@ -125,12 +126,13 @@ async fn acquire(
                     if let Some(grant) = lease.fresh_grant(fence, asked_at, &answer) {
                         return Ok(grant);
                     }
-                    // Granted at some time of a wait: only a renewal tells how much is left of it.
+                    // The grant came at an unknown point of the wait, so renew it to know when it
+                    // ends.
                     match lease.renew(fence).await {
                         Ok(grant) => return Ok(grant),
                         Err(fault) if fault.kind == Kind::Conflict => {}
                         Err(fault) => {
-                            // If that fails, too, it passes on with its lease.
+                            // If this also fails, the lease expires.
                             drop(lease.release(fence).await);
                             return Err(fault.into());
                         }
@@ -138,7 +140,7 @@ async fn acquire(
                 }
                 (LockState::Queued, _) => {
                     heard_at = Some(asked_at);
-                    // A peer that stops waiting early is not asked as fast as it answers.
+                    // Avoid a busy loop if the peer responds early.
                     if asked_at.elapsed() < poll / 2 {
                         sleep(RETRY_PAUSE).await;
                     }
@@ -181,7 +183,7 @@ async fn acquire(
 /// Runs the command to its end, renewing the lease.
 ///
 /// # Errors
-/// [`Kind::Conflict`] if the lease was lost; the command has ended then, too.
+/// [`Kind::Conflict`] if the lease was lost. The command has then been terminated.
 async fn hold(
     lease: &Lease<'_>,
     grant: Grant,
@@ -190,7 +192,7 @@ async fn hold(
 ) -> Result<ExitStatus, Fault> {
     let mut grant = grant;
     let mut renew_at = Instant::now() + grant.lasts / PARTS;
-    // At most one renewal is under way.
+    // At most one renewal is in flight.
     let mut renewals = FuturesUnordered::new();
     let why = loop {
         tokio::select! {
@@ -223,7 +225,7 @@ async fn hold(
     Err(Fault::new(Kind::Conflict, detail))
 }
 
-/// Returns the exit status of a command as shells tell it.
+/// Returns a command's exit status as a shell would report it.
 fn exit_status(status: ExitStatus) -> u8 {
     use std::os::unix::process::ExitStatusExt;
     match (status.code(), status.signal()) {

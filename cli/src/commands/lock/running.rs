@@ -1,8 +1,8 @@
-//! The command that runs under a lock.
+//! Starts, signals and stops the child process that runs under a lock.
 //!
-//! On a terminal it stays in the foreground with us, so that it can read from it; the terminal's own signals
-//! reach it there by themselves. Elsewhere it leads a group of its own, so that what it starts ends with it.
-//! Never: outlives the lease knowingly.
+//! On a terminal the child stays in the foreground process group, so that it can read input and
+//! receives the terminal's signals directly. Otherwise it leads its own group, so that its
+//! descendants are stopped with it.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: a command takes real time to end"
@@ -20,27 +20,27 @@ use tokio::time::timeout;
 
 use super::signals::Signal;
 
-/// How long a command may take to end once it is told to.
+/// The time between SIGTERM and SIGKILL.
 pub(super) const GRACE: Duration = Duration::from_secs(5);
-/// Where the command finds its fencing token.
+/// The environment variable that holds the fencing token.
 const FENCE_VARIABLE: &str = "SHOAL_FENCE";
 
-/// A command that was started.
+/// The child process.
 #[derive(Debug)]
 pub(super) struct Running {
     child: Child,
-    /// Its id; of its group, too, if it leads one.
+    /// The process id, which is also the group id if `leads_group`.
     pid: Option<Pid>,
     leads_group: bool,
     shown: String,
 }
 
 impl Running {
-    /// Starts `words`, the program first.
+    /// Starts the program `words[0]` with the remaining words as arguments.
     ///
     /// # Errors
-    /// [`Kind::NotFound`] if there is no such program, [`Kind::Denied`] if it cannot be run; those of the
-    /// system.
+    /// [`Kind::NotFound`] if the program is missing, [`Kind::Denied`] if it is not executable, or
+    /// another system error.
     pub(super) fn start(words: &[OsString], fence: u64) -> Result<Self, Fault> {
         let (program, arguments) = words.split_first().expect("a command has a word");
         let leads_group = !io::stdin().is_terminal();
@@ -57,32 +57,32 @@ impl Running {
         Ok(Self { child, pid, leads_group, shown })
     }
 
-    /// Waits for its end. Cancel-safe.
+    /// Waits for the process to exit. Cancel-safe.
     ///
     /// # Errors
-    /// [`Kind::Internal`] if the system does not tell.
+    /// [`Kind::Internal`] if the wait fails.
     pub(super) async fn wait(&mut self) -> Result<ExitStatus, Fault> {
         self.child.wait().await.map_err(|error| {
             Fault::new(Kind::Internal, format!("cannot wait for {}: {error}", self.shown))
         })
     }
 
-    /// Gives it a signal that we got.
+    /// Forwards a signal that this process received.
     pub(super) fn pass_on(&self, signal: Signal) {
-        // A terminal has given this one to all that run on it.
+        // The terminal has already sent its own signals to the whole foreground group.
         if self.leads_group || !signal.is_of_terminal() {
             self.signal(signal.of_system());
         }
     }
 
-    /// Ends it: first as a request, then by force.
+    /// Sends SIGTERM, and SIGKILL once the process has exited or [`GRACE`] has passed.
     ///
     /// # Errors
     /// As [`Running::wait`].
     pub(super) async fn end(&mut self) -> Result<(), Fault> {
         self.signal(SystemSignal::TERM);
         let ended = timeout(GRACE, self.wait()).await;
-        // What it started may have stayed behind, or have taken no notice.
+        // Descendants may have outlived it or ignored SIGTERM.
         self.signal(SystemSignal::KILL);
         match ended {
             Ok(ended) => ended.map(drop),
@@ -99,7 +99,7 @@ impl Running {
         } else {
             return;
         };
-        // It fails for who is gone, and who is gone needs no signal.
+        // This fails if the process has already exited, which is fine.
         sent.unwrap_or(());
     }
 }

@@ -1,12 +1,11 @@
-//! The signals that people and supervisors send, as a stream.
-//!
-//! While somebody listens, they do not end this process. Never: handles what cannot be caught.
+//! Receives the signals that `shoal lock` forwards. Once the handlers are installed, these signals
+//! no longer end this process.
 
 use protocol::{Fault, Kind};
 use rustix::process::Signal as SystemSignal;
 use tokio::signal::unix::{self, SignalKind};
 
-/// A signal that is passed on.
+/// A signal that is forwarded to the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Signal {
     Hangup,
@@ -18,7 +17,6 @@ pub(super) enum Signal {
 }
 
 impl Signal {
-    /// Returns it as the system calls it.
     pub(super) fn of_system(self) -> SystemSignal {
         match self {
             Self::Hangup => SystemSignal::HUP,
@@ -30,18 +28,17 @@ impl Signal {
         }
     }
 
-    /// Returns its number.
     pub(super) fn number(self) -> i32 {
         self.of_system().as_raw()
     }
 
-    /// Says whether a terminal sends it to all that run in its foreground, when a key is pressed.
+    /// Returns whether a key press makes the terminal send it to the whole foreground group.
     pub(super) fn is_of_terminal(self) -> bool {
         matches!(self, Self::Interrupt | Self::Quit)
     }
 }
 
-/// Signals as they come.
+/// The installed signal handlers.
 #[derive(Debug)]
 pub(super) struct Signals {
     hangup: unix::Signal,
@@ -53,10 +50,10 @@ pub(super) struct Signals {
 }
 
 impl Signals {
-    /// Begins to listen.
+    /// Installs the handlers.
     ///
     /// # Errors
-    /// [`Kind::Internal`] if the system does not allow it.
+    /// [`Kind::Internal`] if one cannot be installed.
     pub(super) fn listen() -> Result<Self, Fault> {
         let listen = |kind| {
             unix::signal(kind).map_err(|error| {
@@ -73,7 +70,7 @@ impl Signals {
         })
     }
 
-    /// Returns the next one. Cancel-safe.
+    /// Waits for the next signal. Cancel-safe.
     pub(super) async fn next(&mut self) -> Signal {
         tokio::select! {
             biased; // what ends a command, before what only tells it something
