@@ -55,7 +55,7 @@ fn main() -> ExitCode {
     };
     let ended = runtime.block_on(async {
         tokio::select! {
-            biased; // what is done is done, whatever came at the same time
+            biased; // a finished command beats a simultaneous Ctrl-C
             ended = commands::run(&cli) => Some(ended),
             // Dropping the command cancels it and cleans up its unfinished work. `shoal lock`
             // handles the signal itself and forwards it to its child.

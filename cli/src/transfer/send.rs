@@ -181,7 +181,7 @@ impl Sending<'_> {
         let (mut bytes_before, mut stalled) = (0, std::time::Duration::ZERO);
         loop {
             tokio::select! {
-                biased; // an answer counts, even if it came late
+                biased; // a response counts, even if it came late
                 answered = &mut answer => return answered.map_err(|error| {
                     let bytes = bytes_sent.load(Ordering::Relaxed);
                     let why = format!("the connection failed after {bytes} bytes: {}", innermost(&error));

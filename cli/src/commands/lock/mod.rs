@@ -113,7 +113,7 @@ async fn acquire(
         let poll = POLL_MAX.min(lease.ttl / PARTS).min(left.unwrap_or(Duration::MAX));
         let asked_at = Instant::now();
         let answer = tokio::select! {
-            biased; // whoever wants to stop is heard first
+            biased; // a signal comes before a grant
             signal = signals.next() => {
                 lease.withdraw().await;
                 return Err(Failure::Status(signal_status(signal.number())));
@@ -196,7 +196,7 @@ async fn hold(
     let mut renewals = FuturesUnordered::new();
     let why = loop {
         tokio::select! {
-            biased; // its end; what is passed on to it; the lease, new or over; the next renewal
+            biased; // exit, signals, renewal results, expiry, then the next renewal
             status = command.wait() => return status,
             signal = signals.next() => command.pass_on(signal),
             Some(renewed) = renewals.next() => match renewed {

@@ -73,7 +73,7 @@ impl Signals {
     /// Waits for the next signal. Cancel-safe.
     pub(super) async fn next(&mut self) -> Signal {
         tokio::select! {
-            biased; // what ends a command, before what only tells it something
+            biased; // terminating signals first
             _ = self.terminate.recv() => Signal::Terminate,
             _ = self.interrupt.recv() => Signal::Interrupt,
             _ = self.quit.recv() => Signal::Quit,

@@ -40,7 +40,7 @@ impl<E: Env> Drop for Unread<E> {
             let enough = env.sleep_until(env.now().after(DRAIN_MAX));
             let rest = async { while let Some(Ok(_)) = data.next().await {} };
             tokio::select! {
-                biased; // bytes that are there cost nothing more
+                biased; // buffered bytes are free to read
                 () = rest => {}
                 () = enough => {}
             }
@@ -60,7 +60,7 @@ pub(in crate::api) fn pieces<E: Env>(
         let stalled = unread.env.sleep_until(unread.env.now().after(STALL_MAX));
         let data = unread.data.as_mut()?;
         let fault = tokio::select! {
-            biased; // bytes that are there beat the deadline
+            biased; // buffered bytes beat the deadline
             piece = data.next() => match piece {
                 Some(Ok(bytes)) => {
                     return Some((Ok(bytes), unread));
