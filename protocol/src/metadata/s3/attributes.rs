@@ -112,7 +112,8 @@ pub enum RetentionMode {
 pub struct Retention {
     /// Who can lift it.
     pub mode: RetentionMode,
-    /// When it ends, by the leader's clock.
+    /// Its end on the wall clock. From feature level 3, its length must also elapse in cluster
+    /// time.
     pub until: WallTime,
 }
 
