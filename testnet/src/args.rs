@@ -103,10 +103,7 @@ struct Add {
 }
 
 impl Args {
-    /// Runs the command and returns the status to exit with.
-    ///
-    /// # Errors
-    /// Whatever the command says.
+    /// Runs the command and returns the process exit code.
     pub(super) fn run(self, runtime: &Runtime) -> anyhow::Result<ExitCode> {
         match self.command {
             Command::Up(up) => {

@@ -1,25 +1,25 @@
-//! Content that needs no storing: every byte follows from a seed and its position.
+//! Deterministic test content, generated on demand from a seed and an offset.
 //!
-//! The same bytes as those of the CID vectors (see `vectors/`), so that uploads can be checked against roots
-//! that other programs computed. Never: holds more than one piece.
+//! The generator matches the CID vectors in `protocol/tests/vectors`, so uploads can be checked
+//! against roots that other programs computed.
 
 use bytes::Bytes;
 use futures::{Stream, stream};
 
-/// Bytes made at a time.
+/// Size of each piece of a stream.
 const PIECE_BYTES: u64 = 256 << 10;
 
-/// A file of this many bytes from this seed.
+/// A generated file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Content {
-    /// Chooses the bytes.
+    /// Determines the bytes.
     pub seed: u32,
-    /// How many there are.
+    /// Length in bytes.
     pub size: u64,
 }
 
 impl Content {
-    /// Returns the bytes from `start` to before `end`, as far as there are any.
+    /// Returns the range `start..end`, clamped to the size of the content.
     #[must_use]
     pub fn slice(&self, start: u64, end: u64) -> Bytes {
         let end = end.min(self.size);
@@ -35,7 +35,7 @@ impl Content {
         Bytes::from(bytes).slice(skip..skip + wanted)
     }
 
-    /// Returns all bytes, in pieces.
+    /// Streams the content, holding one piece in memory at a time.
     pub fn stream(self) -> impl Stream<Item = Result<Bytes, std::io::Error>> + Send + 'static {
         stream::iter(
             (0..self.size.div_ceil(PIECE_BYTES))
@@ -43,7 +43,7 @@ impl Content {
         )
     }
 
-    /// Returns the 32-bit word of a position: a finalised counter, as the vectors define it.
+    /// Returns word number `index`: a counter passed through the hash finaliser of the vectors.
     fn word(&self, index: u64) -> u32 {
         #[expect(clippy::cast_possible_truncation, reason = "the definition counts modulo 2^32")]
         let count = (index as u32).wrapping_add(1);

@@ -1,6 +1,6 @@
-//! The HTTP API as a test uses it: uploads and downloads of generated content.
+//! An HTTP API client that uploads and verifies generated content.
 //!
-//! Never: retries, or hides an answer; a test wants to see what a client sees.
+//! It never retries, so tests observe every failure that a real client would.
 
 use std::time::Duration;
 
@@ -13,36 +13,36 @@ use reqwest::Method;
 use crate::content::Content;
 use crate::harness::tokens;
 
-/// Why a request did not give what was asked for.
+/// A failed request.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
-    /// The peer answered with a problem document.
+    /// The peer responded with a problem document.
     #[error("{} ({}): {}", .0.status, .0.kind, .0.detail)]
     Problem(Problem),
-    /// Bytes came that are not those that were stored.
+    /// The downloaded bytes differ from the stored content.
     #[error("wrong bytes between {from} and {to}")]
     Wrong {
-        /// Where in the content the piece begins that is wrong.
+        /// Start offset of the piece that differs.
         from: u64,
-        /// Where it ends.
+        /// End offset of that piece, exclusive.
         to: u64,
     },
-    /// There was no whole answer.
+    /// The response was missing, incomplete or malformed.
     #[error("no response: {0:#}")]
     Broken(anyhow::Error),
 }
 
-/// Talks to peers over HTTP.
+/// A client that authenticates to each peer as its cluster's administrator.
 #[derive(Clone, Debug)]
 pub struct Http {
     client: reqwest::Client,
 }
 
 impl Http {
-    /// Returns a client.
+    /// Creates a client.
     ///
     /// # Errors
-    /// The system gives no sockets.
+    /// The underlying HTTP client cannot be initialised.
     pub fn new() -> anyhow::Result<Self> {
         let client = reqwest::Client::builder()
             .connect_timeout(Duration::from_secs(2))
@@ -60,10 +60,7 @@ impl Http {
         self.upload_as(url, content.size, reqwest::Body::wrap_stream(content.stream())).await
     }
 
-    /// Uploads `size` bytes that come at a pace of their own through the peer at `url`.
-    ///
-    /// # Errors
-    /// [`HttpError`]
+    /// Uploads a body of `size` bytes. The caller controls its pace.
     pub(crate) async fn upload_as(
         &self,
         url: &str,
@@ -78,10 +75,7 @@ impl Http {
         serde_json::from_str(&text).map_err(|error| HttpError::Broken(error.into()))
     }
 
-    /// Stores content under a name through the peer at `url`.
-    ///
-    /// # Errors
-    /// [`HttpError`]
+    /// Stores content as the object `name`.
     #[cfg_attr(not(feature = "fault-tests"), allow(dead_code, reason = "only the suites use it"))]
     pub(crate) async fn put(
         &self,
@@ -102,10 +96,7 @@ impl Http {
         self.text(request).await.map(|_| ())
     }
 
-    /// Frees content through the peer at `url`.
-    ///
-    /// # Errors
-    /// [`HttpError`]
+    /// Unpins content through the peer at `url`.
     pub async fn delete(&self, url: &str, cid: &str) -> Result<(), HttpError> {
         let url = format!("{url}/api/v1/content/{cid}");
         self.text(self.request(Method::DELETE, &url)).await.map(|_| ())
@@ -119,12 +110,12 @@ impl Http {
         self.text(self.request(Method::GET, url)).await
     }
 
-    /// Returns a request as one of the administrator of the peer at `url`.
+    /// Builds a request with the admin token of the peer at `url`.
     pub(crate) fn request(&self, method: Method, url: &str) -> reqwest::RequestBuilder {
         tokens::authorised(self.client.request(method, url), url)
     }
 
-    /// Returns a request with this token, or with none.
+    /// Builds a request with the given token, if any.
     #[cfg_attr(not(feature = "fault-tests"), allow(dead_code, reason = "only the suites use it"))]
     pub(crate) fn request_with(
         &self,
@@ -158,15 +149,12 @@ impl Http {
     /// Downloads content through the peer at `url` and compares every byte.
     ///
     /// # Errors
-    /// [`HttpError`]; a wrong byte is [`HttpError::Wrong`] and says where.
+    /// [`HttpError::Wrong`] if a byte differs, or another [`HttpError`] if the request fails.
     pub async fn check(&self, url: &str, cid: &str, content: Content) -> Result<(), HttpError> {
         self.check_range(url, cid, content, None).await
     }
 
-    /// The same for the bytes `first..=last`.
-    ///
-    /// # Errors
-    /// As [`Self::check`].
+    /// Like [`Self::check`], for an optional inclusive byte range.
     pub async fn check_range(
         &self,
         url: &str,
@@ -195,19 +183,16 @@ impl Http {
         compare(answer, content, first, end).await
     }
 
-    /// Returns a counter or gauge of the peer at `url`, by its name in `/metrics`.
+    /// Reads a counter or gauge from the `/metrics` route of the peer at `url`.
     ///
     /// # Errors
-    /// The peer does not answer, or has no such metric.
+    /// The peer does not respond or has no such metric.
     pub async fn metric(&self, url: &str, name: &str) -> anyhow::Result<u64> {
         metric_in(&self.get(&format!("{url}/metrics")).await?, name)
     }
 }
 
-/// Returns a counter or gauge by its name in the text of `/metrics`.
-///
-/// # Errors
-/// There is none of this name.
+/// Finds a counter or gauge in the body of a `/metrics` response.
 pub(crate) fn metric_in(text: &str, name: &str) -> anyhow::Result<u64> {
     let line = text.lines().find(|line| line.split_whitespace().next() == Some(name));
     let value = line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok());

@@ -1,19 +1,18 @@
-//! What the kernel counts of a process: processor time, and its memory.
+//! Reads a process's CPU time, memory use and I/O counters from `/proc`. Linux only.
 //!
-//! Source: proc_pid_stat(5), proc_pid_status(5). Linux only. Never: signals.
+//! See proc_pid_stat(5) and proc_pid_status(5) for the formats.
 
 use std::path::Path;
 
-/// Clock ticks of `/proc` in a second: fixed by the kernel's interface on every architecture Rust runs on.
+/// Clock ticks per second. The kernel ABI fixes this on every architecture that Rust supports.
 const TICKS_PER_S: f64 = 100.0;
 
-/// Returns seconds of processor time, user and system, that a process took; also of one that has ended and
-/// was not waited for.
+/// Returns user plus system CPU time in seconds. Also works for a zombie.
 pub(crate) fn cpu_s(pid: u32) -> Option<f64> {
     cpu_s_of(&std::fs::read_to_string(file(pid, "stat")).ok()?)
 }
 
-/// Returns the largest resident memory a running process ever had, in bytes.
+/// Returns the peak resident memory of a running process, in bytes.
 pub(crate) fn peak_bytes(pid: u32) -> Option<u64> {
     bytes_of("VmHWM:", &std::fs::read_to_string(file(pid, "status")).ok()?)
 }
@@ -29,7 +28,7 @@ pub(crate) fn io_bytes(pid: u32, field: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(field))?.trim().parse().ok()
 }
 
-/// Says whether a process has ended and waits to be waited for.
+/// Returns whether a process has exited. A zombie counts as exited.
 pub(crate) fn has_ended(pid: u32) -> bool {
     let stat = std::fs::read_to_string(file(pid, "stat")).unwrap_or_default();
     matches!(fields(&stat).next(), None | Some("Z" | "X"))
@@ -39,13 +38,14 @@ fn file(pid: u32, name: &str) -> std::path::PathBuf {
     Path::new("/proc").join(pid.to_string()).join(name)
 }
 
-/// Returns the fields after the command's name, which is in parentheses and may hold anything.
+/// Returns the fields after the command name, which is in parentheses and may contain any
+/// character.
 fn fields(stat: &str) -> impl Iterator<Item = &str> {
     stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace()
 }
 
 fn cpu_s_of(stat: &str) -> Option<f64> {
-    // Fields 14 and 15 of all, counted from 1; the command's name is the second.
+    // `utime` and `stime` are fields 14 and 15, and `fields` starts at field 3.
     let mut times = fields(stat).skip(11);
     let user: u32 = times.next()?.parse().ok()?;
     let system: u32 = times.next()?.parse().ok()?;
@@ -76,7 +76,7 @@ mod tests {
     fn this_process_runs_and_has_memory() {
         let own = std::process::id();
         assert!(!has_ended(own) && cpu_s(own).is_some());
-        // In this order: other tests of this process need memory meanwhile.
+        // Read the peak last, because other tests in this process allocate concurrently.
         let resident = resident_bytes(own);
         assert!(resident.is_some_and(|bytes| bytes > 1 << 20));
         assert!(peak_bytes(own) >= resident);

@@ -1,8 +1,10 @@
-//! Cables between nodes that can be pulled: each node in a network namespace of its own (network_namespaces(7)).
+//! Virtual links that let tests partition, throttle and delay nodes.
 //!
-//! A node has two cables: one to a switch of peers, by which it is cut off, and one to a switch of clients, by which
-//! it is still asked. The switches are in this process's own namespace, which [`enter`] makes, so that nothing
-//! outside sees any of it; all of it goes with the processes. Never: changes the network of the machine itself.
+//! Each node runs in its own network namespace with two veth links: one to the peer bridge and one
+//! to the client bridge. A partition affects only the first, so clients still reach the node.
+//!
+//! The bridges live in the private namespace that [`enter`] creates. The host's network is never
+//! changed, and everything disappears when the processes exit.
 
 use std::fs::File;
 mod sites;
@@ -22,52 +24,50 @@ use super::line::Line;
 use super::wan::{Emulator, WanLink};
 pub use sites::{Nat, Site};
 
-/// Says that this process is in a namespace that [`enter`] made.
+/// Set in the environment of a process that [`enter`] has re-executed.
 const ENTERED: &str = "TESTNET_OWN_NETWORK";
 
-/// The switch that joins the peers, the one for those that are cut off from them, and the one of clients.
+/// The bridges for peer traffic, for partitioned peers and for client traffic.
 const PEERS: &str = "peers";
 const EXILE: &str = "exile";
 const CLIENTS: &str = "clients";
 
-/// The switch between a node and its line, if one has a line.
+/// The bridge between a node and its delay proxy.
 const LINED: &str = "lined";
 
-/// A node's ends of its cables.
+/// Interface names inside a node's namespace.
 const PEER_END: &str = "peer";
 const CLIENT_END: &str = "client";
 
-/// Ports of every node: each has an address of its own.
+/// Every node has its own address, so all use the same ports.
 pub(super) const PEER_PORT: u16 = 4779;
 pub(super) const HTTP_PORT: u16 = 4780;
 
-/// The address of the WAN emulator on the switch of peers.
+/// The address of the WAN emulator on the peer bridge.
 const WAN_ROUTER: &str = "10.47.0.254";
 
-/// Nodes that there are addresses for.
+/// Limited by the /24 address range.
 const NODES_MAX: u8 = 200;
 
-/// Where a node's cables end.
+/// A handle to one node's network namespace and links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cable {
-    /// Its number in the network, from 1.
+    /// The host part of the node's addresses, starting at 1.
     number: u8,
-    /// The process that holds its namespace open.
+    /// The process that keeps the namespace alive.
     holder: u32,
 }
 
 impl Cable {
-    /// Returns the address that other peers reach it by.
     pub(super) fn peer_address(self) -> String {
         format!("10.47.0.{}", self.number)
     }
 
-    /// Returns the address that clients reach it by.
     pub(super) fn client_address(self) -> String {
         format!("10.48.0.{}", self.number)
     }
 
-    /// Runs `work` in this end's namespace, giving it the peer address.
+    /// Runs `work` in the node's namespace, passing it the peer address.
     pub(super) fn within<T: Send>(
         self,
         work: impl FnOnce(Ipv4Addr) -> io::Result<T> + Send,
@@ -76,7 +76,7 @@ impl Cable {
         in_namespace(self.holder, || work(address))
     }
 
-    /// Sends this end's peer traffic through the WAN emulator, one packet at a time.
+    /// Routes the node's peer traffic through the WAN emulator, one packet at a time.
     fn route_through_wan(self) -> anyhow::Result<()> {
         inside(self.holder, "ip", &["link", "set", PEER_END, "gso_max_segs", "1"])?;
         let route =
@@ -84,7 +84,7 @@ impl Cable {
         inside(self.holder, "ip", &route)
     }
 
-    /// Returns what runs a program at this end.
+    /// Builds a command that runs `program` in the node's namespace.
     pub(super) fn command(self, program: &std::path::Path) -> Command {
         let mut command = enter_of(self.holder);
         command.arg(program);
@@ -92,28 +92,26 @@ impl Cable {
     }
 }
 
-/// The switches, and the namespaces that nodes are in. All end when this is dropped.
+/// Owns the bridges and the nodes' namespaces. Dropping it destroys the namespaces.
 #[derive(Debug)]
 pub(super) struct Cables {
-    // Each waits for the end of its input, which comes with the end of this process however that is.
+    // Each holder exits when its stdin closes, so none outlives this process, even after a crash.
     holders: Vec<Child>,
     laid: u8,
-    /// Those that the line leads to.
+    /// Number of initial nodes. The delay proxy reaches only these.
     nodes: u8,
-    /// The number of the node that has a line, and the line once it is laid.
+    /// The number of the delayed node, and its proxy once started.
     lined: Option<(u8, Option<Line>)>,
     wan: Option<Emulator>,
 }
 
 impl Cables {
-    /// Makes the switches. `lined`: which of the first `nodes` nodes, counted from 0, talks with the others through a [`Line`].
-    ///
-    /// # Errors
-    /// This process is in no namespace of its own, or may not.
+    /// Creates the bridges. `lined` is the index of the node, among the first `nodes`, whose peer
+    /// traffic passes through a delay proxy. Fails outside a private network namespace.
     pub(super) fn new(nodes: u8, lined: Option<u8>) -> anyhow::Result<Self> {
         ensure!(has_entered(), "virtual links require a private network namespace");
         for switch in [PEERS, EXILE, CLIENTS, LINED] {
-            // One that an earlier network left has nobody at it any more.
+            // Remove the unused bridge that an earlier network may have left.
             drop(ip(&["link", "del", switch]));
             ip(&["link", "add", switch, "type", "bridge"])?;
             ip(&["link", "set", switch, "up"])?;
@@ -123,10 +121,7 @@ impl Cables {
         Ok(Self { holders: Vec::new(), laid: 0, nodes, lined, wan: None })
     }
 
-    /// Makes a namespace and lays its cables.
-    ///
-    /// # Errors
-    /// The system does not let it, or there are no more addresses.
+    /// Creates the namespace and links of one more node.
     pub(super) fn lay(&mut self) -> anyhow::Result<Cable> {
         let number = self.laid.saturating_add(1);
         ensure!(number <= NODES_MAX, "virtual links support at most {NODES_MAX} nodes");
@@ -140,7 +135,7 @@ impl Cables {
         let client = cable.client_address();
         connect((&format!("c{number}"), CLIENTS), (cable.holder, CLIENT_END), &[client])?;
         if is_lined {
-            // To the node the near end is all the others, and to them the far end is the node.
+            // The near end impersonates the other peers, and the far end impersonates the node.
             let (near, far) = (self.namespace()?, self.namespace()?);
             let others = (1..=self.nodes).filter(|other| *other != number);
             let others: Vec<String> =
@@ -155,7 +150,7 @@ impl Cables {
         Ok(cable)
     }
 
-    /// Puts these cables, and all later ones, behind emulated WAN links.
+    /// Puts the nodes in `laid`, and all later ones, behind emulated WAN links.
     pub(super) fn emulate_wan(&mut self, link: WanLink, laid: &[Cable]) -> anyhow::Result<()> {
         ensure!(link.bits_per_second > 0, "the link rate must not be zero");
         ensure!(self.wan.is_none(), "the network already has WAN links");
@@ -167,10 +162,7 @@ impl Cables {
         laid.iter().try_for_each(|cable| cable.route_through_wan())
     }
 
-    /// Returns the line of a node.
-    ///
-    /// # Errors
-    /// It has none.
+    /// Returns the node's delay proxy, or an error if it has none.
     pub(super) fn line(&self, cable: Cable) -> anyhow::Result<&Line> {
         match &self.lined {
             Some((number, Some(line))) if *number == cable.number => Ok(line),
@@ -178,12 +170,12 @@ impl Cables {
         }
     }
 
-    /// Makes a namespace and returns the process that holds it open.
+    /// Creates a namespace and returns the process that keeps it alive.
     fn namespace(&mut self) -> anyhow::Result<u32> {
         let mut unshare = Command::new("unshare");
         unshare.args(["--net", "--", "cat"]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut holder = unshare.spawn().context("cannot create a network namespace")?;
-        // It echoes once it is in its namespace, and not before.
+        // `cat` echoes only after `unshare` has entered the new namespace.
         let is_there = echo(&mut holder);
         let id = holder.id();
         self.holders.push(holder);
@@ -195,7 +187,7 @@ impl Cables {
 
 impl Drop for Cables {
     fn drop(&mut self) {
-        // It is in namespaces that are about to go.
+        // Stop the proxy and the emulator before the namespaces that they run in.
         self.lined = None;
         self.wan = None;
         for holder in &mut self.holders {
@@ -205,7 +197,7 @@ impl Drop for Cables {
     }
 }
 
-/// Lays a cable from a switch to a namespace, in which its end has these addresses.
+/// Connects a bridge to a namespace with a veth pair, and assigns `addresses` to the inner end.
 fn connect(
     (plug, switch): (&str, &str),
     (holder, end): (u32, &str),
@@ -221,8 +213,8 @@ fn connect(
     inside(holder, "ip", &["link", "set", end, "up"])
 }
 
-/// Limits what a node sends to its peers to so many bytes per second, or no more: a token bucket of two milliseconds, at
-/// least a few packets, before a queue of a fifth of a second.
+/// Limits a node's outgoing peer traffic, or removes the limit if given `None`. The token bucket
+/// holds 2 ms of traffic, but at least a few packets, and the queue holds 200 ms.
 pub(super) fn limit(cable: Cable, bytes_per_s: Option<u64>) -> anyhow::Result<()> {
     let Some(rate) = bytes_per_s else {
         return inside(cable.holder, "tc", &["qdisc", "del", "dev", PEER_END, "root"]);
@@ -233,7 +225,7 @@ pub(super) fn limit(cable: Cable, bytes_per_s: Option<u64>) -> anyhow::Result<()
     inside(cable.holder, "tc", &[place.as_slice(), &bucket].concat())
 }
 
-/// Plugs a node into the switch of those that are cut off, or back into that of the peers.
+/// Moves a node to the bridge for partitioned peers, or back to the peer bridge.
 pub(super) fn plug(cable: Cable, is_cut: bool) -> anyhow::Result<()> {
     let switch = if is_cut { EXILE } else { PEERS };
     ip(&["link", "set", &format!("p{}", cable.number), "master", switch])
@@ -255,7 +247,7 @@ fn ip(arguments: &[&str]) -> anyhow::Result<()> {
     ran(Command::new("ip").args(arguments)).with_context(|| format!("ip {}", arguments.join(" ")))
 }
 
-/// Runs a program in the namespace that a process holds open.
+/// Runs a program in the namespace of process `holder`.
 fn inside(holder: u32, program: &str, arguments: &[&str]) -> anyhow::Result<()> {
     ran(enter_of(holder).arg(program).args(arguments))
         .with_context(|| format!("{program} {}", arguments.join(" ")))
@@ -290,22 +282,24 @@ fn ran(command: &mut Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Says whether this process has a network of its own, in which cables can be laid.
+/// Returns whether this process is in a private network namespace, which virtual links require.
 #[must_use]
 pub fn has_entered() -> bool {
     std::env::var_os(ENTERED).is_some()
 }
 
-/// Begins this program anew in a network namespace of its own, with a loopback of its own; does not return then.
-/// Returns where the system does not allow that: then there are no cables, and everything else works.
+/// Re-executes this program in a private network namespace with its own loopback interface.
+///
+/// Returns if the process is already in one, or if the system forbids it. In the latter case
+/// everything except virtual links still works.
 ///
 /// # Errors
-/// The program does not begin again.
+/// The program cannot be re-executed.
 pub fn enter() -> anyhow::Result<()> {
     if has_entered() {
         return ip(&["link", "set", "lo", "up"]);
     }
-    // Who is not root may be so in a namespace of users of his own, and mount there, too.
+    // An unprivileged user becomes root in a user namespace, which also permits mounts.
     let as_root = ["--net"].as_slice();
     let as_user = ["--user", "--map-root-user", "--mount", "--net"].as_slice();
     let kinds = if rustix::process::geteuid().is_root() { as_root } else { as_user };

@@ -1,6 +1,6 @@
-//! What a node's open connections with other nodes carried, as the kernel counts it for each TCP socket: ss(8).
+//! Reads the kernel's byte counters for a node's TCP connections, using ss(8).
 //!
-//! Never: what went over one that has ended.
+//! Closed connections are not included.
 
 use anyhow::{Context, ensure};
 
@@ -9,20 +9,17 @@ use super::cables::Cable;
 /// An open connection between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Connection {
-    /// Both of its ends, which no other connection has meanwhile.
+    /// The local and remote socket addresses, which identify the connection while it is open.
     pub ends: String,
-    /// The address of the other node.
+    /// The remote IP address.
     pub with: String,
-    /// Bytes that the node sent, repetitions included, without the headers of packets.
+    /// Payload bytes sent, including retransmissions.
     pub sent: u64,
-    /// Bytes that it received.
+    /// Payload bytes received.
     pub received: u64,
 }
 
-/// Returns the open connections of a node, those with clients included.
-///
-/// # Errors
-/// `ss` is not there, or says something else than it should.
+/// Returns a node's open connections, including those with clients.
 pub(super) fn of(cable: Cable) -> anyhow::Result<Vec<Connection>> {
     let mut ss = cable.command("ss".as_ref());
     let output = ss.args(["-tinHO", "state", "established"]).output().context("cannot run ss")?;
@@ -36,7 +33,7 @@ pub(super) fn of(cable: Cable) -> anyhow::Result<Vec<Connection>> {
 fn read(line: &str) -> Option<Connection> {
     let mut fields = line.split_whitespace().skip(2);
     let (near, far) = (fields.next()?, fields.next()?);
-    // Absent where nothing was sent or received yet.
+    // `ss` omits counters that are zero.
     let count = |name: &str| {
         let mut fields = line.split_whitespace();
         fields.find_map(|field| field.strip_prefix(name)?.parse().ok()).unwrap_or(0)

@@ -1,4 +1,4 @@
-//! One real daemon: started, signalled, watched. Never: shares a process with the test.
+//! Starts, signals and monitors one `shoald` child process.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::fs::{File, OpenOptions};
@@ -14,22 +14,21 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::state::NodeState;
 use super::tokens;
 
-/// How long a daemon may take to be ready. Recovery of a test's data takes far less.
+/// Far longer than recovery takes with test-sized data.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a daemon may take to end after SIGTERM, before it is killed.
+/// Time between SIGTERM and SIGKILL.
 const END_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// How often a condition is looked at.
 const POLL: Duration = Duration::from_millis(20);
 
-/// Bytes of a log that are shown when its daemon died.
+/// How much of a log to include in an error.
 const LOG_TAIL_BYTES: u64 = 4096;
 
-/// Returns one of our programs: beside this program, as cargo builds them.
+/// Locates a workspace binary next to the current executable, where Cargo builds it.
 ///
 /// # Errors
-/// It is not there.
+/// The binary does not exist.
 pub fn program(name: &str) -> anyhow::Result<PathBuf> {
     let own = std::env::current_exe().context("cannot locate the testnet executable")?;
     let beside = own.ancestors().skip(1).take(2).map(|dir| dir.join(name));
@@ -41,7 +40,7 @@ pub fn program(name: &str) -> anyhow::Result<PathBuf> {
     })
 }
 
-/// Starts a node's daemon with these flags and returns its process id. Does not wait until it is ready.
+/// Starts a node's daemon and returns its PID, without waiting until it is ready.
 pub(super) fn start(node: &NodeState, flags: &[String]) -> anyhow::Result<u32> {
     let log = OpenOptions::new()
         .create(true)
@@ -58,7 +57,7 @@ pub(super) fn start(node: &NodeState, flags: &[String]) -> anyhow::Result<u32> {
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
-        // In a group of its own, so that an interrupt of the test does not reach it.
+        // A separate process group keeps Ctrl-C in the test from reaching the daemon.
         .process_group(0);
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("SHOAL_") {
@@ -73,7 +72,7 @@ pub(super) fn start(node: &NodeState, flags: &[String]) -> anyhow::Result<u32> {
     Ok(child.id())
 }
 
-/// Says whether a node's process is running (stopped counts, a zombie does not).
+/// Returns whether a node's process is running. A paused process counts, and a zombie does not.
 pub(super) fn is_running(node: &NodeState) -> bool {
     runs_with_argument(node.pid, &node.data_dir)
 }
@@ -82,16 +81,16 @@ pub(super) fn is_running(node: &NodeState) -> bool {
 pub(super) fn runs_with_argument(pid: u32, path: &Path) -> bool {
     let proc = Path::new("/proc").join(pid.to_string());
     let Ok(stat) = std::fs::read_to_string(proc.join("stat")) else { return false };
-    // The state follows the command's name, which is in parentheses and may hold anything.
+    // The state follows the command name, which is in parentheses and may contain any character.
     let state = stat.rsplit(')').next().and_then(|rest| rest.trim_start().chars().next());
     if matches!(state, None | Some('Z' | 'X')) {
-        // Its first thread has ended; until the last one has, its files and locks are held.
+        // The main thread has exited, but files and locks are held until the last thread does.
         let threads = std::fs::read_dir(proc.join("task")).map_or(0, Iterator::count);
         return threads > 1;
     }
-    // The id may belong to another process by now.
+    // The PID may have been reused.
     let Ok(arguments) = std::fs::read(proc.join("cmdline")) else { return false };
-    // One that is being started has none for a moment.
+    // The command line is briefly empty during exec.
     if arguments.is_empty() {
         return true;
     }
@@ -99,7 +98,7 @@ pub(super) fn runs_with_argument(pid: u32, path: &Path) -> bool {
     arguments.split(|byte| *byte == 0).any(|argument| argument == path.as_bytes())
 }
 
-/// Sends a signal to a node's process, if it runs.
+/// Sends a signal to a node's process. Fails if it is not running.
 pub(super) fn signal(node: &NodeState, signal: Signal) -> anyhow::Result<()> {
     if !is_running(node) {
         bail!("node {} is not running", node.name);
@@ -108,13 +107,13 @@ pub(super) fn signal(node: &NodeState, signal: Signal) -> anyhow::Result<()> {
     kill_process(pid, signal).with_context(|| format!("cannot signal node {}", node.name))
 }
 
-/// Kills a node's process and returns when it is gone.
+/// Sends SIGKILL and waits for the process to exit.
 pub(super) fn kill(node: &NodeState) -> anyhow::Result<()> {
     signal(node, Signal::KILL)?;
     wait_for_end(node)
 }
 
-/// Ends a node's process cleanly, by force if it takes too long. Nothing happens if it does not run.
+/// Stops a node gracefully, and kills it after a timeout. Does nothing if it is not running.
 pub(super) fn stop(node: &NodeState) -> anyhow::Result<()> {
     ask_to_end(node)?;
     if wait_for_end(node).is_ok() {
@@ -123,9 +122,9 @@ pub(super) fn stop(node: &NodeState) -> anyhow::Result<()> {
     kill(node)
 }
 
-/// Tells a node's process to end cleanly, if it runs. It may end by itself at any moment meanwhile.
+/// Sends SIGTERM if the node is running. Tolerates the process exiting concurrently.
 pub(super) fn ask_to_end(node: &NodeState) -> anyhow::Result<()> {
-    // A paused process takes no signal but the first.
+    // A paused process handles SIGTERM only after SIGCONT.
     for wanted in [Signal::CONT, Signal::TERM] {
         if is_running(node)
             && let Err(fault) = signal(node, wanted)
@@ -137,7 +136,6 @@ pub(super) fn ask_to_end(node: &NodeState) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns when a node's process is gone.
 pub(super) fn wait_for_end(node: &NodeState) -> anyhow::Result<()> {
     let begin = Instant::now();
     while is_running(node) {
@@ -149,10 +147,6 @@ pub(super) fn wait_for_end(node: &NodeState) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns when the node answers that it is ready.
-///
-/// # Errors
-/// Its process ended, or it takes too long: with the end of its log.
 pub(super) async fn wait_until_ready(
     client: &reqwest::Client,
     node: &NodeState,
@@ -160,10 +154,7 @@ pub(super) async fn wait_until_ready(
     wait_until(node, "become ready", || probe(client, node, "readyz")).await
 }
 
-/// Returns when the node answers, ready or not.
-///
-/// # Errors
-/// As [`wait_until_ready`].
+/// Waits until the node serves HTTP, whether or not it is ready.
 pub(super) async fn wait_until_answering(
     client: &reqwest::Client,
     node: &NodeState,
@@ -182,10 +173,7 @@ async fn probe(client: &reqwest::Client, node: &NodeState, route: &str) -> bool 
     request.send().await.is_ok_and(|response| response.status().is_success())
 }
 
-/// Returns when `condition` holds of a node.
-///
-/// # Errors
-/// As [`wait_until_ready`].
+/// Polls `condition`. Fails with the tail of the log if the node exits or the timeout passes.
 pub(super) async fn wait_until<F: Future<Output = bool>>(
     node: &NodeState,
     what: &str,

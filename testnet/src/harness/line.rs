@@ -1,8 +1,9 @@
-//! A line between a node and its peers on which everything that the node sends can be made late.
+//! A TCP proxy that delays everything one node sends to its peers, without the kernel's netem.
 //!
-//! Where the kernel has no queue that delays, two threads stand between them, each in a network namespace of its own: the near
-//! one has the addresses of the peers, the far one that of the node. What one accepts, the other connects. What
-//! peers send passes at once. Only TCP passes. Never: loses, reorders or changes a byte.
+//! The proxy has two ends, each a thread in its own network namespace. The near end has the peers'
+//! addresses and the far end has the node's. When one end accepts a connection, the other dials its
+//! destination. Traffic towards the node is not delayed. Bytes are never lost, reordered or
+//! changed.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::fs::File;
@@ -21,31 +22,29 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-/// Most bytes of a piece that is passed on.
 const PIECE_BYTES: usize = 64 << 10;
-/// Pieces of a connection that may be on their way, 64 MiB: what a fast peer sends in a second.
+/// Pieces in flight per connection: 64 MiB, or about a second of a fast peer's traffic.
 const PIECES_MAX: usize = 1024;
-/// Connections that one end accepted and the other has not made yet.
+/// Connections that one end has accepted and the other has not yet dialled.
 const CALLS_MAX: usize = 64;
-/// Connections that wait to be accepted.
 const BACKLOG: u32 = 64;
 
-/// A line; dropped, it breaks.
+/// A running proxy. Dropping it closes its connections.
 #[derive(Debug)]
 pub(super) struct Line {
     delay_micros: Arc<AtomicU64>,
-    // Both ends stop when it goes.
+    // Dropping this stops both ends.
     _stop: watch::Sender<()>,
 }
 
-/// A connection that one end accepted: the other makes it.
+/// A connection that one end has accepted and the other must dial.
 struct Call {
     from: IpAddr,
     to: SocketAddr,
     stream: std::net::TcpStream,
 }
 
-/// What one end goes by.
+/// The state of one end's thread.
 struct End {
     port: u16,
     is_near: bool,
@@ -56,10 +55,7 @@ struct End {
 }
 
 impl Line {
-    /// Lays a line between two namespaces, each known by a process in it. `port`: that of all peers.
-    ///
-    /// # Errors
-    /// A namespace cannot be entered, or its port is taken.
+    /// Starts a proxy between the namespaces of processes `near` and `far`. All peers use `port`.
     pub(super) fn lay(near: u32, far: u32, port: u16) -> anyhow::Result<Self> {
         let delay_micros = Arc::new(AtomicU64::new(0));
         let (stop, stopped) = watch::channel(());
@@ -83,14 +79,14 @@ impl Line {
         Ok(Self { delay_micros, _stop: stop })
     }
 
-    /// Has what the node sends from now on reach its peers so much later.
+    /// Sets the delay for bytes that the node sends from now on.
     pub(super) fn delay(&self, delay: Duration) {
         let micros = u64::try_from(delay.as_micros()).unwrap_or(u64::MAX);
         self.delay_micros.store(micros, Ordering::Relaxed);
     }
 }
 
-/// Moves this thread into a namespace and listens there.
+/// Moves this thread into the namespace of process `holder` and listens there.
 fn begin(holder: u32, port: u16) -> anyhow::Result<(tokio::runtime::Runtime, TcpListener)> {
     let namespace = File::open(format!("/proc/{holder}/ns/net"))?;
     move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
@@ -109,13 +105,13 @@ impl End {
     async fn run(mut self, listener: TcpListener) {
         loop {
             tokio::select! {
-                biased; // the end; then connections in the order in which they were asked for
+                biased; // stop first, then dial pending connections before accepting more
                 _ = self.stop.changed() => return,
                 Some(call) = self.calls.recv() => {
                     tokio::spawn(carry(call, self.is_near, Arc::clone(&self.delay_micros)));
                 }
                 accepted = listener.accept() => {
-                    // Whoever asked sees that the connection ends, and asks again.
+                    // If the connection is dropped here, the dialler sees it close and retries.
                     if let Ok((stream, from)) = accepted && let Ok(call) = call(stream, from) {
                         drop(self.out.try_send(call));
                     }
@@ -130,11 +126,12 @@ fn call(stream: TcpStream, from: SocketAddr) -> std::io::Result<Call> {
     Ok(Call { from: from.ip(), to, stream: stream.into_std()? })
 }
 
-/// Makes a connection that the other end accepted, and passes bytes on until it ends. `is_near`: whether it leads to the node.
+/// Dials the destination of an accepted connection and relays bytes until it closes. `is_near`
+/// means that the destination is the delayed node.
 async fn carry(call: Call, is_near: bool, delay_micros: Arc<AtomicU64>) -> std::io::Result<()> {
     let accepted = TcpStream::from_std(call.stream)?;
     let socket = TcpSocket::new_v4()?;
-    // Each sees the address that it would see without the line.
+    // Preserve the source address, so that the proxy is invisible to both sides.
     socket.bind((call.from, 0).into())?;
     let made = socket.connect(call.to).await?;
     accepted.set_nodelay(true)?;
@@ -142,12 +139,12 @@ async fn carry(call: Call, is_near: bool, delay_micros: Arc<AtomicU64>) -> std::
     let (node, peer) = if is_near { (made, accepted) } else { (accepted, made) };
     let ((of_node, to_node), (of_peer, to_peer)) = (node.into_split(), peer.into_split());
     let at_once = Arc::new(AtomicU64::new(0));
-    // When one direction fails, both ends.
+    // A failure in either direction closes both.
     tokio::try_join!(pass(of_node, to_peer, delay_micros), pass(of_peer, to_node, at_once))?;
     Ok(())
 }
 
-/// Passes on what comes, each piece as late as was asked for when it came.
+/// Relays one direction. Each piece gets the delay that was in force when it arrived.
 async fn pass(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,

@@ -1,7 +1,7 @@
-//! Local clusters of real daemons: started, broken, mended and taken down by name.
+//! Runs local clusters of real daemons, and injects faults into nodes by name.
 //!
-//! Owns a folder: `testnet.json`, and for each node its data and its log. Signals only processes whose command
-//! line names that folder. Never: knows what daemons do, beyond their being ready.
+//! Each network owns a directory with `testnet.json` and every node's data and log. The harness
+//! signals only processes whose command line refers to that directory.
 
 pub mod cables;
 mod connections;

@@ -1,4 +1,4 @@
-//! A whole local network, and what can be done to it.
+//! [`Testnet`]: starts and stops a local network, and kills, pauses or partitions its nodes.
 
 mod s3;
 mod sites;
@@ -19,30 +19,30 @@ use super::ports::Ports;
 use super::state::{NodeState, State};
 use super::{WanLink, observe, tls, tokens};
 
-/// How many nodes of one network there may be: as many as one machine can run.
+/// About as many nodes as one machine can run.
 const NODES_MAX: usize = 200;
 
-/// What a new network looks like.
+/// The configuration of a new network.
 #[derive(Clone, Debug)]
 pub struct UpOptions {
-    /// Nodes of each cluster; the last number holds for the clusters after it.
+    /// Size of each cluster. The last value applies to all remaining clusters.
     pub nodes: Vec<usize>,
-    /// Clusters.
+    /// Number of clusters.
     pub clusters: usize,
-    /// Zones that the nodes of a cluster are spread over; 1 means none.
+    /// Number of zones to spread each cluster over. With 1, nodes have no zone.
     pub zones: u16,
-    /// Copies of every block.
+    /// Replicas per block.
     pub replicas: u8,
-    /// First port; free ones when absent.
+    /// First port to use, or `None` for any free ports.
     pub base_port: Option<u16>,
-    /// More flags for every daemon.
+    /// Extra flags for every daemon.
     pub flags: Vec<String>,
-    /// Whether each node is invited by the one before it, once that is ready, instead of any.
+    /// Starts nodes one at a time, each with an invitation from the previous one.
     pub chain: bool,
-    /// Whether nodes can be cut off from each other; see [`super::cables`].
+    /// Gives nodes virtual links, so that they can be partitioned. See [`super::cables`].
     pub cables: bool,
-    /// Which node of the first cluster, counted from 0, talks with its peers through a line that can be made late; needs
-    /// cables. It talks with those who are there from the start only.
+    /// Index of the node in the first cluster that [`Testnet::delay`] can slow down. Requires
+    /// `cables`. That node can reach only the initial nodes.
     pub lined: Option<u8>,
 }
 
@@ -62,14 +62,14 @@ impl Default for UpOptions {
     }
 }
 
-/// A network of real daemons in a folder.
+/// A network of real daemons, with its state in one directory.
 #[derive(Debug)]
 pub struct Testnet {
     dir: PathBuf,
     state: State,
     client: reqwest::Client,
     cables: Option<Cables>,
-    // Two that change one network at once would each forget what the other did.
+    // Keeps concurrent commands from overwriting each other's changes to the state file.
     _lock: File,
 }
 
@@ -89,11 +89,12 @@ fn client(dir: &Path) -> anyhow::Result<reqwest::Client> {
 }
 
 impl Testnet {
-    /// Starts a network in a folder that has none, and returns when every node is ready and knows all others
-    /// of its cluster. Ends what it started when that fails.
+    /// Starts a network and waits until every node is ready and has discovered its whole cluster.
+    /// On failure, stops everything that it started.
     ///
     /// # Errors
-    /// The folder holds a network, a port is taken, or a daemon dies: with the end of its log.
+    /// The directory already holds a network, a port is taken, or a daemon exits. The error
+    /// includes the tail of that daemon's log.
     pub async fn up(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
         Self::start(dir, options).await?.complete().await
     }
@@ -139,7 +140,7 @@ impl Testnet {
         Ok(self)
     }
 
-    /// The same, but returns when every node is ready, whoever it knows by then.
+    /// Like [`Self::up`], but does not wait for nodes to discover each other.
     ///
     /// # Errors
     /// As [`Self::up`].
@@ -171,18 +172,18 @@ impl Testnet {
         }
     }
 
-    /// Ends what was started, as far as possible: what failed before is what is told.
+    /// Cleans up after a failed start. Ignores errors, so that the original one is reported.
     fn clear(&self) {
         drop(self.stop_all());
         drop(self.remove_files());
     }
 
-    /// Returns the network in a folder, once nobody else changes it.
+    /// Opens the network in `dir`, waiting for its lock.
     ///
     /// # Errors
-    /// There is none.
+    /// The directory holds no network.
     pub fn load(dir: &Path) -> anyhow::Result<Self> {
-        // Where there is none, nothing is left behind.
+        // Check first, to avoid creating a lock file in an unrelated directory.
         State::load(dir)?;
         let lock = State::lock(dir)?;
         let state = State::load(dir)?;
@@ -196,7 +197,7 @@ impl Testnet {
         })
     }
 
-    /// Returns what the network consists of.
+    /// Returns the network's clusters and nodes.
     #[must_use]
     pub fn state(&self) -> &State {
         &self.state
@@ -206,10 +207,10 @@ impl Testnet {
         self.state.clusters.iter().flat_map(|cluster| &cluster.nodes)
     }
 
-    /// Returns the cluster as a node sees it.
+    /// Returns a node's view of its cluster.
     ///
     /// # Errors
-    /// It does not answer.
+    /// The node does not respond.
     pub async fn cluster_at(&self, node: &NodeState) -> anyhow::Result<Cluster> {
         let url = format!("{}/api/v1/cluster", node.http);
         let request = tokens::authorised(self.client.get(&url), &url);
@@ -219,10 +220,10 @@ impl Testnet {
             .with_context(|| format!("node {} did not return its cluster status", node.name))
     }
 
-    /// Returns when every running node knows every running node of its cluster as alive, or as being drained.
+    /// Waits until every running node sees every running node of its cluster as alive or draining.
     ///
     /// # Errors
-    /// That takes too long, or a node dies meanwhile.
+    /// The wait times out or a node exits.
     pub async fn wait_until_complete(&self) -> anyhow::Result<()> {
         for cluster in &self.state.clusters {
             let running: Vec<&NodeState> =
@@ -244,15 +245,15 @@ impl Testnet {
         Ok(())
     }
 
-    /// Kills a node (SIGKILL) and returns when it is gone.
+    /// Kills a node (SIGKILL) and waits for it to exit.
     ///
     /// # Errors
-    /// There is no such node, or it does not run.
+    /// The node does not exist or is not running.
     pub fn kill(&self, name: &str) -> anyhow::Result<()> {
         daemon::kill(self.state.node(name)?)
     }
 
-    /// Kills several nodes at once (SIGKILL) and returns when all are gone.
+    /// Kills several nodes at once (SIGKILL) and waits for all to exit.
     ///
     /// # Errors
     /// As [`Self::kill`].
@@ -263,18 +264,18 @@ impl Testnet {
         names.iter().try_for_each(|name| daemon::wait_for_end(self.state.node(name)?))
     }
 
-    /// Ends a node cleanly (SIGTERM) and returns when it is gone.
+    /// Stops a node gracefully (SIGTERM) and waits for it to exit.
     ///
     /// # Errors
-    /// There is no such node, or it does not end.
+    /// The node does not exist or does not exit.
     pub fn stop(&self, name: &str) -> anyhow::Result<()> {
         daemon::stop(self.state.node(name)?)
     }
 
-    /// Takes away the addresses that a node is given at its next starts: it has to remember the others.
+    /// Removes a node's `--bootstrap` flags, so that it must restart from the addresses it stored.
     ///
     /// # Errors
-    /// There is no such node, or its state cannot be saved.
+    /// The node does not exist, or the state cannot be saved.
     pub fn forget_bootstrap(&mut self, name: &str) -> anyhow::Result<()> {
         let node =
             self.state.node_mut(name).with_context(|| format!("node {name} does not exist"))?;
@@ -291,10 +292,10 @@ impl Testnet {
         self.state.save(&self.dir)
     }
 
-    /// Gives a node another value of a flag from its next start on.
+    /// Sets a flag of a node, effective from its next start.
     ///
     /// # Errors
-    /// There is no such node, or its state cannot be saved.
+    /// The node does not exist, or the state cannot be saved.
     pub fn set_flag(&mut self, name: &str, flag: &str, value: &str) -> anyhow::Result<()> {
         let node =
             self.state.node_mut(name).with_context(|| format!("node {name} does not exist"))?;
@@ -307,11 +308,10 @@ impl Testnet {
         self.state.save(&self.dir)
     }
 
-    /// Gives a node another port for peers from its next start on: whoever looks for it where it was finds
-    /// nobody.
+    /// Changes a node's peer port from its next start, which invalidates its known addresses.
     ///
     /// # Errors
-    /// There is no such node, no port is free, or its state cannot be saved.
+    /// The node does not exist, no port is free, or the state cannot be saved.
     pub fn move_peer_port(&mut self, name: &str) -> anyhow::Result<()> {
         let node =
             self.state.node_mut(name).with_context(|| format!("node {name} does not exist"))?;
@@ -334,11 +334,11 @@ impl Testnet {
         self.state.save(&self.dir)
     }
 
-    /// Cuts nodes off from all others but each other, or joins them with the others again. Clients reach them
-    /// all the same.
+    /// Partitions nodes from the rest, or reconnects them. Partitioned nodes still reach each
+    /// other, and clients still reach them.
     ///
     /// # Errors
-    /// There is no such node, or its network cannot be cut.
+    /// A node does not exist or has no virtual link.
     pub fn cut_off(&self, names: &[&str], is_cut: bool) -> anyhow::Result<()> {
         names.iter().try_for_each(|name| {
             let cable = self.state.node(name)?.cable;
@@ -346,10 +346,10 @@ impl Testnet {
         })
     }
 
-    /// Has everything that a node sends to its peers reach them so much later, from now on.
+    /// Delays everything that a node sends to its peers from now on.
     ///
     /// # Errors
-    /// There is no such node, or it has no line.
+    /// The node does not exist or is not the one in [`UpOptions::lined`].
     pub fn delay(&self, name: &str, delay: Duration) -> anyhow::Result<()> {
         let cables = self.cables.as_ref().context("the network has no virtual links")?;
         cables
@@ -358,10 +358,10 @@ impl Testnet {
         Ok(())
     }
 
-    /// Limits what a node sends to its peers to so many bytes per second, or no more.
+    /// Limits a node's outgoing peer traffic, or removes the limit if given `None`.
     ///
     /// # Errors
-    /// There is no such node, or its cable cannot be limited.
+    /// The node does not exist or has no virtual link, or `tc` fails.
     pub fn limit(&self, name: &str, bytes_per_s: Option<u64>) -> anyhow::Result<()> {
         let cable = self.state.node(name)?.cable;
         cables::limit(
@@ -393,10 +393,10 @@ impl Testnet {
         cable.with_context(|| format!("node {name} has no virtual link"))?.within(work)
     }
 
-    /// Returns a node's open connections, and what they carried.
+    /// Returns a node's open connections and their byte counters.
     ///
     /// # Errors
-    /// There is no such node, or it has no cable.
+    /// The node does not exist or has no virtual link.
     pub fn connections(&self, name: &str) -> anyhow::Result<Vec<Connection>> {
         let cable = self.state.node(name)?.cable;
         connections::of(cable.with_context(|| format!("node {name} has no virtual link"))?)
@@ -410,7 +410,7 @@ impl Testnet {
         daemon::signal(self.state.node(name)?, Signal::STOP)
     }
 
-    /// Lets a paused node go on (SIGCONT).
+    /// Resumes a paused node (SIGCONT).
     ///
     /// # Errors
     /// As [`Self::kill`].
@@ -418,10 +418,10 @@ impl Testnet {
         daemon::signal(self.state.node(name)?, Signal::CONT)
     }
 
-    /// Starts a node again, after a clean end if it runs, and returns when it is ready and known.
+    /// Restarts a node, stopping it gracefully if needed, and waits until it has rejoined.
     ///
     /// # Errors
-    /// It dies or takes too long: with the end of its log.
+    /// The node exits or times out. The error includes the tail of its log.
     pub async fn restart(&mut self, name: &str) -> anyhow::Result<()> {
         daemon::stop(self.state.node(name)?)?;
         self.launch(name).await?;
@@ -431,7 +431,7 @@ impl Testnet {
         self.wait_until_complete().await
     }
 
-    /// Starts several nodes again at the same time.
+    /// Restarts several nodes together.
     ///
     /// # Errors
     /// As [`Self::restart`].
@@ -447,10 +447,10 @@ impl Testnet {
         self.wait_until_complete().await
     }
 
-    /// Kills a node, if it runs, and destroys its data. Started again, it is a new peer.
+    /// Kills a node if it is running, and deletes its data. It restarts as a new peer.
     ///
     /// # Errors
-    /// There is no such node, or its data cannot be removed.
+    /// The node does not exist, or its data cannot be removed.
     pub fn wipe(&self, name: &str) -> anyhow::Result<()> {
         let node = self.state.node(name)?;
         if daemon::is_running(node) {
@@ -464,17 +464,18 @@ impl Testnet {
         }
     }
 
-    /// Adds one node to a cluster (the first, unless named) and returns its name when it is ready and known.
+    /// Adds a node to a cluster (by default the first), waits until it has joined, and returns its
+    /// name.
     ///
     /// # Errors
-    /// There is no such cluster, nobody of it runs, or the node does not start.
+    /// The cluster does not exist or has no running node, or the new node does not start.
     pub async fn add(&mut self, cluster: Option<&str>, flags: &[String]) -> anyhow::Result<String> {
         let name = self.begin_add(cluster, flags).await?;
         self.finish_add(&name).await?;
         Ok(name)
     }
 
-    /// Adds one node to a cluster and returns its name as soon as its process runs.
+    /// Like [`Self::add`], but returns as soon as the process has started.
     ///
     /// # Errors
     /// As [`Self::add`].
@@ -508,7 +509,7 @@ impl Testnet {
         Ok(name)
     }
 
-    /// Returns when a node that was added is ready and known.
+    /// Waits until a node from [`Self::begin_add`] has joined.
     ///
     /// # Errors
     /// As [`Self::add`].
@@ -518,16 +519,16 @@ impl Testnet {
         self.wait_until_complete().await
     }
 
-    /// Says whether a node's process runs.
+    /// Returns whether a node's process is running.
     #[must_use]
     pub fn is_running(&self, node: &NodeState) -> bool {
         daemon::is_running(node)
     }
 
-    /// Ends every daemon and removes everything that `up` made.
+    /// Stops every daemon and removes everything that `up` created.
     ///
     /// # Errors
-    /// A process does not end, or a file cannot be removed.
+    /// A process does not exit, or a file cannot be removed.
     pub fn down(self) -> anyhow::Result<()> {
         self.stop_all()?;
         self.remove_files().context("cannot remove the remaining network files")
@@ -544,13 +545,13 @@ impl Testnet {
         }
         missing_is_fine(std::fs::remove_dir_all(self.dir.join(tls::DIRECTORY)))?;
         missing_is_fine(State::remove(&self.dir))?;
-        // The folder was there before, perhaps with other things in it.
+        // This fails harmlessly if the directory also contains the user's files.
         drop(std::fs::remove_dir(&self.dir));
         Ok(())
     }
 
     fn stop_all(&self) -> anyhow::Result<()> {
-        // All at once first: each takes its time to end.
+        // Signal all nodes first, so that they shut down in parallel.
         self.nodes().try_for_each(daemon::ask_to_end)?;
         let observers = observe::stop(&self.dir);
         self.nodes().try_for_each(daemon::stop).and(observers)

@@ -1,30 +1,30 @@
-//! Ports for nodes: given ones, or ones that are free now.
+//! Allocates ports for nodes, either sequentially from a base port or from those that are free.
 
 use std::net::{TcpListener, UdpSocket};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::Context;
 
-/// Tries to find a port that is free for TCP and UDP both.
+/// Attempts to find a port that is free for both TCP and UDP.
 const TRIES_MAX: u32 = 100;
 
-/// Where ports come from.
+/// A port allocator.
 #[derive(Debug)]
 pub(super) struct Ports {
     source: Source,
-    // Held until the daemons are started, so that no port is given twice.
+    // Kept bound until the daemons start, so that no port is allocated twice.
     taken: Vec<(TcpListener, UdpSocket)>,
 }
 
 #[derive(Debug)]
 enum Source {
     Free,
-    /// The next one; none after the last there is.
+    /// The next port, or `None` after 65535.
     Given(Option<u16>),
 }
 
-/// Returns a port below those that the system gives to anybody: nodes find theirs free when they come back. None comes twice for long, and
-/// other runs begin elsewhere.
+/// Returns a port below the ephemeral range, so that it is still free when its node restarts. Ports
+/// are reused only after the whole range, and each process starts at a different offset.
 fn candidate() -> u16 {
     static GIVEN: AtomicU32 = AtomicU32::new(0);
     let given = GIVEN.fetch_add(1, Ordering::Relaxed);
@@ -33,16 +33,11 @@ fn candidate() -> u16 {
 }
 
 impl Ports {
-    /// Returns ports from `base` on, or free ones.
     pub(super) fn new(base: Option<u16>) -> Self {
         let source = base.map_or(Source::Free, |port| Source::Given(Some(port)));
         Self { source, taken: Vec::new() }
     }
 
-    /// Returns one more port.
-    ///
-    /// # Errors
-    /// There is none left.
     pub(super) fn take(&mut self) -> anyhow::Result<u16> {
         if let Source::Given(next) = &mut self.source {
             let port = next.context("the port range exceeds 65535; use a lower --base-port")?;

@@ -1,4 +1,5 @@
-//! `testnet.json`: what a local network consists of. Its shape is a contract with other programs.
+//! Loads and saves `testnet.json`, which describes a local network. Other programs depend on its
+//! format.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -14,67 +15,66 @@ use serde_json::Value;
 use super::cables::Cable;
 use super::tls;
 
-/// The file's name in the folder of a network.
 const FILE: &str = "testnet.json";
 
-/// Whoever changes a network holds a lock on this file beside it.
+/// Locked by any process that changes the network.
 const LOCK: &str = "testnet.lock";
 
 /// A local network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// Its clusters.
+    /// The clusters, in order of creation.
     pub clusters: Vec<ClusterState>,
 }
 
 /// One cluster of a local network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterState {
-    /// Its name.
+    /// The cluster name, such as `a`.
     pub name: String,
-    /// Its id.
+    /// The cluster ID.
     pub id: String,
     /// The administrator's token; null until the cluster is founded.
     pub admin_token: Option<String>,
     /// The administrator's S3 access key; null unless the keys were created.
     pub access_key: Option<String>,
-    /// Its secret.
+    /// The secret of that key.
     pub secret_key: Option<String>,
-    /// Copies of every block.
+    /// Replicas per block.
     pub replicas: u8,
     /// How many zones the nodes are spread over.
     pub zones: u16,
-    /// Its nodes, dead ones included.
+    /// All nodes, including those that are not running.
     pub nodes: Vec<NodeState>,
 }
 
 /// One node of a local network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeState {
-    /// Its name: the cluster's and a number.
+    /// The cluster name followed by a number, such as `a0`.
     pub name: String,
-    /// Its process, the last one if it was killed.
+    /// The PID of the most recently started daemon.
     pub pid: u32,
-    /// Its peer id.
+    /// The current peer ID.
     pub peer_id: String,
     /// URL of its HTTP API.
     pub http: String,
     /// URL of its S3 API; null if its own flags configure S3.
     pub s3: Option<String>,
-    /// Multiaddresses, its id included.
+    /// Multiaddresses, including the peer ID.
     pub addrs: Vec<String>,
-    /// Where its data lies.
+    /// The data directory.
     pub data_dir: PathBuf,
-    /// Where it logs.
+    /// The log file.
     pub log: PathBuf,
-    /// Its zone, or empty.
+    /// The zone, or empty if it has none.
     pub zone: String,
-    /// Its end of the network, where that can be cut.
+    /// The virtual link, in a network that has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cable: Option<Cable>,
-    /// Flags it is started with, the same at every start.
+    /// Flags passed at every start.
     pub flags: Vec<String>,
-    /// Peer ids that it had before its data was destroyed.
+    /// Peer IDs that the node had before it was wiped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_ids: Vec<String>,
 }
@@ -114,10 +114,10 @@ fn saved_alt_keys(dir: &Path) -> Option<BTreeMap<String, AltKey>> {
 }
 
 impl State {
-    /// Returns the network in a folder.
+    /// Reads `testnet.json` from `dir`.
     ///
     /// # Errors
-    /// There is none, or its file cannot be read.
+    /// The file is missing, unreadable or corrupt.
     pub fn load(dir: &Path) -> anyhow::Result<Self> {
         let path = dir.join(FILE);
         let text = std::fs::read_to_string(&path).with_context(|| {
@@ -126,10 +126,10 @@ impl State {
         serde_json::from_str(&text).with_context(|| format!("{} is corrupt", path.display()))
     }
 
-    /// Writes the network's file, whole or not at all.
+    /// Replaces `testnet.json` atomically.
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The directory is not writable.
     pub fn save(&self, dir: &Path) -> anyhow::Result<()> {
         self.save_with(dir, saved_alt_keys(dir).unwrap_or_default())
     }
@@ -154,10 +154,7 @@ impl State {
             .with_context(|| format!("cannot write {}", dir.join(FILE).display()))
     }
 
-    /// Waits until nobody else changes the network in a folder, and keeps others from it until the file is closed.
-    ///
-    /// # Errors
-    /// The folder is not there, or cannot be written.
+    /// Waits for the network's exclusive lock, which is held until the returned file is closed.
     pub(super) fn lock(dir: &Path) -> anyhow::Result<File> {
         let path = dir.join(LOCK);
         let locked =
@@ -176,10 +173,10 @@ impl State {
         std::fs::remove_file(dir.join(LOCK))
     }
 
-    /// Returns a node by its name.
+    /// Finds a node by name.
     ///
     /// # Errors
-    /// There is none of this name; the message lists those that are.
+    /// The node does not exist. The message lists the valid names.
     pub fn node(&self, name: &str) -> anyhow::Result<&NodeState> {
         let nodes = || self.clusters.iter().flat_map(|cluster| &cluster.nodes);
         nodes().find(|node| node.name == name).with_context(|| {
@@ -188,25 +185,16 @@ impl State {
         })
     }
 
-    /// Returns the cluster of a node.
-    ///
-    /// # Errors
-    /// There is no such node.
     pub(super) fn cluster_of(&self, name: &str) -> anyhow::Result<&ClusterState> {
         let found = self.clusters.iter().find(|c| c.nodes.iter().any(|node| node.name == name));
         found.with_context(|| format!("node {name} does not exist"))
     }
 
-    /// Returns the cluster of a node, to be changed.
-    ///
-    /// # Errors
-    /// There is no such node.
     pub(super) fn cluster_of_mut(&mut self, name: &str) -> anyhow::Result<&mut ClusterState> {
         let found = self.clusters.iter_mut().find(|c| c.nodes.iter().any(|node| node.name == name));
         found.with_context(|| format!("node {name} does not exist"))
     }
 
-    /// Returns a node by its name, to be changed.
     pub(super) fn node_mut(&mut self, name: &str) -> Option<&mut NodeState> {
         self.clusters
             .iter_mut()

@@ -1,6 +1,5 @@
-//! How a network comes to be: nodes are planned, the first one of a cluster founds it, and the others are invited.
-//!
-//! Never: waits until all know all; whoever starts a network says how long he wants to wait.
+//! Configures and launches nodes. The first node of a cluster founds it, and the others join with
+//! tickets.
 
 use std::cell::RefCell;
 
@@ -55,7 +54,6 @@ impl Testnet {
         Ok(())
     }
 
-    /// Starts the nodes of a cluster: the first one founds it, the others are invited.
     async fn start_cluster(&mut self, number: usize, chain: bool) -> anyhow::Result<()> {
         let nodes = self.state.clusters.get(number).map(|cluster| &cluster.nodes);
         let names: Vec<String> =
@@ -68,7 +66,7 @@ impl Testnet {
             self.launch(name).await?;
             self.state.save(&self.dir)?;
             if chain {
-                // The next one is invited by this one.
+                // The next node gets its ticket from this one.
                 self.learn(name).await?;
             }
         }
@@ -78,7 +76,7 @@ impl Testnet {
         self.state.save(&self.dir)
     }
 
-    /// Returns a node that is not started yet.
+    /// Chooses the ports, paths and flags of a new node, without starting it.
     pub(super) fn plan(
         &mut self,
         cluster: &ClusterState,
@@ -151,7 +149,8 @@ impl Testnet {
         })
     }
 
-    /// Starts a node's daemon: one that never ran joins its cluster, or founds it if nobody else of it runs.
+    /// Starts a node's daemon. A new node joins its cluster, or founds it if no other node is
+    /// running.
     pub(super) async fn launch(&mut self, name: &str) -> anyhow::Result<()> {
         let node = self.state.node(name)?;
         let mut flags = node.flags.clone();
@@ -165,14 +164,14 @@ impl Testnet {
         if let Some(node) = self.state.node_mut(name) {
             node.pid = pid;
             if is_new && !node.peer_id.is_empty() {
-                // Its data was destroyed: it is another peer now, of the same name as the one that stays away.
+                // The node was wiped, so it is a new peer with the same name as the offline one.
                 node.former_ids.push(std::mem::take(&mut node.peer_id));
             }
         }
         Ok(())
     }
 
-    /// Returns a ticket for a node, made by the last one of its cluster that runs; `None` when none does.
+    /// Gets a join ticket from the cluster's last running node. Returns `None` if none is running.
     async fn invite(&self, name: &str) -> anyhow::Result<Option<String>> {
         let cluster = self.state.cluster_of(name)?;
         let others = cluster.nodes.iter().rev().filter(|node| node.name != name);
@@ -183,7 +182,7 @@ impl Testnet {
         };
         let url = format!("{}/api/v1/cluster/invites", host.http);
         let answered = RefCell::new(None);
-        // One that founded its cluster a moment ago may not know yet where others reach it.
+        // A node that has just founded its cluster may not know its own addresses yet.
         daemon::wait_until(host, "invite", || async {
             let request = tokens::authorised(self.client.post(&url), &url);
             let answer = request.json(&CreateInvite::default()).send().await;
@@ -200,12 +199,12 @@ impl Testnet {
         Ok(Some(invited.ticket))
     }
 
-    /// Waits until a node is ready and takes note of who it is.
+    /// Waits until a node is ready, then records its peer ID and cluster ID.
     pub(super) async fn learn(&mut self, name: &str) -> anyhow::Result<()> {
         let node = self.state.node(name)?;
         let cluster = self.state.cluster_of(name)?;
         let running = cluster.nodes.iter().filter(|node| daemon::is_running(node)).count();
-        // Without a majority nobody is ready: who starts the others waits for those that are there to answer.
+        // No node becomes ready without a quorum, and the caller may be about to start the others.
         if 2 * running > cluster.nodes.len() || node.peer_id.is_empty() {
             daemon::wait_until_ready(&self.client, node).await?;
         } else {
@@ -233,7 +232,7 @@ impl Testnet {
         Ok(())
     }
 
-    /// Takes note of the administrator's token, which lies with the node that founded the cluster.
+    /// Records the admin token, which only the founder's data directory contains.
     fn learn_token(&mut self, name: &str) -> anyhow::Result<()> {
         let node = self.state.node(name)?;
         let found = std::fs::read_to_string(node.data_dir.join("admin-token")).ok();
