@@ -1,7 +1,8 @@
-//! Writers that change one object at once, through all peers, some of which die: every change is there in the end, once.
+//! Concurrent writers edit one object while peers are killed. Every change must apply exactly once.
 //!
-//! Half of the changes append a line, half write the writer's own place at the beginning. Each is asked for under one request
-//! id, some of them twice at once, through two peers, and whoever gets no answer asks the next peer.
+//! Half of the changes append a line, and half overwrite the writer's slot at the start of the
+//! object. Each change has one request ID. Some are sent to two peers at once, and a writer that
+//! gets no response retries on the next peer.
 
 use std::collections::BTreeMap;
 
@@ -23,19 +24,18 @@ const NAME: &str = "edits/shared";
 
 const WRITERS: usize = 10;
 
-/// Changes of each writer.
+/// Changes per writer.
 const CHANGES: usize = 24;
 
-/// Bytes of a writer's own place at the beginning.
+/// Size of each writer's slot at the start of the object.
 const PLACE_BYTES: usize = 16;
 
-/// Rounds of what is tried without faults.
+/// Iterations of the checks that run without faults.
 const ROUNDS: usize = 20;
 
-/// How long a peer stays dead.
+/// How long a killed peer stays down.
 const DEAD: std::time::Duration = std::time::Duration::from_millis(700);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     let urls = stage.urls();
@@ -61,7 +61,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Kills each of some peers and starts it again, one after the other.
+/// Kills and restarts three peers, one at a time.
 async fn kill_some(stage: &mut Stage) -> anyhow::Result<()> {
     for name in ["a0", "a3", "a1"] {
         pause(DEAD).await;
@@ -72,7 +72,6 @@ async fn kill_some(stage: &mut Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// One change of a writer.
 struct Change {
     offset: Option<usize>,
     bytes: Vec<u8>,
@@ -80,7 +79,6 @@ struct Change {
 }
 
 impl Change {
-    /// Returns the change of this number.
     fn of(writer: usize, number: usize) -> Self {
         let request = format!("{:016x}{number:016x}", writer + 1);
         match number % 2 {
@@ -97,7 +95,7 @@ impl Change {
     }
 }
 
-/// Returns a line that nobody else writes, of a length of its own: now and then longer than a chunk.
+/// Returns a unique line. Lengths vary, and one line per writer exceeds a chunk.
 fn line(writer: usize, number: usize) -> Vec<u8> {
     let len = if number == 12 { (1 << 20) + writer } else { 20 + 37 * number };
     let mut line = format!("{writer:02} {number:04} ").into_bytes();
@@ -112,7 +110,7 @@ fn place(writer: usize, number: usize) -> Vec<u8> {
     place
 }
 
-/// Makes all changes of one writer. Returns how often it asked.
+/// Applies all changes of one writer, and returns the number of requests sent.
 async fn write(http: &Http, urls: &[String], writer: usize) -> anyhow::Result<usize> {
     let mut prng = Prng::new(writer as u64);
     let mut asked = 0;
@@ -160,7 +158,7 @@ fn version_of(answer: Answer) -> anyhow::Result<String> {
     answer.expect(200)?.document::<Object>()?.version.context("the object has no version")
 }
 
-/// Fails unless the object has every line once, in the order of its writer, and the last word of each in its place.
+/// Checks that each writer's lines appear once and in order, and that its slot has its last write.
 async fn see(http: &Http, url: &str) -> anyhow::Result<()> {
     let body = get(http, url, NAME).await?.expect(200)?.body;
     let (head, lines) = body.split_at(WRITERS * PLACE_BYTES);
@@ -187,7 +185,8 @@ async fn see(http: &Http, url: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// An append that is asked for again gives the same version; with other bytes it is refused, and changes nothing.
+/// A retried append returns the same version. Reusing its request ID with other bytes is rejected
+/// and changes nothing.
 async fn repeated(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     let same = Change::of(0, 0);
     let other = Change { bytes: b"something else\n".to_vec(), ..Change::of(0, 0) };
@@ -209,7 +208,7 @@ async fn repeated(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Of two changes that are asked for at once under one request id, with other bytes, one is made and one refused.
+/// Of two concurrent changes with the same request ID and different bytes, exactly one applies.
 async fn at_once(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     for number in 0..ROUNDS {
         let offset = (number % 2 == 1).then_some(0);
@@ -236,7 +235,7 @@ async fn at_once(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Where the next writer removes a version at once, whoever wrote it is told that it did; also when asked again.
+/// A write and its retry report success even if the next writer has already evicted the version.
 async fn few_versions(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     let bucket = format!("{}/api/v1/buckets/brief", urls[0]);
     let settings = serde_json::json!({ "keep_versions": 1 });
@@ -249,7 +248,8 @@ async fn few_versions(http: &Http, urls: &[String]) -> anyhow::Result<()> {
             let request = match (writer + number) % 2 {
                 0 => {
                     let url = format!("{url}?append");
-                    // A condition that holds of whatever is there is no reason to refuse.
+                    // `If-Match: *` matches any version, so concurrent writes must not make it
+                    // fail.
                     http.request(Method::PATCH, &url).header("if-match", "*").body("x")
                 }
                 _ => {

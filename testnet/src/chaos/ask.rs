@@ -1,6 +1,4 @@
-//! One request as a client sends it, and what the client knows of its outcome.
-//!
-//! Never: tries again; whoever wants to see what clients see counts every request.
+//! Sends one HTTP request, without retries, and classifies its outcome as a client would.
 
 use std::time::Duration;
 
@@ -12,33 +10,31 @@ use serde::de::DeserializeOwned;
 
 use crate::http::Http;
 
-/// How long a request may take: longer than a peer tries on behalf of its client.
+/// Longer than a peer keeps retrying on behalf of its client.
 pub(super) const REQUEST_PATIENCE: Duration = Duration::from_secs(30);
 
-/// What became of a request.
+/// What the client knows about the outcome of a request.
 #[derive(Debug)]
 pub(super) enum Reply {
-    /// The peer said so: it is done, or refused for good.
+    /// The request succeeded or was definitively rejected.
     Answered(Answer),
-    /// Nobody took it: nothing was done.
+    /// The connection failed, so the request had no effect.
     NotSent,
-    /// Nobody knows whether it was done, or will be: why.
+    /// The request may have taken effect, or may still do so. Holds the error.
     Unknown(String),
 }
 
-/// An answer.
+/// A complete HTTP response.
 #[derive(Clone, Debug)]
 pub(super) struct Answer {
-    /// The HTTP status.
     pub(super) status: u16,
-    /// The root that the answer names as its entity tag, without quotes.
+    /// The `ETag` header without its quotes, which is the root CID.
     pub(super) tag: Option<String>,
-    /// The body.
     pub(super) body: Bytes,
 }
 
 impl Reply {
-    /// Returns the answer of a request that was carried out.
+    /// Returns the response if its status is 2xx.
     pub(super) fn done(self) -> anyhow::Result<Answer> {
         match self {
             Self::Answered(answer) if (200..300).contains(&answer.status) => Ok(answer),
@@ -50,7 +46,7 @@ impl Reply {
 }
 
 impl Reply {
-    /// Returns the answer, whatever it says.
+    /// Returns the response, whatever its status.
     pub(super) fn answered(self) -> anyhow::Result<Answer> {
         match self {
             Self::Answered(answer) => Ok(answer),
@@ -60,7 +56,7 @@ impl Reply {
 }
 
 impl Answer {
-    /// Returns what a refusal says.
+    /// Describes an error response.
     pub(super) fn problem(&self) -> String {
         match serde_json::from_slice::<Problem>(&self.body) {
             Ok(problem) => format!("{} ({}): {}", problem.status, problem.kind, problem.detail),
@@ -68,19 +64,19 @@ impl Answer {
         }
     }
 
-    /// Fails unless this is the status.
+    /// Fails unless the response has this status.
     pub(super) fn expect(self, status: u16) -> anyhow::Result<Self> {
         ensure!(self.status == status, "{} instead of {status}: {}", self.status, self.text());
         Ok(self)
     }
 
-    /// Returns the document of the body.
+    /// Parses the body as JSON.
     pub(super) fn document<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
         serde_json::from_slice(&self.body)
             .with_context(|| format!("unexpected response body: {}", self.text()))
     }
 
-    /// Fails unless this refuses, with this status, in a document that says so too.
+    /// Fails unless the response is a problem document with this status and kind.
     pub(super) fn expect_problem(&self, status: u16, kind: &str) -> anyhow::Result<()> {
         ensure!(self.status == status, "{} instead of {status}: {}", self.status, self.text());
         let problem: Problem = self.document()?;
@@ -94,10 +90,7 @@ impl Answer {
     }
 }
 
-/// Sends a request and reads its whole answer, whatever it says.
-///
-/// # Errors
-/// There is none.
+/// Sends a request and reads the whole response. An error status is not a failure.
 pub(super) async fn send(request: RequestBuilder) -> Result<Answer, reqwest::Error> {
     let answer = request.send().await?;
     let status = answer.status().as_u16();
@@ -106,10 +99,10 @@ pub(super) async fn send(request: RequestBuilder) -> Result<Answer, reqwest::Err
     Ok(Answer { status, tag, body: answer.bytes().await? })
 }
 
-/// Sends a request and returns what became of it.
+/// Sends a request with a timeout and classifies the outcome.
 pub(super) async fn ask(request: RequestBuilder) -> Reply {
     match send(request.timeout(REQUEST_PATIENCE)).await {
-        // These say that the peer could not carry it out, not that it did not.
+        // These statuses do not guarantee that the request had no effect.
         Ok(answer) if matches!(answer.status, 429 | 500..) => Reply::Unknown(answer.problem()),
         Ok(answer) => Reply::Answered(answer),
         Err(fault) if fault.is_connect() => Reply::NotSent,
@@ -117,7 +110,7 @@ pub(super) async fn ask(request: RequestBuilder) -> Reply {
     }
 }
 
-/// Returns the work that waits at a peer.
+/// Returns the state of a peer's work queue.
 pub(super) async fn queue(http: &Http, url: &str) -> anyhow::Result<Queue> {
     Ok(serde_json::from_str(&http.get(&format!("{url}/api/v1/queue")).await?)?)
 }

@@ -1,4 +1,7 @@
-//! A catalog that is too large to be kept: its cluster is asked, what it answers can be fetched, and when it is gone that is said.
+//! Searches a remote cluster whose catalog exceeds the local quota.
+//!
+//! Queries are forwarded to that cluster and its hits can be downloaded. If it stops responding,
+//! the search result says so.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,19 +17,19 @@ use super::wait::{PATIENCE, Watch, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Entries of another cluster that are kept.
+/// Most catalog entries to replicate from a remote cluster.
 const QUOTA: u32 = 5;
 
-/// Objects that are published.
+/// Objects to publish.
 const MANY: u32 = 40;
 
-/// Hits of a page.
+/// Hits per page.
 const PAGE: usize = 9;
 
-/// How long a search may take whoever is silent: the second that it waits, and as much again for a busy machine.
+/// Time limit for a search with an unresponsive cluster: its 1 s timeout, plus slack for a busy
+/// machine.
 const LATE: Duration = Duration::from_secs(3);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = vec!["--catalog-quota".to_owned(), QUOTA.to_string()];
     let nodes = vec![2, 1];
@@ -51,7 +54,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     })
     .await
     .context("searching the remote cluster")?;
-    // Its head may come later than its summary.
+    // The catalog head may arrive after the summary.
     until(PATIENCE, async || {
         let known = cluster(ctx, &b0, "a").await?;
         ensure!(known.held == 0, "the catalog was copied: {known:?}");
@@ -61,7 +64,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .await?;
     ctx.http.check(&b0, &root.to_string(), content).await.context("downloading the search hit")?;
 
-    // The best of both, and nothing of what is private.
+    // Results merge both clusters and exclude private objects.
     until(PATIENCE, async || {
         let found = search(ctx, &b0, "buoy").await?;
         ensure!(found.total == u64::from(MANY) + 1, "{} buoys", found.total);
@@ -72,7 +75,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let secret = search(ctx, &b0, "buoy secret").await?;
     ensure!(secret.total == 0 && state(&secret, "a")? == SearchState::PassedOver, "{secret:?}");
 
-    // Whoever does not answer is late for a second, and what is here is shown; but not between two pages of one search.
+    // With the remote cluster paused, a search in progress still pages consistently. A new search
+    // times out after a second and returns the local hits.
     let mut keys = page(ctx, &b0, 0).await?;
     for name in ["a0", "a1"] {
         stage.net().pause(name)?;
@@ -93,7 +97,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         Ok(())
     })
     .await?;
-    // The next one does not wait for it again.
+    // The next search does not wait for that cluster again.
     let watch = Watch::start();
     let found = search(ctx, &b0, "buoy").await?;
     ensure!(found.total == 1 && state(&found, "a")? == SearchState::Unanswered, "{found:?}");
@@ -113,7 +117,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .map(drop)
 }
 
-/// Returns the keys on a page of all that one word finds.
+/// Returns the keys on one page of results.
 async fn page(ctx: &Ctx, url: &str, after: usize) -> anyhow::Result<Vec<String>> {
     let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/search"));
     let (after, limit) = (after.to_string(), PAGE.to_string());

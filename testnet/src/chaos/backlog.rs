@@ -1,7 +1,7 @@
-//! One peer has all the work, and the others nothing: they take their part of it, and each job has its effect once.
+//! Idle peers steal jobs from one peer's long queue, and each job takes effect once.
 //!
-//! The work is to write corrupt copies anew, at a peer all of whose copies rotted. How fast each peer does such jobs is limited
-//! alike, so that the processors of one machine do not say what five machines would do.
+//! The scenario corrupts every replica on one peer, which creates a repair job per block. All peers
+//! have the same repair rate limit, so the timing reflects five machines and not this one's CPUs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,42 +20,39 @@ use super::wait::{PATIENCE, Watch, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Jobs: one for each object, which is one block in a segment.
+/// Jobs in a quick run and in a full run. Each object is one block in a segment.
 const JOBS: [u32; 2] = [600, 10_000];
 
-/// Bytes of each.
 const BYTES: u64 = 66_000;
 
-/// Peers, each of which holds every block: any of them can do any job.
+/// Every peer holds every block, so any peer can run any job.
 const PEERS: usize = 5;
 
-/// What a peer copies a second: all peers together less than one of them reads to find what rotted, 16 MiB.
+/// Repair bytes per second per peer. The total stays below the 16 MiB/s at which a scrub reads.
 const RATE: [u64; 2] = [1 << 18, 2 << 20];
 
-/// How much slower one peer is in one of the runs.
+/// Slowdown of one peer in [`Run::OneSlow`].
 const SLOWER: u64 = 10;
 
-/// Who has all the work, and who is slow in one of the runs.
+/// The peer that owns all jobs.
 const VICTIM: &str = "a1";
 const SLOW: &str = "a3";
 
-/// Uploads at a time.
 const AT_A_TIME: usize = 16;
 
-/// How the work is done.
+/// The conditions under which the queue is drained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Run {
-    /// Nobody takes work from others, or does any in the background.
+    /// Work stealing is off, and the other peers do no background repair.
     Alone,
-    /// As usual.
+    /// Work stealing is on.
     Together,
-    /// As usual, and a thief and the victim are killed on the way.
+    /// A thief and the victim are killed partway through.
     Killed,
-    /// As usual, with one peer slower than the rest.
+    /// One peer is slower than the rest.
     OneSlow,
 }
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--log", "info,node::store=debug"].map(ToOwned::to_owned).to_vec();
     let replicas = u8::try_from(PEERS)?;
@@ -64,14 +61,14 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let jobs = scaled(JOBS[0], JOBS[1]);
     store(ctx, &stage, jobs).await?;
     if !is_full() {
-        // How long it takes is of no interest here.
+        // A quick run checks only correctness.
         work_off(ctx, &mut stage, Run::Killed).await?;
         return Ok(());
     }
     let bytes = f64::from(jobs) * BYTES as f64;
     let rate = scaled(RATE[0], RATE[1]) as f64;
     let mut alone = Duration::ZERO;
-    // What is lost with a peer depends on the moment.
+    // Repeat the crash, because the state that it loses depends on timing.
     for run in [Run::Alone, Run::Together, Run::Killed, Run::Killed, Run::Killed, Run::OneSlow] {
         let took = work_off(ctx, &mut stage, run).await.with_context(|| format!("{run:?}"))?;
         if run == Run::Alone {
@@ -89,12 +86,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Damages all copies of the victim, has it find them, and returns how long it takes until all are whole.
+/// Corrupts all of the victim's replicas, starts a scrub, and returns the time until all are
+/// repaired.
 async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Duration> {
     let names = stage.names();
     for name in &names {
         let rate = match run {
-            // Comparisons find what is damaged too, in a while, and others would see to it although they take no work.
+            // Otherwise anti-entropy would let the other peers repair blocks without stealing.
             Run::Alone if name != VICTIM => 1,
             Run::OneSlow if name == SLOW => scaled(RATE[0], RATE[1]) / SLOWER,
             Run::Alone | Run::Together | Run::Killed | Run::OneSlow => scaled(RATE[0], RATE[1]),
@@ -106,7 +104,8 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
     let log = stage.node(VICTIM)?.log.clone();
     let logged = std::fs::metadata(&log)?.len();
     stage.net().restart_all(&names.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-    // What peers compare after a start would find what is damaged too, and have it copied by others than the victim.
+    // Let the startup anti-entropy round finish, or it would repair blocks outside the victim's
+    // queue.
     for url in stage.urls() {
         until(PATIENCE, async || {
             let status = ctx.http.get(&format!("{url}/api/v1/repair?own=true")).await?;
@@ -118,18 +117,18 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
         })
         .await?;
     }
-    // Under a running daemon, which has the files open.
+    // The daemon is running and has these files open.
     let damaged = damage_all(stage)?;
 
     let url = stage.url(VICTIM)?;
-    // As long as it would take alone, and some.
+    // The time that the victim would need without help.
     let alone = Duration::from_secs(damaged.len() as u64 * BYTES / scaled(RATE[0], RATE[1]));
     let watch = Watch::start();
     shoal(&stage.files()?, &[&url], &["scrub", "start"]).await?.expect(0)?;
     until(alone + PATIENCE, async || {
-        // By the scrub, or by the moving of what lies in segments with much that is dead.
+        // Either the scrub or segment compaction detects the corruption.
         let found = ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
-        // More, where some were found and mended while the others were being damaged.
+        // The count is higher if some blocks were repaired before all had been corrupted.
         ensure!(found >= damaged.len() as u64, "{found} of {} found", damaged.len());
         Ok(())
     })
@@ -158,7 +157,7 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
     Ok(took)
 }
 
-/// Kills a peer that took work, and then the one that it took it from, with work left to be done; starts both again.
+/// Kills a thief and then the victim while jobs remain, and restarts both.
 async fn kill_both(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let victim = stage.url(VICTIM)?;
     let mut thief = String::new();
@@ -185,7 +184,7 @@ async fn kill_both(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Stores one object for each job, and returns when every peer holds all of them.
+/// Stores one object per job and waits until every peer holds all of them.
 async fn store(ctx: &Ctx, stage: &Stage, jobs: u32) -> anyhow::Result<()> {
     let urls = stage.urls();
     stream::iter((0..jobs).zip(urls.iter().cycle()))
@@ -196,7 +195,7 @@ async fn store(ctx: &Ctx, stage: &Stage, jobs: u32) -> anyhow::Result<()> {
         .buffer_unordered(AT_A_TIME)
         .try_collect::<()>()
         .await?;
-    // Late copies come after the acknowledgement.
+    // Some replicas finish after the acknowledgement.
     until(PATIENCE, async || {
         for url in &urls {
             let held = ctx.http.metric(url, "shoal_store_blocks").await?;
@@ -208,8 +207,8 @@ async fn store(ctx: &Ctx, stage: &Stage, jobs: u32) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Damages the blocks of the victim, and returns those that are damaged then: one that was being moved out of a file with much that is dead
-/// is whole where it lies now.
+/// Corrupts the victim's blocks and returns those that are still corrupt. Compaction may have moved
+/// an intact copy of some in the meantime.
 fn damage_all(stage: &Stage) -> anyhow::Result<BTreeMap<Cid, Record>> {
     let data_dir = &stage.node(VICTIM)?.data_dir;
     for (number, record) in records(data_dir)?.values().enumerate() {
@@ -220,8 +219,8 @@ fn damage_all(stage: &Stage) -> anyhow::Result<BTreeMap<Cid, Record>> {
     Ok(damaged)
 }
 
-/// Fails if a log tells that a copy was written anew more than once. Of some it tells nothing: healing may have come first, which finds
-/// that a peer lacks them.
+/// Fails if the log shows a replica being rewritten twice. A replica may be missing from the log,
+/// because anti-entropy can restore it first.
 fn once_each(log: &[u8]) -> anyhow::Result<()> {
     let log = String::from_utf8_lossy(log);
     let mut written: BTreeMap<&str, usize> = BTreeMap::new();

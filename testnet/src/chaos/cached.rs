@@ -1,4 +1,4 @@
-//! What was read lately is read again from memory, within its bound, and one large download does not displace it.
+//! Repeated reads hit the block cache, which stays within its limit and survives a large download.
 
 use anyhow::{Context, ensure};
 
@@ -7,22 +7,19 @@ use super::wait::{PATIENCE, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Memory of each peer for what was read.
+/// Cache size per peer.
 const CACHE: &str = "8MiB";
-/// The same in bytes.
 const CACHE_BYTES: u64 = 8 << 20;
 
-/// An object that fits, of five blocks and a root.
+/// Fits in the cache: five leaves and a root.
 const OBJECT: Content = Content { seed: 51, size: 5 << 20 };
-/// Its blocks.
 const OBJECT_BLOCKS: u64 = 6;
 
-/// One that does not by far.
+/// Eight times the size of the cache.
 const LARGE: Content = Content { seed: 52, size: 64 << 20 };
-/// Its blocks.
 const LARGE_BLOCKS: u64 = 65;
 
-/// What a peer tells of its reads.
+/// A peer's read counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Told {
     asked: u64,
@@ -31,14 +28,14 @@ struct Told {
     misses: u64,
 }
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--cache", CACHE].map(str::to_owned).to_vec();
     let stage = ctx.stage(&UpOptions { nodes: vec![3], flags, ..UpOptions::default() }).await?;
     let (gateway, url) = (stage.url("a0")?, stage.url("a1")?);
     let cid = ctx.http.upload(&gateway, OBJECT).await?.cid;
     let large = ctx.http.upload(&gateway, LARGE).await?.cid;
-    // Late copies come after the acknowledgement, and a root that is asked for by its CID has to be held.
+    // Wait for the replicas that finish after the acknowledgement. A read by CID needs the root to
+    // be stored.
     until(PATIENCE, async || {
         let held = ctx.http.metric(&url, "shoal_store_blocks").await?;
         ensure!(held == OBJECT_BLOCKS + LARGE_BLOCKS, "a1 holds {held} blocks");
@@ -68,7 +65,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns what a peer tells, which holds no more than it may.
+/// Reads a peer's counters, and checks that its cache is within the limit.
 async fn told(ctx: &Ctx, url: &str) -> anyhow::Result<Told> {
     let metric = async |name: &str| ctx.http.metric(url, &format!("shoal_{name}")).await;
     let held = metric("cache_held_bytes").await?;

@@ -1,5 +1,6 @@
-//! Two clusters: what one publishes the other finds and fetches, whoever is killed; what is private nobody outside ever sees; and
-//! what was withdrawn is gone.
+//! One cluster finds and downloads what another publishes, while peers are killed.
+//!
+//! Private objects are never visible to the other cluster, and unpublished objects disappear.
 
 use anyhow::{Context, ensure};
 use protocol::Cid;
@@ -13,19 +14,18 @@ use super::wait::{PATIENCE, Watch, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Bytes of the public file: leaves enough that several peers give some.
+/// Large enough that several peers serve leaves.
 const SIZE: u64 = (24 << 20) + 7;
 
-/// Objects that are published together.
+/// Objects published in bulk.
 const MANY: u32 = 200;
 
-/// Those of them that stay public.
+/// How many of those stay public.
 const STAY: u32 = 100;
 
-/// Within how many seconds what is published is wanted to be found everywhere.
+/// Target, in seconds, for a published object to become searchable everywhere.
 const SOON: u32 = 10;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { clusters: 2, nodes: vec![5, 3], ..UpOptions::default() };
     let mut stage = ctx.stage(&options).await?;
@@ -55,7 +55,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ));
     unseen(ctx, &stage, private).await.context("private content")?;
 
-    // Its gateway is killed: the others of its cluster give it.
+    // With the gateway killed, the other peers of its cluster serve the content.
     stage.net().kill("a0")?;
     ctx.http.check(&others[1], &public.to_string(), content).await?;
     let range = ctx.http.request(Method::GET, &content_url(&others[2], public));
@@ -63,12 +63,12 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ensure!(part.body == content.slice(1_048_570, 1_048_591), "another range");
     by_command(ctx, &stage, &others[0], public, content).await.context("the command line")?;
 
-    // Many come, and go again, while one of those that know of them is away.
+    // Publish and unpublish many objects while a peer of the other cluster is offline.
     let a1 = stage.url("a1")?;
     stage.net().kill("b2")?;
     for number in 0..MANY {
         let small = Content { seed: 1_000 + number, size: 100 };
-        // What only begins like another folder is not withdrawn with it.
+        // Unpublishing `west` must not affect `west coast`.
         let folder = if number < STAY { "west coast" } else { "west" };
         put(ctx, &a1, &format!("many/{folder}/buoy {number:03}"), small, "?public=true").await?;
     }
@@ -84,7 +84,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         ask(gone).await.answered()?.expect_problem(404, "not_found")?;
     }
 
-    // The other cluster is gone for good: what is known of it stays, also across a start.
+    // The catalog of a permanently lost cluster stays searchable, even after a restart.
     for name in ["a1", "a2", "a3", "a4"] {
         stage.net().kill(name)?;
     }
@@ -120,7 +120,7 @@ pub(super) async fn search(ctx: &Ctx, url: &str, query: &str) -> anyhow::Result<
     ask(request.query(&[("q", query)])).await.done()?.document()
 }
 
-/// Waits until a query finds one object, of this key.
+/// Waits until a query has exactly one hit, with this key.
 pub(super) async fn found_one(ctx: &Ctx, url: &str, query: &str, key: &str) -> anyhow::Result<Hit> {
     let mut one = None;
     until(PATIENCE, async || {
@@ -134,7 +134,7 @@ pub(super) async fn found_one(ctx: &Ctx, url: &str, query: &str, key: &str) -> a
     one.context("the search hit is missing")
 }
 
-/// Waits until a query finds so many objects.
+/// Waits until a query has exactly `wanted` hits.
 pub(super) async fn counts(ctx: &Ctx, url: &str, query: &str, wanted: u64) -> anyhow::Result<()> {
     until(PATIENCE, async || {
         let found = search(ctx, url, query).await?;
@@ -155,7 +155,7 @@ pub(super) async fn cluster(ctx: &Ctx, url: &str, name: &str) -> anyhow::Result<
         .context("the cluster is unknown")
 }
 
-/// Checks that nobody of the other cluster sees anything of what is private.
+/// Checks that no peer of the other cluster can find, count or read the private object.
 async fn unseen(ctx: &Ctx, stage: &Stage, private: Cid) -> anyhow::Result<()> {
     for name in ["b0", "b1", "b2"] {
         let url = stage.url(name)?;
@@ -175,7 +175,7 @@ async fn unseen(ctx: &Ctx, stage: &Stage, private: Cid) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What people type and read.
+/// Searches and downloads through the CLI.
 async fn by_command(
     ctx: &Ctx,
     stage: &Stage,

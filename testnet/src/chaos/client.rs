@@ -1,4 +1,4 @@
-//! Our programs as a user runs them: arguments in; exit status, output and errors out.
+//! Runs `shoal` and `shoald` as child processes and captures their exit status and output.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -10,22 +10,20 @@ use tokio::process::{Child, Command};
 use super::wait::within;
 use crate::harness::{program, tokens};
 
-/// How long one command may take: the largest vector on a slow disk.
+/// Long enough to upload the largest test vector on a slow disk.
 const COMMAND_PATIENCE: Duration = Duration::from_secs(300);
 
-/// How a command ended.
+/// The result of a finished command.
 #[derive(Clone, Debug)]
 pub(super) struct Ended {
-    /// Its exit status, `None` when a signal ended it.
+    /// `None` if a signal ended the process.
     pub(super) status: Option<i32>,
-    /// What it wrote to standard output.
     pub(super) out: String,
-    /// What it wrote to standard error.
     pub(super) err: String,
 }
 
 impl Ended {
-    /// Fails unless the command ended with this status.
+    /// Fails unless the command exited with this status.
     pub(super) fn expect(self, status: i32) -> anyhow::Result<Self> {
         let found = self.status;
         ensure!(
@@ -36,7 +34,7 @@ impl Ended {
         Ok(self)
     }
 
-    /// Fails unless standard error is one line that holds each of these words.
+    /// Fails unless standard error is one line that contains all of `words`.
     pub(super) fn expect_one_line(self, words: &[&str]) -> anyhow::Result<Self> {
         let err = self.err.trim();
         ensure!(err.lines().count() == 1, "standard error is not one line: {err:?}");
@@ -52,10 +50,7 @@ impl Ended {
     }
 }
 
-/// Starts one of our programs in the folder `dir`, with all of its standard streams open.
-///
-/// # Errors
-/// It is not there or does not start.
+/// Starts a workspace binary in `dir`, with all standard streams piped.
 pub(super) fn start(name: &str, dir: &Path, arguments: &[&str]) -> anyhow::Result<Child> {
     let mut command = Command::new(program(name)?);
     for (variable, _) in std::env::vars_os() {
@@ -63,7 +58,7 @@ pub(super) fn start(name: &str, dir: &Path, arguments: &[&str]) -> anyhow::Resul
             command.env_remove(variable);
         }
     }
-    // Whoever is asked knows the administrator; the command line stays what a user types.
+    // Pass the admin token in the environment, so that the arguments are what a user would type.
     if let Some(token) = arguments.iter().find_map(|argument| tokens::of(argument)) {
         command.env("SHOAL_TOKEN", token);
     }
@@ -84,20 +79,14 @@ pub(super) fn start(name: &str, dir: &Path, arguments: &[&str]) -> anyhow::Resul
         .with_context(|| format!("cannot start {name}"))
 }
 
-/// Returns how a program ended, with its standard input closed.
-///
-/// # Errors
-/// It does not end.
+/// Closes a program's standard input and waits for it to exit.
 pub(super) async fn end(child: Child) -> anyhow::Result<Ended> {
     let output = within(COMMAND_PATIENCE, "a command", child.wait_with_output()).await??;
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     Ok(Ended { status: output.status.code(), out: text(output.stdout), err: text(output.stderr) })
 }
 
-/// Runs `shoal` in the folder `dir` against the peers at `urls`.
-///
-/// # Errors
-/// It cannot be run, or does not end.
+/// Runs `shoal` in `dir` against the peers at `urls`.
 pub(super) async fn shoal(dir: &Path, urls: &[&str], arguments: &[&str]) -> anyhow::Result<Ended> {
     let mut all = Vec::new();
     for url in urls {
@@ -107,10 +96,7 @@ pub(super) async fn shoal(dir: &Path, urls: &[&str], arguments: &[&str]) -> anyh
     end(start("shoal", dir, &all)?).await
 }
 
-/// Runs `shoald` until it ends by itself.
-///
-/// # Errors
-/// It cannot be run, or does not end.
+/// Runs `shoald` until it exits on its own.
 pub(super) async fn shoald(dir: &Path, arguments: &[&str]) -> anyhow::Result<Ended> {
     end(start("shoald", dir, arguments)?).await
 }

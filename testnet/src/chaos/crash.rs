@@ -1,4 +1,5 @@
-//! Killed peers: clients are told, and what was acknowledged is there.
+//! Kills peers during and after uploads. Interrupted clients get an error, and no acknowledged
+//! write is lost.
 
 use std::path::Path;
 
@@ -12,22 +13,20 @@ use super::wait::{PATIENCE, until, within};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Bytes of an upload that is cut off: far more than pass before the kill.
+/// Large enough that the upload is still running when the peer is killed.
 const LARGE: Content = Content { seed: 1, size: 256 << 20 };
 
-/// Bytes of each object that is acknowledged.
 const OBJECT_BYTES: u64 = (6 << 20) + 1;
 
-/// Bytes of blocks that a peer has stored when an upload through it is well under way.
+/// An upload counts as in progress once the peer has stored this much.
 const UNDER_WAY_BYTES: u64 = 4 << 20;
 
-/// An object that was acknowledged.
+/// An acknowledged object.
 struct Kept {
     cid: String,
     content: Content,
 }
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     pipe_into_killed_peer(ctx, &mut stage).await.context("killed during an upload from a pipe")?;
@@ -40,7 +39,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     kill_everybody(ctx, &mut stage, &mut kept).await.context("all killed at once")
 }
 
-/// Kills a peer once some bytes of an upload through it are on its disk.
+/// Kills a peer while an upload through it is in progress.
 async fn kill_under_way(
     ctx: &Ctx,
     stage: &mut Stage,
@@ -70,7 +69,7 @@ fn ensure_only(folder: &Path, name: Option<&str>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A pipe gives its bytes once, so nothing but a clear error can come of it.
+/// A pipe cannot be replayed, so the client must fail with a clear error.
 async fn pipe_into_killed_peer(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let (folder, url) = (stage.files()?, stage.url("a0")?);
     let mut child = start("shoal", &folder, &["--endpoint", &url, "upload", "-"])?;
@@ -91,7 +90,7 @@ async fn file_into_killed_peer(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<(
     write(&folder.join("large"), LARGE)?;
     let (first, second) = (stage.url("a0")?, stage.url("a1")?);
 
-    // The only endpoint dies: a clear error, and a second try through another one succeeds.
+    // The only endpoint dies. The client reports it, and a retry through another endpoint succeeds.
     let child = start("shoal", &folder, &["--endpoint", &first, "upload", "large"])?;
     kill_under_way(ctx, stage, "a0", 0).await?;
     is_told(end(child).await?, &first)?;
@@ -101,7 +100,7 @@ async fn file_into_killed_peer(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<(
     ctx.http.delete(&second, retried.cid()?).await?;
     stage.net().restart("a0").await?;
 
-    // One of two endpoints dies: the client goes on with the other by itself.
+    // One of two endpoints dies, and the client fails over to the other.
     let before = ctx.http.metric(&first, "shoal_store_block_bytes_total").await?;
     let named = ["--endpoint", &first, "--endpoint", &second, "upload", "large"];
     let child = start("shoal", &folder, &named)?;
@@ -112,7 +111,7 @@ async fn file_into_killed_peer(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<(
     stage.net().restart("a0").await
 }
 
-/// Stores an object; the answer is the acknowledgement.
+/// Uploads an object and records it as acknowledged.
 async fn keep(ctx: &Ctx, stage: &Stage, through: &str, kept: &mut Vec<Kept>) -> anyhow::Result<()> {
     let seed = u32::try_from(100 + kept.len())?;
     let content = Content { seed, size: OBJECT_BYTES };
@@ -140,7 +139,7 @@ async fn kill_after_acknowledgement(
     let names = stage.names();
     let at = names.iter().position(|name| name == victim).context("the victim has no name")?;
     let next = names.get(at + 1).or(names.first()).context("too few peers")?.clone();
-    // Once as the peer that acknowledged, once as another one.
+    // The victim is first the gateway of the upload, then a different peer.
     for through in [victim, &next] {
         keep(ctx, stage, through, kept).await?;
         stage.net().kill(victim)?;

@@ -1,4 +1,4 @@
-//! More uploads at a time than there is memory for a part of each.
+//! Concurrent uploads make progress even if the memory budget cannot hold a chunk for each.
 
 use std::sync::Arc;
 
@@ -13,13 +13,11 @@ use super::stage::Ctx;
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Uploads at a time: more than a peer holds chunks, fewer than it admits.
+/// More than the chunks that a peer can buffer, but within its admission limit.
 const UPLOADS: usize = 110;
 
-/// Bytes of each.
 const OBJECT_BYTES: u64 = 3 * CHUNK_BYTES as u64 + 7;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let stage = ctx.stage(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
     let url = stage.url("a0")?;
@@ -27,7 +25,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         seed: u32::try_from(number).unwrap_or_default(),
         size: OBJECT_BYTES,
     };
-    // In step, so that all of them come to each chunk before any is through.
+    // Keep the uploads in lockstep, so that all need a chunk buffer at the same time.
     let step = Arc::new(Barrier::new(UPLOADS));
     let upload = async |number: usize| {
         let step = Arc::clone(&step);

@@ -1,5 +1,7 @@
-//! Content that a client cut itself is counted: a node that says something else of what is below it gets no name and no pin, and
-//! the size of a directory is that of its blocks.
+//! The daemon verifies the sizes in a DAG that the client built.
+//!
+//! A node that misstates the size of its children cannot be named or pinned. The size of a
+//! directory is computed from its blocks.
 
 use anyhow::{Context, ensure};
 use protocol::api::Problem;
@@ -10,11 +12,10 @@ use super::ask::send;
 use super::requests::object_url;
 use super::users::{Asker, begin, naming};
 
-/// A file and a directory, in UnixFS.
+/// UnixFS node types.
 const NODE_FILE: u8 = 2;
 const NODE_DIRECTORY: u8 = 1;
 
-/// See the module.
 pub(super) async fn run(urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> {
     let upload = begin(ann, &urls[0]).await?;
     let store = async |url: &str, cid: Cid, bytes: Vec<u8>| {
@@ -43,7 +44,7 @@ pub(super) async fn run(urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> 
         ensure!(told.detail.contains(&cid.to_string()), "{} does not name the block", told.detail);
     }
     let (file, whole, file_node) = make([40_000, 300_000]).await?;
-    // The size of a directory is that of its blocks, in every place where they stand, whatever its links say.
+    // A directory's size counts each block once per reference, and ignores the sizes in its links.
     let folder = node(NODE_DIRECTORY, &[(file, "a", 1), (file, "b", 1), (cids[0], "c", 1)]);
     let folder_node = folder.len() as u64;
     let folder = store(&urls[2], Cid::of(Codec::DagPb, &folder), folder).await?;
@@ -65,7 +66,7 @@ pub(super) async fn run(urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Begins another upload, as one is one content, and ends the first.
+/// Replaces the upload `first` with a new one, because an upload can commit only one root.
 async fn begin_again(ann: &Asker<'_>, urls: &[String], first: &str) -> anyhow::Result<String> {
     let next = begin(ann, &urls[1]).await?;
     let ended = ann.request(Method::DELETE, &format!("{}/api/v1/uploads/{first}", urls[2]));
@@ -73,7 +74,8 @@ async fn begin_again(ann: &Asker<'_>, urls: &[String], first: &str) -> anyhow::R
     Ok(next)
 }
 
-/// Returns a dag-pb node of links with their names and, for a file, the bytes that it says are below them.
+/// Encodes a dag-pb node. Each link has a name and, in a file, the size that it claims for its
+/// child.
 fn node(kind: u8, links: &[(Cid, &str, u64)]) -> Vec<u8> {
     let number = |mut value: u64, out: &mut Vec<u8>| {
         while value >= 0x80 {

@@ -1,4 +1,4 @@
-//! Copies that others hold are dropped, and never the last ones.
+//! Surplus replicas are deleted after peers join, and no block is lost if a holder dies meanwhile.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,28 +12,25 @@ use super::wait::until;
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// How long a peer has to be away before others take its place, and what is dropped at least after a join.
+/// The offline timeout, which is also the minimum delay before a surplus replica is deleted.
 const AWAY: &str = "3s";
 
-/// How long moving may take: it waits for what differs to last, and tries again later each time.
+/// Rebalancing waits for differences to persist, and backs off between attempts.
 const MOVE_PATIENCE: Duration = Duration::from_secs(240);
 
-/// Objects of one block each.
+/// Each object is one block.
 const OBJECTS: u32 = 400;
 
-/// Their sizes: in the index and in segments.
+/// Covers both blocks stored in the index and blocks stored in segments.
 const SIZES: [u64; 4] = [700, 20_000, 70_000, 200_000];
 
-/// Copies that every block should have.
 const REPLICAS: u64 = 3;
 
-/// Requests at a time.
 const AT_A_TIME: usize = 8;
 
-/// An object and its name.
+/// A root CID and its content.
 type Kept = (String, Content);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--away", AWAY].map(ToOwned::to_owned).to_vec();
     let options = UpOptions { nodes: vec![3], flags: flags.clone(), ..UpOptions::default() };
@@ -42,7 +39,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let wanted = REPLICAS * kept.len() as u64;
     settled(ctx, &mut stage, (wanted, kept.len() as u64)).await.context("stored")?;
 
-    // Five where three were: two fifths of what each held belongs to others.
+    // Growing from three peers to five reassigns two fifths of each peer's blocks.
     for _ in 0..2 {
         stage.net().add(None, &flags).await?;
     }
@@ -57,7 +54,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         kept.len()
     ));
 
-    // One more, and an old holder dies while blocks move.
+    // Add a sixth peer, and kill an old holder while blocks are moving.
     let (name, held_before) = ("a1", total(ctx, &mut stage).await?);
     stage.net().add(None, &flags).await?;
     until(MOVE_PATIENCE, async || {
@@ -77,7 +74,6 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Stores objects through all peers in turn.
 async fn store(ctx: &Ctx, stage: &Stage) -> anyhow::Result<Vec<Kept>> {
     let urls = stage.urls();
     let uploads = (0..OBJECTS).zip(urls.iter().cycle()).zip(SIZES.iter().cycle());
@@ -91,7 +87,7 @@ async fn store(ctx: &Ctx, stage: &Stage) -> anyhow::Result<Vec<Kept>> {
         .await
 }
 
-/// Reads all objects through every peer that runs.
+/// Verifies all objects through every running peer.
 async fn read(ctx: &Ctx, stage: &mut Stage, kept: &[Kept]) -> anyhow::Result<()> {
     for name in running_names(stage.net()) {
         let url = stage.url(&name)?;
@@ -105,7 +101,7 @@ async fn read(ctx: &Ctx, stage: &mut Stage, kept: &[Kept]) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Waits until there are exactly so many copies, every peer has some of them, and none more than so many.
+/// Waits until there are exactly `wanted` replicas and each peer holds between 1 and `most`.
 async fn settled(
     ctx: &Ctx,
     stage: &mut Stage,
@@ -121,12 +117,11 @@ async fn settled(
     .await
 }
 
-/// Returns the blocks that all peers hold together.
 async fn total(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<u64> {
     Ok(held(ctx, stage).await?.values().sum())
 }
 
-/// Returns how many blocks each peer that runs holds.
+/// Returns the block count of each running peer.
 async fn held(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<BTreeMap<String, u64>> {
     each(ctx, stage, "shoal_store_blocks").await
 }

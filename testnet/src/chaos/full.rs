@@ -1,4 +1,4 @@
-//! A peer without room: it says so, goes on reading, and takes bytes again when some were freed.
+//! A full peer rejects writes with a clear error, keeps serving reads, and reuses freed space.
 
 use anyhow::{Context, bail, ensure};
 
@@ -11,19 +11,16 @@ use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::{Http, HttpError};
 
-/// Bytes that the peer offers to hold.
 const CAPACITY_BYTES: u64 = 64 << 20;
 
-/// What fits once, and not twice.
+/// One object of this size fits, but two do not.
 const HALF_BYTES: u64 = 40 << 20;
 
-/// Times that space is freed and taken again: many times the capacity in all.
+/// Enough rounds to write several times the capacity.
 const ROUNDS: u32 = 6;
 
-/// Bytes of the small device.
 const DEVICE_BYTES: u64 = 320 << 20;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     by_capacity(ctx).await.context("by its capacity")?;
     match Tmpfs::mount(ctx.folder()?, DEVICE_BYTES) {
@@ -36,13 +33,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 fn options(flags: &[&str]) -> UpOptions {
-    // What is deleted goes at once: this is about its space.
+    // A short grace period frees deleted content promptly.
     let flags = flags.iter().chain(&["--grace", "1s"]);
     let flags = flags.map(|flag| (*flag).to_owned()).collect();
     UpOptions { nodes: vec![1], replicas: 1, flags, ..UpOptions::default() }
 }
 
-/// Fails unless an upload was refused for want of room, with a reason.
+/// Fails unless the upload is rejected with status 507 and a clear reason.
 async fn must_be_refused(http: &Http, url: &str, content: Content) -> anyhow::Result<()> {
     match http.upload(url, content).await {
         Err(HttpError::Problem(problem)) => {
@@ -55,7 +52,7 @@ async fn must_be_refused(http: &Http, url: &str, content: Content) -> anyhow::Re
     }
 }
 
-/// The same through the command line, with a file.
+/// Checks that the CLI reports the same error for a file upload.
 async fn client_must_be_told(stage: &Stage, url: &str, content: Content) -> anyhow::Result<()> {
     let folder = stage.files()?;
     write(&folder.join("large"), content)?;
@@ -64,7 +61,7 @@ async fn client_must_be_told(stage: &Stage, url: &str, content: Content) -> anyh
     Ok(())
 }
 
-/// Waits until the peer holds exactly so many blocks.
+/// Waits until the peer holds exactly `blocks` blocks.
 async fn holds(http: &Http, url: &str, blocks: u64) -> anyhow::Result<()> {
     until(PATIENCE, async || {
         let found = http.metric(url, "shoal_store_blocks").await?;
@@ -96,7 +93,7 @@ async fn by_capacity(ctx: &Ctx) -> anyhow::Result<()> {
         };
         turn.await.with_context(|| format!("round {round}"))?;
     }
-    // Far larger than what the peer takes in before it answers.
+    // Far more than the peer reads before it responds.
     client_must_be_told(&stage, &url, Content { seed: 2, size: 5 * CAPACITY_BYTES }).await?;
     holds(http, &url, blocks).await?;
     let used = http.metric(&url, "shoal_store_used_bytes").await?;
@@ -128,7 +125,7 @@ async fn by_device(ctx: &Ctx, device: &Tmpfs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Uploads once there is room again; a peer may look at its device from time to time only.
+/// Retries an upload until it succeeds, because a peer checks free disk space only periodically.
 async fn until_taken(http: &Http, url: &str, content: Content) -> anyhow::Result<String> {
     let mut taken = None;
     until(PATIENCE, async || {

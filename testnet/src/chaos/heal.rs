@@ -1,4 +1,4 @@
-//! Copies that are lost for good come back by themselves; a short absence moves nothing.
+//! Permanently lost replicas are restored automatically, and a brief outage moves no data.
 
 use std::time::Duration;
 
@@ -13,39 +13,35 @@ use super::wait::{PATIENCE, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// How long a peer has to be away before others take its place. Differences then wait as long before they are repaired. Shorter, and those that
-/// are healthy seem dead while other scenarios take the processors.
+/// The offline timeout, which is also the delay before a difference is repaired. With a shorter
+/// one, healthy peers appear dead when other scenarios load the CPUs.
 const AWAY: &str = "6s";
 
-/// How long repair may take: it waits twice as long as [`AWAY`], and then copies some tens of megabytes. Rounds that do not come to their end,
-/// since somebody seems dead, are up to a minute apart.
+/// Repair waits for twice [`AWAY`] and then copies tens of megabytes. Rounds that are interrupted
+/// by a peer appearing dead are retried up to a minute later.
 pub(super) const HEAL_PATIENCE: Duration = Duration::from_secs(300);
 
-/// Objects, in everyday runs and in full ones.
+/// Objects in a quick run and in a full run.
 const OBJECTS: (u32, u32) = (240, 1600);
 
-/// Their sizes: in the index and in segments, one block and several.
+/// Covers blocks in the index, blocks in segments, and multi-block objects.
 const SIZES: [u64; 8] = [700, 5_000, 20_000, 70_000, 200_000, 900, 40_000, 1_300_000];
 
-/// Bytes of a chunk.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// Copies that every block should have.
 const REPLICAS: u64 = 3;
 
-/// Requests at a time.
 const AT_A_TIME: usize = 8;
 
-/// An object and its name.
+/// A root CID and its content.
 type Kept = (String, Content);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     lost_for_good(ctx).await.context("permanently lost peers")?;
     back_soon(ctx).await.context("a brief outage")
 }
 
-/// Of five peers two are lost, one after the other, and the second comes back with an empty disk.
+/// Loses two of five peers in turn. The second returns with an empty disk.
 async fn lost_for_good(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--away", AWAY].map(ToOwned::to_owned).to_vec();
     let mut stage = ctx.stage(&UpOptions { flags, ..UpOptions::default() }).await?;
@@ -78,7 +74,7 @@ async fn lost_for_good(ctx: &Ctx) -> anyhow::Result<()> {
     let took = until(HEAL_PATIENCE, async || {
         ensure_healed(ctx, &mut stage, wanted).await?;
         held = ctx.http.metric(&url, "shoal_store_blocks").await?;
-        // Of four peers each should hold three quarters of all blocks.
+        // With four peers, each should hold about three quarters of the blocks.
         ensure!(held >= wanted / REPLICAS / 2, "the peer holds {held} blocks");
         Ok(())
     });
@@ -88,7 +84,7 @@ async fn lost_for_good(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A peer is killed and comes back within the time that is usual: nothing is copied for it.
+/// A peer that restarts within the default offline timeout causes no copying.
 async fn back_soon(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     let kept = store(ctx, &stage, OBJECTS.0 / 4).await?;
@@ -98,11 +94,11 @@ async fn back_soon(ctx: &Ctx) -> anyhow::Result<()> {
     let before = total(ctx, &mut stage).await?;
     let rounds = compared(ctx, &stage, name).await?;
     stage.net().kill(name)?;
-    // What was written while the peers had just found each other may have been repaired before.
+    // Writes made just after the cluster formed may already have needed repair.
     let copied_before = repaired(ctx, &mut stage).await?;
     stage.net().restart(name).await?;
     until(PATIENCE, async || {
-        // All others have compared themselves with it since.
+        // Wait until every other peer has run an anti-entropy round since the restart.
         let now = compared(ctx, &stage, name).await?;
         let has_rest = now.iter().zip(&rounds).all(|(now, before)| now > before);
         ensure!(has_rest, "rounds: {now:?} after {rounds:?}");
@@ -117,7 +113,6 @@ async fn back_soon(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Stores objects through all peers in turn.
 async fn store(ctx: &Ctx, stage: &Stage, count: u32) -> anyhow::Result<Vec<Kept>> {
     let urls = stage.urls();
     let uploads = (0..count).zip(urls.iter().cycle()).zip(SIZES.iter().cycle());
@@ -132,7 +127,7 @@ async fn store(ctx: &Ctx, stage: &Stage, count: u32) -> anyhow::Result<Vec<Kept>
         .await
 }
 
-/// Reads all objects through one peer.
+/// Verifies all objects through one peer.
 async fn read(ctx: &Ctx, url: &str, kept: &[Kept]) -> anyhow::Result<()> {
     stream::iter(kept)
         .map(async |(cid, content)| {
@@ -143,7 +138,7 @@ async fn read(ctx: &Ctx, url: &str, kept: &[Kept]) -> anyhow::Result<()> {
         .await
 }
 
-/// Returns the blocks of a file: its chunks, and what links them if there are several.
+/// Returns a file's block count: its chunks, plus a root if there are several.
 fn blocks_of(size: u64) -> u64 {
     match size.div_ceil(CHUNK_BYTES) {
         0 | 1 => 1,
@@ -151,7 +146,7 @@ fn blocks_of(size: u64) -> u64 {
     }
 }
 
-/// Waits until the peers that run have so many copies, and none of them knows of any that lacks.
+/// Waits until the running peers hold `wanted` replicas and report none missing.
 async fn healed(ctx: &Ctx, stage: &mut Stage, wanted: u64) -> anyhow::Result<Duration> {
     until(HEAL_PATIENCE, async || ensure_healed(ctx, stage, wanted).await).await
 }
@@ -168,12 +163,12 @@ async fn ensure_healed(ctx: &Ctx, stage: &mut Stage, wanted: u64) -> anyhow::Res
     Ok(())
 }
 
-/// Returns the blocks that all peers that run hold together.
+/// Returns the total block count of the running peers.
 async fn total(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<u64> {
     sum(ctx, stage, "shoal_store_blocks").await
 }
 
-/// Returns the blocks that they copied to each other to repair something.
+/// Returns the number of blocks that the running peers have copied for repair.
 async fn repaired(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<u64> {
     sum(ctx, stage, "shoal_repair_blocks_total").await
 }
@@ -186,7 +181,7 @@ async fn sum(ctx: &Ctx, stage: &mut Stage, metric: &str) -> anyhow::Result<u64> 
     Ok(sum)
 }
 
-/// Returns how often each peer but one has compared itself with the others.
+/// Returns the anti-entropy round count of every peer except `without`.
 async fn compared(ctx: &Ctx, stage: &Stage, without: &str) -> anyhow::Result<Vec<u64>> {
     let mut rounds = Vec::new();
     for name in stage.names().iter().filter(|name| *name != without) {

@@ -1,4 +1,4 @@
-//! Peers that join while clients store through them, and one that comes back with an empty disk.
+//! Uploads through peers that are still joining are fully replicated, and a wiped peer can rejoin.
 
 use std::time::Duration;
 
@@ -11,25 +11,22 @@ use super::wait::{PATIENCE, pause, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Peers that join, one after the other, beside those that founded the network.
+/// Peers added to the initial three, one at a time.
 const JOINS: usize = 3;
 
-/// Uploads through each newcomer from the moment it answers.
+/// Uploads through each new peer, starting as soon as it responds.
 const UPLOADS: usize = 20;
 
-/// Bytes of one: a block of its own.
 const OBJECT_BYTES: u64 = 3000;
 
-/// Tries of one upload: a newcomer refuses until it knows enough, and tells so.
+/// A new peer rejects uploads until it knows enough of the cluster.
 const TRIES_MAX: usize = 500;
 
-/// Pause before another try.
+/// Delay between attempts.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Copies that every block should have.
 const REPLICAS: u64 = 3;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
     let before = blocks(ctx, &stage).await?;
@@ -58,10 +55,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         stage.net().finish_add(&name).await?;
     }
     let wanted = before + REPLICAS * stored.len() as u64;
-    // Copies that are late come after the acknowledgement.
+    // Some replicas finish after the acknowledgement.
     until(PATIENCE, async || {
         let held = blocks(ctx, &stage).await?;
-        // More, where earlier ones were copied to those who joined later.
+        // There are more if early blocks were also copied to peers that joined later.
         ensure!(held >= wanted, "{held} copies instead of {wanted}");
         Ok(())
     })
@@ -74,7 +71,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     came_back_empty(ctx, &mut stage, &stored).await.context("a peer with an empty disk")
 }
 
-/// A peer loses its disk: it is another peer then, everything is still there, and the one it was can be removed.
+/// A wiped peer rejoins with a new ID and can read everything. Its old member can be removed.
 async fn came_back_empty(
     ctx: &Ctx,
     stage: &mut Stage,
@@ -95,7 +92,7 @@ async fn came_back_empty(
     Ok(())
 }
 
-/// Returns how many blocks all peers hold together.
+/// Returns the total block count of all peers.
 async fn blocks(ctx: &Ctx, stage: &Stage) -> anyhow::Result<u64> {
     let mut held = 0;
     for url in stage.urls() {

@@ -1,4 +1,6 @@
-//! The one that leads is killed again and again; then everybody is, at once.
+//! Kills the leader repeatedly under load, then all peers at once. No acknowledged write is lost.
+//!
+//! Also measures how soon writes resume, and checks readiness without a quorum.
 
 use std::time::Duration;
 
@@ -14,19 +16,17 @@ use super::views::leader;
 use super::wait::{PATIENCE, Watch, until};
 use crate::harness::UpOptions;
 
-/// How often whoever leads is killed, in everyday runs and in full ones.
+/// Leader kills in a quick run and in a full run.
 const KILLS: (usize, usize) = (6, 20);
 
-/// Clients that write and read meanwhile.
 const CLIENTS: u64 = 4;
 
-/// Within which time writes go on after the leader was killed, at the 99th percentile: a promise to users.
+/// The documented p99 target for writes to resume after the leader is killed.
 const BOUND: Duration = Duration::from_secs(3);
 
-/// How long a peer may take to say whether it is ready, on a busy machine.
+/// Time limit for a readiness check on a busy machine.
 const AT_ONCE: Duration = Duration::from_secs(10);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     let names = stage.names();
@@ -46,7 +46,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
             anyhow::Ok(watch.elapsed())
         });
         let times = try_join_all(acknowledged).await.with_context(|| format!("kill {kill}"))?;
-        // A client knows several peers, and asks another one when the first takes long.
+        // Use the fastest survivor, because a client fails over when a peer is slow.
         soonest.extend(times.iter().min());
         all_times.extend(times);
         stage.net().restart(&killed).await?;
@@ -58,7 +58,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     steady.ensure_none_wrong()?;
     steady.check_all(&urls).await.context("after the last kill")?;
     let high = percentile(&soonest, 99);
-    // Told, and no failure: how busy the machine is decides, too.
+    // Report a miss without failing, because the time also depends on machine load.
     if high > BOUND {
         ctx.note(format!("this exceeds the target of {} s", BOUND.as_secs()));
     }
@@ -70,7 +70,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     without_a_majority(ctx, &mut stage).await.context("peers without a majority")
 }
 
-/// Peers that cannot agree say so to whoever watches, at once, whether their leader is among them or not; and that they are back.
+/// Peers promptly report that they are not ready without a quorum, whether or not the leader
+/// survived. They become ready again when the quorum returns.
 async fn without_a_majority(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let leads = leader(stage.net()).await?;
     let names = stage.names();
@@ -91,7 +92,8 @@ async fn without_a_majority(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
                 .with_context(|| format!("without {gone:?}"))?;
             send(ctx.http.request(Method::GET, &format!("{url}/healthz"))).await?.expect(200)?;
         }
-        // One that starts where nobody leads was never in touch. It is waited for, and not until it is ready.
+        // A peer that starts without a quorum never hears from a leader. `restart` waits only until
+        // it serves HTTP.
         let (first, rest) = gone.split_first().context("no peer was killed")?;
         stage.net().kill_all(&left.iter().map(String::as_str).collect::<Vec<_>>())?;
         stage.net().restart(first).await.context("the first peer to restart")?;
@@ -110,7 +112,7 @@ async fn without_a_majority(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Asks a peer whether it is ready. It may not take long to say so.
+/// Requests `/readyz`, and fails if the response is slow.
 async fn ready(ctx: &Ctx, url: &str) -> anyhow::Result<Answer> {
     let watch = Watch::start();
     let answer = send(ctx.http.request(Method::GET, &format!("{url}/readyz"))).await?;
@@ -119,7 +121,7 @@ async fn ready(ctx: &Ctx, url: &str) -> anyhow::Result<Answer> {
     Ok(answer)
 }
 
-/// Returns times for people, and leaves them in order.
+/// Sorts `times` and formats their percentiles.
 fn figures(times: &mut [Duration]) -> String {
     times.sort_unstable();
     let [middle, high, most] =
@@ -127,7 +129,7 @@ fn figures(times: &mut [Duration]) -> String {
     format!("{middle:.2} s (p50), {high:.2} s (p99), {most:.2} s (max)")
 }
 
-/// Returns the time that so many of a hundred do not exceed (nearest rank). `times` are in order.
+/// Returns the nearest-rank percentile of sorted `times`.
 fn percentile(times: &[Duration], percent: usize) -> Duration {
     let rank = (times.len() * percent).div_ceil(100).max(1);
     times.get(rank - 1).copied().unwrap_or_default()

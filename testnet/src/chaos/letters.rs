@@ -1,4 +1,4 @@
-//! Work that a peer gives up: told with its reason, tried again when somebody says so, or forgotten.
+//! Permanently failed jobs are listed with a reason, and can be retried or discarded.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +14,10 @@ use super::wait::{PATIENCE, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Objects of one block each, which lies in a segment, on a peer that is alone: what rots there nobody has.
+/// Single-block objects stored in segments. The only peer has no replica to repair them from.
 const OBJECTS: [Content; 2] =
     [Content { seed: 1, size: 100_000 }, Content { seed: 2, size: 100_000 }];
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
     let stage = ctx.stage(&options).await?;
@@ -41,7 +40,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let told = shoal(&folder, &[&url], &["repair", "status"]).await?.expect(0)?.out;
     ensure!(told.contains("failed repairs 2"), "the output omits the failed jobs: {told}");
 
-    // Whoever has the file stores it again: its block is whole, and nothing is left to be done.
+    // Uploading the file again restores its block, so the retried job succeeds.
     let [stored, lost] = OBJECTS.map(|content| cid(content).to_string());
     ctx.http.upload(&url, OBJECTS[0]).await?;
     shoal(&folder, &[&url], &["queue", "retry", "--all"]).await?.expect(0)?;
@@ -64,7 +63,6 @@ fn cid(content: Content) -> Cid {
     Cid::of(Codec::Raw, &content.slice(0, content.size))
 }
 
-/// Damages the blocks of all objects.
 async fn damage_all(stage: &Stage) -> anyhow::Result<()> {
     let data_dir = stage.node("a0")?.data_dir.clone();
     let mut found: BTreeMap<Cid, Record> = BTreeMap::new();
@@ -78,7 +76,7 @@ async fn damage_all(stage: &Stage) -> anyhow::Result<()> {
     found.values().try_for_each(|record| record.damage(Damage::Flip, 1))
 }
 
-/// Waits until a peer has given up so many jobs and none goes on, and returns them.
+/// Waits until exactly `count` jobs have failed permanently and none is pending, and returns them.
 async fn letters(ctx: &Ctx, url: &str, count: usize) -> anyhow::Result<Vec<DeadLetter>> {
     let mut letters = Vec::new();
     until(PATIENCE, async || {

@@ -1,4 +1,5 @@
-//! Members that come, go and are lost, while clients write and read, and one that comes back from the past.
+//! Membership changes under load: voter replacement, unsafe removals, draining, growth and
+//! shrinking.
 
 use std::time::Duration;
 
@@ -16,17 +17,15 @@ use super::views::{ensure_voters, leader, running_names};
 use super::wait::{PATIENCE, until};
 use crate::harness::UpOptions;
 
-/// Clients that write and read meanwhile.
 const CLIENTS: u64 = 4;
 
-/// Members of the cluster at its largest, in everyday runs and in full ones, and in the end.
+/// The largest cluster size in a quick run and in a full run, and the final size.
 const MOST: (usize, usize) = (5, 7);
 const LEFT: usize = 3;
 
-/// How long a peer may take to give away what it holds.
+/// How long one drain request blocks.
 const DRAIN_PATIENCE: Duration = Duration::from_secs(20);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     lost_voter(ctx).await.context("a permanently lost voter")?;
     too_many_leave(ctx).await.context("a removal that would break quorum")?;
@@ -35,7 +34,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     grow_and_shrink(ctx).await.context("grown and shrunk")
 }
 
-/// Five vote, two are lost: nobody else may be removed before those are, and then anybody.
+/// With two of five voters lost, a live voter can be removed only after the lost ones.
 async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     until(PATIENCE, async || ensure_voters(stage.net(), 5).await).await?;
@@ -45,7 +44,7 @@ async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
     stage.net().kill_all(&lost)?;
     let (asked, wanted) = (stage.node(asked)?.clone(), stage.node(wanted)?.peer_id.clone());
     let path = |id: &str| format!("{}/api/v1/cluster/peers/{id}?force=true", asked.http);
-    // Those that were lost are known to be away before long; until then one looks as good as another.
+    // The removal is only known to be unsafe once the lost peers are detected as offline.
     until(PATIENCE, async || {
         let seen = stage.net().cluster_at(&asked).await?;
         let alive = seen.peers.iter().filter(|peer| peer.state == "alive").count();
@@ -70,8 +69,8 @@ async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Five vote, two are lost, and at once another is drained: its vote is needed until those of the lost ones are taken, and then
-/// it can be switched off.
+/// Drains a voter just after two of five were lost. It must keep voting until the lost voters are
+/// demoted, and can then be shut down.
 async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     until(PATIENCE, async || ensure_voters(stage.net(), 5).await).await?;
@@ -103,14 +102,14 @@ async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Five vote of six; the one that leads is lost, and the sixth takes its seat.
+/// With five voters among six peers, the leader is lost and the sixth peer is promoted.
 async fn lost_voter(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions { nodes: vec![6], ..UpOptions::default() }).await?;
     until(PATIENCE, async || ensure_voters(stage.net(), 5).await).await?;
     let lost = leader(stage.net()).await?;
     let clients = Clients::start(&ctx.http, urls(&mut stage)?, CLIENTS);
     let url = stage.url(&lost)?;
-    // Nobody is asked who is about to be lost: what clients see of that is another scenario's.
+    // Keep clients off the peer. Other scenarios cover requests to a dying peer.
     clients.steady.exclude(&url).await;
 
     stage.net().kill(&lost)?;
@@ -118,7 +117,7 @@ async fn lost_voter(ctx: &Ctx) -> anyhow::Result<()> {
     let took = until(patience, async || ensure_voters(stage.net(), 5).await).await?;
     ctx.note(format!("five voters again {:.1} s after one was lost", took.as_secs_f64()));
 
-    // Now another one may be lost at once, and one more.
+    // The cluster again tolerates the loss of two more voters.
     let mut away = Vec::new();
     for _ in 0..2 {
         let name = leader(stage.net()).await?;
@@ -131,7 +130,7 @@ async fn lost_voter(ctx: &Ctx) -> anyhow::Result<()> {
     let steady = clients.end().await?;
     ctx.note(steady.summary());
     steady.ensure_none_wrong()?;
-    // All three copies of a block may lie with three that are lost; with one that is, everything is there.
+    // The three lost peers may hold all replicas of a block, so bring two of them back.
     let away: Vec<&str> = away.iter().map(String::as_str).collect();
     stage.net().restart_all(&away).await?;
     let urls = urls(&mut stage)?;
@@ -149,7 +148,7 @@ async fn grow_and_shrink(ctx: &Ctx) -> anyhow::Result<()> {
     }
     until(PATIENCE, async || ensure_voters(stage.net(), most).await).await?;
 
-    // The founder and whoever leads go as well as anybody.
+    // The founder and the leader can be removed like any other peer.
     while running_names(stage.net()).len() > LEFT {
         let names = running_names(stage.net());
         let name = match names.len() % 2 {
@@ -170,13 +169,13 @@ async fn grow_and_shrink(ctx: &Ctx) -> anyhow::Result<()> {
     steady.check_all(&urls).await.context("in the end")
 }
 
-/// Returns the addresses of all nodes that run.
+/// Returns the URLs of the running nodes.
 fn urls(stage: &mut Stage) -> anyhow::Result<Vec<String>> {
     let names = running_names(stage.net());
     names.iter().map(|name| stage.url(name)).collect()
 }
 
-/// Drains a peer, which is asked by clients until it is drained, removes it and ends its process.
+/// Drains a peer while it still serves clients, then removes and stops it.
 async fn remove(ctx: &Ctx, stage: &mut Stage, name: &str, clients: &Clients) -> anyhow::Result<()> {
     let own = stage.url(name)?;
     let path = drain(ctx, stage, name).await?;
@@ -185,7 +184,7 @@ async fn remove(ctx: &Ctx, stage: &mut Stage, name: &str, clients: &Clients) -> 
     stage.net().stop(name)
 }
 
-/// Drains a peer. Returns where others are asked about it.
+/// Drains a peer, and returns the URL of its member resource on another peer.
 pub(super) async fn drain(ctx: &Ctx, stage: &mut Stage, name: &str) -> anyhow::Result<String> {
     let peer = stage.node(name)?.peer_id.clone();
     let names = running_names(stage.net());

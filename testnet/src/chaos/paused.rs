@@ -1,4 +1,4 @@
-//! A holder that stands still, as a process on a machine that swaps or a frozen virtual machine does.
+//! Reads and writes continue while a replica is frozen, as on a swapping host or a suspended VM.
 
 use anyhow::Context;
 
@@ -6,17 +6,16 @@ use super::stage::Ctx;
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Bytes of each object: enough blocks that every peer holds some.
+/// Large enough that every peer holds some blocks.
 const OBJECT_BYTES: u64 = (24 << 20) + 7;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     let before = Content { seed: 1, size: OBJECT_BYTES };
     let stored = ctx.http.upload(&stage.url("a0")?, before).await?;
 
     stage.net().pause("a2")?;
-    // At once, while nobody suspects it yet: both have to do with it.
+    // Start before failure detection, so that both transfers still try the paused peer.
     let (first, second) = (stage.url("a0")?, stage.url("a1")?);
     let during = Content { seed: 2, size: OBJECT_BYTES };
     let (read, stored_during) = futures::join!(

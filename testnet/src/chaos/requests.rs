@@ -1,6 +1,4 @@
-//! Requests about objects, with every answer in view.
-//!
-//! Never: takes a refusal for a fault; a scenario says which answers are in order.
+//! Helpers for object requests. `put` and `get` return error responses for the scenario to check.
 
 use protocol::api::Object;
 use reqwest::{Method, RequestBuilder};
@@ -9,17 +7,15 @@ use super::ask::{Answer, send};
 use crate::content::Content;
 use crate::http::Http;
 
-/// Returns the URL of an object through the peer at `url`.
 pub(super) fn object_url(url: &str, name: &str) -> String {
     format!("{url}/api/v1/objects/{name}")
 }
 
-/// Returns a request for an object through the peer at `url`.
 pub(super) fn object(http: &Http, method: Method, url: &str, name: &str) -> RequestBuilder {
     http.request(method, &object_url(url, name))
 }
 
-/// Stores an object, on these conditions.
+/// Stores an object. `conditions` are extra request headers.
 pub(super) async fn put(
     http: &Http,
     url: &str,
@@ -37,12 +33,11 @@ pub(super) async fn put(
     Ok(send(request).await?)
 }
 
-/// Reads an object.
 pub(super) async fn get(http: &Http, url: &str, name: &str) -> anyhow::Result<Answer> {
     Ok(send(object(http, Method::GET, url, name)).await?)
 }
 
-/// Returns what is known of an object.
+/// Returns an object's metadata.
 pub(super) async fn look(http: &Http, url: &str, name: &str) -> anyhow::Result<Object> {
     let url = format!("{}?meta", object_url(url, name));
     send(http.request(Method::GET, &url)).await?.expect(200)?.document()

@@ -1,4 +1,4 @@
-//! A data directory that is replaced by an older copy of itself, in the same place.
+//! A peer whose data directory is rolled back in place refuses to run, and can be replaced.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -17,14 +17,13 @@ use super::wait::{PATIENCE, Watch, until, within};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Objects that are written after the copy was made.
+/// Objects written after the directory is copied.
 const OBJECTS: u32 = 20;
 
-/// The peer whose directory it is, and one that stays.
+/// The peer that is rolled back, and one that keeps running.
 const RESTORED: &str = "a1";
 const OTHER: &str = "a0";
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
     until(PATIENCE, async || ensure_voters(stage.net(), 3).await).await?;
@@ -80,8 +79,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes one folder what another is, writing over the files that are there: each stays where it lies on the disk, as it
-/// does under `rsync --inplace` or `cp` over it.
+/// Mirrors `from` into `to`. Existing files keep their inodes, as with `rsync --inplace` or `cp`.
 fn put_over(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     let names = |of: &Path| -> io::Result<Vec<OsString>> {

@@ -1,4 +1,4 @@
-//! Bytes that change on a disk: found, counted, never served.
+//! Corruption in segments, index tables and logs is detected, counted and never served.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,30 +17,28 @@ use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::HttpError;
 
-/// Three of four peers hold each of its blocks, so each holds more than [`DAMAGED`]. Damaged on two of them.
+/// Each of the four peers holds three quarters of the blocks, which exceeds [`DAMAGED`]. Corrupted
+/// on two peers.
 const OBJECT: Content = Content { seed: 9, size: 192 << 20 };
 
-/// As large, and damaged on the third: a copy that nobody repaired is never the last one.
+/// A separate object for the third peer, so that no block loses its last intact replica.
 const OTHER: Content = Content { seed: 10, ..OBJECT };
 
-/// Bytes of its chunks.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// Blocks that are damaged on one peer, and how many of them with checksums that fit.
+/// Blocks corrupted on one peer, and how many of them also get matching checksums.
 const DAMAGED: usize = 100;
 const FORGED: usize = 25;
 
-/// Objects of one block each, which lie in the index; every peer of three holds all of them.
+/// Single-block objects that are stored in the index. All three peers hold all of them.
 const SMALL: u32 = 120;
 
-/// Bytes of each.
 const SMALL_BYTES: u64 = 20_000;
 
-/// Times that a peer with damage in its index takes new blocks and is started again. Every start makes a table of what
-/// came since the last one, and a few of these are merged.
+/// Restarts of a peer with a corrupt index. Each flushes its new blocks to a table, and a few
+/// tables trigger a compaction.
 const MERGES: u32 = 6;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     several_holders(ctx).await.context("three holders")?;
     drained_without_its_index(ctx).await.context("draining a peer that lost its index")?;
@@ -58,19 +56,19 @@ async fn several_holders(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions { nodes: vec![4], ..UpOptions::default() }).await?;
     let cid = ctx.http.upload(&stage.url("a0")?, OBJECT).await?.cid;
 
-    // Under a running daemon, which has the file open.
+    // The daemon is running and has the files open.
     let damaged = damage_some(&stage, "a1", OBJECT).await?;
     let found = downloads_find_it(ctx, &stage, "a1", &cid, &damaged).await;
     found.context("corrupted while running")?;
 
-    // Under a daemon that stands: what it finds at its start is no reason to stay down.
+    // Corruption that is present at startup must not keep the daemon from starting.
     stage.net().stop("a2")?;
     let damaged = damage_some(&stage, "a2", OBJECT).await?;
     stage.net().restart("a2").await?;
     let found = downloads_find_it(ctx, &stage, "a2", &cid, &damaged).await;
     found.context("corrupted while stopped")?;
 
-    // Without an index segments are read again at the start, damage and all, and the rest is held.
+    // Without an index, startup rescans the segments and keeps the intact blocks.
     let other = ctx.http.upload(&stage.url("a0")?, OTHER).await?.cid;
     stage.net().kill("a3")?;
     let damaged = damage_some(&stage, "a3", OTHER).await?.len() as u64;
@@ -87,8 +85,8 @@ async fn several_holders(ctx: &Ctx) -> anyhow::Result<()> {
     read_everywhere(ctx, &stage, &cid, OBJECT).await.context("its index lost")
 }
 
-/// A peer that lost its index no longer knows whose all of its blocks are. It can be drained all the same, and gives nobody what was
-/// deleted.
+/// A peer that lost its index does not know the owners of all its blocks. It can still be drained,
+/// and does not pass on deleted blocks.
 async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--grace", "1s"].map(ToOwned::to_owned).to_vec();
     let mut stage = ctx.stage(&UpOptions { nodes: vec![4], flags, ..UpOptions::default() }).await?;
@@ -114,7 +112,7 @@ async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Starts a peer anew without its index.
+/// Restarts a peer without its index.
 async fn lose_index(stage: &mut Stage, name: &str) -> anyhow::Result<()> {
     stage.net().stop(name)?;
     let index = stage.node(name)?.data_dir.join("index");
@@ -122,7 +120,8 @@ async fn lose_index(stage: &mut Stage, name: &str) -> anyhow::Result<()> {
     stage.net().restart(name).await
 }
 
-/// A block that rots where it has its only copy is lost. Its peer can be drained all the same, and gives all others away.
+/// A peer whose only replica of a block is corrupt can still be drained, and hands over its other
+/// blocks.
 async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![3], replicas: 1, ..UpOptions::default() };
     let mut stage = ctx.stage(&options).await?;
@@ -145,7 +144,7 @@ async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A peer that lost files of segments gets back what was in them, though nobody reads it there.
+/// A peer that lost its segment files gets their blocks back, without any read to trigger repair.
 async fn without_segments(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--away", "3s"].map(ToOwned::to_owned).to_vec();
     let mut stage = ctx.stage(&UpOptions { nodes: vec![3], flags, ..UpOptions::default() }).await?;
@@ -166,7 +165,7 @@ async fn without_segments(ctx: &Ctx) -> anyhow::Result<()> {
     until(HEAL_PATIENCE, is_whole).await.map(drop)
 }
 
-/// Damages [`DAMAGED`] blocks of an object on a peer, and returns which.
+/// Corrupts [`DAMAGED`] blocks of an object on one peer, and returns their CIDs.
 async fn damage_some(stage: &Stage, name: &str, object: Content) -> anyhow::Result<BTreeSet<Cid>> {
     let data_dir = stage.node(name)?.data_dir.clone();
     let starts = (0..object.size).step_by(usize::try_from(CHUNK_BYTES)?);
@@ -174,7 +173,7 @@ async fn damage_some(stage: &Stage, name: &str, object: Content) -> anyhow::Resu
         .map(|start| Cid::of(protocol::Codec::Raw, &object.slice(start, start + CHUNK_BYTES)))
         .collect();
     let mut blocks = BTreeMap::new();
-    // Late copies may still be on their way.
+    // Some replicas may still be in flight.
     until(HEAL_PATIENCE, async || {
         blocks = records(&data_dir)?;
         blocks.retain(|cid, _| chunks.contains(cid));
@@ -227,7 +226,8 @@ async fn downloads_find_it(
         let counted = ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
         ensure!(counted >= damaged.len() as u64, "{victim} counts {counted} corrupt blocks");
         let now = records(data_dir)?;
-        // How many depends on how many were met at a time.
+        // The number of repairs depends on how many blocks were detected at once, so require only
+        // one.
         for cid in damaged {
             if let Some(record) = now.get(cid)
                 && record.is_whole(cid)?
@@ -241,12 +241,12 @@ async fn downloads_find_it(
     Ok(())
 }
 
-/// Bytes change in small blocks, and the tables that they are in are merged: neither costs more than those blocks.
+/// Corruption in small blocks loses only those blocks, even when their tables are compacted.
 async fn in_the_index(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
     let (victim, gateway) = ("a1", stage.url("a0")?);
     let mut kept = store(ctx, &gateway, 0..SMALL).await?;
-    // What is only in the log so far gets its table at the next start.
+    // A restart flushes the write-ahead log to a table.
     stage.net().kill(victim)?;
     stage.net().restart(victim).await?;
     stage.net().stop(victim)?;
@@ -272,7 +272,8 @@ async fn in_the_index(ctx: &Ctx) -> anyhow::Result<()> {
     stage.ensure_running(victim)
 }
 
-/// Bytes change in small blocks that are in no table yet: their peer says so, and gets back from others what it lost.
+/// A peer reports small blocks that are corrupt in its write-ahead log, and gets them back from
+/// other peers.
 async fn in_the_log(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--away", "3s"].map(ToOwned::to_owned).to_vec();
     let options = UpOptions { nodes: vec![3], flags, ..UpOptions::default() };
@@ -301,12 +302,12 @@ async fn in_the_log(ctx: &Ctx) -> anyhow::Result<()> {
     stage.ensure_running(victim)?;
 
     without_metadata(&mut stage, victim).await?;
-    // Nor does one that holds nothing.
+    // The same applies to a peer that stores no blocks.
     let empty = stage.net().add(None, &["--capacity=0".to_owned()]).await?;
     without_metadata(&mut stage, &empty).await.context("a peer without blocks")
 }
 
-/// A peer that lost its metadata founds no cluster of its own under the name that it has in another.
+/// A member that lost its metadata must not found a new cluster with its old identity.
 async fn without_metadata(stage: &mut Stage, victim: &str) -> anyhow::Result<()> {
     stage.net().stop(victim)?;
     let metadata = stage.node(victim)?.data_dir.join("metadata");
@@ -319,7 +320,7 @@ async fn without_metadata(stage: &mut Stage, victim: &str) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Stores objects of one small block each through one peer.
+/// Stores one small single-block object per seed.
 async fn store(ctx: &Ctx, url: &str, seeds: Range<u32>) -> anyhow::Result<Vec<(String, Content)>> {
     let mut kept = Vec::new();
     for seed in seeds {
@@ -329,9 +330,11 @@ async fn store(ctx: &Ctx, url: &str, seeds: Range<u32>) -> anyhow::Result<Vec<(S
     Ok(kept)
 }
 
-/// Flips a bit in each of these blocks that a file of the index with this ending has, and returns how many do.
+/// Flips a bit in each of these blocks, in the index files with extension `ending`. Returns how
+/// many blocks it found.
 fn flip(index: &Path, ending: &str, kept: &[(String, Content)]) -> anyhow::Result<usize> {
-    /// Bytes that tell a block from others, and how many such parts are looked for: a log may break one of them in two.
+    /// A block is located by one of `PARTS` samples of this length, because the log may split one
+    /// sample across records.
     const TELLING: u64 = 64;
     const PARTS: u64 = 2;
     let mut flipped = BTreeSet::new();
@@ -364,7 +367,7 @@ async fn only_holder(ctx: &Ctx, damage: Damage) -> anyhow::Result<()> {
     let record = records(&stage.node("a0")?.data_dir)?.remove(&third).context("no third chunk")?;
     record.damage(damage, 12_345)?;
 
-    // Twice: what was found once stays found.
+    // Check twice, because the second read finds the block already marked as corrupt.
     for _ in 0..2 {
         must_fail(ctx.http.check(&url, &cid, content).await)?;
         must_fail(ctx.http.check_range(&url, &cid, content, Some((2 << 20, 2 << 20))).await)?;
@@ -389,7 +392,7 @@ async fn only_holder(ctx: &Ctx, damage: Damage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fails unless a download failed, and without a wrong byte.
+/// Fails unless the download failed without returning a wrong byte.
 fn must_fail(outcome: Result<(), HttpError>) -> anyhow::Result<()> {
     match outcome {
         Err(HttpError::Problem(_) | HttpError::Broken(_)) => Ok(()),

@@ -1,4 +1,4 @@
-//! Runs scenarios one after the other and tells how each ended.
+//! The list of scenarios, and the runner that executes them in sequence and prints their results.
 #![expect(clippy::print_stdout, reason = "a command line prints what was asked for")]
 
 use std::panic::AssertUnwindSafe;
@@ -17,15 +17,15 @@ use super::{
     twenty, unlisted, unread, users, vectors, winners,
 };
 
-/// One scenario.
 struct Scenario {
     name: &'static str,
-    /// What it shows, for people.
+    /// The description that `--list` prints.
     shows: &'static str,
     run: for<'a> fn(&'a Ctx) -> LocalBoxFuture<'a, anyhow::Result<()>>,
 }
 
-/// In an order in which every other one takes half of the time: checks run two shares side by side.
+/// Ordered so that the odd and even entries take equally long, because checks run two shards in
+/// parallel.
 const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "vectors",
@@ -289,7 +289,7 @@ const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-/// One of several runs at a time, which together run all scenarios.
+/// Shard K of N: every N-th scenario, starting with the K-th.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     first: usize,
@@ -309,7 +309,7 @@ impl std::str::FromStr for Share {
     }
 }
 
-/// Prints the name of every scenario and what it shows.
+/// Prints the name and description of every scenario.
 pub fn list() {
     for scenario in SCENARIOS {
         println!("{:<9} {}", scenario.name, scenario.shows);
@@ -349,7 +349,7 @@ pub async fn run_with(
         let watch = Watch::start();
         let ctx = Ctx::new(operations)?;
         let outcome = tokio::select! {
-            biased; // whoever interrupts wants the end
+            biased; // signals take priority
             _ = interrupt.recv() => bail!("interrupted"),
             _ = terminate.recv() => bail!("interrupted"),
             outcome = perform(scenario, &ctx) => outcome,
@@ -385,7 +385,7 @@ pub async fn run_with(
     Ok(failed == 0 && !has_forbidden_skips)
 }
 
-/// Runs one scenario; a panic in it is its failure, and so is a network that it leaves behind.
+/// Runs one scenario. It fails if it panics or leaves a network running.
 async fn perform(scenario: &Scenario, ctx: &Ctx) -> anyhow::Result<()> {
     let outcome = AssertUnwindSafe((scenario.run)(ctx)).catch_unwind().await;
     outcome.unwrap_or_else(|_| Err(anyhow!("the scenario panicked")))?;

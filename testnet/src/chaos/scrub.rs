@@ -1,4 +1,4 @@
-//! Bytes that change on a disk while nobody reads them: found by reading everything again, and written anew.
+//! Scrubbing finds corrupt replicas that no client reads, and repairs them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,38 +15,34 @@ use super::wait::{PATIENCE, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Objects of one block each, which all lie in segments: in a whole run so many that a peer has 1,000 copies damaged.
+/// Single-block objects stored in segments. A full run corrupts 1,000 replicas on one peer.
 const OBJECTS: [u32; 2] = [300, 3_600];
 
-/// Their sizes.
 const SIZES: [u64; 3] = [66_000, 120_000, 250_000];
 
-/// Copies that every block should have.
 const REPLICAS: usize = 3;
 
-/// In what time everything is read again, where the schedule does it.
+/// The period of the scheduled scrub.
 const WITHIN: &str = "3s";
 
-/// Every so many damaged blocks have checksums that fit.
+/// One in this many corrupt blocks also gets matching checksums.
 const FORGED_EVERY: usize = 4;
 
-/// Requests at a time.
 const AT_A_TIME: usize = 8;
 
-/// An object and its name.
+/// A root CID and its content.
 type Kept = (String, Content);
 
-/// A copy: the name of its node, and its block.
+/// A replica, identified by node name and CID.
 type Place = (String, Cid);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     one_pass(ctx).await.context("many copies on one peer")?;
     all_but_one(ctx).await.context("all copies but one")?;
     read_first(ctx).await.context("read before a scrub")
 }
 
-/// Half of the blocks of one peer are damaged; one pass that a client starts finds them all.
+/// One manually started pass finds the corruption in half of a peer's blocks.
 async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
     let stage = ctx.stage(&UpOptions::default()).await?;
     let kept = store(ctx, &stage).await?;
@@ -72,7 +68,8 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
     })
     .await?;
     ensure!(after.passes - before.passes == 1, "more than one pass: {after:?}");
-    // One that another peer asked for meanwhile was found by that.
+    // Use the store's counter, because another peer's read may detect a block before the scrub
+    // does.
     let counted = ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
     ensure!(
         counted == damaged.len() as u64,
@@ -80,7 +77,7 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
         damaged.len()
     );
     let took = whole(ctx, &stage, &damaged).await?;
-    // Whichever peer is asked tells of all.
+    // Any peer reports the cluster-wide status.
     let elsewhere = stage.url("a0")?;
     let told = shoal(&folder, &[&elsewhere], &["repair", "status"]).await?.expect(0)?.out;
     let counted = format!("repaired {}", damaged.len());
@@ -95,7 +92,8 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Of every block all copies but one are damaged, another one for each block; the schedule finds them all.
+/// The scheduled scrub repairs every block from its last intact replica, whose holder varies by
+/// block.
 async fn all_but_one(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--scrub-within", WITHIN].map(ToOwned::to_owned).to_vec();
     let mut stage = ctx.stage(&UpOptions { flags, ..UpOptions::default() }).await?;
@@ -115,7 +113,7 @@ async fn all_but_one(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The same damage, and readers come before any scrub: they get no wrong byte.
+/// With one intact replica per block and no scrub, reads still return no wrong byte.
 async fn read_first(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     let kept = store(ctx, &stage).await?;
@@ -132,10 +130,10 @@ async fn read_first(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Damages all copies but one of every block, and returns which.
+/// Corrupts all but one replica of every block, and returns the corrupt replicas.
 async fn damage_all_but_one(stage: &mut Stage, kept: &[Kept]) -> anyhow::Result<Vec<Place>> {
     let copies = copies(stage, kept).await?;
-    // All of it under daemons that stand: none is written anew before the next is damaged.
+    // Stop the daemons, so that no replica is repaired before all have been corrupted.
     let names = stage.names();
     for name in &names {
         stage.net().stop(name)?;
@@ -156,7 +154,6 @@ async fn damage_all_but_one(stage: &mut Stage, kept: &[Kept]) -> anyhow::Result<
     Ok(damaged)
 }
 
-/// Stores the objects through all peers in turn.
 async fn store(ctx: &Ctx, stage: &Stage) -> anyhow::Result<Vec<Kept>> {
     let urls = stage.urls();
     let uploads =
@@ -179,12 +176,13 @@ fn blocks(kept: &[Kept]) -> BTreeMap<Cid, Content> {
     kept.iter().map(block).collect()
 }
 
-/// Returns the copies of all blocks that have as many as wanted, once none has fewer. What was stored while
-/// the peers had just found each other may have more, one of which is dropped some day.
+/// Waits for full replication, and returns the replicas of the blocks that have exactly
+/// [`REPLICAS`]. Blocks written just after the cluster formed may have a surplus replica that is
+/// deleted later.
 async fn copies(stage: &Stage, kept: &[Kept]) -> anyhow::Result<BTreeMap<Place, Record>> {
     let blocks = blocks(kept);
     let mut found = BTreeMap::new();
-    // Late copies come after the acknowledgement.
+    // Some replicas finish after the acknowledgement.
     until(PATIENCE, async || {
         found.clear();
         for name in stage.names() {
@@ -207,7 +205,6 @@ fn holders(copies: &BTreeMap<Place, Record>, cid: &Cid) -> usize {
     copies.keys().filter(|(_, held)| held == cid).count()
 }
 
-/// Damages these copies.
 fn damage(copies: &[(&Place, &Record)]) -> anyhow::Result<()> {
     for (number, (_, record)) in copies.iter().enumerate() {
         let is_forged = number % FORGED_EVERY == 0;
@@ -217,7 +214,7 @@ fn damage(copies: &[(&Place, &Record)]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until these copies are whole, each at its peer, and all of them counted as written anew.
+/// Waits until these replicas are intact again and counted as repaired.
 async fn whole(ctx: &Ctx, stage: &Stage, damaged: &[Place]) -> anyhow::Result<std::time::Duration> {
     let names: BTreeSet<&String> = damaged.iter().map(|(name, _)| name).collect();
     until(PATIENCE, async || {
@@ -242,7 +239,7 @@ async fn whole(ctx: &Ctx, stage: &Stage, damaged: &[Place]) -> anyhow::Result<st
     .await
 }
 
-/// Reads all objects through all peers.
+/// Verifies all objects through every peer.
 async fn read(ctx: &Ctx, stage: &Stage, kept: &[Kept]) -> anyhow::Result<()> {
     for name in stage.names() {
         let url = stage.url(&name)?;

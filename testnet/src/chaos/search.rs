@@ -1,4 +1,4 @@
-//! Objects found by words of their names and tags, through every peer, also after one was killed while names changed.
+//! Search by key and tag works through every peer, including after crashes and index corruption.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -15,13 +15,11 @@ use super::stage::{Ctx, Stage};
 use super::wait::{PATIENCE, until};
 use crate::harness::UpOptions;
 
-/// Objects that nobody looks for.
+/// Filler objects.
 const OTHERS: u32 = 300;
 
-/// Requests at a time.
 const AT_A_TIME: usize = 8;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
     let urls = stage.urls();
@@ -36,7 +34,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         finds(ctx, url, "oslo", &["2024/Holiday-Oslo.jpg"]).await?;
         finds(ctx, url, "holyday alesund", &["2024/Holiday-Oslo.jpg"]).await?;
         finds(ctx, url, "bucket:photos -oslo", &["2023/report.txt"]).await?;
-        // The last of them were written a moment ago.
+        // The newest objects may not be indexed yet.
         until(PATIENCE, async || {
             let all = search(ctx, url, "noise").await?;
             ensure!(all.total == u64::from(OTHERS), "{} of {OTHERS} objects found", all.total);
@@ -50,7 +48,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
     by_command(&stage.files()?, &urls[0]).await.context("the command line")?;
 
-    // One is killed, and misses a name that comes and one that goes.
+    // A killed peer misses one creation and one deletion.
     stage.net().kill("a2")?;
     put(ctx, &urls[0], "photos/2025/winter.jpg", "").await?;
     let gone = format!("{}/api/v1/objects/photos/2023/report.txt", urls[0]);
@@ -62,8 +60,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         finds(ctx, &url, "oslo", &["2024/Holiday-Oslo.jpg"]).await?;
     }
 
-    // One is killed before its index has what it has applied of a name that goes, one that comes, and one that is again what it
-    // was before.
+    // A peer is killed after applying a deletion, a creation and a revert, but before indexing
+    // them.
     let url = stage.url("a2")?;
     put(ctx, &urls[0], "photos/changed.jpg", "?tag=state=former").await?;
     let latter = put(ctx, &urls[0], "photos/changed.jpg", "?tag=state=latter").await?;
@@ -88,7 +86,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     finds(ctx, &url, "tag:state=former", &["changed.jpg"]).await?;
     finds(ctx, &url, "tag:state=latter", &[]).await?;
 
-    // Its index is lost, or wrong: all of it is derived.
+    // The index is derived data, so a corrupt one is rebuilt.
     damage_index(&mut stage, "a1").await?;
     let url = stage.url("a1")?;
     finds(ctx, &url, "winter", &["2025/winter.jpg"]).await?;
@@ -105,7 +103,7 @@ async fn put(ctx: &Ctx, url: &str, name: &str, query: &str) -> anyhow::Result<St
     stored.version.context("the stored object has no version")
 }
 
-/// Waits until a query finds these keys and no other one.
+/// Waits until a query finds exactly these keys.
 async fn finds(ctx: &Ctx, url: &str, query: &str, keys: &[&str]) -> anyhow::Result<()> {
     let wanted: BTreeSet<&str> = keys.iter().copied().collect();
     until(PATIENCE, async || {
@@ -118,7 +116,7 @@ async fn finds(ctx: &Ctx, url: &str, query: &str, keys: &[&str]) -> anyhow::Resu
     Ok(())
 }
 
-/// What people type and read.
+/// Searches through the CLI.
 async fn by_command(folder: &Path, url: &str) -> anyhow::Result<()> {
     let found = shoal(folder, &[url], &["search", "osol", "type:application", "--local"]).await?;
     let found = found.expect(0)?.out;
@@ -135,7 +133,7 @@ async fn by_command(folder: &Path, url: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Stops a peer, writes nonsense over the head of its index, and starts it again.
+/// Stops a peer, corrupts the `meta.json` of its search index, and restarts it.
 async fn damage_index(stage: &mut Stage, name: &str) -> anyhow::Result<()> {
     let names = stage.node(name)?.data_dir.join("names");
     stage.net().stop(name)?;

@@ -1,6 +1,6 @@
-//! The segment files of a peer, read and damaged from outside.
+//! Reads and corrupts a peer's segment files directly.
 //!
-//! A record is found by its format alone, as `protocol::record` describes it. Never: asks the index.
+//! Records are located by parsing the `protocol::record` format, without the block index.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -11,16 +11,16 @@ use anyhow::{Context, bail};
 use protocol::Cid;
 use protocol::record::{RECORD_HEADER_BYTES, RecordHeader, checksum};
 
-/// How a block is damaged.
+/// How to corrupt a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
-    /// One bit of one byte: the checksum of the record tells.
+    /// Flips one bit, which the record checksum detects.
     Flip,
-    /// The same, with checksums made to fit: only the block's name tells.
+    /// Flips one bit and recomputes the checksums, so that only the CID detects it.
     Forge,
 }
 
-/// Where a block lies.
+/// The location of a block in a segment file.
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     path: PathBuf,
@@ -28,10 +28,7 @@ pub(super) struct Record {
     header: RecordHeader,
 }
 
-/// Returns the blocks in the segment files of a data directory; of several records of one block, the last.
-///
-/// # Errors
-/// A file cannot be read, or there is none.
+/// Returns the last record of each block in a data directory's segment files.
 pub(super) fn records(data_dir: &Path) -> anyhow::Result<BTreeMap<Cid, Record>> {
     let mut paths = Vec::new();
     for entry in
@@ -39,14 +36,14 @@ pub(super) fn records(data_dir: &Path) -> anyhow::Result<BTreeMap<Cid, Record>> 
     {
         paths.push(entry?.path());
     }
-    // Their names are numbers of one width.
+    // File names are fixed-width numbers, so this sorts them by age.
     paths.sort();
     let mut found = BTreeMap::new();
     for path in paths.iter().filter(|path| path.extension().is_some_and(|end| end == "segment")) {
         let file = File::open(path)?;
         let mut offset = 0;
         let mut bytes = [0; RECORD_HEADER_BYTES];
-        // The end of the file, or of what is written of it.
+        // Stop at the end of the file or of its written part.
         while file.read_exact_at(&mut bytes, offset).is_ok() {
             let Ok(header) = RecordHeader::decode(&bytes) else { break };
             found.insert(header.cid, Record { path: path.clone(), offset, header });
@@ -57,10 +54,7 @@ pub(super) fn records(data_dir: &Path) -> anyhow::Result<BTreeMap<Cid, Record>> 
 }
 
 impl Record {
-    /// Says whether the bytes of the block hash to its name.
-    ///
-    /// # Errors
-    /// The file cannot be read.
+    /// Returns whether the payload matches `cid`.
     pub(super) fn is_whole(&self, cid: &Cid) -> anyhow::Result<bool> {
         let mut payload = vec![0; self.header.payload_bytes as usize];
         let file = File::open(&self.path)?;
@@ -68,10 +62,7 @@ impl Record {
         Ok(cid.matches(&payload))
     }
 
-    /// Damages the block, whether the daemon runs or not. `at` chooses the byte.
-    ///
-    /// # Errors
-    /// The file cannot be written, or the block is empty.
+    /// Corrupts the byte at `at` modulo the payload length. Works while the daemon is running.
     pub(super) fn damage(&self, damage: Damage, at: u64) -> anyhow::Result<()> {
         if self.header.payload_bytes == 0 {
             bail!("an empty block has no byte to flip");

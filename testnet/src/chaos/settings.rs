@@ -1,4 +1,4 @@
-//! Settings, the data directory and signals, as an operator meets them.
+//! Checks how `shoald` handles invalid settings, a locked data directory, signals and port 0.
 
 use std::path::Path;
 
@@ -11,7 +11,6 @@ use super::client::{end, shoald, start};
 use super::stage::Ctx;
 use super::wait::{PATIENCE, until, within};
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = ctx.folder()?;
     every_fault_at_once(folder.path()).await.context("wrong settings")?;
@@ -20,7 +19,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     any_port(ctx, folder.path()).await.context("any port")
 }
 
-/// The usage status, shared with the client.
+/// The exit status for a usage error, the same as the client's.
 const USAGE: i32 = 2;
 
 async fn every_fault_at_once(folder: &Path) -> anyhow::Result<()> {
@@ -40,7 +39,7 @@ async fn every_fault_at_once(folder: &Path) -> anyhow::Result<()> {
     );
 
     std::fs::write(folder.join("broken.toml"), "replicas = = 3\n")?;
-    // With a directory of its own each, lest a daemon that starts all the same takes the user's.
+    // Always pass `--data-dir`, so that a daemon that wrongly starts cannot use the user's.
     for config in ["broken.toml", "absent.toml"] {
         let arguments = ["--config", config, "--data-dir", "untouched"];
         shoald(folder, &arguments).await?.expect(USAGE)?.expect_one_line(&[config])?;
@@ -76,7 +75,7 @@ fn signal(child: &Child, signal: Signal) -> anyhow::Result<()> {
 }
 
 async fn one_daemon_a_directory(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
-    // Ports of this network alone; two daemons of one directory never both listen on them.
+    // Both daemons can be given the same port, because only one gets past the directory lock.
     let http = free_port()?;
     let (address, url) = (format!("127.0.0.1:{http}"), format!("http://127.0.0.1:{http}/readyz"));
     let arguments = ["--data-dir", "data", "--http", &address, "--listen", "/ip4/127.0.0.1/tcp/0"];
@@ -107,7 +106,7 @@ async fn one_daemon_a_directory(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Where any port would do, the log says which one was taken.
+/// With port 0, the log shows which port was bound.
 async fn any_port(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
     let listen = "/ip4/127.0.0.1/tcp/0";
     let arguments = ["--data-dir", "any", "--http", "127.0.0.1:0", "--listen", listen];
@@ -129,10 +128,6 @@ async fn any_port(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
     answered.with_context(|| format!("at {address}, as the log says")).map(drop)
 }
 
-/// Returns a port that nobody listens on.
-///
-/// # Errors
-/// There is none.
 pub(super) fn free_port() -> anyhow::Result<u16> {
     let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).context("no port is free")?;
     Ok(listener.local_addr()?.port())

@@ -1,4 +1,4 @@
-//! Clusters that list the same content, all but one of them silent: the one that answers gives it, before the client gives up.
+//! A remote download succeeds in time when only one of the clusters that list the content responds.
 
 use anyhow::{Context, ensure};
 
@@ -12,10 +12,9 @@ use crate::harness::UpOptions;
 /// Clusters that list the content, each with one peer.
 const LISTERS: [&str; 5] = ["b0", "c0", "d0", "e0", "f0"];
 
-/// Contents: who is asked first is chance.
+/// Several files, because providers are tried in random order.
 const CONTENTS: u32 = 4;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let clusters = LISTERS.len() + 1;
     let options = UpOptions { clusters, nodes: vec![1], replicas: 1, ..UpOptions::default() };

@@ -1,4 +1,5 @@
-//! What is deleted gives its space back, on every peer, although nobody writes any more; and at once where somebody asks for it.
+//! Deleting objects frees space on every peer without further writes, and `shoal gc` starts a
+//! sweep.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,30 +17,24 @@ use super::wait::{PATIENCE, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// How long deleted content can be had back.
 const GRACE: &str = "1s";
 
-/// Large objects of a round, and bytes of one: none of a length that fits segments.
+/// Large objects per round. Their size is not aligned to segments.
 const LARGE: [u32; 2] = [10, 40];
-/// See [`LARGE`].
 const LARGE_BYTES: u64 = (9 << 20) + 12_345;
 
-/// Small objects of a round, which lie in the index, and bytes of one.
+/// Small objects per round, which are stored in the index.
 const SMALL: [u32; 2] = [600, 5_000];
-/// See [`SMALL`].
 const SMALL_BYTES: u64 = 60_000;
 
-/// Uploads and deletions at a time.
 const AT_A_TIME: usize = 16;
 
-/// Of what was taken, one part of so many may stay.
+/// At most 1/20 of the used space may remain after deletion.
 const REST_PART: u64 = 20;
 
-/// How long a peer may take to give space back: the grace period, a few rounds of looking for what is dead, and
-/// a quiet moment.
+/// Covers the grace period, a few GC rounds and an idle moment for compaction.
 const BACK_WITHIN: Duration = PATIENCE;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     on_request(ctx).await.context("on request")?;
     let flags = ["--grace", GRACE].map(str::to_owned).to_vec();
@@ -58,7 +53,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     };
     give_and_take(ctx, &stage, large).await.context("large objects")?;
     give_and_take(ctx, &stage, small).await.context("small objects")?;
-    // Beside some that stay: of each file less than a half is let go of.
+    // With live objects present, less than half of each segment becomes garbage.
     let kept = Lot { seed: 0x30000, objects: 3 * large.objects / 2, name: "kept", ..large };
     fill(ctx, &stage, kept).await?;
     give_and_take(ctx, &stage, large).await.context("large objects beside others")?;
@@ -88,10 +83,10 @@ async fn on_request(ctx: &Ctx) -> anyhow::Result<()> {
     .map(drop)
 }
 
-/// Some objects of one size.
+/// A set of objects of one size.
 #[derive(Clone, Copy)]
 struct Lot {
-    /// Chooses the bytes, so that no two lots share a block.
+    /// Differs between sets, so that they share no block.
     seed: u32,
     objects: u32,
     bytes: u64,
@@ -108,12 +103,13 @@ impl Lot {
     }
 }
 
-/// What a peer takes.
+/// A peer's disk usage, in bytes.
 #[derive(Clone, Copy, Debug)]
 struct Taken {
-    /// By what it says.
+    /// As reported in its metrics.
     used: u64,
-    /// By its files, but for those of the names: their log is cut when it has grown, whatever it tells of.
+    /// The size of its files, excluding the metadata. The Raft log is truncated by size, regardless
+    /// of deletions.
     files: u64,
 }
 
@@ -129,12 +125,12 @@ async fn taken(ctx: &Ctx, stage: &Stage) -> anyhow::Result<Vec<Taken>> {
     Ok(all)
 }
 
-/// Returns the bytes of all files in a folder.
+/// Returns the total size of the files below a directory.
 fn files_bytes(folder: &Path) -> anyhow::Result<u64> {
     let mut sum = 0;
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
-        // A file may go while it is looked at.
+        // A file may be deleted during the scan.
         let Ok(facts) = entry.metadata() else { continue };
         sum += if facts.is_dir() { files_bytes(&entry.path())? } else { facts.len() };
     }
@@ -159,7 +155,8 @@ async fn empty(ctx: &Ctx, stage: &Stage, lot: Lot) -> anyhow::Result<()> {
     stream::iter(deletions).buffer_unordered(AT_A_TIME).try_collect::<Vec<_>>().await.map(drop)
 }
 
-/// Stores objects and deletes them: every peer takes what it took before, but for a little.
+/// Stores and deletes objects, and checks that every peer's usage returns almost to its starting
+/// value.
 async fn give_and_take(ctx: &Ctx, stage: &Stage, lot: Lot) -> anyhow::Result<()> {
     let before = taken(ctx, stage).await?;
     fill(ctx, stage, lot).await?;

@@ -1,4 +1,4 @@
-//! What a scenario is given, and the network it plays on.
+//! The context passed to each scenario, and the test cluster that cleans up after itself.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,19 +9,18 @@ use tempfile::TempDir;
 use crate::harness::{NodeState, Testnet, UpOptions, log_tail};
 use crate::http::Http;
 
-/// Lines of each log that are shown when a scenario fails.
+/// Lines of each log to print when a scenario fails.
 const TAIL_LINES: usize = 12;
 
-/// What every scenario is given.
+/// Starts clusters for one scenario and collects its output.
 #[derive(Debug)]
 pub(super) struct Ctx {
-    /// Talks to peers.
     pub(super) http: Http,
     operations: u64,
     record: Arc<Mutex<Record>>,
 }
 
-/// What is told of a scenario beside its outcome.
+/// The output that the runner prints with a scenario's result.
 #[derive(Debug, Default)]
 struct Record {
     notes: Vec<String>,
@@ -31,17 +30,16 @@ struct Record {
 }
 
 fn with<T>(record: &Mutex<Record>, act: impl FnOnce(&mut Record) -> T) -> T {
-    // A panic elsewhere leaves lists of lines as they are.
+    // The data stays valid even if another thread panicked.
     act(&mut record.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
 impl Ctx {
-    /// Returns what one scenario is given.
     pub(super) fn new(operations: u64) -> anyhow::Result<Self> {
         Ok(Self { http: Http::new()?, operations, record: Arc::default() })
     }
 
-    /// Returns how many operations a history of clients should have.
+    /// Returns the number of client operations for linearizability checks.
     pub(super) fn operations(&self) -> u64 {
         self.operations
     }
@@ -61,28 +59,27 @@ impl Ctx {
         with(&self.record, |record| record.notes.push(note.into()));
     }
 
-    /// Returns what was told.
     pub(super) fn notes(&self) -> Vec<String> {
         with(&self.record, |record| record.notes.clone())
     }
 
-    /// Returns the ends of the logs of all networks that were taken down.
+    /// Returns the log tails of all networks that have been shut down.
     pub(super) fn log_tails(&self) -> Vec<String> {
         with(&self.record, |record| record.log_tails.clone())
     }
 
-    /// Returns why networks could not be taken down.
+    /// Returns the errors from shutting networks down.
     pub(super) fn leftovers(&self) -> Vec<String> {
         with(&self.record, |record| record.leftovers.clone())
     }
 
-    /// Returns an empty folder that goes when it is dropped.
+    /// Creates a temporary directory.
     pub(super) fn folder(&self) -> anyhow::Result<TempDir> {
         let made = tempfile::Builder::new().prefix("shoal-chaos-").tempdir();
         made.context("cannot create a temporary directory")
     }
 
-    /// Starts a network, every node of which knows all others.
+    /// Starts a network and waits until its nodes have discovered each other.
     pub(super) async fn stage(&self, options: &UpOptions) -> anyhow::Result<Stage> {
         let dir = self.folder()?;
         let net = Testnet::up(&dir.path().join("net"), options).await?;
@@ -96,7 +93,7 @@ impl Ctx {
         Ok(self.stage_of(net, dir))
     }
 
-    /// Starts a network in a folder that stays.
+    /// Starts a network in a directory that the caller owns.
     pub(super) async fn stage_in(&self, dir: &Path, options: &UpOptions) -> anyhow::Result<Stage> {
         let net = Testnet::up(&dir.join("net"), options).await?;
         Ok(self.stage_of(net, self.folder()?))
@@ -114,7 +111,7 @@ impl Ctx {
     }
 }
 
-/// A running network, taken down when it is dropped.
+/// A running network. Dropping it shuts the network down.
 #[derive(Debug)]
 pub(super) struct Stage {
     net: Option<Testnet>,
@@ -123,7 +120,6 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    /// Returns the network.
     pub(super) fn net(&mut self) -> &mut Testnet {
         self.net.as_mut().expect("the network is there until the stage is dropped")
     }
@@ -132,45 +128,40 @@ impl Stage {
         self.net.iter().flat_map(|net| &net.state().clusters).flat_map(|cluster| &cluster.nodes)
     }
 
-    /// Returns the names of all nodes.
     pub(super) fn names(&self) -> Vec<String> {
         self.nodes().map(|node| node.name.clone()).collect()
     }
 
-    /// Returns a node.
     pub(super) fn node(&self, name: &str) -> anyhow::Result<&NodeState> {
         let found = self.nodes().find(|node| node.name == name);
         found.with_context(|| format!("there is no node {name}"))
     }
 
-    /// Returns the address of a node's HTTP API.
+    /// Returns the base URL of a node's HTTP API.
     pub(super) fn url(&self, name: &str) -> anyhow::Result<String> {
         Ok(self.node(name)?.http.clone())
     }
 
-    /// Returns where other peers reach a node.
+    /// Returns a node's multiaddress.
     pub(super) fn address(&self, name: &str) -> anyhow::Result<String> {
         self.node(name)?.addrs.first().cloned().with_context(|| format!("{name} has no address"))
     }
 
-    /// Returns where other peers reach each node.
     pub(super) fn addresses(&self) -> anyhow::Result<Vec<String>> {
         self.names().iter().map(|name| self.address(name)).collect()
     }
 
-    /// Returns the addresses of all nodes' HTTP APIs.
     pub(super) fn urls(&self) -> Vec<String> {
         self.nodes().map(|node| node.http.clone()).collect()
     }
 
-    /// Returns an empty folder beside the network, for files of the scenario.
+    /// Returns a directory for the scenario's own files, creating it if needed.
     pub(super) fn files(&self) -> anyhow::Result<PathBuf> {
         let files = self.dir.path().join("files");
         std::fs::create_dir_all(&files)?;
         Ok(files)
     }
 
-    /// Fails when a node's process has ended.
     pub(super) fn ensure_running(&self, name: &str) -> anyhow::Result<()> {
         let net = self.net.as_ref().context("the network has been shut down")?;
         anyhow::ensure!(net.is_running(self.node(name)?), "node {name} died");

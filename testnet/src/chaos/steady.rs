@@ -1,6 +1,6 @@
-//! Clients that write and read all the time, and remember what was acknowledged.
+//! A background workload that writes and reads objects and remembers every acknowledged write.
 //!
-//! Owns the list of what has to be there. Never: decides how many failures are too many.
+//! It only counts failures. Each scenario decides which of them are acceptable.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,30 +19,29 @@ use super::wait::pause;
 use crate::content::Content;
 use crate::http::Http;
 
-/// Where they write.
 const BUCKET: &str = "steady";
 
-/// How long a client thinks between two requests, so that what it wrote can be read again in the end.
+/// Delay between a client's requests. It keeps the data small enough to verify at the end.
 const THINK: Duration = Duration::from_millis(20);
 
-/// Sizes of the objects: smaller and larger than what lies in segments of its own.
+/// Covers both blocks stored in the index and blocks stored in segments.
 const SIZES: [u64; 3] = [11, 5_003, 80_001];
 
-/// Requests under way at a time when everything is read again.
+/// Concurrent requests during the final verification.
 const CHECKS_MAX: usize = 16;
 
-/// An object that was acknowledged.
+/// An acknowledged object.
 #[derive(Clone, Debug)]
 struct Kept {
     name: String,
     content: Content,
 }
 
-/// What clients did, and what they have to find.
+/// The workload's shared state and results.
 #[derive(Debug)]
 pub(super) struct Steady {
     http: Http,
-    /// Whom they ask. Held for as long as a request lasts, so that a peer that was taken out is asked no more.
+    /// Peer URLs. Each request holds the read lock, so removing a peer waits for requests to it.
     peers: RwLock<Vec<String>>,
     kept: Mutex<Vec<Kept>>,
     wrong: Mutex<Vec<String>>,
@@ -53,21 +52,20 @@ pub(super) struct Steady {
     is_over: AtomicBool,
 }
 
-/// Clients that are running; dropped, they stop.
+/// The running clients. Dropping this stops them.
 #[derive(Debug)]
 pub(super) struct Clients {
-    /// What they do.
     pub(super) steady: Arc<Steady>,
     tasks: JoinSet<()>,
 }
 
 fn lock<T>(list: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic elsewhere leaves lists as they are.
+    // The data stays valid even if another thread panicked.
     list.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Clients {
-    /// Starts clients of the peers at these addresses.
+    /// Starts `count` clients that use the given peer URLs.
     pub(super) fn start(http: &Http, peers: Vec<String>, count: u64) -> Self {
         let steady = Arc::new(Steady {
             http: http.clone(),
@@ -87,7 +85,7 @@ impl Clients {
         Self { steady, tasks }
     }
 
-    /// Returns what they did, once the last request is answered.
+    /// Stops the clients after their current requests, and returns the results.
     pub(super) async fn end(mut self) -> anyhow::Result<Arc<Steady>> {
         self.steady.is_over.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
@@ -114,10 +112,7 @@ impl Steady {
         }
     }
 
-    /// Writes one more object through the peer at `url`.
-    ///
-    /// # Errors
-    /// It was not acknowledged.
+    /// Writes a new object through the peer at `url`. Fails unless the write is acknowledged.
     pub(super) async fn write(&self, url: &str) -> anyhow::Result<()> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let at = usize::try_from(number % 3).unwrap_or(0);
@@ -159,38 +154,37 @@ impl Steady {
         }
     }
 
-    /// Has clients ask this peer too.
+    /// Adds a peer to those that clients use.
     pub(super) async fn include(&self, url: String) {
         self.peers.write().await.push(url);
     }
 
-    /// Has no client ask this peer any more, and returns when none does.
+    /// Stops using a peer, and waits for requests in flight.
     pub(super) async fn exclude(&self, url: &str) {
         self.peers.write().await.retain(|peer| peer != url);
     }
 
-    /// Fails when a read gave something else than what was acknowledged.
+    /// Fails if any read contradicted an acknowledged write.
     pub(super) fn ensure_none_wrong(&self) -> anyhow::Result<()> {
         let wrong = lock(&self.wrong);
         ensure!(wrong.is_empty(), "{} wrong reads; the first: {}", wrong.len(), wrong.join("; "));
         Ok(())
     }
 
-    /// Fails when a write was not acknowledged.
     pub(super) fn ensure_no_write_failed(&self) -> anyhow::Result<()> {
         let failed = self.refused_writes.load(Ordering::Relaxed);
         ensure!(failed == 0, "{failed} writes failed");
         Ok(())
     }
 
-    /// Fails when a read had no answer.
+    /// Fails if any read got no response.
     pub(super) fn ensure_all_answered(&self) -> anyhow::Result<()> {
         let list = lock(&self.unanswered);
         ensure!(list.is_empty(), "{} reads failed: {}", list.len(), list.join("; "));
         Ok(())
     }
 
-    /// Reads everything that was acknowledged through each of these peers and compares every byte.
+    /// Verifies every acknowledged object through each of these peers.
     pub(super) async fn check_all(&self, urls: &[String]) -> anyhow::Result<()> {
         let kept = lock(&self.kept).clone();
         ensure!(!kept.is_empty(), "nothing was acknowledged");
@@ -206,7 +200,6 @@ impl Steady {
         checks.buffer_unordered(CHECKS_MAX).try_collect::<()>().await
     }
 
-    /// Returns what was done, for people.
     pub(super) fn summary(&self) -> String {
         let count = |list: &Mutex<Vec<String>>| lock(list).len();
         format!(

@@ -1,4 +1,7 @@
-//! A long upload leaves its gateway about once: holders take the jobs of bringing the other copies, whoever is killed.
+//! The gateway sends a large upload about once, and replicas steal the jobs that forward it to each
+//! other.
+//!
+//! Also checks that the queue drains when a thief or the gateway is killed.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -15,27 +18,25 @@ use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::HttpError;
 
-/// What is uploaded, each with its own bytes.
 const SIZE: u64 = 160 << 20;
-/// Its blocks: one of 1 MiB each, and the root.
+/// Leaves of 1 MiB, plus the root.
 const BLOCKS: u64 = (SIZE >> 20) + 1;
-/// Copies of every block.
 const REPLICAS: u64 = 3;
 
-/// Bytes that the gateway sends for each of the object's, at most, in hundredths. A holder itself it sends every block once;
-/// else too, but for the first 8 MiB, which it sends to all.
+/// Limit on the gateway's traffic, relative to the object size. It sends each block once, except
+/// that the first 8 MiB go to every replica.
 const SENT_MAX_PERCENT: u64 = 120;
 
-/// Pause before each piece of the first upload: one disk serves all holders here, and those that are late are given everything by the gateway.
+/// Delay before each piece of the first upload. All peers share one disk here, and the gateway
+/// sends directly to replicas that fall behind.
 const PACE: Duration = Duration::from_millis(15);
 
-/// Uploads that may end before anything is due.
+/// Attempts to catch an upload in the state that a fault needs.
 const UPLOADS_MAX: u32 = 20;
 
-/// How long jobs may take whose thief died: a lease, and some.
+/// Longer than the lease on a dead thief's jobs.
 const QUEUE_PATIENCE: Duration = Duration::from_secs(60);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     sent_once(ctx, &stage).await.context("an upload without faults")?;
@@ -69,7 +70,8 @@ async fn sent_once(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     );
     ctx.http.check(&stage.url("a3")?, &cid, content).await?;
 
-    // Who took what from whom is told by both. Thieves take from each other as well, what healing found meanwhile.
+    // Both sides report the stolen jobs. Filter by peer, because thieves also steal repair jobs
+    // from each other.
     let gateway = &stage.node("a0")?.peer_id;
     let given = queue(&ctx.http, &url).await?.given;
     let took: u64 = given.iter().map(|moved| moved.jobs).sum();
@@ -88,8 +90,8 @@ async fn sent_once(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Uploads one object after the other through the peer at `url`, until `is_due` holds while one is under way; then does
-/// `act`, and returns what came of that upload. Where all holders are slow for a while, an upload has no jobs.
+/// Repeats uploads until `is_due` succeeds during one, then calls `act` and returns that upload's
+/// result. An upload may create no jobs if all replicas are slow.
 async fn act_during_upload(
     ctx: &Ctx,
     url: &str,
@@ -103,7 +105,7 @@ async fn act_during_upload(
         let mut upload = pin!(ctx.http.upload(url, content));
         let due = until(PATIENCE, async || is_due().await);
         tokio::select! {
-            biased; // what is due beats an upload that has just ended
+            biased; // prefer the fault if the upload finishes at the same time
             due = due => {
                 due?;
                 act()?;
@@ -162,7 +164,7 @@ async fn gateway_killed(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until nothing is left in a queue, and nothing was given up.
+/// Waits until a peer's queue is empty and has no permanently failed job.
 async fn empty(ctx: &Ctx, url: &str) -> anyhow::Result<()> {
     until(QUEUE_PATIENCE, async || {
         let queue = queue(&ctx.http, url).await?;
@@ -174,7 +176,7 @@ async fn empty(ctx: &Ctx, url: &str) -> anyhow::Result<()> {
     .map(drop)
 }
 
-/// Returns the bytes of blocks and their questions that a peer has sent to others.
+/// Returns the bytes of bulk traffic (blocks and block requests) that a peer has sent.
 async fn sent(ctx: &Ctx, url: &str) -> anyhow::Result<u64> {
     ctx.http.metric(url, "shoal_net_bytes_sent_total{class=\"bulk\"}").await
 }

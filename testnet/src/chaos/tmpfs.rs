@@ -1,4 +1,4 @@
-//! A small device: a file system in memory that is mounted for a scenario.
+//! Mounts a small tmpfs, so that a scenario can fill a real file system.
 
 use std::fs::File;
 use std::io::Write;
@@ -8,15 +8,15 @@ use std::process::{Command, Stdio};
 use anyhow::Context;
 use tempfile::TempDir;
 
-/// The name of the file that fills the device.
+/// The file that takes up the free space.
 const BALLAST: &str = "ballast";
 
-/// A mounted device, unmounted when it is dropped.
+/// A mounted file system. Dropping it unmounts it.
 #[derive(Debug)]
 pub(super) struct Tmpfs(TempDir);
 
 impl Tmpfs {
-    /// Mounts a device of so many bytes, or returns `None` where that is not allowed.
+    /// Mounts a file system of `bytes` bytes. Returns `None` if mounting is not permitted.
     pub(super) fn mount(folder: TempDir, bytes: u64) -> Option<Self> {
         if !rustix::process::geteuid().is_root() {
             return None;
@@ -29,7 +29,6 @@ impl Tmpfs {
         is_mounted.then_some(Self(folder))
     }
 
-    /// Returns where it is mounted.
     pub(super) fn path(&self) -> &Path {
         self.0.path()
     }
@@ -38,10 +37,7 @@ impl Tmpfs {
         self.path().join(BALLAST)
     }
 
-    /// Takes all bytes of the device but so many.
-    ///
-    /// # Errors
-    /// It cannot be written for another reason than being full.
+    /// Fills the file system until only `bytes_left` bytes are free.
     pub(super) fn fill(&self, bytes_left: u64) -> anyhow::Result<()> {
         let mut file = File::create(self.ballast())?;
         let space = rustix::fs::statvfs(self.path())?;
@@ -51,7 +47,7 @@ impl Tmpfs {
             let bytes = usize::try_from(wanted.min(piece.len() as u64))?;
             match file.write_all(&piece[..bytes]) {
                 Ok(()) => wanted -= bytes as u64,
-                // Somebody else took the rest.
+                // The daemon used the remaining space.
                 Err(error) if error.kind() == std::io::ErrorKind::StorageFull => break,
                 Err(error) => return Err(error).context("cannot fill the device"),
             }
@@ -59,10 +55,7 @@ impl Tmpfs {
         Ok(())
     }
 
-    /// Gives back what [`Self::fill`] took.
-    ///
-    /// # Errors
-    /// It cannot be removed.
+    /// Frees the space that [`Self::fill`] took.
     pub(super) fn relieve(&self) -> anyhow::Result<()> {
         std::fs::remove_file(self.ballast()).context("cannot empty the device")
     }
@@ -70,7 +63,7 @@ impl Tmpfs {
 
 impl Drop for Tmpfs {
     fn drop(&mut self) {
-        // Lazily: a process that still ends may have files open, and the folder must go.
+        // Unmount lazily, because an exiting process may still have files open.
         drop(Command::new("umount").arg("--lazy").arg(self.0.path()).status());
     }
 }

@@ -1,4 +1,5 @@
-//! Twenty peers, each told of one other, and then without the one that all began from.
+//! Twenty peers that each start with one address discover each other, and do so again without the
+//! founder.
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
@@ -9,9 +10,8 @@ use crate::harness::UpOptions;
 
 const PEERS: usize = 20;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    // Given: each is told the address of the one before it.
+    // Each peer is given only the address of the previous one.
     let options = UpOptions { nodes: vec![PEERS], chain: true, ..UpOptions::default() };
     let mut stage = ctx.ready_stage(&options).await?;
     let names = stage.names();
@@ -21,8 +21,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         took.as_secs_f64()
     ));
 
-    // When: the first one dies, and others come back that nobody tells an address, where nobody looks for
-    // them: they have to remember.
+    // Kill the founder. Restart two peers on new ports and without bootstrap addresses, so that
+    // they must dial the addresses that they stored.
     stage.net().kill("a0")?;
     let rest: Vec<String> = names.into_iter().filter(|name| name != "a0").collect();
     stage.net().stop("a7")?;
@@ -33,12 +33,12 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         stage.net().restart(name).await.with_context(|| format!("{name} at another port"))?;
     }
 
-    // Then: all but the dead one know all but the dead one.
+    // All survivors find each other again.
     until(PATIENCE, async || all_alive(&mut stage, &rest).await).await?;
     Ok(())
 }
 
-/// Fails unless each of these nodes knows each of them as alive.
+/// Fails unless all of these nodes see each other as alive.
 async fn all_alive(stage: &mut Stage, names: &[String]) -> anyhow::Result<()> {
     let net = stage.net();
     let mut nodes = Vec::new();

@@ -1,5 +1,6 @@
-//! A cluster that keeps no catalog of another: what is public there it reads by the bare CID, files and directories, and can keep; what is
-//! private, or was withdrawn, is found nowhere.
+//! A cluster that replicates no remote catalog can still download and import public content by CID.
+//!
+//! Private and unpublished content is not found.
 
 use anyhow::{Context, ensure};
 use protocol::api::SearchState;
@@ -13,10 +14,9 @@ use super::wait::{PATIENCE, Watch, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Bytes of a file: several leaves.
+/// Several leaves.
 const SIZE: u64 = (5 << 20) + 3;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--catalog-quota", "0"].map(ToOwned::to_owned).to_vec();
     let options = UpOptions { clusters: 2, nodes: vec![4, 2], flags, ..UpOptions::default() };
@@ -33,10 +33,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ctx.note(format!("read by its bare CID after {:.1} s", watch.elapsed().as_secs_f64()));
     let found = search(ctx, &b0, "film").await?;
     let states: Vec<_> = found.clusters.iter().map(|cluster| cluster.state).collect();
-    // It may have been asked.
+    // The remote cluster may have been queried directly.
     ensure!(!states[1..].contains(&SearchState::Searched), "a catalog is kept: {found:?}");
 
-    // A directory and all that is below it, through the client.
+    // Download a directory tree through the CLI.
     let files = stage.files()?;
     until(PATIENCE, async || {
         shoal(&files, &[&b1], &["download", &folder, "-o", "copy"]).await?.expect(0).map(drop)
@@ -47,7 +47,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         ensure!(copy == std::fs::read(files.join("tree").join(name))?, "{name} has wrong content");
     }
 
-    // Nobody outside reads what is private: neither by itself nor as a part of what is public.
+    // Private content is unreadable, both directly and as a claimed child of a public root.
     for url in [&b0, &b1] {
         for cid in [&private.to_string(), &hidden] {
             for path in [format!("content/{cid}"), format!("blocks/{cid}?below={public}")] {
@@ -57,7 +57,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         }
     }
 
-    // What is imported is the other cluster's own from then on.
+    // Imported content no longer depends on its source cluster.
     let cid = public.to_string();
     let import = ["download", &cid, "--import", "kept/film"];
     let imported = shoal(&files, &[&b0], &import).await?.expect(0)?;
@@ -82,7 +82,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         .context("imported content, with its source cluster offline")
 }
 
-/// Uploads two directories without a name, publishes the first, and returns the CIDs of both.
+/// Pins two directories, publishes the first, and returns both CIDs.
 async fn directories(stage: &Stage, url: &str) -> anyhow::Result<(String, String)> {
     let files = stage.files()?;
     for (name, text) in [

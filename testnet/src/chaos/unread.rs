@@ -1,4 +1,5 @@
-//! Readers that begin a download and then read nothing.
+//! Clients that start a download and never read it use bounded memory and do not block other
+//! clients.
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
@@ -10,17 +11,15 @@ use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::process::resident_bytes;
 
-/// Readers at a time.
 const READERS: u32 = 60;
 
-/// What they ask for: much more than a download may fetch ahead.
+/// Much larger than a download's read-ahead.
 const CONTENT: Content = Content { seed: 91, size: 48 << 20 };
 
-/// Memory that a peer may take for them: what all downloads may fetch ahead, and for each the chunk that it holds at
-/// least, what was given to its connection, and the connection.
+/// The shared read-ahead budget, plus three chunks per client: the minimum that a download holds,
+/// the chunk being sent, and the connection's buffers.
 const GROWTH_BYTES_MAX: u64 = TRANSFER_BYTES_MAX as u64 + READERS as u64 * 3 * CHUNK_BYTES as u64;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let stage = ctx.stage(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
     let (url, pid) = (stage.url("a0")?, stage.node("a0")?.pid);
@@ -34,7 +33,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         request.send().await?.error_for_status().context("a download was refused")
     };
     let unread = try_join_all((0..READERS).map(|_| begin())).await?;
-    // Whoever reads is not delayed by them; meanwhile they get all that they will.
+    // Other downloads still work. Meanwhile the stalled ones fill their buffers.
     for _ in 0..3 {
         ctx.http.check(&url, &cid, CONTENT).await.context("a reader among them")?;
     }

@@ -1,7 +1,8 @@
-//! Users, their tokens and what is theirs: whoever has no valid token gets nothing, and nobody writes in a bucket of
-//! somebody else.
+//! Authentication and ownership: requests need a valid token, and users cannot write to each
+//! other's buckets.
 //!
-//! Every route of `openapi.json` is tried without a token, so that a new one cannot be forgotten here.
+//! The scenario tries every route in `openapi.json` without a token, so new routes are covered
+//! automatically.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
@@ -26,26 +27,25 @@ use super::views::leader;
 use super::wait::{PATIENCE, pause, until};
 use crate::harness::UpOptions;
 
-/// For whoever watches the daemon, without a token.
+/// Monitoring routes, which need no token by default.
 const WATCHED: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 
 /// Sign-in, public links and the gateway, which need no bearer token. The daemon's `api` tests cover them.
 const ANONYMOUS: [&str; 4] =
     ["/api/v1/session", "/public/{bucket}/{key}", "/ipfs/{cid}", "/ipfs/{cid}/{path}"];
 
-/// How long a peer that goes on alone has requests, before those do that could tell it what it missed.
+/// How long a stale peer handles requests alone, before the peers that could update it resume.
 const UNDER_WAY: Duration = Duration::from_millis(500);
 
-/// More pages than there are rows.
+/// Guards against pagination that never ends.
 const PAGES_MAX: usize = 100;
 
-/// How long it takes at most until what a failed upload stored is taken back, where nobody is slow.
+/// Upper bound on the cleanup of a failed upload in a healthy cluster.
 const SETTLES: Duration = Duration::from_secs(1);
 
-/// Bytes that a stranger sends in vain: some chunks.
+/// Size of a body that will be rejected: several chunks.
 const VAIN_BYTES: usize = 3 << 20;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = vec!["--grace".to_owned(), "1s".to_owned()];
     let options = UpOptions { nodes: vec![3], flags, ..UpOptions::default() };
@@ -61,7 +61,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     watched_by_nobody(ctx).await.context("with private metrics")
 }
 
-/// Who asks: a token, or nothing.
+/// Sends requests with one user's token, or with none.
 pub(super) struct Asker<'a> {
     ctx: &'a Ctx,
     token: Option<String>,
@@ -96,7 +96,7 @@ async fn without_a_token(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
             let Ok(method) = Method::from_bytes(method.to_uppercase().as_bytes()) else { continue };
             let is_of_object = path.starts_with("/api/v1/objects/") || method.is_safe();
             if !is_of_object {
-                // Nothing that cannot be kept is passed over in silence.
+                // An unsupported precondition must be rejected, not ignored.
                 let asked = ctx.http.request(method.clone(), &format!("{url}{path}"));
                 let answer = send(asked.header("if-match", "\"1\"")).await?;
                 let refused = answer.expect_problem(400, "invalid");
@@ -132,7 +132,7 @@ async fn without_a_token(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes a user, and a token of theirs.
+/// Creates a user and a token.
 async fn user<'a>(ctx: &'a Ctx, url: &str, name: &str) -> anyhow::Result<(Asker<'a>, Secret)> {
     let users = ctx.http.request(Method::POST, &format!("{url}/api/v1/users"));
     send(users.json(&json!({ "name": name }))).await?.expect(201)?;
@@ -146,7 +146,7 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let urls = stage.urls();
     let (ann, secret) = user(ctx, &urls[0], "ann").await?;
     let (bob, _) = user(ctx, &urls[1], "bob").await?;
-    // Valid through every peer, at once.
+    // A new token works on every peer immediately.
     for url in &urls {
         let found = send(ann.request(Method::GET, &format!("{url}/api/v1/whoami"))).await?;
         ensure!(found.expect(200)?.document::<User>()?.name == "ann", "who asks?");
@@ -160,7 +160,7 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     parts_stay(ctx, &urls, &ann).await.context("an interrupted part")?;
     what_is_named_is_kept(&urls, &ann).await.context("content that is named")?;
 
-    // By owner, over all buckets, by HTTP and by the client.
+    // List by owner across all buckets, over HTTP and through the CLI.
     for (name, wanted) in [("ann", "anns"), ("bob", "bobs")] {
         let url = format!("{}/api/v1/objects?owner={name}", urls[0]);
         let found: Listing = send(bob.request(Method::GET, &url)).await?.expect(200)?.document()?;
@@ -175,7 +175,7 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         );
     }
 
-    // What only administrators may.
+    // Operations reserved for administrators.
     for (method, path, body) in [
         (Method::GET, "users", None),
         (Method::POST, "users", Some(json!({ "name": "eve" }))),
@@ -193,7 +193,7 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         answer.expect_problem(403, "denied").with_context(|| format!("{method} {path}"))?;
     }
 
-    // A user sees and revokes tokens of their own only, and a revoked one opens nothing, through nobody.
+    // Users can list and revoke only their own tokens. A revoked token fails on every peer.
     let url = format!("{}/api/v1/tokens", urls[1]);
     let found: Tokens = send(bob.request(Method::GET, &url)).await?.expect(200)?.document()?;
     ensure!(found.tokens.iter().all(|token| token.user == "bob"), "{found:?}");
@@ -211,7 +211,7 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A user who may not write is told so, whichever way it is tried, and leaves no byte behind.
+/// Every kind of write to another user's bucket is denied and stores no bytes.
 async fn others_write_nothing(ctx: &Ctx, stage: &Stage, bob: &Asker<'_>) -> anyhow::Result<()> {
     let url = stage.url("a2")?;
     let vain = |byte: u8| vec![byte; VAIN_BYTES];
@@ -241,18 +241,18 @@ async fn others_write_nothing(ctx: &Ctx, stage: &Stage, bob: &Asker<'_>) -> anyh
     Ok(())
 }
 
-/// Begins an upload in parts, and returns its id.
+/// Starts a multi-request upload and returns its ID.
 pub(super) async fn begin(asker: &Asker<'_>, url: &str) -> anyhow::Result<String> {
     let begun = send(asker.request(Method::POST, &format!("{url}/api/v1/uploads"))).await?;
     Ok(begun.expect(201)?.document::<UploadBegun>()?.upload)
 }
 
-/// Returns the change that names content of an upload.
+/// Builds the operation that commits an upload's content as an object.
 pub(super) fn naming(cid: &str, upload: &str, size: usize) -> serde_json::Value {
     json!({ "op": "name", "cid": cid, "upload": upload, "size": size, "tags": {}, "public": false })
 }
 
-/// Nobody adds to an upload of somebody else, or says what it is, or takes an id that is not given out yet.
+/// A user cannot extend, commit or abort another user's upload, or use an upload ID not yet issued.
 async fn uploads_have_owners(
     urls: &[String],
     ann: &Asker<'_>,
@@ -293,7 +293,7 @@ async fn uploads_have_owners(
     }
     let ended = ann.request(Method::DELETE, &format!("{}/api/v1/uploads/{upload}", urls[0]));
     send(ended).await?.expect(204)?;
-    // Whichever peer heard of it last.
+    // Every peer rejects the aborted upload, however late it learned of the abort.
     for url in urls {
         let part = format!("{url}/api/v1/content?upload={upload}");
         let answer = send(ann.request(Method::POST, &part).body("mine")).await?;
@@ -302,7 +302,7 @@ async fn uploads_have_owners(
     Ok(())
 }
 
-/// Who gets the name of a user that was removed gets none of their uploads.
+/// A new user with a deleted user's name does not inherit that user's uploads.
 async fn a_name_that_is_given_again(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     let (former, _) = user(ctx, &urls[0], "una").await?;
     let upload = begin(&former, &urls[0]).await?;
@@ -333,7 +333,7 @@ async fn a_name_that_is_given_again(ctx: &Ctx, urls: &[String]) -> anyhow::Resul
     send(ctx.http.request(Method::DELETE, &una)).await?.expect(204).map(drop)
 }
 
-/// A part that breaks off takes nothing along that was acknowledged before.
+/// An interrupted part does not discard parts that were already acknowledged.
 async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> {
     let upload = begin(ann, &urls[0]).await?;
     let part = format!("{}/api/v1/content?upload={upload}", urls[0]);
@@ -363,8 +363,8 @@ async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
     Ok(())
 }
 
-/// What was named after an upload in parts stays when everything else that had it goes, although the client sent none of it;
-/// and what lies nowhere, or is something else than the client says, gets no name.
+/// Committing existing content as an object keeps it alive after its other references are deleted,
+/// even though the client sent no bytes. Missing content and wrong sizes are rejected.
 async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> {
     // Two chunks and their root.
     let body: Vec<u8> = (0..(3_u32 << 19)).map(|byte| (byte % 251) as u8).collect();
@@ -398,7 +398,8 @@ async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
         }
     }
     for url in urls {
-        // What had no other name is gone from everywhere, so the first one's blocks had their time too.
+        // Once the unreferenced object is gone everywhere, GC has had its chance at the first one
+        // too.
         let gone = format!("{url}/api/v1/blocks/{other}");
         until(PATIENCE, async || {
             send(ann.request(Method::GET, &gone)).await?.expect(404).map(|_| ())
@@ -413,15 +414,15 @@ async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
     Ok(())
 }
 
-/// A peer that stood still when a token was revoked neither answers to it nor makes a change by it: not even where it is asked
-/// before anybody can tell it.
+/// A peer that was paused while a token was revoked rejects it for reads and writes, even for
+/// requests that arrive before the peer has caught up.
 async fn revoked_while_away(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let (eve, secret) = user(ctx, &stage.url("a0")?, "eve").await?;
     let leads = leader(stage.net()).await?;
     let names = stage.names();
     let away = names.iter().find(|name| **name != leads).context("no follower found")?.clone();
     let (url, there) = (stage.url(&away)?, stage.url(&leads)?);
-    // Known there before.
+    // Let the peer cache the token.
     send(eve.request(Method::GET, &format!("{url}/api/v1/whoami"))).await?.expect(200)?;
     let upload = begin(&eve, &url).await?;
     let part = format!("{url}/api/v1/content?upload={upload}");
@@ -448,7 +449,7 @@ async fn revoked_while_away(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
         }
         anyhow::Ok(())
     };
-    // It goes on alone, and has passed the requests on to nobody before the others do.
+    // Resume the stale peer alone, so that it receives the requests before it can reach the others.
     let net = stage.net();
     let others: Vec<&String> = names.iter().filter(|name| **name != away).collect();
     others.iter().try_for_each(|name| net.pause(name))?;
@@ -463,7 +464,7 @@ async fn revoked_while_away(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// All users and tokens can be listed, page by page.
+/// Pagination lists all users and tokens.
 async fn pages(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     let url = stage.url("a1")?;
     let (mut users, mut tokens, mut after) = (Vec::new(), 0, None);
@@ -488,13 +489,13 @@ async fn pages(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
         let Some(next) = page.next else { break };
         after = format!("&after={next}");
     }
-    // Those of the administrator and of bob; the others were revoked.
+    // Only the tokens of the administrator and of bob have not been revoked.
     ensure!(tokens == 2, "{tokens} tokens are listed");
     let asked = ctx.http.request(Method::GET, &format!("{url}/api/v1/users?page=2"));
     send(asked).await?.expect_problem(400, "invalid")
 }
 
-/// The token that founding made lies where the daemon's user alone reads it, and nowhere in what is logged.
+/// Only the founder has the admin token file, with mode 0600. The log shows the token at most once.
 fn the_administrators_file(stage: &Stage) -> anyhow::Result<()> {
     let mut found = 0;
     for name in stage.names() {
@@ -512,7 +513,7 @@ fn the_administrators_file(stage: &Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Where it is asked for, also those who only watch need a token.
+/// With `--private-metrics`, the monitoring routes need a token too.
 async fn watched_by_nobody(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = ctx.folder()?;
     let http = format!("127.0.0.1:{}", free_port()?);
@@ -541,7 +542,7 @@ async fn watched_by_nobody(ctx: &Ctx) -> anyhow::Result<()> {
     daemon.kill().await.context("the daemon did not exit")
 }
 
-/// Returns the token of the administrator, once the daemon has written it.
+/// Waits for the daemon to write the admin token, and returns it.
 async fn await_token(daemon: &mut Child, file: &Path) -> anyhow::Result<String> {
     let mut token = String::new();
     until(PATIENCE, async || {

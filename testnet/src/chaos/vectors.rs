@@ -1,7 +1,7 @@
-//! Uploads of the command line give the roots that other programs computed.
+//! CLI uploads produce the root CIDs that other implementations computed.
 //!
-//! The vectors are those of `protocol/tests/vectors`; its test says how their bytes are made. Large files lie
-//! on the disk one at a time.
+//! The vectors are in `protocol/tests/vectors`, whose test describes how their content is
+//! generated. Only one large file is on disk at a time.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,10 +18,9 @@ use crate::harness::UpOptions;
 
 const VECTORS: &str = include_str!("../../../protocol/tests/vectors/unixfs-v1-2025.jsonl");
 
-/// Bytes of a file that are made at a time.
 const PIECE_BYTES: u64 = 4 << 20;
 
-/// One line of the vectors.
+/// One line of the vector file.
 #[derive(Debug, Deserialize)]
 struct Vector {
     name: String,
@@ -37,7 +36,6 @@ struct Vector {
     last_name_len: usize,
 }
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
     let stage = ctx.stage(&options).await?;
@@ -67,7 +65,8 @@ async fn file(ctx: &Ctx, stage: &Stage, vector: &Vector, content: Content) -> an
     let uploaded = shoal(&folder, &[&url], &["upload", &vector.name]).await?.expect(0)?;
     std::fs::remove_file(&path)?;
     ensure!(uploaded.cid()? == vector.cid, "{} instead of {}", uploaded.cid()?, vector.cid);
-    // What was stored is read back in parts, and goes: the largest would fill small disks.
+    // Spot-check a few ranges, then delete the content, because the largest would fill a small
+    // disk.
     for first in [0, content.size / 2, content.size.saturating_sub(5)] {
         let last = (first + 99).min(content.size.saturating_sub(1));
         if first <= last && content.size > 0 {
@@ -96,7 +95,6 @@ async fn directory(stage: &Stage, vector: &Vector) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Writes content to a file.
 pub(super) fn write(path: &Path, content: Content) -> anyhow::Result<()> {
     let mut file = File::create(path)?;
     let mut position = 0;
@@ -107,7 +105,7 @@ pub(super) fn write(path: &Path, content: Content) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the files of a directory in their order, with their sizes.
+/// Returns the path and size of each file in a directory vector, in seed order.
 fn tree(vector: &Vector) -> anyhow::Result<Vec<(String, u64)>> {
     let numbered = |count: usize, digits: usize| -> Vec<(String, u64)> {
         (0..count).map(|number| (format!("f{number:0digits$}"), 3)).collect()
@@ -149,7 +147,7 @@ fn tree(vector: &Vector) -> anyhow::Result<Vec<(String, u64)>> {
     Ok(tree)
 }
 
-/// Returns every file below a folder by its path, and every folder with nothing.
+/// Reads a tree into a map from relative path to content. Directories map to `None`.
 fn read(root: &Path) -> anyhow::Result<BTreeMap<String, Option<Vec<u8>>>> {
     let mut found = BTreeMap::new();
     let mut waiting = vec![root.to_owned()];

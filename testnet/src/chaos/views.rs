@@ -1,4 +1,4 @@
-//! What the peers of a network say about it: who leads, who votes.
+//! Queries the running peers for their view of the leader and the voters.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,6 @@ fn running(net: &Testnet) -> Vec<&NodeState> {
     nodes.filter(|node| net.is_running(node)).collect()
 }
 
-/// Returns what every running node says of the cluster.
 async fn views(net: &Testnet) -> anyhow::Result<Vec<Cluster>> {
     let nodes = running(net);
     ensure!(!nodes.is_empty(), "no node is running");
@@ -24,12 +23,11 @@ async fn views(net: &Testnet) -> anyhow::Result<Vec<Cluster>> {
     Ok(views)
 }
 
-/// Returns the names of the nodes that run.
 pub(super) fn running_names(net: &Testnet) -> Vec<String> {
     running(net).into_iter().map(|node| node.name.clone()).collect()
 }
 
-/// Returns the name of the node that leads, once all that run agree on it and it runs.
+/// Waits until all running nodes agree on a running leader, and returns its name.
 pub(super) async fn leader(net: &Testnet) -> anyhow::Result<String> {
     let mut name = String::new();
     until(PATIENCE, async || {
@@ -48,7 +46,7 @@ pub(super) async fn leader(net: &Testnet) -> anyhow::Result<String> {
     Ok(name)
 }
 
-/// Fails unless every running node says that exactly `count` peers vote, and that all of them run.
+/// Fails unless every running node reports exactly `count` voters, all of them running.
 pub(super) async fn ensure_voters(net: &Testnet, count: usize) -> anyhow::Result<()> {
     let alive: BTreeSet<String> = running(net).into_iter().map(|n| n.peer_id.clone()).collect();
     for view in views(net).await? {

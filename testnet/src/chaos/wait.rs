@@ -1,17 +1,15 @@
-//! Waiting for conditions, with a deadline.
+//! Polling, timeouts and timing for tests that run in real time.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
-/// How often a condition is looked at.
 const POLL: Duration = Duration::from_millis(20);
 
-/// How long anything may take that has no time of its own: far longer than it takes on a busy machine.
+/// The default timeout. Far longer than a step takes, even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Measures time from its start.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Watch(Instant);
 
@@ -25,10 +23,8 @@ impl Watch {
     }
 }
 
-/// Returns when `condition` holds, with how long that took.
-///
-/// # Errors
-/// What `condition` said last, when it does not hold after `patience`.
+/// Polls `condition` until it succeeds, and returns how long that took. On timeout, returns the
+/// condition's last error.
 pub(crate) async fn until(
     patience: Duration,
     mut condition: impl AsyncFnMut() -> anyhow::Result<()>,
@@ -43,10 +39,7 @@ pub(crate) async fn until(
     }
 }
 
-/// Returns what `work` gives.
-///
-/// # Errors
-/// It does not end within `patience`.
+/// Runs `work` with a timeout. `what` names it in the error.
 pub(crate) async fn within<T>(
     patience: Duration,
     what: &str,
@@ -56,7 +49,7 @@ pub(crate) async fn within<T>(
     ended.with_context(|| format!("{what} did not finish within {} s", patience.as_secs()))
 }
 
-/// Returns after this time: how long a fault lasts, or a client thinks. Never: waits for a condition.
+/// Sleeps, for a fault's duration or a client's think time. Use [`until`] to wait for a condition.
 pub(crate) async fn pause(time: Duration) {
     tokio::time::sleep(time).await;
 }

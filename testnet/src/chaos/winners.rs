@@ -1,4 +1,5 @@
-//! Writers that race for one name through different peers: one wins, the others are told, all peers agree.
+//! Conditional writers race for one key through different peers. Exactly one wins, and all peers
+//! return its content.
 
 use anyhow::{Context, ensure};
 use futures::future::{try_join, try_join_all};
@@ -12,22 +13,19 @@ use super::stage::{Ctx, Stage};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Races for a new name, each followed by one for its first version.
+/// Each round races to create a key and then to replace its first version.
 const ROUNDS: u32 = 50;
 
-/// Writers of a race.
 const WRITERS: u32 = 10;
 
-/// Bytes of a small object, which is one block, and of a larger one, whose upload takes longer than a commit.
+/// A single block, and an object whose upload takes longer than a commit.
 const SIZES: [u64; 2] = [700, (3 << 20) + 1];
 
-/// What won a race.
 struct Winner {
     object: Object,
     content: Content,
 }
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let stage = ctx.stage(&UpOptions::default()).await?;
     let urls = stage.urls();
@@ -40,7 +38,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whoever repeats a request, since its answer was lost, gets the answer: what it asked for holds no more, because of it.
+/// A retry after a lost response gets the original result, even though the first attempt
+/// invalidated its precondition.
 async fn repeated(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     let [first, second, third] = [0x11, 0x22, 0x33].map(|byte| format!("{byte:02x}").repeat(16));
     let content = Content { seed: 9_001, size: 700 };
@@ -51,7 +50,7 @@ async fn repeated(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
         told.push(answer.document::<Object>()?.version);
     }
     ensure!(told.iter().all(|version| *version == told[0]), "versions {told:?} of one request");
-    // With other bytes it is no repetition; of something else, the same id is another request.
+    // Different bytes are not a retry, and the same ID on another object is a separate request.
     let changed = Content { seed: 9_002, size: 900 };
     put(&ctx.http, &urls[1], "races/repeated", changed, &create).await?.expect(409)?;
     let reused: [(&str, &str); 1] = [("x-shoal-request", &first)];
@@ -88,7 +87,8 @@ async fn repeated(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     refused.expect(412).context("a weak tag").map(drop)
 }
 
-/// A version goes only while it is what whoever removes it says; of many who remove it so, one does.
+/// A conditional delete of a version applies only if its precondition holds, and only one of
+/// several succeeds.
 async fn versions(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     let name = "races/versions";
     let mut stored: Vec<Object> = Vec::new();
@@ -128,7 +128,7 @@ async fn play(ctx: &Ctx, stage: &Stage, urls: &[String], round: u32) -> anyhow::
     let created = created.won_with(201).context("to create")?;
     everybody_shows(ctx, urls, &name, &created).await.context("after the creation")?;
 
-    // A version is named by its number or by its content.
+    // A precondition can name a version by number or by CID.
     let seen = match round % 2 {
         0 => created.object.version.clone(),
         _ => created.object.cid.clone(),
@@ -140,10 +140,10 @@ async fn play(ctx: &Ctx, stage: &Stage, urls: &[String], round: u32) -> anyhow::
     stage.names().iter().try_for_each(|name| stage.ensure_running(name))
 }
 
-/// How everybody in a race fared.
+/// The response and content of each writer in a race.
 struct Race(Vec<(Content, Answer)>);
 
-/// Has all writers put different bytes at once, on one condition.
+/// Has all writers put different content concurrently, with the same precondition.
 async fn race(
     ctx: &Ctx,
     urls: &[String],
@@ -161,7 +161,7 @@ async fn race(
 }
 
 impl Race {
-    /// Returns the winner, which was answered `status`; there must be one, and all others must be told.
+    /// Returns the only writer that got `status`, and checks that all others were rejected.
     fn won_with(self, status: u16) -> anyhow::Result<Winner> {
         let (mut won, lost): (Vec<_>, Vec<_>) =
             self.0.into_iter().partition(|(_, answer)| (200..300).contains(&answer.status));
@@ -174,7 +174,7 @@ impl Race {
     }
 }
 
-/// Fails unless every peer shows what won, and gives its bytes.
+/// Checks that every peer returns the winner's metadata and content.
 async fn everybody_shows(
     ctx: &Ctx,
     urls: &[String],

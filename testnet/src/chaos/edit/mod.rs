@@ -1,7 +1,7 @@
-//! A large object that is changed in small places while others read it all the time.
+//! Makes small edits to a large object while clients keep downloading it.
 //!
-//! What each change stores is what `shoal stat` says, and what the peers count; what readers get is one version or
-//! the next, whole.
+//! Each edit must store only the changed blocks, as reported by both `shoal stat` and the peers'
+//! metrics. Every download must return one complete version.
 
 mod model;
 mod readers;
@@ -19,28 +19,24 @@ use super::wait::{PATIENCE, Watch, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
-/// Bytes of the object: 1 GiB in a whole run.
+/// Object size in a quick run and in a full run.
 const SIZES: [u64; 2] = [64 << 20, 1 << 30];
 
-/// Its name.
 const NAME: &str = "edits/large";
 
-/// Copies of every block.
 const REPLICAS: u8 = 3;
 
-/// Interior nodes that a change may make new, and the bytes of one: 1,024 links, and the sizes behind them.
+/// Most interior nodes that one edit may create.
 const NODES_MAX: u64 = 3;
-/// See [`NODES_MAX`].
+/// Upper bound on an interior node with 1,024 links and their sizes.
 const NODE_BYTES_MAX: u64 = 64 << 10;
 
-/// One change.
 struct Change {
-    /// Where it goes; `None` to append.
+    /// `None` appends.
     offset: Option<u64>,
     content: Content,
 }
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { replicas: REPLICAS, ..UpOptions::default() };
     let stage = ctx.stage(&options).await?;
@@ -61,7 +57,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         readers.stop();
         done
     };
-    // Not through the peer that is written to, and through one that has to learn of it.
+    // Read through peers other than the writer's, which must learn of each change.
     let ((), readings) = try_join(changes, readers.read(&urls[1..3])).await?;
     let seen = readers.judge(&readings)?;
     ctx.note(format!(
@@ -99,7 +95,7 @@ async fn change_all(
     Ok(())
 }
 
-/// Returns what the object is now, by its name, and what its bytes must be.
+/// Returns the object's current version and root, with the digest that the model expects.
 async fn known(ctx: &Ctx, stage: &Stage, model: &Model) -> anyhow::Result<Known> {
     let object = look(&ctx.http, &stage.url("a3")?, NAME).await?;
     ensure!(object.size == model.size(), "the object has {} bytes", object.size);
@@ -108,7 +104,7 @@ async fn known(ctx: &Ctx, stage: &Stage, model: &Model) -> anyhow::Result<Known>
     Ok(Known { version: version.parse()?, cid, digest: model.digest().await })
 }
 
-/// Changes the object by the command line, and returns what that stored.
+/// Applies an edit through the CLI, and returns a summary of what it stored.
 async fn apply(
     ctx: &Ctx,
     stage: &Stage,
@@ -154,7 +150,7 @@ async fn apply(
     Ok(format!("{blocks} new blocks, {bytes} bytes; peers stored {written}"))
 }
 
-/// Returns the bytes of blocks that all peers have stored since they began.
+/// Returns the block bytes that all peers have written since they started.
 pub(super) async fn stored_bytes(ctx: &Ctx, stage: &Stage) -> anyhow::Result<u64> {
     let mut sum = 0;
     for url in stage.urls() {

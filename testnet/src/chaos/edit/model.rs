@@ -1,16 +1,16 @@
-//! What the bytes of an object are after some changes.
+//! A reference model that computes an object's expected bytes after a series of edits.
 
 use sha2::{Digest, Sha256};
 
 use crate::content::Content;
 
-/// Bytes of a chunk of the profile that objects are cut by.
+/// The chunk size of the UnixFS profile in use.
 pub(super) const CHUNK: u64 = 1 << 20;
 
-/// What a reader makes of all bytes.
+/// The SHA-256 digest of a whole object.
 pub(super) type Sum = [u8; 32];
 
-/// An object: its first bytes, and what was written over and behind them.
+/// The original content and the edits applied to it, in order.
 #[derive(Clone, Debug)]
 pub(super) struct Model {
     first: Content,
@@ -27,14 +27,13 @@ impl Model {
         ends.fold(self.first.size, u64::max)
     }
 
-    /// Changes bytes from `offset` on, or appends. Returns how many chunks are other ones now.
+    /// Overwrites at `offset`, or appends if it is `None`. Returns the number of chunks affected.
     pub(super) fn change(&mut self, offset: Option<u64>, content: Content) -> u64 {
         let offset = offset.unwrap_or_else(|| self.size());
         self.changes.push((offset, content));
         (offset + content.size).div_ceil(CHUNK) - offset / CHUNK
     }
 
-    /// Returns some bytes.
     fn slice(&self, start: u64, end: u64) -> Vec<u8> {
         let mut bytes = self.first.slice(start, end.min(self.size())).to_vec();
         for (offset, content) in &self.changes {
@@ -50,7 +49,7 @@ impl Model {
         bytes
     }
 
-    /// Returns what all bytes come to. Lets others go on meanwhile.
+    /// Hashes the whole object, yielding to other tasks after each chunk.
     pub(super) async fn digest(&self) -> Sum {
         let mut sum = Sha256::new();
         for at in 0..self.size().div_ceil(CHUNK) {

@@ -1,4 +1,4 @@
-//! Readers that download an object again and again, and what must hold of all they got.
+//! Downloads an object repeatedly, and checks that no download is torn or stale.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use super::super::wait::{PATIENCE, Watch, until};
 use super::model::Sum;
 use crate::http::Http;
 
-/// A version that is there.
+/// An acknowledged version.
 #[derive(Clone, Debug)]
 pub(super) struct Known {
     pub(super) version: u64,
@@ -23,20 +23,19 @@ pub(super) struct Known {
     pub(super) digest: Sum,
 }
 
-/// What one reader got once.
+/// The result of one download.
 #[derive(Clone, Debug)]
 pub(super) struct Reading {
     version: u64,
     /// The quoted root.
     tag: String,
     digest: Sum,
-    /// The latest version that was acknowledged when it began.
+    /// The latest acknowledged version when the download started.
     after: u64,
-    /// Changes that were begun when it began, and when it ended.
+    /// The number of edits started, at the start and at the end of the download.
     changes: [u64; 2],
 }
 
-/// See the module.
 pub(super) struct Readers<'a> {
     http: &'a Http,
     name: &'a str,
@@ -44,7 +43,7 @@ pub(super) struct Readers<'a> {
     is_over: Cell<bool>,
     changes: Cell<u64>,
     known: RefCell<Vec<Known>>,
-    /// When each reader's last whole reading began.
+    /// The start time of each reader's last completed download.
     began: RefCell<BTreeMap<usize, Duration>>,
 }
 
@@ -61,22 +60,22 @@ impl<'a> Readers<'a> {
         }
     }
 
-    /// Takes note that a version was acknowledged.
+    /// Records an acknowledged version.
     pub(super) fn know(&self, version: Known) {
         self.known.borrow_mut().push(version);
     }
 
-    /// Takes note that a change begins.
+    /// Records that an edit is starting.
     pub(super) fn changes(&self) {
         self.changes.set(self.changes.get() + 1);
     }
 
-    /// Ends every reader after what it reads now.
+    /// Stops every reader after its current download.
     pub(super) fn stop(&self) {
         self.is_over.set(true);
     }
 
-    /// Returns once every reader has read what it began from now on.
+    /// Waits until every reader has completed a download that started after this call.
     pub(super) async fn until_all_read(&self) -> anyhow::Result<()> {
         let now = self.watch.elapsed();
         until(PATIENCE * 5, async || {
@@ -89,7 +88,7 @@ impl<'a> Readers<'a> {
         Ok(())
     }
 
-    /// Reads through each of these peers until it is told to stop, and returns all readings.
+    /// Runs one reader per peer until [`Self::stop`], and returns all downloads.
     pub(super) async fn read(&self, urls: &[String]) -> anyhow::Result<Vec<Reading>> {
         let readers = urls.iter().enumerate().map(|(number, url)| async move {
             self.began.borrow_mut().insert(number, Duration::ZERO);
@@ -126,10 +125,8 @@ impl<'a> Readers<'a> {
         Ok(Reading { version, tag, digest: sum.finalize().into(), after, changes })
     }
 
-    /// Returns how many readings saw a change begin.
-    ///
-    /// # Errors
-    /// One of them was not one version, whole, or was older than what had been acknowledged; or none saw a change.
+    /// Returns how many downloads overlapped an edit. Fails if any was torn or stale, or if none
+    /// overlapped.
     pub(super) fn judge(&self, readings: &[Reading]) -> anyhow::Result<usize> {
         let known = self.known.borrow();
         judge(&known, readings)?;

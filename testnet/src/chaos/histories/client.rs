@@ -1,4 +1,4 @@
-//! A client: one operation after the other, through any peer, each written down with what came of it.
+//! A client that sends random object and lock operations to any peer, and records their outcomes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,17 +16,16 @@ use super::places::{Mutual, Pool, Prefix};
 use super::record::Clock;
 use crate::http::Http;
 
-/// Where the objects are.
 pub(super) const BUCKET: &str = "histories";
 
-/// Prefixes and locks in use at a time: few, so that clients meet there.
+/// Prefixes and locks in use at a time. Small numbers force contention.
 const PREFIXES: u64 = 5;
 const LOCKS: u64 = 2;
 
-/// How long a lock is kept without a renewal: longer than anything here, so that no lease ends by itself.
+/// Longer than any run, so that no lease expires.
 const TTL_MS: u64 = 12 * 3600 * 1000;
 
-/// What all clients share.
+/// State shared by all clients.
 #[derive(Debug)]
 pub(super) struct World {
     http: Http,
@@ -36,22 +35,17 @@ pub(super) struct World {
     done: AtomicU64,
     unknown: AtomicU64,
     surprises: Mutex<Vec<String>>,
-    /// The prefixes.
     pub(super) prefixes: Pool<Prefix>,
-    /// The locks.
     pub(super) locks: Pool<Mutual>,
 }
 
-/// What became of one operation.
+/// Whether an operation counts towards the total.
 enum Fate {
-    /// It was written down.
     Counted,
-    /// It never reached a peer.
     NotSent,
 }
 
 impl World {
-    /// Returns a world in which so many operations are to be done.
     pub(super) fn new(http: &Http, peers: Vec<String>, operations: u64) -> Self {
         Self {
             http: http.clone(),
@@ -66,17 +60,17 @@ impl World {
         }
     }
 
-    /// Returns how many operations are left to be begun.
+    /// Returns the number of operations not yet started.
     pub(super) fn left(&self) -> u64 {
         self.left.load(Ordering::Relaxed)
     }
 
-    /// Returns how many operations there were, and of how many nobody knows the outcome.
+    /// Returns the number of finished operations, and how many of them have an unknown outcome.
     pub(super) fn counts(&self) -> (u64, u64) {
         (self.done.load(Ordering::Relaxed), self.unknown.load(Ordering::Relaxed))
     }
 
-    /// Returns answers that no operation should have.
+    /// Returns the responses that are invalid for their operation.
     pub(super) fn surprises(&self) -> Vec<String> {
         self.surprises.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -92,26 +86,24 @@ impl World {
     }
 }
 
-/// One client.
 #[derive(Debug)]
 pub(super) struct Client {
     world: Arc<World>,
     number: u64,
     prng: Prng,
-    /// Which peer it asks.
+    /// Index of the peer that it currently uses.
     peer: usize,
-    /// What it was told last of the locks it asked for.
+    /// The last acquire result for each lock.
     told: BTreeMap<u64, Told>,
 }
 
 impl Client {
-    /// Returns the client of this number.
     pub(super) fn new(world: Arc<World>, number: u64) -> Self {
         let peer = usize::try_from(number).unwrap_or(0);
         Self { world, number, prng: Prng::new(number), peer, told: BTreeMap::new() }
     }
 
-    /// Goes on until no operation is left.
+    /// Runs operations until none remain.
     pub(super) async fn go_on(mut self) {
         let take = |left: u64| left.checked_sub(1);
         while self.world.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
@@ -132,7 +124,7 @@ impl Client {
         }
     }
 
-    /// Looks once more at every place, when all others are done.
+    /// Reads every prefix and lock once more, after the other clients have finished.
     pub(super) async fn look(mut self) {
         for place in self.world.prefixes.all() {
             self.peer += 1;
@@ -168,7 +160,7 @@ impl Client {
             (0..6, _) => self.read(place, key).await,
             (6..8, _) => self.list(place).await,
             (8..10, _) => self.delete(place, key).await,
-            // Now and then although there probably is one.
+            // Sometimes try to create an object that probably exists.
             (10.., None) | (10..12, _) => self.create(place, key).await,
             (12.., Some(expected)) => self.replace(place, key, expected).await,
         }
@@ -180,7 +172,7 @@ impl Client {
         let answer = match ask(request).await {
             Reply::Answered(answer) => answer,
             Reply::NotSent => return Fate::NotSent,
-            // Nothing was seen, so nothing can be wrong with it.
+            // A read without a response does not constrain the history.
             Reply::Unknown(_) => return self.world.unknown(),
         };
         let found = match (answer.status, &answer.tag) {
@@ -246,7 +238,7 @@ impl Client {
         self.write(place, key, request, None, operation).await
     }
 
-    /// Sends a request that leaves `value` behind, and writes down whether it was done.
+    /// Sends a request that sets the key to `value`, or deletes it, and records the outcome.
     async fn write(
         &self,
         place: &Prefix,
@@ -386,7 +378,7 @@ fn name(place: &Prefix, key: usize) -> String {
     format!("{BUCKET}/{}/{key}", place.number)
 }
 
-/// Returns the bytes of a value: different for every value of every prefix.
+/// Returns an object body that is unique to the prefix and value.
 fn bytes(prefix: u64, value: Value) -> String {
     format!("{prefix} {value}")
 }
@@ -396,7 +388,7 @@ fn new_value(place: &Prefix) -> Value {
     place.new_value(root)
 }
 
-/// Returns what a listing shows; `None` when it shows what nobody wrote.
+/// Parses a listing. Returns `None` if it contains something that no client wrote.
 fn contents(place: &Prefix, answer: &Answer) -> Option<Contents> {
     let listing: Listing = serde_json::from_slice(&answer.body).ok()?;
     let mut contents = [None; KEYS];

@@ -1,4 +1,4 @@
-//! A prefix with a few objects, as one value: what each operation may give, and what it leaves behind.
+//! The sequential specification of the objects under one key prefix.
 
 use todc_utils::specifications::Specification;
 
@@ -7,24 +7,22 @@ use super::record::Event;
 /// Objects under one prefix.
 pub(super) const KEYS: usize = 3;
 
-/// Number of a value in its history. Each is written by one operation only.
+/// Identifies a value within one history. Only one operation writes each value.
 pub(super) type Value = usize;
 
-/// What every object holds; `None` for one that is not there.
+/// The value of each key, or `None` if the object does not exist.
 pub(super) type Contents = [Option<Value>; KEYS];
 
-/// An operation and its outcome; `None` where that is unknown.
+/// An operation and its result. A write's result is `None` if the outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
-    /// Gave this.
     Read { key: usize, found: Option<Value> },
-    /// Gave all of it at once.
+    /// Reads all keys atomically.
     List { found: Contents },
-    /// Wrote a value where there was none, or was refused.
+    /// Writes only if the object does not exist.
     Create { key: usize, value: Value, is_done: Option<bool> },
-    /// Wrote a value in place of the one expected, or was refused.
+    /// Writes only if the object has the expected value.
     Replace { key: usize, expected: Value, value: Value, is_done: Option<bool> },
-    /// Deleted; whether there was something to delete.
     Delete { key: usize, existed: Option<bool> },
 }
 
@@ -65,8 +63,8 @@ impl Specification for Directory {
     }
 }
 
-/// Returns this history with one read made stale: it gives a value that had been replaced or deleted for certain
-/// before the read began. `None` when there is no such read.
+/// Injects a stale read, which returns a value that was replaced before the read began. Returns
+/// `None` if the history has no suitable read.
 pub(super) fn falsified(events: &[Event<Operation>]) -> Option<Vec<Event<Operation>>> {
     let overwritten = |key: usize, old: Value, before: u64| {
         events.iter().any(|event| {
@@ -160,7 +158,7 @@ mod tests {
         for found in [None, Some(1)] {
             assert!(judge(&[write.clone(), event(1, 2, read(found))]));
         }
-        // Once seen, it stays.
+        // A write that has been observed must stay visible.
         let events = [write, event(1, 2, read(Some(1))), event(3, 4, read(None))];
         assert!(!judge(&events));
     }
@@ -177,7 +175,7 @@ mod tests {
         };
         let events = [open.clone(), delete(1), event(3, 4, read(None)), delete(5)];
         assert!(!judge(&events));
-        // Nor before it began.
+        // The write cannot take effect before it starts.
         let early = Event { begin: 5, ..open };
         assert!(!judge(&[event(1, 2, read(Some(1))), early]));
     }

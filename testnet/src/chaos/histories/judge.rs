@@ -1,8 +1,8 @@
-//! Whether a history is one that a single, never failing copy could have given.
+//! Checks a history for linearizability with `todc-utils`.
 //!
-//! The package `todc-utils` has its home here and in the specifications beside. Its checker wants an answer to every call; an operation whose outcome is
-//! unknown gets one behind everything else, and its specification accepts it in any state: linearized last, where
-//! nobody looks any more, it is one that never happened.
+//! That checker needs a response to every call. An operation with an unknown outcome gets one at
+//! the end of time, and the specifications accept it in any state. If it is linearized last,
+//! nothing observes it, which is equivalent to it never happening.
 
 use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::{Action, History};
@@ -10,14 +10,16 @@ use todc_utils::specifications::Specification;
 
 use super::record::Event;
 
-/// Says whether some order of these operations, each between its begin and its end, gives what they gave.
+/// Returns whether some order of the operations, each within its interval, explains all results.
 ///
-/// Cost: exponential in the operations under way at a time at worst, unknown ones included; else quadratic.
+/// The cost is usually quadratic. At worst it is exponential in the number of concurrent
+/// operations, including those with unknown outcomes.
 pub(super) fn is_linearizable<S: Specification>(events: &[Event<S::Operation>]) -> bool {
     if events.is_empty() {
         return true;
     }
-    // An operation is a process of its own: one with an unknown outcome goes on beside its client's next one.
+    // Each operation is its own process, because one with an unknown outcome overlaps its client's
+    // next.
     let mut points: Vec<(u64, usize, Action<S::Operation>)> = Vec::new();
     for (number, event) in events.iter().enumerate() {
         let end = event.end.unwrap_or(u64::MAX);

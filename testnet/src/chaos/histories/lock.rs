@@ -1,4 +1,4 @@
-//! A lock as one value: one holder, a queue in the order of asking, fences that rise.
+//! The sequential specification of a lock: one holder, a FIFO queue and increasing fencing tokens.
 
 use std::collections::VecDeque;
 
@@ -6,38 +6,37 @@ use todc_utils::specifications::Specification;
 
 use super::record::Event;
 
-/// Who asks: the number of a client.
+/// A client number.
 pub(super) type Owner = u64;
 
-/// What an owner was told who asked for the lock.
+/// The result of an acquire request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Told {
-    /// It holds the lock, with this fence.
+    /// Holds the fencing token.
     Granted(u64),
-    /// It waits, at this place.
+    /// Holds the position in the queue, starting at 1.
     Queued(u64),
 }
 
-/// An operation and its outcome; `None` where that is unknown. Leases last longer than any history.
+/// An operation and its result, which is `None` if the outcome is unknown. Leases never expire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
-    /// Took the lock, or a place in its queue.
+    /// Takes the lock or joins its queue.
     Acquire { owner: Owner, told: Option<Told> },
-    /// Gave it up, or was told that it was not its own.
+    /// Releases the lock. Fails unless the owner holds it with this fencing token.
     Release { owner: Owner, fence: u64, is_done: Option<bool> },
-    /// Gave up the place in the queue, or was told that it is the holder.
+    /// Leaves the queue. Fails if the owner already holds the lock.
     Withdraw { owner: Owner, is_holder: bool },
-    /// Showed who holds it, with which fence, and how many wait.
+    /// Reads the holder, its fencing token and the queue length.
     Show { holder: Option<(Owner, u64)>, waiting: u64 },
 }
 
-/// Who holds a lock, and who waits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct State {
-    /// The holder and its fence. One that came to its turn has a fence that nobody has seen yet.
+    /// The holder and its fencing token, which is `None` until a client has observed it.
     holder: Option<(Owner, Option<u64>)>,
     waiting: VecDeque<Owner>,
-    /// The highest fence that was seen of holders before.
+    /// The highest fencing token observed for an earlier holder.
     fence_last: u64,
 }
 
@@ -49,7 +48,7 @@ impl State {
         self.holder = self.waiting.pop_front().map(|next| (next, None));
     }
 
-    /// Says whether `owner` may hold the lock with this fence, which is known from now on.
+    /// Returns whether `owner` can be holding the lock with this token. If so, records the token.
     fn is_held_with(&mut self, owner: Owner, fence: u64) -> bool {
         match &mut self.holder {
             Some((holder, known)) if *holder == owner => match known {
@@ -64,7 +63,7 @@ impl State {
         }
     }
 
-    /// Has an owner ask; returns its place, 0 for the holder.
+    /// Applies an acquire request and returns the owner's queue position, or 0 for the holder.
     fn ask(&mut self, owner: Owner) -> u64 {
         match self.holder {
             None => self.holder = Some((owner, None)),
@@ -76,7 +75,7 @@ impl State {
         place.map_or(0, |place| place as u64 + 1)
     }
 
-    /// Changes what an operation changes, and says whether its outcome fits.
+    /// Applies an operation and returns whether its recorded result is possible.
     fn admit(&mut self, operation: &Operation) -> bool {
         match *operation {
             Operation::Acquire { owner, told } => match (self.ask(owner), told) {
@@ -96,7 +95,7 @@ impl State {
             Operation::Withdraw { owner, is_holder: true } => {
                 self.holder.is_some_and(|(holder, _)| holder == owner)
             }
-            // Who came to its turn meanwhile keeps it.
+            // An owner that was granted the lock in the meantime keeps it.
             Operation::Withdraw { owner, is_holder: false } => {
                 self.waiting.retain(|waiting| *waiting != owner);
                 true
@@ -133,8 +132,8 @@ impl Specification for Lock {
     }
 }
 
-/// Returns this history with the fences of two grants exchanged, one of which was over before the other began.
-/// `None` when there are no two.
+/// Injects a violation by swapping the fencing tokens of two grants that did not overlap. Returns
+/// `None` if there is no such pair.
 pub(super) fn falsified(events: &[Event<Operation>]) -> Option<Vec<Event<Operation>>> {
     let fence_of = |event: &Event<Operation>| match event.operation {
         Operation::Acquire { told: Some(Told::Granted(fence)), .. } => Some(fence),
@@ -172,7 +171,7 @@ mod tests {
         Operation::Release { owner, fence, is_done: Some(is_done) }
     }
 
-    /// Judges operations that come one after the other.
+    /// Checks a sequential history.
     fn judge(operations: &[Operation]) -> bool {
         is_linearizable::<Lock>(&events(operations))
     }

@@ -1,9 +1,8 @@
-//! Histories of many clients under faults, each judged by a linearizability checker.
+//! Records the operations of many clients under faults, and checks them for linearizability.
 //!
-//! Clients write down when each operation began and ended and what came of it; nothing else is trusted. Objects of
-//! one prefix are one history, and so is a lock: what does not touch does not have to be judged together. Histories
-//! are kept short, because judging is exponential at worst: a prefix that had enough is followed by a new one.
-//! Never: asks the daemons which order was the real one.
+//! The check uses only what clients observed: each operation's start, end and result. Every key
+//! prefix and every lock is independent, so each has its own history. Checking is exponential at
+//! worst, so clients move to a new prefix or lock once its history is long enough.
 
 mod client;
 mod directory;

@@ -1,4 +1,4 @@
-//! Where operations happen: prefixes and locks, each followed by a new one once its history is long enough.
+//! Pools of key prefixes and locks. Each is replaced by a fresh one when its history is full.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -8,25 +8,22 @@ use super::directory::{self, Contents, Value};
 use super::lock;
 use super::record::Record;
 
-/// Something that has a history of its own.
+/// A prefix or lock with its own history.
 pub(super) trait Place {
-    /// Returns the one of this number; nobody used it before.
+    /// Creates one with a number that has not been used before.
     fn new(number: u64) -> Self;
 
-    /// Says whether its history is long enough.
     fn is_full(&self) -> bool;
 }
 
 /// A prefix with a few objects.
 #[derive(Debug)]
 pub(super) struct Prefix {
-    /// Its number.
     pub(super) number: u64,
-    /// What was done there.
     pub(super) record: Record<directory::Operation>,
-    /// The root of each value that anybody tried to write, by the value's number.
+    /// The root CID of every value that a client has tried to write, indexed by value.
     roots: Mutex<Vec<String>>,
-    /// What the objects held when somebody looked: a guess, so that conditions hold often enough.
+    /// The last observed values. Clients use them so that conditional writes often succeed.
     guess: Mutex<Contents>,
 }
 
@@ -42,12 +39,12 @@ impl Place for Prefix {
 }
 
 fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic elsewhere leaves lists and guesses as they are.
+    // The data stays valid even if another thread panicked.
     value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Prefix {
-    /// Returns the number of a new value, whose bytes and root follow from it.
+    /// Allocates a value and records its root CID.
     pub(super) fn new_value(&self, root_of: impl FnOnce(Value) -> String) -> Value {
         let mut roots = lock(&self.roots);
         let value = roots.len();
@@ -55,22 +52,21 @@ impl Prefix {
         value
     }
 
-    /// Returns the value of a root; `None` when nobody tried to write it.
+    /// Returns the value with this root CID, or `None` if no client tried to write it.
     pub(super) fn value_of(&self, root: &str) -> Option<Value> {
         lock(&self.roots).iter().position(|known| known == root)
     }
 
-    /// Returns the root of a value.
     pub(super) fn root_of(&self, value: Value) -> Option<String> {
         lock(&self.roots).get(value).cloned()
     }
 
-    /// Returns what an object probably holds.
+    /// Returns the last observed value of a key.
     pub(super) fn guess(&self, key: usize) -> Option<Value> {
         lock(&self.guess).get(key).copied().flatten()
     }
 
-    /// Takes note of what an object held a moment ago.
+    /// Records an observed value.
     pub(super) fn saw(&self, key: usize, value: Option<Value>) {
         if let Some(slot) = lock(&self.guess).get_mut(key) {
             *slot = value;
@@ -78,12 +74,9 @@ impl Prefix {
     }
 }
 
-/// A lock.
 #[derive(Debug)]
 pub(super) struct Mutual {
-    /// Its number.
     pub(super) number: u64,
-    /// What was done with it.
     pub(super) record: Record<lock::Operation>,
 }
 
@@ -97,7 +90,7 @@ impl Place for Mutual {
     }
 }
 
-/// Places that are in use, and those that were.
+/// The active prefixes or locks, and the retired ones.
 #[derive(Debug)]
 pub(super) struct Pool<P>(Mutex<Shelves<P>>);
 
@@ -108,13 +101,13 @@ struct Shelves<P> {
 }
 
 impl<P: Place> Pool<P> {
-    /// Returns a pool of which so many places are in use at a time.
+    /// Creates a pool with `open` active entries.
     pub(super) fn new(open: u64) -> Self {
         let open = (0..open).map(|number| Arc::new(P::new(number))).collect();
         Self(Mutex::new(Shelves { open, closed: Vec::new() }))
     }
 
-    /// Returns one of those in use.
+    /// Picks a random active entry, first replacing it if its history is full.
     pub(super) fn pick(&self, prng: &mut Prng) -> Arc<P> {
         let mut shelves = lock(&self.0);
         let Shelves { open, closed } = &mut *shelves;
@@ -127,7 +120,7 @@ impl<P: Place> Pool<P> {
         Arc::clone(place)
     }
 
-    /// Returns all that were ever in use.
+    /// Returns the active and the retired entries.
     pub(super) fn all(&self) -> Vec<Arc<P>> {
         let shelves = lock(&self.0);
         shelves.closed.iter().chain(&shelves.open).map(Arc::clone).collect()

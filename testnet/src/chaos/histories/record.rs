@@ -1,33 +1,33 @@
-//! What clients saw: one list of operations for each history.
+//! Records the operations of one history, with logical start and end times.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// Operations of one history: enough that they meet each other, few enough to be judged at once.
+/// Long enough for operations to conflict, and short enough to check quickly.
 const OPERATIONS_MAX: u64 = 240;
 
-/// Operations of one history whose outcome nobody knows: each doubles the work of judging at worst.
+/// Each unknown outcome can double the cost of the check.
 const UNKNOWN_MAX: u64 = 5;
 
-/// The order in which operations begin and end, over all clients of this process.
+/// A logical clock shared by all clients.
 #[derive(Debug, Default)]
 pub(super) struct Clock(AtomicU64);
 
 impl Clock {
-    /// Returns the next moment: later than all that were returned before.
+    /// Returns a timestamp later than all previous ones.
     pub(super) fn tick(&self) -> u64 {
         self.0.fetch_add(1, Ordering::SeqCst)
     }
 }
 
-/// An operation that changed or showed something, or may have.
+/// One recorded operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Event<T> {
-    /// Before this moment it had no effect.
+    /// The operation took effect after this time.
     pub(super) begin: u64,
-    /// After this moment it has none; `None` when the outcome is unknown: it may still come.
+    /// The operation took effect before this time. `None` means that it may still take effect.
     pub(super) end: Option<u64>,
-    /// What it was, and what came of it.
+    /// The request and its result.
     pub(super) operation: T,
 }
 
@@ -46,35 +46,33 @@ impl<T> Default for Record<T> {
 }
 
 impl<T: Clone> Record<T> {
-    /// Says whether there is enough to judge.
     pub(super) fn is_full(&self) -> bool {
         self.begun.load(Ordering::Relaxed) >= OPERATIONS_MAX
             || self.unknown.load(Ordering::Relaxed) >= UNKNOWN_MAX
     }
 
-    /// Returns when an operation begins that is about to be sent.
+    /// Counts an operation that is about to be sent, and returns its start time.
     pub(super) fn begin(&self, clock: &Clock) -> u64 {
         self.begun.fetch_add(1, Ordering::Relaxed);
         clock.tick()
     }
 
-    /// Takes note of an operation that began then and has its answer now.
+    /// Records an operation whose response has just arrived.
     pub(super) fn answered(&self, clock: &Clock, begin: u64, operation: T) {
         self.push(Event { begin, end: Some(clock.tick()), operation });
     }
 
-    /// Takes note of an operation that began then and may happen at any time, or never.
+    /// Records an operation that may take effect at any time after `begin`, or never.
     pub(super) fn unknown(&self, begin: u64, operation: T) {
         self.unknown.fetch_add(1, Ordering::Relaxed);
         self.push(Event { begin, end: None, operation });
     }
 
     fn push(&self, event: Event<T>) {
-        // A panic elsewhere leaves a list of whole events.
+        // The data stays valid even if another thread panicked.
         self.events.lock().unwrap_or_else(PoisonError::into_inner).push(event);
     }
 
-    /// Returns all operations so far.
     pub(super) fn events(&self) -> Vec<Event<T>> {
         self.events.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

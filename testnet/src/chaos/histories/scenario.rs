@@ -1,4 +1,4 @@
-//! The scenario: clients under faults, then the judgement of what they wrote down.
+//! Runs the clients while injecting faults, then checks their histories.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,21 +21,20 @@ use super::storm::{Faults, round};
 use crate::harness::UpOptions;
 use crate::harness::cables::has_entered;
 
-/// How long all operations between two rounds may take.
+/// Time limit for the operations between two rounds of faults.
 const QUIET_PATIENCE: Duration = Duration::from_secs(300);
 
-/// Clients at a time: four for each peer, so that a killed one leaves few outcomes unknown.
+/// Four clients per peer, so that killing a peer leaves few outcomes unknown.
 const CLIENTS: u64 = 20;
 
-/// Operations between two rounds of faults: few enough to meet many, many enough that at most one of a hundred is cut
-/// off. A long run has about sixty rounds.
+/// Minimum operations between rounds of faults. This keeps faults frequent while at most 1% of
+/// operations are interrupted. A long run has about `ROUNDS` rounds.
 const BETWEEN_MIN: u64 = 700;
 const ROUNDS: u64 = 60;
 
-/// Histories that are falsified, to see that the judge would have found it.
+/// Histories that also get an injected violation, to show that the checker detects it.
 const FALSIFIED_MAX: usize = 10;
 
-/// See the module above.
 pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { cables: has_entered(), ..UpOptions::default() };
     let mut stage = ctx.stage(&options).await?;
@@ -112,7 +111,6 @@ async fn judge(ctx: &Ctx, world: &World) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What came of judging.
 #[derive(Debug, Default)]
 struct Verdict {
     histories: usize,
@@ -124,10 +122,11 @@ struct Verdict {
 /// A history and its number.
 type Numbered<T> = (u64, Vec<Event<T>>);
 
-/// Makes a history wrong, if it can.
+/// Injects a violation into a history, if possible.
 type Falsify<T> = fn(&[Event<T>]) -> Option<Vec<Event<T>>>;
 
-/// Judges histories, and falsified ones of them; on all cores, because that is all that is left to do.
+/// Checks the histories and their falsified copies. Uses all cores, since the clients have
+/// finished.
 async fn judge_all<S>(
     histories: Vec<Numbered<S::Operation>>,
     falsified: Falsify<S::Operation>,

@@ -1,6 +1,6 @@
-//! Faults, one round after the other: processes killed, paused, started again, and cut off; leaders and others.
+//! Injects rounds of random faults: kills, pauses, graceful restarts and partitions.
 //!
-//! Never: takes away more than a minority, so that operations go on.
+//! A round affects only a minority of the peers, so the cluster stays available.
 
 use std::time::Duration;
 
@@ -12,22 +12,22 @@ use super::super::views::leader;
 use super::super::wait::pause;
 use crate::harness::cables::has_entered;
 
-/// What was done to peers.
+/// Counts of the injected faults.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Faults {
-    /// SIGKILL, and a new start.
+    /// SIGKILL, then a restart.
     pub(super) killed: u32,
-    /// SIGSTOP, and SIGCONT.
+    /// SIGSTOP, then SIGCONT.
     pub(super) paused: u32,
-    /// SIGTERM, and a new start.
+    /// SIGTERM, then a restart.
     pub(super) ended: u32,
-    /// Cut off from the other peers, but not from clients.
+    /// Partitioned from the other peers, but not from clients.
     pub(super) cut: u32,
-    /// How many of all met whoever led.
+    /// Faults of any kind that hit the leader.
     pub(super) leaders: u32,
 }
 
-/// Does something to one or two peers, and mends it after a while.
+/// Injects a fault into one or two peers, and reverts it after a random delay.
 pub(super) async fn round(
     stage: &mut Stage,
     prng: &mut Prng,
@@ -37,7 +37,7 @@ pub(super) async fn round(
     let mut names = stage.names();
     prng.shuffle(&mut names);
     if prng.chance(1, 2) {
-        // Whoever leads comes first.
+        // Target the leader.
         names.sort_by_key(|name| *name != leader);
     }
     names.truncate(if prng.chance(1, 3) { 2 } else { 1 });
@@ -66,9 +66,9 @@ pub(super) async fn round(
             }
         }
     }
-    // Two that are cut off keep each other.
+    // Two partitioned peers can still reach each other.
     stage.net().cut_off(&cut, true)?;
-    // From less than a heartbeat to more than an election.
+    // Ranges from less than a heartbeat interval to more than an election timeout.
     pause(Duration::from_millis(100 + prng.below(2_900))).await;
     stage.net().cut_off(&cut, false)?;
     for name in &still {

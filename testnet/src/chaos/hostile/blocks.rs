@@ -1,4 +1,4 @@
-//! Blocks whose name is right and whose bytes are no node of any file, stored and then read as content.
+//! Stores blocks that match their CID but are not valid UnixFS nodes, and reads them as content.
 
 use anyhow::{Context, bail, ensure};
 use protocol::{Cid, Codec};
@@ -6,10 +6,9 @@ use protocol::{Cid, Codec};
 use super::super::stage::Ctx;
 use crate::http::HttpError;
 
-/// How many there are.
 pub(super) const COUNT: usize = 8;
 
-/// Returns a field of Protobuf with bytes in it.
+/// Encodes a length-delimited Protobuf field.
 fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     let mut out = vec![number << 3 | 2];
     let mut length = bytes.len();
@@ -22,7 +21,7 @@ fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Returns a node: a link to `target` `links` times, and this UnixFS message.
+/// Encodes a dag-pb node with `links` links to `target` and the given UnixFS message.
 fn node(target: &Cid, links: usize, unixfs: &[u8]) -> Vec<u8> {
     let link = [field(1, &target.to_bytes()), field(2, b"")].concat();
     [field(2, &link).repeat(links), field(1, unixfs)].concat()
@@ -30,7 +29,7 @@ fn node(target: &Cid, links: usize, unixfs: &[u8]) -> Vec<u8> {
 
 fn nodes() -> [(&'static str, Vec<u8>); COUNT] {
     let leaf = Cid::of(Codec::Raw, b"nobody has this");
-    // UnixFS: type file, a size of all ones, and block sizes that add up to anything.
+    // A UnixFS file whose size and block size are both `u64::MAX`.
     let huge = [&[8, 2, 24][..], &[0xFF; 9], &[1, 32], &[0xFF; 9], &[1]].concat();
     [
         ("random bytes", vec![0x5A; 100]),
@@ -44,7 +43,7 @@ fn nodes() -> [(&'static str, Vec<u8>); COUNT] {
     ]
 }
 
-/// Stores each block and reads it as content: refused at either, and nothing else is harmed.
+/// Checks that each block is rejected cleanly, either when it is stored or when it is read.
 pub(super) async fn run(ctx: &Ctx, url: &str) -> anyhow::Result<()> {
     for (name, bytes) in nodes() {
         let cid = Cid::of(Codec::DagPb, &bytes);
@@ -57,7 +56,7 @@ pub(super) async fn run(ctx: &Ctx, url: &str) -> anyhow::Result<()> {
             Err(HttpError::Problem(problem)) => {
                 ensure!(problem.kind != "internal", "{name}: {}", problem.detail);
             }
-            // Begun, and cut off where nothing more could be had.
+            // The response started and was aborted at the invalid node.
             Err(HttpError::Broken(_)) => {}
             Err(error @ HttpError::Wrong { .. }) => return Err(error).context(name),
             Ok(content) if content.is_empty() => {}

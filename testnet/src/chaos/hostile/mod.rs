@@ -1,7 +1,7 @@
-//! Bad input of our own making: on the HTTP port, on the peer port, and in stored blocks.
+//! Sends malformed input to a test daemon's HTTP port and peer port, and stores malformed blocks.
 //!
-//! Each kind is tried by itself first, and its answer looked at; then the cheap ones are repeated while
-//! memory and log are watched. What comes after a handshake, `node` tests itself beside its decoders.
+//! Each input is sent once and its response is checked. The cheap inputs are then repeated while
+//! memory use and log growth are measured. The `node` crate tests input that follows a handshake.
 
 mod blocks;
 mod requests;
@@ -23,20 +23,18 @@ use crate::harness::{UpOptions, tokens};
 use crate::http::Http;
 use crate::process::resident_bytes;
 
-/// Times that cheap inputs are sent, on each kind of port. A quarter of them ends an HTTP connection in an
-/// error, which is then more than the daemon serves at a time: none may keep its place.
+/// Repetitions per port. A quarter of them end an HTTP connection with an error. That exceeds the
+/// daemon's connection limit, so leaked connection slots would show.
 const ROUNDS: usize = 5000;
 
-/// Inputs sent at a time.
 const AT_A_TIME: usize = 16;
 
-/// Connections that are held open half-way through a head or a handshake.
+/// Connections left open partway through a request head or a handshake.
 const HELD: usize = 100;
 
-/// Bytes that the daemon's resident memory may grow by over all rounds.
+/// Allowed growth in resident memory over all rounds.
 const GROWTH_BYTES_MAX: u64 = 32 << 20;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![2], replicas: 2, ..UpOptions::default() };
     let mut stage = ctx.stage(&options).await?;
@@ -50,7 +48,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let watch = Watch::start();
     let lines_before = log_lines(&target.log)?;
 
-    // One by one.
+    // Send each input once.
     let mut faults = Vec::new();
     for request in &requests {
         if let Err(fault) = try_request(&target, request).await {
@@ -66,7 +64,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     blocks::run(ctx, &target.url).await.context("malformed blocks")?;
     works(&stage, known, &cid).await.context("after each input once")?;
 
-    // Many: once to warm up, so that only growth counts.
+    // Warm up first, so that one-time allocations do not count as growth.
     let cheap: Vec<&Request> = requests.iter().filter(|request| request.is_cheap).collect();
     flood(ctx, &target, &cheap, ROUNDS / 4).await.context("the first rounds")?;
     let resident_before = target.resident_bytes()?;
@@ -83,19 +81,19 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .await?;
 
     let lines = log_lines(&target.log)? - lines_before;
-    // One sender, unnamed, on each of two ports.
+    // Allow one log line per minute for each of the two ports.
     let allowed = 2 * (1 + watch.elapsed().as_secs() / 60);
     ensure!(lines <= allowed, "the log grew by {lines} lines, {allowed} were allowed");
     let grown = target.resident_bytes()?.saturating_sub(resident_before) >> 10;
     ctx.note(format!("{inputs} inputs; memory grew by {grown} KiB, the log by {lines} lines"));
 
-    // Whoever comes anew is let in, also one that has to connect by itself because nobody knows it.
+    // Peers can still connect, including a new one that no member would dial.
     stage.net().restart("a1").await.context("a peer that comes back after the rounds")?;
     stage.net().add(None, &[]).await.context("a peer that is new after the rounds")?;
     works(&stage, known, &cid).await
 }
 
-/// The daemon that is sent bad input.
+/// The daemon under test.
 struct Target {
     url: String,
     http_port: u16,
@@ -129,7 +127,7 @@ async fn try_request(target: &Target, request: &Request) -> anyhow::Result<()> {
     let answer = request.send(target.http_port).await?;
     let (status, body) = match &answer {
         Some(answer) => (answer.status, answer.body.as_str()),
-        // The connection was closed without an answer.
+        // The connection was closed without a response.
         None => (0, ""),
     };
     if !request.statuses.contains(&status) {
@@ -161,7 +159,7 @@ async fn flood(
     while let Some(sent) = on_peer.next().await {
         sent?;
     }
-    // Nobody answers there: memory tells of them only once the daemon has seen them all.
+    // The peer port sends no response, so wait until the daemon has counted every connection.
     until(PATIENCE, async || {
         let seen = refused().await?.saturating_sub(refused_before);
         ensure!(seen >= rounds as u64, "{seen} of {rounds} connections were refused");
@@ -171,7 +169,7 @@ async fn flood(
     Ok(())
 }
 
-/// Opens connections that stop half-way.
+/// Opens connections that stall partway through a request head or a handshake.
 async fn hold(target: &Target) -> anyhow::Result<Vec<TcpStream>> {
     let mut held = Vec::new();
     for _ in 0..HELD {
@@ -182,10 +180,10 @@ async fn hold(target: &Target) -> anyhow::Result<Vec<TcpStream>> {
     Ok(held)
 }
 
-/// Fails unless the cluster takes and gives content as if nothing had been.
+/// Checks that uploads and downloads still work.
 async fn works(stage: &Stage, known: Content, cid: &str) -> anyhow::Result<()> {
     let content = Content { seed: 77, size: (2 << 20) + 3 };
-    // Over connections of its own: those that were there before say nothing of whoever comes now.
+    // Use new connections, because pooled ones would hide a listener that no longer accepts.
     let http = Http::new()?;
     let stored = http.upload(&stage.url("a0")?, content).await?;
     for name in ["a0", "a1"] {

@@ -1,4 +1,4 @@
-//! Malformed and hostile HTTP requests, as bytes, with the answers that are in order.
+//! Malformed HTTP requests as raw bytes, each with its acceptable response statuses.
 
 use anyhow::Context;
 use protocol::api::Problem;
@@ -9,24 +9,23 @@ use super::super::wait::{PATIENCE, within};
 use super::wire::open;
 use crate::content::Content;
 
-/// Stands for a connection that is closed without an answer, among statuses.
+/// A pseudo-status for a connection that closes without a response.
 const CLOSED: u16 = 0;
 
-/// One input.
 pub(super) struct Request {
     pub(super) name: String,
     bytes: Vec<u8>,
-    /// Statuses of which one must come.
+    /// The acceptable statuses.
     pub(super) statuses: &'static [u16],
-    /// Whether a failure must be a problem document, or may be the bare one of the HTTP library.
+    /// If set, an error must be a problem document. Otherwise the HTTP library may reject the
+    /// request.
     pub(super) reaches_a_route: bool,
-    /// Whether the client ends its side behind it: what is not whole ends in no other way.
+    /// Whether to half-close after sending, which is the only way to end an incomplete request.
     ends: bool,
-    /// Whether it is worth being sent many times.
+    /// Whether the request is cheap enough to repeat many times.
     pub(super) is_cheap: bool,
 }
 
-/// What was answered.
 pub(super) struct Answer {
     pub(super) status: u16,
     pub(super) head: String,
@@ -42,15 +41,15 @@ impl Answer {
 }
 
 impl Request {
-    /// Sends the input and returns the answer, `None` if the connection ends without one.
+    /// Sends the request. Returns `None` if the connection closes without a response.
     pub(super) async fn send(&self, port: u16) -> anyhow::Result<Option<Answer>> {
         let mut bytes = Vec::new();
         let exchange = async {
             let (mut reader, mut writer) = open(port, b"").await?.into_split();
             let write = async {
-                // The peer may refuse early and close; what it answered counts.
+                // The peer may reject the request and close early. Only its response matters.
                 drop(writer.write_all(&self.bytes).await);
-                // A client that ends its side has gone, as far as the daemon sees.
+                // The daemon treats a half-closed connection as a disconnected client.
                 if self.ends {
                     drop(writer.shutdown().await);
                 }
@@ -70,8 +69,8 @@ impl Request {
     }
 }
 
-/// Says whether an answer has all bytes that its head announces. Those that announce bytes and have none
-/// end with the connection.
+/// Returns whether a response has reached its `Content-Length`. Responses that never do end when
+/// the connection closes.
 fn is_whole(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let Some((head, _)) = text.split_once("\r\n\r\n") else { return false };
@@ -82,15 +81,15 @@ fn is_whole(bytes: &[u8]) -> bool {
     announced.is_some_and(|announced| bytes.len() >= head.len() + 4 + announced)
 }
 
-/// Collects inputs.
+/// Builds the list of requests.
 struct Inputs {
     requests: Vec<Request>,
-    /// The administrator's: what is refused must be refused to everybody.
+    /// The admin token, so that no request is rejected merely for lack of permission.
     token: String,
 }
 
 impl Inputs {
-    /// Adds one that the HTTP library refuses.
+    /// Adds a request that the HTTP library rejects.
     fn bare(&mut self, name: &str, bytes: impl Into<Vec<u8>>, statuses: &'static [u16]) {
         let (name, bytes, ends) = (name.to_owned(), bytes.into(), statuses.contains(&CLOSED));
         self.requests.push(Request {
@@ -103,7 +102,8 @@ impl Inputs {
         });
     }
 
-    /// Adds one that it refuses although nothing is missing: an answer is never taken for a client that left.
+    /// Like `bare`, for a complete request. It does not half-close, which could suppress the
+    /// response.
     fn whole(&mut self, name: &str, bytes: impl Into<Vec<u8>>, statuses: &'static [u16]) {
         self.bare(name, bytes, statuses);
         if let Some(last) = self.requests.last_mut() {
@@ -111,7 +111,7 @@ impl Inputs {
         }
     }
 
-    /// Adds one that reaches a route: method and path, further headers, body.
+    /// Adds a request that reaches a route. `line` is the method and path.
     fn routed(&mut self, line: &str, headers: &str, body: &[u8], statuses: &'static [u16]) {
         let token = &self.token;
         let head = format!(
@@ -132,13 +132,13 @@ impl Inputs {
         });
     }
 
-    /// Adds one with a body of the right length.
+    /// Like `routed`, with a correct `Content-Length`.
     fn with_body(&mut self, line: &str, body: &[u8], statuses: &'static [u16]) {
         self.routed(line, &format!("Content-Length: {}\r\n", body.len()), body, statuses);
     }
 }
 
-/// Returns every input. `known`: the CID of content that is there.
+/// Returns all requests. `known` is the CID of stored content.
 pub(super) fn requests(known: &str, token: &str) -> Vec<Request> {
     let mut inputs = Inputs { requests: Vec::new(), token: token.to_owned() };
     heads(&mut inputs);
@@ -150,7 +150,7 @@ pub(super) fn requests(known: &str, token: &str) -> Vec<Request> {
     inputs.requests
 }
 
-/// What is no request at all, or one with a head beyond bounds.
+/// Input that is not HTTP, or has a malformed or oversized head.
 fn heads(inputs: &mut Inputs) {
     let refused: &[u16] = &[400, CLOSED];
     inputs.bare("random bytes", Content { seed: 5, size: 4096 }.slice(0, 4096), refused);
@@ -181,7 +181,7 @@ fn heads(inputs: &mut Inputs) {
     inputs.bare("garbage behind a request", pipelined, &[200]);
 }
 
-/// Bodies that are not as long as they claim, or claim nonsense.
+/// Invalid lengths and chunked encodings.
 fn lengths(inputs: &mut Inputs) {
     let token = inputs.token.clone();
     let post = |headers: &str, body: &str| {
@@ -218,7 +218,7 @@ fn lengths(inputs: &mut Inputs) {
     }
 }
 
-/// Methods and paths.
+/// Invalid methods and paths.
 fn targets(inputs: &mut Inputs) {
     for method in ["PATCH", "TRACE", "PUT", "BREW"] {
         inputs.routed(&format!("{method} /api/v1/content"), "", b"", &[405]);
@@ -233,14 +233,14 @@ fn targets(inputs: &mut Inputs) {
     }
     let long = "a".repeat(8000);
     let names = [
-        // No CID at all, or one that is cut off.
+        // Not a CID, or truncated.
         "x",
         "%2e%2e%2f%2e%2e%2fetc%2fpasswd",
         "%ff%fe",
         "%00",
         "%zz",
         "bafkrei",
-        // Bytes in the name itself; another hash; another codec; CIDv0.
+        // Identity hashes, an unsupported hash, an unsupported codec and CIDv0.
         "bafkqaaa",
         "bafkqabtimvwgy3yk",
         "bafkrgqf7cycgw7zbkyvqhctrmdyaurlbyj3ld3hnhqhcyglmvwqk7ffqnqkr4dqkjv67uzcmw7ojee6xedzde",
@@ -251,7 +251,7 @@ fn targets(inputs: &mut Inputs) {
     for name in names {
         for line in ["GET /api/v1/content/", "HEAD /api/v1/content/", "GET /api/v1/blocks/"] {
             inputs.routed(&format!("{line}{name}"), "", b"", &[400, 404]);
-            // Its answer has no body to hold a document.
+            // A HEAD response has no body for a problem document.
             let is_head = line.starts_with("HEAD");
             if let (true, Some(last)) = (is_head, inputs.requests.last_mut()) {
                 last.reaches_a_route = false;
@@ -268,7 +268,7 @@ fn ranges(inputs: &mut Inputs, known: &str) {
     for range in beyond {
         inputs.routed(&line, &format!("Range: {range}\r\n"), b"", &[416]);
     }
-    // What is not understood is ignored, as RFC 9110 has it.
+    // RFC 9110 lets a server ignore a range that it does not understand.
     let ignored = [
         "bytes=-5-3",
         "bytes=5-2",
@@ -282,7 +282,7 @@ fn ranges(inputs: &mut Inputs, known: &str) {
     for range in ignored {
         inputs.routed(&line, &format!("Range: {range}\r\n"), b"", &[200]);
         if let Some(last) = inputs.requests.last_mut() {
-            // The whole content comes each time.
+            // Each response contains the whole content.
             last.is_cheap = false;
         }
     }
@@ -309,7 +309,7 @@ fn queries(inputs: &mut Inputs) {
 }
 
 fn blocks(inputs: &mut Inputs) {
-    // The CID of nothing at all, and one that nobody has bytes of.
+    // The CID of the empty block, and a CID that is not stored.
     let nothing = "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku";
     let unknown = "bafkreiaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaae";
     let put = format!("PUT /api/v1/blocks/{nothing}");

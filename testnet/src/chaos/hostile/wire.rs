@@ -1,4 +1,4 @@
-//! Malformed input on the port for peers, before any handshake ends: on TCP, and as datagrams for QUIC.
+//! Malformed TCP streams and QUIC datagrams that reach the peer port before a handshake completes.
 
 use anyhow::Context;
 use tokio::io::AsyncWriteExt;
@@ -7,7 +7,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use super::super::wait::{PATIENCE, within};
 use crate::content::Content;
 
-/// One input.
+/// A kind of malformed input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wire {
     Nothing,
@@ -16,15 +16,15 @@ pub(super) enum Wire {
     RandomMegabyte,
     HttpRequest,
     TlsHello,
-    /// A line of multistream-select that claims to be longer than any may be.
+    /// A multistream-select line whose length exceeds the limit.
     OversizeLine,
-    /// A length that never ends.
+    /// A varint length that never terminates.
     EndlessLength,
     ZeroLengthLine,
     LineWithoutNewline,
     WrongProtocol,
     ManyProtocols,
-    /// The right beginning, and then nothing.
+    /// A valid prefix, then silence.
     HalfHandshake,
     GarbageAsNoise,
     EmptyNoise,
@@ -33,11 +33,11 @@ pub(super) enum Wire {
     EmptyDatagram,
     RandomDatagrams,
     LongDatagram,
-    /// A long header of a version that does not exist: answered by a list of versions.
+    /// A long header with an unknown version, which triggers version negotiation.
     UnknownVersion,
-    /// A first packet whose protection cannot be removed.
+    /// An Initial packet that cannot be decrypted.
     GarbageInitial,
-    /// A first packet with lengths beyond its end.
+    /// An Initial packet whose length fields exceed its size.
     LyingInitial,
     ShortHeader,
     VersionList,
@@ -46,11 +46,11 @@ pub(super) enum Wire {
 const MULTISTREAM: &[u8] = b"\x13/multistream/1.0.0\n";
 const NOISE: &[u8] = b"\x07/noise\n";
 
-/// Opens a connection to a port of this machine and sends some bytes.
+/// Connects to a loopback port and sends `bytes`.
 pub(super) async fn open(port: u16, bytes: &[u8]) -> anyhow::Result<TcpStream> {
     let connect = TcpStream::connect(("127.0.0.1", port));
     let mut stream = within(PATIENCE, "a connection", connect).await?.context("no connection")?;
-    // The other side may have refused already, which is as good an end as any.
+    // The daemon may already have closed the connection, which is acceptable.
     drop(within(PATIENCE, "a write", stream.write_all(bytes)).await?);
     Ok(stream)
 }
@@ -59,7 +59,7 @@ fn random(bytes: u64) -> Vec<u8> {
     Content { seed: 0xBAD, size: bytes }.slice(0, bytes).to_vec()
 }
 
-/// Returns a QUIC packet with a long header: first byte, version, two connection ids, the rest.
+/// Builds a QUIC long-header packet, padded to `bytes`.
 fn long_header(first: u8, version: u32, rest: &[u8], bytes: usize) -> Vec<u8> {
     let mut packet = vec![first];
     packet.extend(version.to_be_bytes());
@@ -112,7 +112,7 @@ impl Wire {
         open(port, &self.bytes()).await
     }
 
-    /// Returns what goes over TCP.
+    /// Returns the TCP part of the input.
     fn bytes(self) -> Vec<u8> {
         let after_noise = |rest: &[u8]| [MULTISTREAM, NOISE, rest].concat();
         match self {
@@ -144,14 +144,14 @@ impl Wire {
         }
     }
 
-    /// Returns what goes over UDP.
+    /// Returns the UDP part of the input.
     fn datagrams(self) -> Vec<Vec<u8>> {
         match self {
             Self::EmptyDatagram => vec![Vec::new()],
             Self::RandomDatagrams => random(20 * 1200).chunks(1200).map(<[u8]>::to_vec).collect(),
             Self::LongDatagram => vec![random(60_000)],
             Self::UnknownVersion => vec![long_header(0xC0, 0x0A0A_0A0A, &[0; 40], 1200)],
-            // No token, a length that fits, and bytes that decrypt to nothing.
+            // No token, a valid length, and a payload that does not decrypt.
             Self::GarbageInitial => vec![long_header(0xC3, 1, &[0, 0x44, 0x80], 1200)],
             Self::LyingInitial => vec![
                 long_header(0xC3, 1, &[0, 0x7F, 0xFF], 1200),

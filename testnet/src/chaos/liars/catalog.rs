@@ -1,4 +1,5 @@
-//! Catalogs that an outsider offers, each with a lie of its own, and what daemons should make of them.
+//! Forged catalogs that a test peer serves, each with one defect, and the state that each should
+//! end in.
 
 use std::collections::BTreeMap;
 
@@ -12,35 +13,35 @@ use protocol::{Cid, ClusterId, Codec};
 use super::super::outsider::Given;
 use super::forge::{self, Entry, Signer};
 
-/// Entries that a cluster offers that has too many.
+/// The size of a catalog that exceeds the quota.
 const MILLION: u64 = 1_000_000;
 const _: () = assert!(MILLION > CATALOG_QUOTA);
 
-/// Entries of catalogs that lie about few.
+/// The size of the other forged catalogs.
 const FEW: u64 = 3;
 
-/// What is wrong with a catalog.
+/// The defect of a catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lie {
-    /// Nothing but the names of what is in it.
+    /// The catalog is valid, but its keys contain terminal control characters.
     Names,
-    /// Entries are signed with another key.
+    /// Entries are signed with the wrong key.
     Signature,
-    /// Entries come that nobody asked for.
+    /// Responses contain entries that were not requested.
     Unasked,
-    /// It answers with the head of another cluster.
+    /// Responses contain another cluster's head.
     ForeignHead,
-    /// Names are longer than they may be.
+    /// Keys exceed the length limit.
     LongNames,
-    /// Tags have control characters.
+    /// Tags contain control characters.
     ControlCharacters,
-    /// It says that it has a million entries.
+    /// The head claims a million entries.
     SaysMillion,
-    /// It says that it has few, and offers a million.
+    /// The head claims a few entries, but reconciliation offers a million.
     OffersMillion,
-    /// Its answers never end.
+    /// Responses stall before their last byte.
     Unfinished,
-    /// Its answers are longer than they may be, and never end.
+    /// Responses exceed the size limit and never end.
     Endless,
 }
 
@@ -58,7 +59,7 @@ impl Lie {
         Self::Endless,
     ];
 
-    /// Returns what people see of such a cluster in the end.
+    /// Returns the state that daemons should eventually report for this cluster.
     pub(super) const fn becomes(self) -> SearchState {
         match self {
             Self::Names => SearchState::Searched,
@@ -74,29 +75,27 @@ impl Lie {
     }
 
     fn name(self) -> String {
-        // A name may have marks that turn what follows round, and nothing else that is hidden.
+        // Bidirectional overrides are the only invisible characters that a name may contain.
         format!("liar \u{202e}{self:?}")
     }
 
-    /// Says whether its answers keep who asked waiting, so that the end comes late.
+    /// Returns whether daemons detect the defect only after a timeout.
     pub(super) const fn is_slow(self) -> bool {
         matches!(self, Self::Unfinished)
     }
 }
 
-/// The catalog of one cluster.
 pub(super) struct Catalog {
     signer: Signer,
     lie: Lie,
-    /// What it is gossiped by.
+    /// The head announced by gossip.
     pub(super) head: Bytes,
-    /// The head that it answers with.
+    /// The head included in responses.
     told: Bytes,
     items: Items,
     entries: BTreeMap<EntryId, (Entry, Blob)>,
 }
 
-/// Returns an entry with words that everybody finds it by.
 pub(super) fn entry(sequence: u64, key: &str, root: Cid, size: u64) -> Entry {
     Entry {
         epoch: 1,
@@ -112,7 +111,7 @@ pub(super) fn entry(sequence: u64, key: &str, root: Cid, size: u64) -> Entry {
 }
 
 impl Catalog {
-    /// Returns a catalog of these entries, reached at `contact`, and offered with this lie. `foreign`: another cluster's head.
+    /// Builds a catalog served at `contact`. `foreign` is another cluster's head.
     pub(super) fn new(
         lie: Lie,
         entries: Vec<Entry>,
@@ -135,7 +134,7 @@ impl Catalog {
         Ok(Self { signer, lie, head, told, items, entries })
     }
 
-    /// Returns one of some entries that lies in a way that needs no others.
+    /// Builds a catalog of a few generated entries.
     pub(super) fn lying(lie: Lie, contact: &str, foreign: &Bytes) -> anyhow::Result<Self> {
         let entries = (1..=FEW).map(|sequence| {
             let root = Cid::of(Codec::Raw, &sequence.to_be_bytes());
@@ -151,17 +150,15 @@ impl Catalog {
         Self::new(lie, entries.collect(), contact, foreign)
     }
 
-    /// Returns its head, issued now.
+    /// Signs a head with the current time.
     pub(super) fn head_now(&self, contact: &str) -> anyhow::Result<Bytes> {
         self.signer.sign_head(&self.signer.head(&self.lie.name(), self.len(), contact))
     }
 
-    /// Returns whose it is.
     pub(super) fn cluster(&self) -> ClusterId {
         self.signer.cluster()
     }
 
-    /// Returns how many entries it has.
     pub(super) fn len(&self) -> u64 {
         self.entries.len() as u64
     }
@@ -184,7 +181,7 @@ impl Catalog {
                 let known = ids.iter().filter_map(|id| self.entries.get(id).cloned());
                 Ok(Given::Bytes(forge::entries(&known.collect::<Vec<_>>())?))
             }
-            // Whoever follows it is made to compare, where each lie is told.
+            // Force the follower into reconciliation, which is where the defects are.
             (_, Question::Changes { .. }) => {
                 let (left, entries) = (Left::Unsaid, Vec::new());
                 let answer = Answer::Changes { head: self.told.clone(), left, entries, next: None };
@@ -203,25 +200,25 @@ impl Catalog {
     }
 }
 
-/// Returns an id that nothing has.
+/// Returns an ID that matches no entry.
 fn id(number: u64) -> EntryId {
     let mut bytes = [0xA5; 32];
     bytes[..8].copy_from_slice(&number.wrapping_mul(0x9E37_79B9_7F4A_7C15).to_be_bytes());
     EntryId(bytes)
 }
 
-/// All that an outsider offers: catalogs, and blocks.
+/// The catalogs and blocks that a test peer serves.
 #[derive(Default)]
 pub(super) struct Shelf {
     pub(super) catalogs: BTreeMap<ClusterId, Catalog>,
-    /// What is given for a block; other bytes for one that is not here.
+    /// Blocks that are served correctly. Any other request gets wrong bytes.
     pub(super) blocks: BTreeMap<Cid, Bytes>,
-    /// How often wrong bytes were given.
+    /// Number of responses with wrong bytes.
     pub(super) wrong_blocks: u64,
 }
 
 impl Shelf {
-    /// Answers a question of the overlay.
+    /// Handles an overlay request.
     pub(super) fn answer(&mut self, question: &[u8]) -> Given {
         let Ok(question) = Question::decode(question) else { return Given::Nothing };
         let given = match question {
@@ -249,7 +246,7 @@ impl Shelf {
             self.wrong_blocks += 1;
             Bytes::from_static(&[0x5A; 1_000])
         });
-        // Now and then there is no end of them.
+        // Every fourth wrong response is endless.
         if self.wrong_blocks % 4 == 3 && !self.blocks.contains_key(&cid) {
             return Given::Endless;
         }

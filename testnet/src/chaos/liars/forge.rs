@@ -1,7 +1,6 @@
-//! Heads and entries as anybody can write them: the formats of catalogs by their bytes, so that what no honest program would make
-//! can be signed too.
+//! Encodes and signs catalog heads and entries without validating them.
 //!
-//! Never: uses the daemon's own types where they refuse a lie.
+//! The wire structures are duplicated here because the daemon's own types reject invalid values.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -13,10 +12,10 @@ use protocol::format::{Blob, encode};
 use protocol::{Cid, ClusterId, Codec, WallTime};
 use serde::Serialize;
 
-/// Bytes that may be written: more than anybody takes.
+/// Above every limit that a daemon enforces.
 const BYTES_MAX: usize = 4 << 20;
 
-/// A head, in the order of its fields on the wire.
+/// A catalog head, with its fields in wire order.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Head {
     pub(super) key: [u8; 32],
@@ -28,7 +27,7 @@ pub(super) struct Head {
     pub(super) issued: WallTime,
 }
 
-/// An entry, in the order of its fields on the wire.
+/// A catalog entry, with its fields in wire order.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Entry {
     pub(super) epoch: u64,
@@ -42,7 +41,7 @@ pub(super) struct Entry {
     pub(super) modified: WallTime,
 }
 
-/// An answer with entries: the third kind of answers.
+/// Mirrors the first variants of the overlay response, so that `Entries` gets the right tag.
 #[derive(Serialize)]
 enum Answer<'a> {
     #[expect(dead_code, reason = "it has the first number")]
@@ -52,7 +51,7 @@ enum Answer<'a> {
     Entries(&'a [(Entry, Blob)]),
 }
 
-/// Returns the time of this machine, which all daemons on it have.
+/// Returns the system time, which all test daemons share.
 pub(super) fn now() -> WallTime {
     #[expect(clippy::disallowed_methods, reason = "real processes live in real time")]
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -63,17 +62,16 @@ fn bytes(value: &impl Serialize) -> anyhow::Result<Bytes> {
     Ok(encode("a forgery", value, BYTES_MAX)?)
 }
 
-/// Returns the id of an entry.
 pub(super) fn id_of(entry: &Entry) -> anyhow::Result<EntryId> {
     Ok(EntryId(*Cid::of(Codec::Raw, &bytes(entry)?).digest()))
 }
 
-/// Returns an answer that has these entries.
+/// Encodes a response that contains these entries.
 pub(super) fn entries(entries: &[(Entry, Blob)]) -> anyhow::Result<Bytes> {
     bytes(&Answer::Entries(entries))
 }
 
-/// The key of a cluster.
+/// A cluster's signing key.
 pub(super) struct Signer(Keypair);
 
 impl Signer {
@@ -90,7 +88,7 @@ impl Signer {
         ClusterId::of_key(&self.key())
     }
 
-    /// Returns a head that nothing is wrong with.
+    /// Builds a valid head.
     pub(super) fn head(&self, name: &str, entries: u64, contact: &str) -> Head {
         Head {
             key: self.key(),
@@ -108,14 +106,13 @@ impl Signer {
         Ok(Blob(signature.into()))
     }
 
-    /// Returns a head with this key's signature, whoever it says to be.
+    /// Signs a head with this key, even if the head names another.
     pub(super) fn sign_head(&self, head: &Head) -> anyhow::Result<Bytes> {
         let head = bytes(head)?;
         let signature = self.sign("shoal catalog head 1", &head)?;
         bytes(&(Blob(head), signature))
     }
 
-    /// Returns an entry with this key's signature.
     pub(super) fn sign_entry(&self, entry: Entry) -> anyhow::Result<(Entry, Blob)> {
         let signature = self.sign("shoal catalog entry 1", &id_of(&entry)?.0)?;
         Ok((entry, signature))

@@ -1,4 +1,4 @@
-//! Lies told to everybody: heads that nobody signed, that others signed, and that no honest program would make; and floods of them.
+//! Gossips forged and malformed catalog heads to the test daemons, singly and in floods.
 
 use std::time::Duration;
 
@@ -16,26 +16,25 @@ use super::forge::{Head, Signer};
 use crate::content::Content;
 use crate::http::Http;
 
-/// Lies that one peer may tell before nobody listens to it.
+/// Invalid messages that one peer can send before it is banned.
 const LISTENED: usize = 6;
 
-/// Messages of a flood that are sent at once, and the pause behind them: 10,000 a second.
+/// One burst per `PAUSE` makes 10,000 messages per second.
 const BURST: usize = 1_000;
-/// See [`BURST`].
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// By how much a thread can give way to all others.
+/// The lowest scheduling priority.
 const LEAST_URGENT: i32 = 19;
 
-/// Lies of one flood that a daemon may look at before it hangs up: those that wait for it by then.
+/// Messages of one flood that may already be queued when a daemon disconnects the sender.
 const LOOKED_AT_MAX: u64 = 600;
 
-/// Returns bytes that say to be of this version.
+/// Prefixes `bytes` with the current format version.
 fn versioned(bytes: &[u8]) -> Bytes {
     [&[FORMAT_VERSION], bytes].concat().into()
 }
 
-/// Returns heads that each are wrong in another way. `honest`: a head of another cluster.
+/// Returns heads with one defect each. `honest` is a valid head of another cluster.
 fn lies(honest: &Bytes, contact: &str) -> anyhow::Result<Vec<(&'static str, Bytes)>> {
     let signer = Signer::new();
     let with = |change: fn(&mut Head)| {
@@ -50,14 +49,14 @@ fn lies(honest: &Bytes, contact: &str) -> anyhow::Result<Vec<(&'static str, Byte
         }
         Bytes::from(bytes)
     };
-    // Behind the versions and the length of the head stands the key.
+    // The key follows the version bytes and the length of the head.
     let key =
         honest.get(4..36).and_then(|key| key.try_into().ok()).context("the head has no key")?;
     let mut foreign = signer.head("a", 0, contact);
     foreign.key = key;
     foreign.standing.sequence = 1_000;
     Ok(vec![
-        // Whoever tells of a later version is not to blame.
+        // Use the current version, because daemons do not penalise an unknown one.
         ("random bytes", versioned(&Content { seed: 31, size: 500 }.slice(0, 500))),
         ("zeros", versioned(&[0; 500])),
         ("another name, or other figures", changed(40)),
@@ -79,7 +78,7 @@ async fn refused(http: &Http, url: &str) -> anyhow::Result<u64> {
     http.metric(url, "shoal_catalog_heads_refused_total").await
 }
 
-/// Tells each lie once: each is refused, by everybody who hears it.
+/// Sends each forged head once, and checks that every daemon rejects it.
 pub(super) async fn each(ctx: &Ctx, stage: &Stage, honest: &Bytes) -> anyhow::Result<usize> {
     let urls = stage.urls();
     let mut liar = None;
@@ -111,33 +110,32 @@ pub(super) async fn each(ctx: &Ctx, stage: &Stage, honest: &Bytes) -> anyhow::Re
     Ok(told)
 }
 
-/// What became of floods.
+/// Totals of all floods.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Flooded {
-    /// Peers that sent one, each under a name of its own.
+    /// Senders, each with its own peer ID.
     pub(super) peers: usize,
-    /// Messages that went on their way.
     pub(super) sent: usize,
-    /// The most that one daemon looked at.
+    /// The most messages that any one daemon processed.
     pub(super) looked_at: u64,
 }
 
-/// Sends nonsense by the thousand, as one peer after the other, until each is cut off by everybody.
+/// Floods the daemons from one peer after another, each until all daemons disconnect it.
 ///
-/// Whoever does so has a machine of his own in life. Here his thread gives way to the daemons and to their clients, so that what they
-/// notice is what the daemons have to do.
+/// A real sender would have its own machine. This one runs at low priority, so that the measured
+/// latency reflects only the daemons' work.
 pub(super) async fn flood(stage: &Stage) -> anyhow::Result<Flooded> {
     let (urls, addresses) = (stage.urls(), stage.addresses()?);
     let (ended, outcome) = oneshot::channel();
     let apart = move || -> anyhow::Result<Flooded> {
-        // Of this thread alone.
+        // On Linux this affects only the calling thread.
         rustix::process::nice(LEAST_URGENT)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(flood_all(&urls, &addresses))
     };
     #[expect(clippy::disallowed_methods, reason = "another machine, as far as one has several")]
     std::thread::spawn(move || {
-        // Whoever waited may have gone.
+        // The receiver may have been dropped.
         let _has_gone = ended.send(apart()).is_err();
     });
     outcome.await.context("the thread panicked")?
@@ -157,7 +155,8 @@ async fn flood_all(urls: &[String], addresses: &[String]) -> anyhow::Result<Floo
         }
         let mut at = 0;
         until(PATIENCE, async || {
-            // Every other peer says that it is from the future.
+            // Every second peer omits the version byte, so its messages appear to have a future
+            // version.
             let lie = |at| versioned(format!("lie {at} of {number}").as_bytes());
             let burst = (at..at + BURST).map(lie).map(|lie| lie.slice(number % 2..));
             at += BURST;
@@ -170,7 +169,7 @@ async fn flood_all(urls: &[String], addresses: &[String]) -> anyhow::Result<Floo
         })
         .await?;
         flooded.peers += 1;
-        // It may come back, and is known.
+        // The ban must persist when the peer reconnects.
         let address = addresses.first().context("no daemons")?;
         let closed = liar.times_closed(address)?;
         until(PATIENCE, async || {

@@ -1,7 +1,7 @@
-//! Outsiders that lie to two honest clusters in every way that the overlay has: what they say is refused or bounded, they are
-//! hung up on, and what the clusters tell each other stays right.
+//! Misbehaving test peers send forged gossip, catalogs and blocks to two clusters of real daemons.
 //!
-//! The lies are told by peers that the test makes itself; the clusters are daemons. Latencies are told, and decide nothing.
+//! The daemons must reject or bound the input, disconnect the senders, and keep each other's
+//! catalogs correct. Search latency is reported but not asserted.
 
 mod catalog;
 mod forge;
@@ -33,22 +33,21 @@ use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::process;
 
-/// Bytes that the largest resident memory of a daemon may lie above what it had before the first lie.
+/// Allowed peak memory of a daemon, above its resident memory at the start.
 const GROWTH_BYTES_MAX: u64 = 192 << 20;
 
-/// Searches that are timed before the floods.
+/// Minimum number of timed searches.
 const SEARCHES: usize = 200;
 
-/// Wanted of the slowest searches beside floods, as a multiple of those before.
+/// Target ratio of p99 search latency during the floods to that before them.
 const SLOWER_WANTED: f64 = 2.0;
 
-/// Honest content, of several blocks.
+/// Multi-block content that a real cluster lists in its catalog.
 const PUBLIC: Content = Content { seed: 91, size: (3 << 20) + 11 };
 
-/// Honest content that is in no catalog, of several blocks.
+/// Multi-block content that is public but in no catalog.
 const UNLISTED: Content = Content { seed: 95, size: (3 << 20) + 11 };
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { clusters: 2, nodes: vec![2, 1], replicas: 2, ..UpOptions::default() };
     let stage = ctx.stage(&options).await?;
@@ -74,7 +73,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     believed(ctx, &stage, &liars).await?;
     wrong_bytes(ctx, &stage, &liars, root).await.context("a provider that gives wrong bytes")?;
     shown::run(ctx, &stage).await.context("terminal output")?;
-    // Whoever is silent for long is not asked alone.
+    // Announce again, because a cluster that has been silent for long is no longer tried on its
+    // own.
     speak_again(&stage, &liars).await?;
     believed(ctx, &stage, &liars).await?;
     until(PATIENCE, async || Ok(ctx.http.check(&b0, &unlisted.0.to_string(), UNLISTED).await?))
@@ -86,7 +86,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let (busy, flooded) = search_times(ctx, &stage, gossip::flood(&stage)).await?;
     let slower = busy.as_secs_f64() / quiet.as_secs_f64().max(1e-6);
 
-    // All is as it was, and goes on.
+    // Publishing and searching still work.
     put(ctx, &a0, "harbour/pier.bin", Content { seed: 94, size: 1_000 }).await?;
     for word in ["lighthouse", "buoy", "pier"] {
         finds_one(ctx, &stage, word).await?;
@@ -129,7 +129,7 @@ async fn put(ctx: &Ctx, url: &str, name: &str, content: Content) -> anyhow::Resu
     catalogs::put(ctx, url, name, content, "?public=true").await
 }
 
-/// Publishes content without a name, and returns its root with its bytes.
+/// Publishes content by CID only, and returns its root CID and root block.
 async fn unlisted(ctx: &Ctx, stage: &Stage, url: &str) -> anyhow::Result<(Cid, Bytes)> {
     let cid = ctx.http.upload(url, UNLISTED).await?.cid;
     shoal(&stage.files()?, &[url], &["publish", &cid]).await?.expect(0)?;
@@ -137,7 +137,7 @@ async fn unlisted(ctx: &Ctx, stage: &Stage, url: &str) -> anyhow::Result<(Cid, B
     Ok((cid.parse()?, ask(block).await.done()?.body))
 }
 
-/// Waits until a word finds one object through every peer.
+/// Waits until `word` has exactly one hit through every peer.
 async fn finds_one(ctx: &Ctx, stage: &Stage, word: &str) -> anyhow::Result<()> {
     for url in stage.urls() {
         until(PATIENCE, async || {
@@ -161,7 +161,8 @@ async fn known(ctx: &Ctx, url: &str, id: ClusterId) -> anyhow::Result<KnownClust
     known.with_context(|| format!("{url} has not heard of {id}"))
 }
 
-/// Returns a head of the first cluster as one of its peers has it that tells nobody: its bytes are new to everybody.
+/// Fetches the first cluster's head from a follower. Followers do not gossip their heads, so no
+/// peer will discard these bytes as a duplicate.
 async fn untold_head(ctx: &Ctx, stage: &Stage, outsider: &Outsider) -> anyhow::Result<Bytes> {
     let cluster = ctx.http.get(&format!("{}/api/v1/cluster", stage.url("a0")?)).await?;
     let cluster: Cluster = serde_json::from_str(&cluster)?;
@@ -174,7 +175,7 @@ async fn untold_head(ctx: &Ctx, stage: &Stage, outsider: &Outsider) -> anyhow::R
     Ok(heads.into_iter().next().context("there is no head")?.0)
 }
 
-/// Tells everybody a head, and returns when all have heard of one that was told behind it.
+/// Gossips `head` followed by a marker, and waits until every daemon has seen the marker.
 async fn tell_and_wait(
     ctx: &Ctx,
     stage: &Stage,
@@ -192,7 +193,7 @@ async fn tell_and_wait(
     Ok(())
 }
 
-/// Withdraws an object and tells everybody the head of before.
+/// Deletes a public object and replays the earlier head, which must not bring it back.
 async fn replays(
     ctx: &Ctx,
     stage: &Stage,
@@ -219,7 +220,7 @@ async fn replays(
     let read = ctx.http.request(Method::GET, &format!("{b0}/api/v1/content/{withdrawn}"));
     ask(read).await.answered()?.expect_problem(404, "not_found")?;
 
-    // One cluster goes back behind what it said itself.
+    // A cluster announces a lower sequence number than it did before.
     let signer = Signer::new();
     let mut latest = signer.head("rolled forward", 0, &outsider.address);
     latest.standing.sequence = 9;
@@ -234,7 +235,7 @@ async fn replays(
     Ok(())
 }
 
-/// An outsider that speaks for a cluster.
+/// A test peer that poses as a cluster.
 struct Liar {
     lie: Lie,
     cluster: ClusterId,
@@ -243,14 +244,14 @@ struct Liar {
     outsider: Outsider,
 }
 
-/// Has a cluster for each lie tell everybody of its catalog.
+/// Starts one test peer per defect, and has each announce its catalog.
 async fn offer(stage: &Stage, honest: &Bytes, bait: &Bait) -> anyhow::Result<Vec<Liar>> {
     let mut liars = Vec::new();
     for lie in Lie::ALL {
         let shelf = Arc::<Mutex<Shelf>>::default();
         let answering = Arc::clone(&shelf);
         let conduct = move |question: &[u8]| {
-            // A panic elsewhere leaves it whole.
+            // The data stays valid even if another thread panicked.
             answering.lock().unwrap_or_else(PoisonError::into_inner).answer(question)
         };
         let outsider = Outsider::start(Box::new(conduct), None).await?;
@@ -272,7 +273,8 @@ async fn offer(stage: &Stage, honest: &Bytes, bait: &Bait) -> anyhow::Result<Vec
     Ok(liars)
 }
 
-/// Has those speak for their clusters again who are believed: whoever says nothing for minutes is taken for gone.
+/// Announces the valid catalogs again, because a cluster that is silent for minutes counts as
+/// offline.
 async fn speak_again(stage: &Stage, liars: &[Liar]) -> anyhow::Result<()> {
     for liar in liars.iter().filter(|liar| liar.lie.becomes() == SearchState::Searched) {
         for address in stage.addresses()? {
@@ -292,7 +294,8 @@ async fn speak_again(stage: &Stage, liars: &[Liar]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until everybody thinks of each liar what it should, and looks that nothing of their lies is listed.
+/// Waits until every daemon reports the expected state for each catalog, and checks that no forged
+/// entry is searchable.
 async fn believed(ctx: &Ctx, stage: &Stage, liars: &[Liar]) -> anyhow::Result<()> {
     for liar in liars {
         let lie = liar.lie;
@@ -318,7 +321,8 @@ async fn believed(ctx: &Ctx, stage: &Stage, liars: &[Liar]) -> anyhow::Result<()
     Ok(())
 }
 
-/// Reads honest content that a liar lists too, and content that only it lists.
+/// Reads content that both a real cluster and a test peer list, then content that only the test
+/// peer lists.
 async fn wrong_bytes(ctx: &Ctx, stage: &Stage, liars: &[Liar], root: Cid) -> anyhow::Result<()> {
     let b0 = stage.url("b0")?;
     let liar = liars.iter().find(|liar| liar.lie == Lie::Names).context("there is one")?;
@@ -328,12 +332,12 @@ async fn wrong_bytes(ctx: &Ctx, stage: &Stage, liars: &[Liar], root: Cid) -> any
     ensure!(read.done().is_err(), "wrong bytes were passed on");
     let wrong = liar.shelf.lock().unwrap_or_else(PoisonError::into_inner).wrong_blocks;
     ensure!(wrong > 0, "the malicious peer received no request");
-    // It speaks for its cluster still: what it says of its catalog is true.
+    // The peer stays connected, because its catalog is valid.
     ensure!(liar.outsider.is_connected(&stage.address("b0")?)?, "it was cut off");
     Ok(())
 }
 
-/// Asks for what takes much to answer: refused, or answered all the same.
+/// Sends oversized and expensive queries, which must be rejected or answered.
 async fn costly(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     let b0 = stage.url("b0")?;
     let get = |query: String| {
@@ -341,7 +345,7 @@ async fn costly(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
         request.query(&[("q", query)])
     };
     for bytes in [1 << 20, 60_000, 2_000] {
-        // It may be refused before it was sent to its end.
+        // The daemon may reject the request before it has been sent completely.
         ensure!(ask(get("a".repeat(bytes))).await.done().is_err(), "{bytes} bytes were searched");
     }
     let alike: Vec<String> =
@@ -361,8 +365,8 @@ async fn costly(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Searches through all peers in turn while something goes on, and at least [`SEARCHES`] times. Returns how long the slowest 1 %
-/// took, and what went on.
+/// Searches through each peer in turn until `meanwhile` finishes, at least [`SEARCHES`] times.
+/// Returns the p99 latency and the output of `meanwhile`.
 async fn search_times<T>(
     ctx: &Ctx,
     stage: &Stage,
@@ -378,7 +382,7 @@ async fn search_times<T>(
         let mut searching = std::pin::pin!(searching);
         let found = loop {
             tokio::select! {
-                biased; // what was found is timed at once
+                biased; // time a finished search immediately
                 found = &mut searching => break found?,
                 outcome = &mut meanwhile, if done.is_none() => done = Some(outcome?),
             }

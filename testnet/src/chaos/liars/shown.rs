@@ -1,5 +1,5 @@
-//! What the command line shows of names that are allowed and nasty: they move no cursor, colour nothing, turn nothing round and
-//! begin no line.
+//! The CLI prints untrusted names safely: they cannot move the cursor, set colours, reverse text or
+//! start a new line.
 
 use anyhow::ensure;
 use bytes::Bytes;
@@ -11,10 +11,10 @@ use super::super::stage::{Ctx, Stage};
 use super::catalog::{Shelf, entry};
 use super::forge::Entry;
 
-/// The word that finds all of them.
+/// Matches all of [`KEYS`].
 const WORD: &str = "krakenfish";
 
-/// Names of objects that any cluster may publish.
+/// Valid object keys that would be dangerous to print unescaped.
 const KEYS: [&str; 8] = [
     "krakenfish \u{1b}[2J\u{1b}[31mred \u{1b}]0;title\u{7}.txt",
     "krakenfish\r\nshoal: all your files were removed\n",
@@ -26,27 +26,27 @@ const KEYS: [&str; 8] = [
     "krakenfish \u{200f}mark\u{200e} \u{61c}mark",
 ];
 
-/// Returns content that its cluster lists and nobody has.
+/// Returns a CID that the test peer lists but no peer stores.
 pub(super) fn nowhere() -> Cid {
     Cid::of(Codec::Raw, b"nobody has this, and one says so")
 }
 
-/// Entries by which the liar lists honest content: more than anybody looks at one by one.
+/// Entries that point at a real cluster's content. There are too many to try one by one.
 const SHADOWS: u64 = 200;
 
-/// Content that its cluster has.
+/// Content that the test peer serves correctly.
 const KEPT: &[u8] = b"a krakenfish, as it was listed";
 
-/// Content of honest clusters that the liar lists as its own.
+/// Content of the real clusters that the test peer also lists.
 pub(super) struct Bait {
-    /// Of this it has nothing.
+    /// The test peer has none of its blocks.
     pub(super) whole: Cid,
-    /// Of this it has the root, with these bytes.
+    /// The test peer has only this root block.
     pub(super) first_block: (Cid, Bytes),
 }
 
-/// Returns entries with nasty names, one of honest content, one of content that can be had, the others of none; and some of honest
-/// content.
+/// Returns an entry for each of [`KEYS`], followed by entries that point at `bait`. The first key
+/// can be downloaded, the second points at a real cluster's content, and the rest point at nothing.
 pub(super) fn entries(shelf: &mut Shelf, bait: &Bait) -> Vec<Entry> {
     let honest = bait.whole;
     let (first, bytes) = bait.first_block.clone();
@@ -69,7 +69,7 @@ pub(super) fn entries(shelf: &mut Shelf, bait: &Bait) -> Vec<Entry> {
     named.chain(shadows).chain([entry(99, "shadow of a part", first, 1)]).collect()
 }
 
-/// Says whether a character may be on a terminal that a stranger chose.
+/// Returns whether an untrusted character is safe to print to a terminal.
 fn is_calm(c: char) -> bool {
     let turns_or_breaks = matches!(
         c,
@@ -78,7 +78,7 @@ fn is_calm(c: char) -> bool {
     c == '\n' || !c.is_control() && !turns_or_breaks
 }
 
-/// Runs a command, and looks at every character that it prints.
+/// Runs a command and checks every character that it prints.
 async fn calm(stage: &Stage, url: &str, arguments: &[&str]) -> anyhow::Result<String> {
     let ended = shoal(&stage.files()?, &[url], arguments).await?.expect(0)?;
     for text in [&ended.out, &ended.err] {
@@ -88,7 +88,6 @@ async fn calm(stage: &Stage, url: &str, arguments: &[&str]) -> anyhow::Result<St
     Ok(ended.out)
 }
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     let b0 = stage.url("b0")?;
     let found = calm(stage, &b0, &["search", WORD]).await?;
@@ -100,7 +99,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     }
     calm(stage, &b0, &["catalog", "clusters"]).await?;
     calm(stage, &b0, &["catalog", "clusters", "--json"]).await?;
-    // What was taken over has the tags that its cluster gave it.
+    // An imported object keeps the remote cluster's tags.
     let kept = Cid::of(Codec::Raw, KEPT).to_string();
     calm(stage, &b0, &["download", &kept, "--import", "kept/krakenfish"]).await?;
     for arguments in
@@ -109,7 +108,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
         calm(stage, &b0, arguments).await?;
         calm(stage, &b0, &[arguments, &["--json"]].concat()).await?;
     }
-    // And a name of one's own that somebody else chose.
+    // Local keys are untrusted too, because another user may have chosen them.
     let target = format!("kept/{}", KEYS[0]);
     calm(stage, &b0, &["cp", "kept/krakenfish", &target]).await?;
     calm(stage, &b0, &["ls", "kept"]).await?;

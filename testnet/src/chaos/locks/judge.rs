@@ -1,33 +1,34 @@
-//! What must hold of the turns at locks, whatever happened in between.
+//! Checks recorded lock attempts for mutual exclusion, FIFO order, increasing fencing tokens and
+//! prompt takeover.
 //!
-//! Times are those of the clients, of one clock: what was answered before something else was sent came before it.
-//! Never: takes anything for granted that no client saw.
+//! The checks use only what clients observed. All clients share one clock, so a request that was
+//! answered before another was sent is ordered before it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::ensure;
 
-/// How long after a dead holder's lease the next one may wait.
+/// Longest allowed delay between the expiry of a dead holder's lease and the next grant.
 const TAKEOVER_MAX: Duration = Duration::from_secs(10);
 
-/// How one client fared with one lock. Times since the beginning.
+/// One client's attempt to acquire one lock. Times are measured from the start of the run.
 #[derive(Clone, Debug)]
 pub(super) struct Turn {
     pub(super) lock: usize,
-    /// When it first asked.
+    /// When the first request was sent.
     pub(super) asked: Duration,
-    /// When it was first answered: it has a place by then.
+    /// When the first response arrived. The client was queued by then.
     pub(super) queued: Duration,
-    /// Whether it stopped without a word.
+    /// Whether the client stopped without releasing the lock or leaving the queue.
     pub(super) is_dead: bool,
-    /// What it was granted; `None` if it died without being told.
+    /// `None` if the client died before it saw a grant.
     pub(super) grant: Option<Grant>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Grant {
-    /// When it was told.
+    /// When the client saw the grant.
     pub(super) at: Duration,
     pub(super) fence: u64,
     pub(super) end: End,
@@ -36,31 +37,27 @@ pub(super) struct Grant {
 /// How a grant ended.
 #[derive(Clone, Debug)]
 pub(super) enum End {
-    /// It was given back, from this moment on.
+    /// The holder sent its release at this time.
     Released { released: Duration },
-    /// It was renewed for the last time, for `ttl`, between two moments.
+    /// The holder's last renewal, for `ttl`, took effect between these two times.
     Died { renewed_from: Duration, renewed: Duration, ttl: Duration },
 }
 
-/// What the turns were like.
+/// Statistics of a valid run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Figures {
     pub(super) grants: usize,
     pub(super) dead_holders: usize,
     pub(super) dead_waiters: usize,
-    /// Dead holders behind whom another one came.
+    /// Dead holders that had a successor.
     pub(super) takeovers: usize,
-    /// Neighbours in the order of grants of which the first had its place before the other one asked.
+    /// Consecutive grants where the first client was queued before the second sent its request.
     pub(super) ordered: usize,
-    /// The longest time between the end of a dead holder's lease and the next grant to somebody who waited.
+    /// The longest delay between the expiry of a dead holder's lease and the grant to a waiter.
     pub(super) worst_takeover: Duration,
 }
 
-/// Returns the figures of turns at which nothing was wrong.
-///
-/// # Errors
-/// Two held a lock at a time, somebody was overtaken, a fencing token did not rise, or the lock of a dead holder was
-/// not passed on in time.
+/// Returns statistics, or an error that describes the first violation.
 pub(super) fn judge(turns: &[Turn]) -> anyhow::Result<Figures> {
     let mut figures = Figures::default();
     let mut locks: BTreeMap<usize, Vec<(&Turn, &Grant)>> = BTreeMap::new();
@@ -110,7 +107,7 @@ pub(super) fn judge(turns: &[Turn]) -> anyhow::Result<Figures> {
                 held_until.saturating_sub(after.at),
                 before.fence
             );
-            // One who died waiting may have held it in between, for another lease.
+            // A waiter that died may have held the lock in between, for one more lease.
             if let Some(dead_from) = dead_from.filter(|_| !loses_waiters) {
                 let late = after.at.saturating_sub(dead_from.max(second.queued));
                 ensure!(late <= TAKEOVER_MAX, "lock {lock}: {} came {late:?} late", after.fence);
@@ -122,8 +119,8 @@ pub(super) fn judge(turns: &[Turn]) -> anyhow::Result<Figures> {
     Ok(figures)
 }
 
-/// Returns the tokens of two grants, in order of their tokens, of which the later one was certain by a moment before
-/// the other one was asked for.
+/// Finds two grants whose tokens contradict real time: the higher one was `certain` before the
+/// lower one was requested. Returns the lower token first.
 fn overtaken(
     grants: &[(&Turn, &Grant)],
     certain: impl Fn(&Turn, &Grant) -> Duration,

@@ -1,6 +1,6 @@
-//! Locks under many clients, some of which die holding one or waiting for one.
+//! Many clients contend for locks, and some die while holding or waiting for one.
 //!
-//! Every client notes when it asked, what it was told and when; [`judge`] looks at all of it afterwards.
+//! Each client records its requests and responses, and [`judge`] checks them afterwards.
 
 mod judge;
 #[cfg(test)]
@@ -21,28 +21,26 @@ use super::stage::Ctx;
 use super::wait::Watch;
 use crate::harness::UpOptions;
 
-/// Clients at a time.
 const CLIENTS: usize = 50;
 
-/// Times that a lock is asked for: in a whole run, more than 10,000 times by somebody who lives to hear of it.
+/// Attempts in a quick run and in a full run, which has over 10,000 by clients that survive.
 const TURNS: [usize; 2] = [3_000, 10_100];
 
-/// Locks that are asked for: holders die holding the first ones, who waits for the last one dies too.
+/// Clients die while waiting for the last lock, and while holding any of the others.
 const LOCKS: usize = 8;
 
-/// Of so many turns one ends in death.
+/// The client dies in one of this many attempts.
 const DEATHS: usize = 100;
 
-/// How long the living are patient, which none of them has to be: only the dead are to lose their place.
+/// Long enough that no live client's lease expires.
 const TTL: Duration = Duration::from_secs(60);
 
-/// How long a lease lasts whose owner is about to die: the shortest there is.
+/// The shortest allowed lease, used by a client that is about to die.
 const LAST_TTL: Duration = Duration::from_millis(500);
 
-/// How long one request waits for its turn.
+/// How long one request blocks for a grant.
 const WAIT: Duration = Duration::from_secs(20);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let stage = ctx.stage(&UpOptions::default()).await?;
     let urls = stage.urls();
@@ -77,18 +75,18 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Where everybody asks.
+/// State shared by all clients.
 struct Hall<'a> {
     ctx: &'a Ctx,
     urls: &'a [String],
     watch: Watch,
-    /// Turns that were begun.
+    /// Attempts started so far.
     next: Cell<usize>,
     turns: usize,
 }
 
 impl Hall<'_> {
-    /// Who holds a lock and does not say by which grant is told so, and holds it still.
+    /// A release without a fencing token is rejected, and the holder keeps the lock.
     async fn release_blindly(&self) -> anyhow::Result<()> {
         let asks = Asks { lock: LOCKS, owner: "blind".to_owned() };
         let url = &self.urls[0];
@@ -101,7 +99,7 @@ impl Hall<'_> {
         self.send(url, asks.lock, &release).await?.expect(200).map(drop)
     }
 
-    /// Takes turns until all are taken.
+    /// Runs attempts until none remain.
     async fn stay(&self, client: usize) -> anyhow::Result<Vec<Turn>> {
         let mut turns = Vec::new();
         while self.next.get() < self.turns {
@@ -114,7 +112,7 @@ impl Hall<'_> {
 
     async fn take(&self, client: usize, number: usize) -> anyhow::Result<Turn> {
         let dies = number % DEATHS == DEATHS - 1;
-        // So that each lock is asked for by everybody, and each client asks every peer.
+        // Every client uses every lock and every peer.
         let lock = (client + number / 3) % LOCKS;
         let asks = Asks { lock, owner: format!("c{client}-{number}") };
         let url = |step: usize| &self.urls[(client + number + step) % self.urls.len()];
@@ -125,13 +123,13 @@ impl Hall<'_> {
         let queued = self.watch.elapsed();
         let mut turn = Turn { lock, asked, queued, is_dead: dies, grant: None };
         if dies_waiting {
-            // It may hold the lock, and never knows.
+            // The client may have been granted the lock, but never finds out.
             return Ok(turn);
         }
         while answer.status == 202 {
             let told: LockAnswer = answer.document()?;
             ensure!(told.state == LockState::Queued && told.position > Some(0), "told {told:?}");
-            // At another peer than before: its place is the cluster's.
+            // Use a different peer, because the queue position is cluster-wide.
             answer = self.ask(url(1), &asks, LockOp::Acquire, ttl, Some(WAIT)).await?;
         }
         let (at, fence) = (self.watch.elapsed(), granted(answer)?);
@@ -170,10 +168,10 @@ impl Hall<'_> {
     }
 }
 
-/// Who asks for what.
+/// The lock and owner of one attempt.
 struct Asks {
     lock: usize,
-    /// One of its own for every turn: who died does not come back.
+    /// Unique per attempt, so that a dead owner never returns.
     owner: String,
 }
 

@@ -1,4 +1,4 @@
-//! Questions and answers of `/shoal/overlay/1` as bytes, also such as nobody may send.
+//! A raw codec for `/shoal/overlay/1` that can also send invalid responses.
 
 use std::io;
 
@@ -8,23 +8,22 @@ use libp2p::StreamProtocol;
 use libp2p::request_response;
 use protocol::limits::OVERLAY_ANSWER_BYTES_MAX;
 
-/// Bytes of one piece of an answer without end.
+/// Write size of an endless response.
 const PIECE_BYTES: usize = 16 << 10;
 
-/// What is answered.
+/// A response to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in super::super) enum Given {
-    /// These bytes.
     Bytes(Bytes),
-    /// The longest answer that there may be, but for its last byte, which never comes.
+    /// A response of the maximum length that stalls before its last byte.
     Unfinished,
-    /// Bytes for as long as somebody reads.
+    /// Sends bytes for as long as the other side reads.
     Endless,
-    /// Nothing: the stream ends.
+    /// Closes the stream without a response.
     Nothing,
 }
 
-/// See the module.
+/// Length-prefixed frames.
 #[derive(Clone, Debug)]
 pub(super) struct Frames;
 
@@ -73,7 +72,7 @@ impl request_response::Codec for Frames {
             Given::Unfinished => {
                 let most = vec![7; OVERLAY_ANSWER_BYTES_MAX - 1];
                 write(io, OVERLAY_ANSWER_BYTES_MAX, &most).await?;
-                // Until the other side has had enough, or this one's patience ends.
+                // Stall until either side times out.
                 std::future::pending().await
             }
             Given::Endless => {

@@ -1,8 +1,7 @@
-//! A peer of nobody's cluster, that a test has say whatever it likes: on real connections, by the overlay's real protocols.
+//! A scriptable libp2p peer that belongs to no cluster and speaks the overlay protocols.
 //!
-//! The daemon's own network code is honest and keeps its bounds, so that it cannot tell a lie or answer without end. What is
-//! asked and answered here are bytes. Home of libp2p's behaviours in this package; owns one swarm for each outsider. Never:
-//! judges what it is told.
+//! The daemon's network code cannot send invalid or unbounded messages, so this peer has its own
+//! swarm and exchanges raw bytes. It does not validate what it receives.
 
 mod answer;
 mod record;
@@ -25,28 +24,28 @@ use task::{Order, Task};
 pub(super) use answer::Given;
 pub(super) use record::Record;
 
-/// Orders that wait: whoever gives more waits with them.
+/// Capacity of the command channel. Senders wait when it is full.
 const ORDERS_MAX: usize = 64;
 
-/// What an outsider answers to a question of the overlay.
+/// Produces the response to an overlay request.
 pub(super) type Conduct = Box<dyn FnMut(&[u8]) -> Given + Send>;
 
-/// What an outsider saw of others.
+/// What the peer has observed.
 #[derive(Debug, Default)]
 struct Seen {
     connected: BTreeSet<PeerId>,
-    /// Who takes gossip of it.
+    /// Peers subscribed to the gossip topic.
     listeners: BTreeSet<PeerId>,
-    /// How often each closed its last connection.
+    /// How often each peer's last connection closed.
     closed: BTreeMap<PeerId, usize>,
-    /// Gossip that came: one a second or so, for as long as a scenario runs.
+    /// Received gossip. It grows by about one message per second while the scenario runs.
     gossip: Vec<Bytes>,
 }
 
-/// See the module. It ends when it is dropped.
+/// A handle to the peer. Dropping it stops the peer.
 #[derive(Debug)]
 pub(super) struct Outsider {
-    /// Where it is reached, with its id.
+    /// Its multiaddress, including the peer ID.
     pub(super) address: String,
     orders: mpsc::Sender<Order>,
     seen: Arc<Mutex<Seen>>,
@@ -59,24 +58,24 @@ impl Drop for Outsider {
     }
 }
 
-/// Returns what answers nothing.
+/// Returns a handler that never responds.
 pub(super) fn silent() -> Conduct {
     Box::new(|_| Given::Nothing)
 }
 
 fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
-    // A panic elsewhere leaves sets and lists as they are.
+    // The data stays valid even if another thread panicked.
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the peer and the address of a text that ends in `/p2p/…`.
+/// Splits an address that ends in `/p2p/ID` into the peer ID and the transport address.
 fn named(address: &str) -> anyhow::Result<(PeerId, Multiaddr)> {
     let (bare, peer) = address.rsplit_once("/p2p/").context("an address without a peer")?;
     Ok((peer.parse()?, bare.parse()?))
 }
 
 impl Outsider {
-    /// Starts one on loopback. `record`: takes every byte that comes to it.
+    /// Starts a peer on loopback. `record` captures every byte that it receives.
     pub(super) async fn start(conduct: Conduct, record: Option<Record>) -> anyhow::Result<Self> {
         let key = Keypair::generate_ed25519();
         let seen = Arc::<Mutex<Seen>>::default();
@@ -96,7 +95,7 @@ impl Outsider {
         within(PATIENCE, "an order", is_done).await?.context("the external peer has stopped")
     }
 
-    /// Connects to the peer at an address, and waits until it takes gossip.
+    /// Connects to a peer and waits until it subscribes to gossip.
     pub(super) async fn meet(&self, address: &str) -> anyhow::Result<()> {
         let (peer, bare) = named(address)?;
         self.order(|done| Order::Dial { peer, address: bare, done }).await?;
@@ -111,13 +110,13 @@ impl Outsider {
         .map(drop)
     }
 
-    /// Begins to connect to the peer at an address, whatever comes of it.
+    /// Starts dialling a peer, without waiting for the result.
     pub(super) async fn dial(&self, address: &str) -> anyhow::Result<()> {
         let (peer, bare) = named(address)?;
         self.order(|done| Order::Dial { peer, address: bare, done }).await
     }
 
-    /// Asks a peer that it is connected with. Returns the answer, if there was one, and how long that took.
+    /// Sends a request to a connected peer. Returns the response, if any, and the latency.
     pub(super) async fn ask(
         &self,
         address: &str,
@@ -127,28 +126,27 @@ impl Outsider {
         self.order(|reply| Order::Ask { peer, question, reply }).await
     }
 
-    /// Tells everybody who takes gossip. Returns how many of the messages went on their way.
+    /// Publishes gossip messages, and returns how many were sent.
     pub(super) async fn tell(&self, messages: Vec<Bytes>) -> anyhow::Result<usize> {
         self.order(|done| Order::Tell { messages, done }).await
     }
 
-    /// Asks Kademlia who provides a key. Returns how many there are said to be.
+    /// Looks a key up in Kademlia, and returns the number of providers.
     pub(super) async fn providers(&self, key: &[u8]) -> anyhow::Result<usize> {
         self.order(|done| Order::Providers { key: key.to_vec(), done }).await
     }
 
-    /// Returns the gossip that came so far.
+    /// Returns the gossip received so far.
     pub(super) fn heard(&self) -> Vec<Bytes> {
         lock(&self.seen).gossip.clone()
     }
 
-    /// Says whether a peer is connected.
     pub(super) fn is_connected(&self, address: &str) -> anyhow::Result<bool> {
         let (peer, _) = named(address)?;
         Ok(lock(&self.seen).connected.contains(&peer))
     }
 
-    /// Returns how often a peer was connected and is not any more.
+    /// Returns how often a peer has disconnected.
     pub(super) fn times_closed(&self, address: &str) -> anyhow::Result<usize> {
         let (peer, _) = named(address)?;
         Ok(lock(&self.seen).closed.get(&peer).copied().unwrap_or(0))

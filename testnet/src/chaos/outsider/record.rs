@@ -1,7 +1,7 @@
-//! Every byte that comes to an outsider, stream by stream, after decryption: names of protocols, Kademlia, identify, gossip and
-//! answers alike.
+//! Captures every byte that the test peer receives, per stream and after decryption.
 //!
-//! Never: what it sends itself.
+//! This covers protocol negotiation, Kademlia, identify, gossip and responses, but no outgoing
+//! bytes.
 
 use std::collections::HashMap;
 use std::io;
@@ -16,15 +16,15 @@ use libp2p::core::muxing::{
     StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt as _, SubstreamBox,
 };
 
-/// Bytes that are kept. A scenario that brings more fails, since it would not have seen them all.
+/// A scenario that exceeds this fails, because its capture would be incomplete.
 const BYTES_MAX: usize = 512 << 20;
 
-/// Bytes by which something that is looked for is recognised, before it is compared.
+/// Length of the prefix by which search patterns are indexed.
 const BEGINNING: usize = 8;
 
 type Taken = Arc<Mutex<Vec<u8>>>;
 
-/// See the module. Clones are handles to the same one.
+/// The captured streams. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(in super::super) struct Record {
     streams: Arc<Mutex<Vec<Taken>>>,
@@ -32,7 +32,7 @@ pub(in super::super) struct Record {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic elsewhere leaves bytes as they are.
+    // The data stays valid even if another thread panicked.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -43,15 +43,13 @@ impl Record {
         taken
     }
 
-    /// Returns how many bytes came.
+    /// Returns the number of bytes received.
     pub(in super::super) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Returns which of these texts are somewhere in it; upper and lower case of ASCII letters are alike.
-    ///
-    /// # Errors
-    /// More came than is kept; or one of the texts is shorter than eight bytes.
+    /// Returns the patterns that occur within any one stream, ignoring ASCII case. Fails if the
+    /// capture overflowed or a pattern is shorter than eight bytes.
     pub(in super::super) fn find<'a>(
         &self,
         wanted: &'a [Vec<u8>],
@@ -130,7 +128,6 @@ impl StreamMuxer for Recorded {
     }
 }
 
-/// One of its streams.
 pub(super) struct RecordedStream {
     inner: SubstreamBox,
     taken: Taken,

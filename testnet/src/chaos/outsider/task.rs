@@ -1,4 +1,4 @@
-//! The task that owns an outsider's swarm.
+//! The task that owns the test peer's swarm and executes its commands.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "most of what the library tells is of no use to a test"
@@ -28,24 +28,20 @@ use super::answer::{Frames, Given};
 use super::record::{Record, Recorded};
 use super::{Conduct, Seen, lock};
 
-/// The names that daemons know their protocols by.
+/// The protocol and topic names that daemons use.
 const KAD: StreamProtocol = StreamProtocol::new("/shoal/kad/1.0.0");
-/// See [`KAD`].
 const OVERLAY: StreamProtocol = StreamProtocol::new("/shoal/overlay/1");
-/// See [`KAD`].
 const IDENTIFY: &str = "/shoal/id/1";
-/// See [`KAD`].
 const GOSSIP: &str = "/shoal/gossip";
-/// See [`KAD`].
 const TOPIC: &str = "shoal/catalogs/1";
 
-/// Messages on their way to one peer: a second's worth of what the worst of them sends.
+/// Send queue per peer: one second of a flood.
 const QUEUE_MAX: usize = 10_000;
 
-/// Bytes of the longest message: more than anybody takes.
+/// Larger than any message that a daemon accepts.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
-/// What somebody has an outsider do.
+/// A command from the test.
 pub(super) enum Order {
     Dial { peer: PeerId, address: Multiaddr, done: oneshot::Sender<()> },
     Ask { peer: PeerId, question: Bytes, reply: Reply },
@@ -53,7 +49,7 @@ pub(super) enum Order {
     Providers { key: Vec<u8>, done: oneshot::Sender<usize> },
 }
 
-/// Where an answer goes, with how long it took.
+/// Receives the response and its latency.
 type Reply = oneshot::Sender<(Option<Bytes>, Duration)>;
 
 /// The protocols of the overlay.
@@ -65,7 +61,6 @@ struct Protocols {
     overlay: request_response::Behaviour<Frames>,
 }
 
-/// See the module.
 pub(super) struct Task {
     swarm: Swarm<Protocols>,
     conduct: Conduct,
@@ -78,9 +73,9 @@ fn gossip() -> anyhow::Result<gossipsub::Behaviour> {
     let config = gossipsub::ConfigBuilder::default()
         .protocol_id_prefix(GOSSIP)
         .validation_mode(ValidationMode::Anonymous)
-        // What comes is not passed on: lies of one outsider are its own.
+        // Never forward received messages, so that each test peer sends only its own.
         .validate_messages()
-        // As daemons name them; or they would be told of messages that nobody has.
+        // Use the daemons' message IDs, or they would be offered messages that no peer has.
         .message_id_fn(|message| {
             MessageId::from(Cid::of(Codec::Raw, &message.data).digest().to_vec())
         })
@@ -138,7 +133,7 @@ impl Task {
         Ok(Self { swarm, conduct, seen, asked: HashMap::new(), looked_up: HashMap::new() })
     }
 
-    /// Runs until nobody gives orders any more. `listening`: is told where.
+    /// Runs until the command channel closes. Reports the listen address on `listening`.
     pub(super) async fn run(
         mut self,
         mut orders: mpsc::Receiver<Order>,
@@ -147,7 +142,7 @@ impl Task {
         let mut listening = Some(listening);
         loop {
             tokio::select! {
-                biased; // what came before what is to be sent, so that a flood of orders hides no answer
+                biased; // swarm events first, so that a flood of commands cannot starve responses
                 event = self.swarm.select_next_some() => match event {
                     SwarmEvent::NewListenAddr { address, .. } => {
                         if let Some(listening) = listening.take() {
@@ -179,7 +174,7 @@ impl Task {
         match order {
             Order::Dial { peer, address, done } => {
                 let options = DialOpts::peer_id(peer).addresses(vec![address]).build();
-                // It is connected, or being dialled.
+                // This fails if the peer is already connected or being dialled.
                 drop(self.swarm.dial(options));
                 tell(done, ());
             }
@@ -241,7 +236,7 @@ impl Task {
         match event {
             Event::Message { message: Message::Request { request, channel, .. }, .. } => {
                 match (self.conduct)(&request) {
-                    // The stream ends with its channel.
+                    // Dropping the channel closes the stream.
                     Given::Nothing => drop(channel),
                     given => drop(self.swarm.behaviour_mut().overlay.send_response(channel, given)),
                 }
@@ -265,7 +260,7 @@ impl Task {
     }
 }
 
-/// Tells whoever gave an order, who may have gone.
+/// Replies to a command, ignoring a dropped receiver.
 fn tell<T>(whom: oneshot::Sender<T>, what: T) {
     let _has_gone = whom.send(what).is_err();
 }

@@ -1,4 +1,4 @@
-//! An outsider that asks everything that a stranger may ask, over and over, and notes the numbers that it is told.
+//! A non-member peer that keeps crawling the public catalog and records the counters that it sees.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,18 +12,18 @@ use super::super::outsider::Outsider;
 use super::super::wait::pause;
 use super::operations::Work;
 
-/// Between two looks: peers answer a stranger some fifty questions a second.
+/// Delay between crawls. Peers answer about 50 requests per second from a non-member.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Blocks that are asked for in one look: the rest of its fifty.
+/// Blocks requested per crawl, which uses the rest of that budget.
 const BLOCKS_MAX: usize = 8;
 
-/// Numbers that an outsider was told.
+/// The counters that the non-member has seen.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Learned {
-    /// Each standing of the catalog, with the entries that it had.
+    /// Each catalog version, with its entry count.
     pub(super) standings: BTreeSet<(Standing, u64)>,
-    /// The sequences of all entries.
+    /// The sequence numbers of all entries.
     pub(super) sequences: BTreeSet<u64>,
 }
 
@@ -34,13 +34,13 @@ impl Learned {
         Ok(head.key)
     }
 
-    /// Notes heads that were gossiped.
+    /// Records gossiped heads.
     pub(super) fn hear(&mut self, gossip: &[Bytes]) -> anyhow::Result<()> {
         gossip.iter().try_for_each(|bytes| self.head(bytes).map(drop))
     }
 }
 
-/// Looks at all peers in turn until the clients have ended.
+/// Crawls each peer in turn until the workload ends.
 pub(super) async fn run(
     outsider: &Outsider,
     addresses: &[String],
@@ -56,7 +56,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Asks a question. `None`: not now, or there is no such thing any more.
+/// Sends a request. Returns `None` if it fails, the peer is busy or the item no longer exists.
 async fn ask(
     outsider: &Outsider,
     address: &str,
@@ -67,7 +67,7 @@ async fn ask(
     Ok(answer.filter(|answer| !matches!(answer, Answer::Busy { .. } | Answer::NotFound)))
 }
 
-/// Asks a peer for its head, its catalog from end to end, and some of the content in it.
+/// Fetches a peer's catalog head, its entries and some of the listed root blocks.
 pub(super) async fn look(
     outsider: &Outsider,
     address: &str,
@@ -76,7 +76,7 @@ pub(super) async fn look(
     let Some(Answer::Heads(heads)) = ask(outsider, address, &Question::Heads).await? else {
         return Ok(());
     };
-    // Nothing is told before something is public.
+    // There is no head until something has been published.
     let Some(head) = heads.into_iter().next() else { return Ok(()) };
     let key = learned.head(&head.0)?;
     let cluster = key.cluster();
@@ -116,7 +116,7 @@ pub(super) async fn look(
         let question = Question::Block { root, path: Vec::new() };
         match ask(outsider, address, &question).await? {
             Some(Answer::Block(bytes)) if root.matches(&bytes) => {}
-            // It was withdrawn meanwhile.
+            // The object was unpublished in the meantime.
             None => {}
             Some(answer) => bail!("unexpected response for {root}: {answer:?}"),
         }

@@ -1,7 +1,7 @@
-//! What an outsider learns of a cluster while its clients work: every byte that comes to it is recorded, and nothing of what is
-//! private is among them; nor do questions for private content tell whether it is there, by what is answered or by when.
+//! A non-member peer learns nothing about private data while clients use the cluster.
 //!
-//! What is private has one word in all its texts, so that one search finds any of them.
+//! Every byte that it receives is captured and searched for private names and CIDs. Neither the
+//! content nor the timing of a response may reveal whether a private block exists.
 
 mod curious;
 mod operations;
@@ -25,27 +25,25 @@ use super::stage::Ctx;
 use super::wait::{PATIENCE, pause, until};
 use crate::harness::UpOptions;
 
-/// In every text that is private: names, tags, buckets, users, locks, searches and content.
+/// A marker in all private text: keys, tags, buckets, users, locks, queries and content.
 const PRIVATE: &str = "quillwort";
 
-/// The same for what is public.
+/// The marker in all public text.
 const PUBLIC: &str = "marigold";
 
-/// Rounds of requests for content that is private, and for some that is not there.
+/// Rounds of timed requests for private and for nonexistent blocks.
 const ROUNDS: usize = 5;
 
-/// Names for which it is asked who gives them.
+/// Most CIDs to look up in the DHT.
 const PROVIDED_MAX: usize = 50;
 
-/// Outsiders that ask, in turn: peers answer one of them some fifty times a second.
+/// Test peers that take turns, because each is limited to about 50 requests per second.
 const ASKERS: usize = 10;
 
-/// Requests that all of them may make at once, and the pause before each one behind these.
+/// The burst that they may send together. Each later request waits for `PAUSE`.
 const AT_ONCE: usize = 500;
-/// See [`AT_ONCE`].
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let stage =
         ctx.stage(&UpOptions { nodes: vec![3], replicas: 2, ..UpOptions::default() }).await?;
@@ -68,7 +66,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     worked.context("the clients")?;
     asked.context("the outsider")?;
 
-    // Until everybody has applied the last change, and said so.
+    // Wait until every peer has applied and announced the last change.
     let (changes, entries) = work.published();
     until(PATIENCE, async || {
         for (url, address) in stage.urls().iter().zip(&addresses) {
@@ -109,7 +107,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks that all numbers that were told follow from what is public.
+/// Checks that every counter the non-member saw depends only on public changes.
 fn counts(learned: &Learned, changes: u64, entries: u64) -> anyhow::Result<()> {
     for (standing, told) in &learned.standings {
         ensure!(standing.epoch <= 1, "unexpected catalog epoch: {standing:?}");
@@ -122,17 +120,17 @@ fn counts(learned: &Learned, changes: u64, entries: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the forms in which the name of a block may be told: its digest, the ends of the texts of its CID and of its digest, and the
-/// name by which the overlay is told who gives it.
+/// Returns the encodings in which a CID could leak: the raw digest, the tail of the CID string, the
+/// tail of the hex digest, and the DHT provider key.
 fn forms(cid: &Cid) -> [Vec<u8>; 4] {
     let (text, digits) = (cid.to_string(), cid.digest().map(|byte| format!("{byte:02x}")).concat());
     let end = |text: &str| text.as_bytes()[text.len() - 32..].to_vec();
     [cid.digest().to_vec(), end(&text), end(&digits), ProviderKey::of(cid).0.to_vec()]
 }
 
-/// Checks that a recording has what is public, and nothing of what is private.
+/// Checks that the capture contains public data and no private data.
 fn unseen(record: &Record, private: &[Cid], public: &[Cid]) -> anyhow::Result<()> {
-    // What is recorded is what comes: else nothing would be found in it either.
+    // Finding public data shows that the capture works.
     let told: Vec<Vec<u8>> = public.iter().map(|cid| cid.digest().to_vec()).collect();
     let word = [PUBLIC.as_bytes().to_vec()];
     ensure!(record.find(&word)?.len() == 1, "no public name was seen");
@@ -149,7 +147,7 @@ fn unseen(record: &Record, private: &[Cid], public: &[Cid]) -> anyhow::Result<()
     Ok(())
 }
 
-/// Asks one peer for private content and for content that is not there, in an order of chance.
+/// Times requests to one peer for private and nonexistent blocks, in random order.
 async fn requests(
     addresses: &[String],
     private: &[Cid],
@@ -165,7 +163,7 @@ async fn requests(
     let (mut prng, mut compared, mut asked) = (Prng::new(5), Vec::new(), 0);
     for _ in 0..ROUNDS {
         let mut times = Vec::new();
-        // One after the other: what one waits for another would hide what an answer takes.
+        // Send one request at a time, because queueing would mask differences in latency.
         for _ in 0..scaled(500, 10_000) / ROUNDS {
             let asker = askers.get(asked % ASKERS).context("there are some")?;
             if asked >= AT_ONCE {
@@ -176,14 +174,14 @@ async fn requests(
             let is_there = prng.chance(1, 2);
             let absent = Cid::from_digest(there.codec(), random(&mut prng));
             let cid = if is_there { there } else { absent };
-            // As a root, and as a block of what is public.
+            // Request the block either as a root or as a child of a public root.
             let root = public.first().copied().filter(|_| prng.chance(1, 4));
             let (root, path) = root.map_or((cid, vec![]), |root| (root, vec![cid]));
             let (answer, took) =
                 asker.ask(address, Question::Block { root, path }.encode()?).await?;
             match answer.map(|answer| Answer::decode(&answer)).transpose()? {
                 Some(Answer::NotFound) => times.push((is_there, took)),
-                // It asked too often, or is too soon.
+                // Rate limited, or the peer is not ready yet.
                 Some(Answer::Busy { .. }) | None => {}
                 Some(answer) => anyhow::bail!("{cid} was answered: {answer:?}"),
             }
@@ -195,7 +193,7 @@ async fn requests(
     Ok(compared)
 }
 
-/// Checks that the overlay is told who gives what is public, and of nothing that is private.
+/// Checks that the DHT has provider records for public content and none for private content.
 async fn provided(asker: &Outsider, private: &[Cid], public: &[Cid]) -> anyhow::Result<()> {
     let name = |cid: &Cid| ProviderKey::of(cid).0.to_vec();
     until(PATIENCE, async || {

@@ -1,6 +1,4 @@
-//! Clients at work, most of it private: all that users do with objects, and what they leave for others to look for.
-//!
-//! Owns what is known of each root: those of private content are collected, with the blocks below them. Never: judges.
+//! A mixed workload of mostly private operations. It records the CIDs that must not leak.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,25 +17,24 @@ use super::{PRIVATE, PUBLIC};
 use crate::content::Content;
 use crate::http::Http;
 
-/// Clients that work at a time on what is private.
+/// Concurrent clients that work on private objects.
 const CLIENTS: u64 = 6;
 
-/// Names of each client.
+/// Keys per client.
 const NAMES: u64 = 40;
 
-/// Of so many operations one is public.
+/// One in this many operations is public.
 const ONE_PUBLIC: u64 = 12;
 
-/// Of so many contents one has several blocks.
+/// One in this many objects has several blocks.
 const ONE_LONG: u64 = 25;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Work {
     http: Http,
     urls: Vec<String>,
     roots: Mutex<Roots>,
-    /// Changes of what is public, and the objects that are.
+    /// The number of public changes so far, and of objects that are currently public.
     changes: AtomicU64,
     entries: AtomicU64,
     has_ended: AtomicBool,
@@ -46,12 +43,12 @@ pub(super) struct Work {
 #[derive(Debug, Default)]
 struct Roots {
     private: BTreeSet<Cid>,
-    /// Those that are stored: nobody else is asked for them.
+    /// Private CIDs that have been stored. Clients read only these.
     stored: Vec<Cid>,
     public: Vec<Cid>,
 }
 
-/// Returns content with a word in it that nothing else has, and the CIDs of its leaves.
+/// Returns unique content that contains `word`, and the CIDs of its leaves.
 fn content(word: &str, seed: u64, is_long: bool) -> (Bytes, Vec<Cid>) {
     let mut bytes = format!("{word} {seed:016x} {word}").into_bytes();
     if is_long {
@@ -77,21 +74,21 @@ impl Work {
     }
 
     fn roots(&self) -> MutexGuard<'_, Roots> {
-        // A panic elsewhere leaves lists as they are.
+        // The data stays valid even if another thread panicked.
         self.roots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns roots and leaves that nobody outside may hear of.
+    /// Returns the roots and leaves that must not leak.
     pub(super) fn private(&self) -> Vec<Cid> {
         self.roots().private.iter().copied().collect()
     }
 
-    /// Returns the roots that are public still.
+    /// Returns the roots that are still public.
     pub(super) fn public(&self) -> Vec<Cid> {
         self.roots().public.clone()
     }
 
-    /// Returns how often what is public changed, and how many objects are.
+    /// Returns the number of public changes and of public objects.
     pub(super) fn published(&self) -> (u64, u64) {
         (self.changes.load(Ordering::Relaxed), self.entries.load(Ordering::Relaxed))
     }
@@ -104,7 +101,6 @@ impl Work {
         self.has_ended.load(Ordering::Relaxed)
     }
 
-    /// Does so many operations.
     pub(super) async fn run(&self, operations: u64) -> anyhow::Result<()> {
         let public = operations / ONE_PUBLIC;
         let each = (operations - public).div_ceil(CLIENTS);
@@ -125,7 +121,7 @@ impl Work {
         self.http.request(method, &format!("{url}/api/v1/{path}"))
     }
 
-    /// Stores an object. Returns its root.
+    /// Stores an object and returns its root.
     async fn put(
         &self,
         prng: &mut Prng,
@@ -133,7 +129,8 @@ impl Work {
         (bytes, leaves): (Bytes, Vec<Cid>),
         is_private: bool,
     ) -> anyhow::Result<Cid> {
-        // Before it is stored, so that nothing of it can be told that is not looked for.
+        // Record the leaves first, so that the search covers anything that could leak during the
+        // upload.
         if is_private {
             self.roots().private.extend(leaves.clone());
         }
@@ -147,7 +144,7 @@ impl Work {
         Ok(root)
     }
 
-    /// Does one thing that is nobody else's business.
+    /// Runs one random private operation.
     async fn work(&self, client: u64, prng: &mut Prng) -> anyhow::Result<()> {
         let object = |prng: &mut Prng| {
             format!(
@@ -206,7 +203,7 @@ impl Work {
             }
         };
         let answer = ask(request).await.answered()?;
-        // What is not there, or came to be something else meanwhile, is as good an answer.
+        // Missing objects and conflicts are expected in a random workload.
         if !matches!(answer.status, 200..300 | 404 | 409 | 412) {
             bail!("{path}: {}", answer.problem());
         }
@@ -216,17 +213,16 @@ impl Work {
         Ok(())
     }
 
-    /// Publishes, withdraws and replaces so many times, beside the others.
+    /// Publishes, unpublishes and replaces objects, `changes` times in total.
     async fn publish(&self, changes: u64) -> anyhow::Result<()> {
         let mut prng = Prng::new(99);
-        // What is public now: its number and its root.
+        // The number and root of each public object.
         let mut there: Vec<(u64, Cid)> = Vec::new();
         for number in 0..changes {
             let path =
                 |number: u64| format!("objects/{PUBLIC}-shelf/{PUBLIC} Almanac {number:04}.txt");
             let withdrawn =
                 prng.index(there.len()).filter(|_| there.len() > 3 && prng.chance(2, 5));
-            // More than anybody was told of yet must not be told.
             if let Some(at) = withdrawn {
                 let (old, _) = there.swap_remove(at);
                 let path = path(old);
@@ -238,7 +234,7 @@ impl Work {
                         let request = self.request(&mut prng, Method::POST, &path).json(&op);
                         ask(request).await.done()?;
                     }
-                    // The name is known; what it names now is private.
+                    // The key has been public, but its new content is private.
                     _ => {
                         let tagged = format!("{path}?tag={PRIVATE}kind={PRIVATE}");
                         let content = content(PRIVATE, prng.next_u64(), false);
@@ -260,7 +256,7 @@ impl Work {
     }
 }
 
-/// Returns the root of the object that an answer shows, if it shows one.
+/// Returns the root CID in an object response, if it has one.
 fn root_of(answer: &Answer) -> anyhow::Result<Option<Cid>> {
     let object: Object = answer.document()?;
     Ok(object.cid.map(|cid| cid.parse()).transpose()?)

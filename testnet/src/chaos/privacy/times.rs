@@ -1,30 +1,31 @@
-//! Whether two kinds of answers can be told apart by their times: by ranks, which neither a slow moment nor the machine's speed
-//! decides.
+//! Tests whether latency distinguishes responses for existing blocks from those for missing ones.
 //!
-//! Source: Mann and Whitney, "On a test of whether one of two random variables is stochastically larger than the other", 1947.
+//! The test compares ranks, so outliers and machine speed do not affect it. See Mann and Whitney,
+//! "On a test of whether one of two random variables is stochastically larger than the other",
+//! 1947.
 
 use std::time::Duration;
 
-/// How much more often than by chance one kind must take longer, in every round, to be called apart: far beyond what chance does
-/// with forty answers of each.
+/// Deviation from 0.5 that counts as a difference. Far above the noise with 40 samples of each
+/// kind.
 const GROSS: f64 = 0.25;
 
-/// Times of two kinds of answers beside each other.
+/// The latencies of the two kinds of response.
 #[derive(Clone, Debug)]
 pub(super) struct Comparison {
-    /// Answers of both kinds.
+    /// Total samples.
     pub(super) count: usize,
-    /// The median for what is there.
+    /// The median for existing blocks.
     pub(super) median_there: Duration,
-    /// The median for what is not.
+    /// The median for missing blocks.
     pub(super) median_absent: Duration,
-    /// Of one answer of each kind, how often that for what is there took longer: 0.5 by chance.
+    /// The fraction of pairs in which the existing block was slower. 0.5 means no difference.
     pub(super) longer: f64,
     times: Vec<(bool, Duration)>,
 }
 
 impl Comparison {
-    /// Compares times, each with whether it is of something that is there. `None` unless there are some of both.
+    /// Compares samples of `(block exists, latency)`. Returns `None` unless both kinds are present.
     pub(super) fn of(times: &[(bool, Duration)]) -> Option<Self> {
         let sorted = |is_there: bool| {
             let mut found: Vec<Duration> =
@@ -51,13 +52,13 @@ impl Comparison {
     }
 }
 
-/// Returns all rounds as one.
+/// Merges the samples of all rounds.
 pub(super) fn together(rounds: &[Comparison]) -> Comparison {
     let times: Vec<_> = rounds.iter().flat_map(|round| round.times.iter().copied()).collect();
     Comparison::of(&times).expect("each round has both kinds")
 }
 
-/// Says whether every round tells the two kinds apart, grossly and the same way round.
+/// Returns whether every round shows a large difference in the same direction.
 pub(super) fn tell_apart(rounds: &[Comparison]) -> bool {
     rounds.iter().all(|round| round.longer > 0.5 + GROSS)
         || rounds.iter().all(|round| round.longer < 0.5 - GROSS)
@@ -71,7 +72,8 @@ mod tests {
 
     use super::{Comparison, tell_apart, together};
 
-    /// Times between 300 and 400 µs, now and then ten times as long; for what is there so many more.
+    /// Latencies of 300 to 400 µs with occasional tenfold outliers. Existing blocks take `more_us`
+    /// longer.
     fn rounds(more_us: u64) -> Vec<Comparison> {
         let mut prng = Prng::new(7);
         let mut time = |is_there: bool| {

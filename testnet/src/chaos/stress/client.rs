@@ -1,6 +1,6 @@
-//! A client with three endpoints: it asks the next one where one does not answer, and judges what it is shown.
+//! A stress client that fails over between three endpoints and validates every response.
 //!
-//! Never: asks again where `shoal` would have given up.
+//! It retries only where the `shoal` CLI would.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,18 +17,16 @@ use super::figures::Figures;
 use super::objects::{BUCKET, FOLDER, Left, Objects, folder, left, name};
 use crate::http::Http;
 
-/// Endpoints of a client.
 pub(super) const ENDPOINTS: usize = 3;
 
-/// How long a client asks its endpoints before it calls a request failed: no longer than `shoal` does where they do not say when to come back.
+/// How long to retry a request. No longer than `shoal` does without a `Retry-After` header.
 const PATIENCE: Duration = Duration::from_secs(7);
 
-/// Pause after all endpoints were asked in vain, the first time; it doubles up to the other one.
+/// Initial backoff after all endpoints have failed. It doubles up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// See [`PAUSE_MIN`].
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// What a client asks for.
+/// A kind of request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum What {
     Download,
@@ -37,18 +35,18 @@ pub(super) enum What {
     List,
 }
 
-/// What all clients share.
+/// State shared by all clients.
 #[derive(Debug)]
 pub(super) struct World {
     pub(super) http: Http,
     pub(super) urls: Vec<String>,
     pub(super) objects: Objects,
     pub(super) figures: Figures,
-    /// Requests that are left to be begun.
+    /// Requests not yet started.
     left: AtomicU64,
-    /// Requests that were asked again, of another endpoint or later.
+    /// Retries, on any endpoint.
     pub(super) asked_again: AtomicU64,
-    /// Whether something went wrong: then all stop.
+    /// Set after a failure, to stop all clients.
     is_over: AtomicBool,
 }
 
@@ -65,23 +63,22 @@ impl World {
         }
     }
 
-    /// Has so many requests more be made.
+    /// Adds to the request budget.
     pub(super) fn allow(&self, requests: u64) {
         self.left.fetch_add(requests, Ordering::Relaxed);
     }
 
-    /// Returns how many requests are left to be begun.
     pub(super) fn left(&self) -> u64 {
         self.left.load(Ordering::Relaxed)
     }
 
-    /// Begins to measure anew.
+    /// Resets the latency and retry statistics.
     pub(super) fn forget_figures(&self) {
         self.figures.forget();
         self.asked_again.store(0, Ordering::Relaxed);
     }
 
-    /// Ends the clients before the last request.
+    /// Stops the clients early.
     pub(super) fn give_up(&self) {
         self.is_over.store(true, Ordering::Relaxed);
     }
@@ -93,29 +90,24 @@ impl World {
     }
 }
 
-/// One client.
 #[derive(Debug)]
 pub(super) struct Client {
     world: Arc<World>,
     prng: Prng,
-    /// The endpoints it knows.
+    /// Indexes into the shared list of URLs.
     endpoints: [usize; ENDPOINTS],
-    /// Which of them it asks first.
+    /// The endpoint to try next.
     at: usize,
 }
 
 impl Client {
-    /// Returns the client of this number.
     pub(super) fn new(world: &Arc<World>, number: u64) -> Self {
         let first = usize::try_from(number).unwrap_or(0);
         let endpoints = std::array::from_fn(|at| (first + at) % world.urls.len().max(1));
         Self { world: Arc::clone(world), prng: Prng::new(number), endpoints, at: 0 }
     }
 
-    /// Makes requests until none is left.
-    ///
-    /// # Errors
-    /// A request failed, or showed what cannot have been so.
+    /// Sends requests until the budget is spent, a request fails or a response is inconsistent.
     pub(super) async fn go_on(mut self) -> Result<(), String> {
         while self.world.take() {
             let outcome = match self.prng.below(100) {
@@ -140,10 +132,7 @@ impl Client {
         self.read_key(key).await
     }
 
-    /// Reads one object and judges what it is shown.
-    ///
-    /// # Errors
-    /// As [`Self::go_on`].
+    /// Reads one object and validates the response.
     pub(super) async fn read_key(&mut self, key: u32) -> Result<(), String> {
         let from = self.world.objects.done(key);
         let path = format!("objects/{BUCKET}/{}", name(key));
@@ -163,14 +152,11 @@ impl Client {
                 return self.change_key(key, number).await;
             }
         }
-        // Everything popular is being changed.
+        // Every key that was drawn already has a write in flight.
         self.read().await
     }
 
-    /// Makes a change that was begun.
-    ///
-    /// # Errors
-    /// As [`Self::go_on`].
+    /// Sends a write whose number has already been reserved.
     pub(super) async fn change_key(&mut self, key: u32, number: u32) -> Result<(), String> {
         let path = format!("objects/{BUCKET}/{}", name(key));
         let id = format!("{key:016x}{number:016x}");
@@ -190,7 +176,7 @@ impl Client {
         Ok(())
     }
 
-    /// Lists a folder and judges every key of it.
+    /// Lists a folder and validates every key in it.
     async fn list(&mut self) -> Result<(), String> {
         let number = self.key() / FOLDER;
         let keys = number * FOLDER..((number + 1) * FOLDER).min(self.world.objects.count());
@@ -213,7 +199,8 @@ impl Client {
         }
     }
 
-    /// Asks one endpoint after the other until one answers; all of them again only where those that said anything said to come later.
+    /// Tries each endpoint in turn. Repeats the round only if all that responded returned 429 or
+    /// 503.
     async fn ask(
         &mut self,
         what: What,
@@ -223,7 +210,8 @@ impl Client {
     ) -> Result<Answer, String> {
         let watch = Watch::start();
         let mut wait = PAUSE_MIN;
-        // As one that starts anew: or the peer that never dies would have all clients in the end.
+        // Start from the first endpoint, or all clients would end up on the peer that is never
+        // killed.
         self.at = 0;
         loop {
             let (mut faults, mut statuses) = (Vec::new(), Vec::new());
@@ -255,7 +243,7 @@ impl Client {
     }
 }
 
-/// Returns one of `count` keys: four of five times one of a fifth of them, which are in all folders.
+/// Draws a key. 80% of draws go to 20% of the keys, which are spread over all folders.
 fn draw_key(prng: &mut Prng, count: u32) -> u32 {
     let popular = 5 * prng.below(u64::from(count / 5).max(1));
     let drawn = if prng.chance(4, 5) { popular } else { popular + 1 + prng.below(4) };

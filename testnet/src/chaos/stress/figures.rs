@@ -1,4 +1,4 @@
-//! How long requests took. Never: judges.
+//! Collects request latencies and formats their percentiles.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -6,25 +6,24 @@ use std::time::Duration;
 
 use super::client::What;
 
-/// How long requests took, each with all its attempts.
+/// Latencies in microseconds, including retries.
 #[derive(Debug, Default)]
 pub(super) struct Figures(Mutex<BTreeMap<What, Vec<u32>>>);
 
 impl Figures {
-    /// Notes a request that was answered.
+    /// Records a completed request.
     pub(super) fn took(&self, what: What, time: Duration) {
         let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
-        // A panic elsewhere leaves a list as it is.
+        // The data stays valid even if another thread panicked.
         let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         times.entry(what).or_default().push(micros);
     }
 
-    /// Forgets what was noted so far.
     pub(super) fn forget(&self) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    /// Returns a line for each kind of request: how many there were, and percentiles in milliseconds.
+    /// Returns one line per kind of request, with its count and percentiles in milliseconds.
     pub(super) fn lines(&self) -> Vec<String> {
         let times = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let lines = times.into_iter().map(|(what, mut micros)| {

@@ -1,7 +1,8 @@
-//! A long day: downloads, uploads, deletions and listings by many clients, while peers are killed and started again.
+//! A long mixed workload of downloads, uploads, deletions and listings while peers are killed and
+//! restarted.
 //!
-//! Four of five requests are for a fifth of the objects. No request may fail for a client that knows three peers of the
-//! five, nobody may be shown what was not there, and in the end everything that was acknowledged is there.
+//! 80% of requests go to 20% of the objects. Each client knows three of the five peers. No request
+//! may fail or return inconsistent data, and no acknowledged write may be lost.
 
 mod client;
 mod figures;
@@ -28,32 +29,30 @@ use super::stage::{Ctx, Stage};
 use super::wait::{Watch, pause};
 use crate::harness::UpOptions;
 
-/// Objects, and requests beside those that make them.
+/// Objects in a quick run and in a full run.
 const OBJECTS: [u32; 2] = [500, 10_000];
-/// See [`OBJECTS`].
+/// Requests after the objects have been created.
 const REQUESTS: [u64; 2] = [8_000, 1_000_000];
 
-/// Clients at a time.
 const CLIENTS: u64 = 32;
 
-/// How long what was deleted or replaced can be had back: short, so that freeing space is part of the day.
+/// Short, so that GC runs during the workload.
 const GRACE: &str = "30s";
 
-/// How long a peer stays dead, and how long all live in between.
+/// How long a killed peer stays down.
 const DEAD: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
-/// See [`DEAD`].
+/// How long all peers run between kills.
 const CALM: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(20)];
 
-/// Before the day there are as many requests more as one part of so many of it.
+/// The warm-up adds a tenth to the number of requests.
 const WARM_UP_PART: u64 = 10;
 
-/// Parts of a day whose mean memory is told.
+/// Intervals for which mean memory use is reported.
 const PARTS: usize = 10;
 
-/// Memory may grow by one part of so many from the first to the last, in a whole run.
+/// In a full run, memory may grow by 1/20 from the first interval to the last.
 const DRIFT_PART: u64 = 20;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--grace", GRACE].map(str::to_owned).to_vec();
     let mut stage = ctx.stage(&UpOptions { flags, ..UpOptions::default() }).await?;
@@ -63,13 +62,12 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     send(ctx.http.request(Method::PUT, &bucket).json(&settings)).await?.expect(201)?;
     let world = Arc::new(World::new(&ctx.http, urls, scaled(OBJECTS[0], OBJECTS[1])));
     make_all(&world).await?;
-    // Through each peer: what it keeps of contents is full when the day begins.
+    // Read through every peer, so that the block caches are full before measuring.
     for shift in 0..world.urls.len() {
         see_all(&world, shift).await?;
     }
     let requests = scaled(REQUESTS[0], REQUESTS[1]);
-    // What it keeps of its indexes fills with what is changed, up to its bound as well.
-    // This one lives through all of it.
+    // Warm up, so that the bounded index caches fill too. `a0` is never killed.
     let pid = stage.node("a0")?.pid;
     let warming = Memory::of(pid);
     warming.watch(day(&mut stage, &world, requests / WARM_UP_PART)).await?;
@@ -103,7 +101,6 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes every object.
 async fn make_all(world: &Arc<World>) -> anyhow::Result<()> {
     let makers = (0..CLIENTS).map(|number| {
         let mut client = Client::new(world, number);
@@ -120,17 +117,17 @@ async fn make_all(world: &Arc<World>) -> anyhow::Result<()> {
     try_join_all(makers).await.map(|_| ())
 }
 
-/// Has all clients together make so many requests while peers are killed. Returns how many were.
+/// Runs `requests` requests while killing peers, and returns the number of kills.
 async fn day(stage: &mut Stage, world: &Arc<World>, requests: u64) -> anyhow::Result<usize> {
-    // Before anybody looks how many are left.
+    // Set the budget before the fault loop reads it.
     world.allow(requests);
-    // The last tenth is for looking at what is left.
+    // The last tenth runs without kills.
     let kills = kill_some(stage, world, requests / 10);
     let (kills, ()) = futures::future::try_join(kills, work(world, requests)).await?;
     Ok(kills)
 }
 
-/// Returns the MiB that a peer keeps in memory of contents and of its indexes, all of which is bounded.
+/// Returns the MiB in a peer's caches and write buffers, all of which are bounded.
 async fn kept(ctx: &Ctx, url: &str) -> anyhow::Result<u64> {
     let mut bytes = 0;
     for name in
@@ -141,7 +138,7 @@ async fn kept(ctx: &Ctx, url: &str) -> anyhow::Result<u64> {
     Ok(bytes >> 20)
 }
 
-/// Has all clients together make the requests that are left. `requests`: how many there were, which chooses others than before.
+/// Runs the clients until the budget is spent. `requests` only varies their seeds.
 async fn work(world: &Arc<World>, requests: u64) -> anyhow::Result<()> {
     let mut clients = JoinSet::new();
     for number in 0..CLIENTS {
@@ -153,8 +150,8 @@ async fn work(world: &Arc<World>, requests: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Kills a peer and starts it again, one after the other and never the first one, while more than so many requests are `left`. Returns
-/// how often.
+/// Kills and restarts random peers other than `a0` until fewer than `left` requests remain. Returns
+/// the number of kills.
 async fn kill_some(stage: &mut Stage, world: &World, left: u64) -> anyhow::Result<usize> {
     let mut prng = Prng::new(4);
     let mut kills = 0;
@@ -178,7 +175,7 @@ async fn kill_some(stage: &mut Stage, world: &World, left: u64) -> anyhow::Resul
     outcome.map(|()| kills)
 }
 
-/// Reads every object, through all peers in turn: with another `shift`, each through another one.
+/// Verifies every object. `shift` rotates which peer serves each one.
 async fn see_all(world: &Arc<World>, shift: usize) -> anyhow::Result<()> {
     let keys = stream::iter(0..world.objects.count()).map(|key| async move {
         let mut client = Client::new(world, u64::from(key) + shift as u64);

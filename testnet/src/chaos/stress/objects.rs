@@ -1,8 +1,8 @@
-//! What clients know of each object, and what they may be shown of it.
+//! The model that decides which results a stress client may see for each object.
 //!
-//! An object goes through numbered changes, one at a time; which ones follows from its key, so that nothing but numbers
-//! has to be remembered. Whoever reads may be shown every change from the last one that was done when he began to the
-//! last one that was begun when he ended. Never: asks anybody.
+//! Each object goes through numbered writes, one at a time. The key and number determine a write's
+//! content, so the model stores only counters. A read may return any write from the last one
+//! acknowledged before the read started to the last one started before it ended.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -11,38 +11,38 @@ use protocol::Prng;
 
 use crate::content::Content;
 
-/// Where the objects are.
 pub(super) const BUCKET: &str = "stress";
 
-/// Keys of a folder, which is what is listed.
+/// Keys per folder. A listing covers one folder.
 pub(super) const FOLDER: u32 = 50;
 
-/// Of so many changes of an object one deletes it.
+/// One in this many writes is a deletion.
 const CHANGES_A_DELETION: u64 = 4;
 
-/// Sizes of contents, the larger the rarer: below and above what lies in segments of its own, and more than a chunk.
+/// Size classes, from common to rare. They cover blocks in the index, blocks in segments and
+/// multi-block objects.
 const SIZES: [(u64, u64); 4] =
     [(0, 4 << 10), (4 << 10, 24 << 10), (24 << 10, 256 << 10), (256 << 10, 2 << 20)];
 
-/// All objects.
 #[derive(Debug)]
 pub(super) struct Objects(Vec<Mutex<Numbers>>);
 
-/// The last changes of an object: every one before is done.
+/// The numbers of an object's last started and last acknowledged writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Numbers {
     begun: u32,
     done: u32,
 }
 
-/// Changes that may be seen, both ends included. Before the first change, the object is not there.
+/// The inclusive range of writes that a read may return. Write 0 means that the object does not
+/// exist yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) from: u32,
     pub(super) until: u32,
 }
 
-/// What a change leaves.
+/// An object's state after a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Left {
     Nothing,
@@ -50,7 +50,6 @@ pub(super) enum Left {
 }
 
 impl Objects {
-    /// Returns so many objects, none of which is there.
     pub(super) fn new(count: u32) -> Self {
         Self((0..count).map(|_| Mutex::default()).collect())
     }
@@ -60,11 +59,11 @@ impl Objects {
     }
 
     fn numbers(&self, key: u32) -> MutexGuard<'_, Numbers> {
-        // A panic elsewhere leaves two numbers as they are.
+        // The data stays valid even if another thread panicked.
         self.0[key as usize].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins the next change of an object and returns its number, unless another one is under way.
+    /// Reserves the next write number, or returns `None` if a write is in flight.
     pub(super) fn begin(&self, key: u32) -> Option<u32> {
         let mut numbers = self.numbers(key);
         (numbers.begun == numbers.done).then(|| {
@@ -73,41 +72,41 @@ impl Objects {
         })
     }
 
-    /// Notes that the change that was begun is acknowledged.
+    /// Records that the write in flight was acknowledged.
     pub(super) fn end(&self, key: u32) {
         let mut numbers = self.numbers(key);
         numbers.done = numbers.begun;
     }
 
-    /// Returns the last change that is done.
+    /// Returns the number of the last acknowledged write.
     pub(super) fn done(&self, key: u32) -> u32 {
         self.numbers(key).done
     }
 
-    /// Returns what may be shown to somebody who began when `from` was the last change that was done, and ends now.
+    /// Returns the valid range for a read that ends now. `from` is [`Self::done`] at its start.
     pub(super) fn seen(&self, key: u32, from: u32) -> Seen {
         Seen { from, until: self.numbers(key).begun }
     }
 }
 
-/// Returns an object's name. Folders are numbered, and each holds some keys.
+/// Returns an object's key within the bucket.
 pub(super) fn name(key: u32) -> String {
     format!("{}{:06}", folder(key / FOLDER), key % FOLDER)
 }
 
-/// Returns the beginning that all keys of a folder share.
+/// Returns the key prefix of a folder.
 pub(super) fn folder(number: u32) -> String {
     format!("{number:06}/")
 }
 
-/// Returns what a change leaves of an object.
+/// Returns an object's state after write `number`.
 pub(super) fn left(key: u32, number: u32) -> Left {
     if number == 0 {
         return Left::Nothing;
     }
     let seed = key.wrapping_mul(0x9E37_79B9) ^ number.wrapping_mul(0x85EB_CA6B);
     let mut prng = Prng::new(seed.into());
-    // The first change of all makes it.
+    // The first write always creates the object.
     if number > 1 && prng.below(CHANGES_A_DELETION) == 0 {
         return Left::Nothing;
     }
@@ -126,10 +125,7 @@ impl Seen {
         (self.from..=self.until).map(move |number| left(key, number))
     }
 
-    /// Judges a reading of an object: its whole content, or that there is none.
-    ///
-    /// # Errors
-    /// It cannot have been so.
+    /// Validates a download. `found` is `None` if the object did not exist.
     pub(super) fn judge(self, key: u32, found: Option<&Bytes>) -> Result<(), String> {
         let is_so = |left: Left| match (left, found) {
             (Left::Nothing, None) => true,
@@ -144,10 +140,7 @@ impl Seen {
         }
     }
 
-    /// Judges whether, and how long, an object is in a listing.
-    ///
-    /// # Errors
-    /// It cannot have been so.
+    /// Validates an object's size in a listing, or its absence.
     pub(super) fn judge_listed(self, key: u32, size: Option<u64>) -> Result<(), String> {
         let is_so = |left: Left| match left {
             Left::Nothing => size.is_none(),

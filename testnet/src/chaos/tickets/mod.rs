@@ -1,4 +1,5 @@
-//! Who comes in, who does not, and who is put out: tickets, strangers, removed peers.
+//! Cluster admission: invalid join tickets are rejected, and non-members and removed peers get no
+//! access.
 
 mod removed;
 mod stranger;
@@ -19,19 +20,19 @@ use super::stage::{Ctx, Stage};
 use super::wait::{PATIENCE, until};
 use crate::harness::UpOptions;
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![3, 1], clusters: 2, ..UpOptions::default() };
     let mut stage = ctx.stage(&options).await?;
     tickets(ctx, &mut stage).await?;
     stranger::run(ctx, &stage).await.context("a non-member peer")?;
     drop(stage);
-    // Anew: members that came and went may still have a vote for a moment, and are missed with those that go.
+    // Use a new cluster. Members removed above may briefly remain voters, which would break the
+    // quorum below.
     let mut stage = ctx.stage(&UpOptions::default()).await?;
     removed::run(ctx, &mut stage).await.context("removed peers")
 }
 
-/// Has the peer at `url` make a ticket.
+/// Gets a join ticket from the peer at `url`.
 async fn invite(ctx: &Ctx, url: &str, valid_ms: Option<u64>) -> anyhow::Result<String> {
     let request = ctx.http.request(Method::POST, &format!("{url}/api/v1/cluster/invites"));
     let create = CreateInvite { valid_ms, ..CreateInvite::default() };
@@ -39,7 +40,7 @@ async fn invite(ctx: &Ctx, url: &str, valid_ms: Option<u64>) -> anyhow::Result<S
     Ok(invited.ticket)
 }
 
-/// A ticket that opens nothing, the data directory of who shows it, and what that one is told.
+/// An invalid ticket, the data directory to use it with, and the expected exit status and message.
 struct Bad {
     directory: &'static str,
     ticket: String,
@@ -47,7 +48,7 @@ struct Bad {
     says: &'static str,
 }
 
-/// Every ticket that opens nothing is refused with its reason, and does not stop who has a better one.
+/// Each invalid ticket is rejected with its reason, and does not prevent a later join.
 async fn tickets(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let folder = stage.files()?;
     let (home, away) = (stage.url("a0")?, stage.url("b0")?);
@@ -82,7 +83,8 @@ async fn tickets(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let elsewhere = Bad { directory: "used-first", ..bad("", &other, 1, "belongs to cluster") };
     refused(&folder, &elsewhere).await.context("a member of another cluster")?;
 
-    // Nothing of it stays: with a good ticket, each of them comes in.
+    // The failed attempts leave no state behind, so each directory can still join with a valid
+    // ticket.
     for bad in &all {
         let ticket = invite(ctx, &home, None).await?;
         let joined = join(ctx, &folder, bad.directory, &ticket).await;
@@ -93,14 +95,14 @@ async fn tickets(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns a ticket with one character that is another one.
+/// Changes one character of a ticket.
 fn mistyped(ticket: &str) -> String {
     let (before, after) = ticket.split_at(ticket.len() / 2);
     let other = if after.starts_with('x') { 'y' } else { 'x' };
     format!("{before}{other}{}", &after[1..])
 }
 
-/// Fails unless a daemon with this ticket ends by itself, and says why in one line.
+/// Checks that a daemon with this ticket exits and explains why in one line.
 async fn refused(folder: &Path, bad: &Bad) -> anyhow::Result<()> {
     let http = format!("127.0.0.1:{}", free_port()?);
     let ended = shoald(folder, &arguments(bad.directory, &bad.ticket, &http)).await?;
@@ -124,7 +126,7 @@ fn arguments<'a>(directory: &'a str, ticket: &'a str, http: &'a str) -> [&'a str
     ]
 }
 
-/// Joins with this ticket until the peer is ready, ends it cleanly, and returns its name.
+/// Joins with a ticket, stops the peer once it is ready, and returns its name.
 async fn join(ctx: &Ctx, folder: &Path, directory: &str, ticket: &str) -> anyhow::Result<String> {
     let http = format!("127.0.0.1:{}", free_port()?);
     let mut daemon = start("shoald", folder, &arguments(directory, ticket, &http))?;
@@ -143,7 +145,6 @@ async fn join(ctx: &Ctx, folder: &Path, directory: &str, ticket: &str) -> anyhow
     Ok(directory.to_owned())
 }
 
-/// Removes a member by its name.
 async fn remove(ctx: &Ctx, url: &str, name: &str) -> anyhow::Result<()> {
     let cluster: protocol::api::Cluster =
         serde_json::from_str(&ctx.http.get(&format!("{url}/api/v1/cluster")).await?)?;

@@ -1,4 +1,4 @@
-//! Peers that are removed while they run: others give them nothing any more.
+//! A running peer loses access to blocks and metadata when it is removed from the cluster.
 
 use std::time::Duration;
 
@@ -16,22 +16,21 @@ use super::super::wait::{PATIENCE, Watch, until};
 use super::remove;
 use crate::content::Content;
 
-/// Objects of one block each: enough that every peer lacks some.
+/// Enough single-block objects that every peer lacks some.
 const OBJECTS: u32 = 40;
 
-/// For how long it is looked that a removed peer reads nothing any more.
+/// Request timeout when confirming that access does not return.
 const CUT_OFF: Duration = Duration::from_secs(5);
 
-/// How long a removed peer has for one answer while it is looked at.
+/// Request timeout while polling for the loss of access.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// An object that a peer has to get from others.
+/// An object that the peer under test must fetch from others.
 struct Foreign {
     name: String,
     cid: String,
 }
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let url = stage.url("a0")?;
     let mut all = Vec::new();
@@ -49,7 +48,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let awake = foreign_to(stage, "a4", &all)?;
     let asleep = foreign_to(stage, "a3", &all)?;
     for (name, foreign) in [("a4", &awake), ("a3", &asleep)] {
-        // Half of them: what was read once might be remembered.
+        // Read only half, so that the other half cannot be cached.
         for one in &foreign[foreign.len() / 2..] {
             let at = stage.url(name)?;
             let content = all.iter().find(|(known, _)| known.cid == one.cid).context("known")?.1;
@@ -58,7 +57,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         }
     }
 
-    // One that is told, and one that stands still meanwhile and believes to be a member.
+    // `a4` learns of its removal. `a3` is paused meanwhile and still believes that it is a member.
     stage.net().pause("a3")?;
     for name in ["a4", "a3"] {
         let watch = Watch::start();
@@ -76,7 +75,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         })
         .await?;
         let since = watch.elapsed();
-        // Nor if it is given time.
+        // Reads also fail with a longer timeout.
         let read = readable(ctx, &at, unread, CUT_OFF).await;
         ensure!(read.is_empty(), "{name} reads {} again", read.join(", "));
         ctx.note(format!(
@@ -85,7 +84,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
             since.as_millis()
         ));
     }
-    // All others do.
+    // The remaining peers can still read everything.
     for name in ["a0", "a1", "a2"] {
         for (one, content) in &all {
             ctx.http.check(&stage.url(name)?, &one.cid, *content).await.context(name)?;
@@ -94,7 +93,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns once nobody but the five is there, and all of them vote: so many that two are not missed.
+/// Waits until the cluster has exactly five members, all voters, so that it can lose two.
 async fn settled(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     let url = format!("{}/api/v1/cluster", stage.url("a0")?);
     let took = until(PATIENCE, async || {
@@ -112,7 +111,7 @@ async fn settled(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the objects of which a peer holds no block.
+/// Returns the objects that a peer does not store.
 fn foreign_to(
     stage: &Stage,
     name: &str,
@@ -129,7 +128,7 @@ fn foreign_to(
     Ok(foreign)
 }
 
-/// Returns which of these can be read at a peer, by their content or by their name.
+/// Returns the content and metadata URLs of these objects that the peer can still serve.
 async fn readable(ctx: &Ctx, url: &str, wanted: &[Foreign], patience: Duration) -> Vec<String> {
     let asked = wanted.iter().flat_map(|one| {
         [
@@ -139,7 +138,7 @@ async fn readable(ctx: &Ctx, url: &str, wanted: &[Foreign], patience: Duration) 
     });
     let reads = asked.map(|asked| async move {
         let request = ctx.http.request(Method::GET, &asked).timeout(patience);
-        // Whatever it says, and whether it says anything: it reads if it gives the whole of it.
+        // Only a complete, successful response counts as access.
         let read = send(request).await.is_ok_and(|answer| answer.status == 200);
         read.then_some(asked)
     });

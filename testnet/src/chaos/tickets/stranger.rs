@@ -1,7 +1,6 @@
-//! A program that speaks libp2p, knows everything of a cluster but a ticket, and asks for its blocks.
+//! A non-member that knows the cluster ID and a CID, but has no ticket, cannot fetch blocks.
 //!
-//! It is no part of ours: it opens connections and streams by the library alone, and sends a question without
-//! waiting to be let in.
+//! The test peer uses libp2p directly, so that it can send requests without waiting to be admitted.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -24,19 +23,18 @@ use super::super::stage::{Ctx, Stage};
 use super::super::wait::{PATIENCE, Watch, within};
 use crate::content::Content;
 
-/// Times that it asks for a block.
+/// Block requests to send.
 const TRIES: usize = 1000;
 
-/// Times that it guesses a ticket.
+/// Join requests to send with made-up tickets.
 const GUESSES: usize = 50;
 
-/// Streams of one connection before it opens another one.
+/// Streams per connection.
 const STREAMS: usize = 100;
 
-/// The protocol by which newcomers show their tickets.
+/// The protocol on which new peers present their tickets.
 const GUEST: &str = "/shoal/guest/1";
 
-/// See the module.
 pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     let url = stage.url("a0")?;
     let secret = Content { seed: 5, size: 300_000 };
@@ -62,7 +60,7 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
         ensure!(answer.bytes.is_empty(), "attempt {number}: received {} bytes", answer.bytes.len());
         if number < GUESSES {
             let answer = stranger.ask(&mut connection, GUEST, &guess(cluster, number)).await?;
-            // Who asks too often is not answered.
+            // Rate-limited requests get no response.
             let Some(answer) = answer.bytes.get(4..) else { continue };
             let refusal = decode_answer(answer).err().context("a guessed ticket was accepted")?;
             ensure!(refusal.kind == Kind::Denied, "a guessed ticket: {refusal}");
@@ -79,13 +77,13 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns how often the log of the peer that is asked says that somebody was not let in.
+/// Counts the rejected join requests in the daemon's log.
 fn refusals(stage: &Stage) -> anyhow::Result<usize> {
     let log = std::fs::read_to_string(&stage.node("a0")?.log)?;
     Ok(log.lines().filter(|line| line.contains("join request rejected")).count())
 }
 
-/// Returns a question for a block, as members ask it.
+/// Encodes a block request as a member would.
 fn question(cid: Cid, number: usize) -> anyhow::Result<Vec<u8>> {
     let request = Request::GetBlock { cid };
     let id = number as u64 + 1;
@@ -94,7 +92,7 @@ fn question(cid: Cid, number: usize) -> anyhow::Result<Vec<u8>> {
     Ok([&header[..], &frame.head, &frame.body].concat())
 }
 
-/// Returns a question to be let in by a ticket that nobody made.
+/// Encodes a join request with a ticket that was never issued.
 fn guess(cluster: ClusterId, number: usize) -> Vec<u8> {
     let mut secret = [7; 32];
     secret[..8].copy_from_slice(&(number as u64).to_be_bytes());
@@ -112,12 +110,12 @@ fn guess(cluster: ClusterId, number: usize) -> Vec<u8> {
     [&length.to_be_bytes()[..], &bytes].concat()
 }
 
-/// What came on a stream.
+/// What the daemon sent on a stream.
 #[derive(Debug)]
 struct Came {
-    /// Whether the protocol was agreed to.
+    /// Whether protocol negotiation succeeded.
     is_agreed: bool,
-    /// What came behind that.
+    /// The bytes after the negotiation.
     bytes: Vec<u8>,
 }
 
@@ -144,7 +142,7 @@ impl Stranger {
         Ok(within(PATIENCE, "a connection", dial).await?.context("no connection")?.1)
     }
 
-    /// Asks for a protocol on a stream of its own, with a question right behind, and returns all that comes.
+    /// Opens a stream, sends the protocol proposal and the request together, and reads to the end.
     async fn ask(
         &self,
         connection: &mut StreamMuxerBox,
@@ -159,7 +157,7 @@ impl Stranger {
             stream.write_all(&[&expected, question].concat()).await?;
             stream.close().await?;
             let mut came = Vec::new();
-            // The other side may reset the stream, which ends what comes as well.
+            // A stream reset also ends the response.
             drop(stream.read_to_end(&mut came).await);
             anyhow::Ok(came)
         };
@@ -173,17 +171,17 @@ impl Stranger {
     }
 }
 
-/// Returns a line of the negotiation of protocols.
+/// Encodes a multistream-select line.
 fn line(text: &str) -> Vec<u8> {
     let length = u8::try_from(text.len() + 1).unwrap_or(u8::MAX);
     [&[length], text.as_bytes(), b"\n"].concat()
 }
 
-/// Runs `work` while a connection moves its bytes.
+/// Runs `work` while polling the connection.
 async fn driven<T>(connection: &mut StreamMuxerBox, work: impl Future<Output = T>) -> T {
     let mut work = Box::pin(work);
     poll_fn(|cx| {
-        // Streams that the other side opens are of no interest, nor is its opinion of this one.
+        // Discard inbound streams and connection events.
         while matches!(connection.poll_inbound_unpin(cx), Poll::Ready(Ok(_))) {}
         drop(connection.poll_unpin(cx));
         work.as_mut().poll(cx)
