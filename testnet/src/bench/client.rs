@@ -1,4 +1,4 @@
-//! The client as people run it: the program `shoal` in a process of its own, timed and weighed.
+//! Runs the `shoal` CLI as a child process and measures its time, CPU use and peak memory.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::path::{Path, PathBuf};
@@ -13,24 +13,23 @@ use tokio::process::Command;
 use crate::harness::tokens;
 use crate::process;
 
-/// How often the memory of a running client is looked at. The kernel forgets the peak when the process ends,
-/// so what it takes in its last moments is missed; the peak is a maximum, so nothing before that is.
+/// Memory sampling interval. The kernel discards the peak at exit, so only growth after the last
+/// sample is missed.
 const POLL: Duration = Duration::from_millis(2);
 
-/// What one run of the client took.
+/// The cost and output of one CLI run.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Run {
-    /// From its start to its end.
+    /// Wall-clock time.
     pub(super) elapsed_s: f64,
-    /// Processor time, user and system.
+    /// User plus system CPU time.
     pub(super) cpu_s: f64,
-    /// Largest resident memory, in bytes.
+    /// Peak resident memory.
     pub(super) peak_bytes: u64,
-    /// Its standard output.
     pub(super) stdout: Bytes,
 }
 
-/// Returns the program `shoal`: beside this program, as cargo builds them.
+/// Locates `shoal` next to the current executable, where Cargo builds it.
 fn program() -> anyhow::Result<PathBuf> {
     let own = std::env::current_exe().context("cannot locate the testnet executable")?;
     let beside = own.ancestors().skip(1).take(2).map(|dir| dir.join("shoal"));
@@ -42,10 +41,7 @@ fn program() -> anyhow::Result<PathBuf> {
     })
 }
 
-/// Runs the client against the peer at `url` to its end.
-///
-/// # Errors
-/// It cannot be started, or fails: with what it says.
+/// Runs the CLI against the peer at `url`. A failure includes its standard error.
 pub(super) async fn run(url: &str, arguments: &[&str]) -> anyhow::Result<Run> {
     let mut command = Command::new(program()?);
     command.args(arguments).args(["--endpoint", url]).env_remove("SHOAL_TOKEN");
@@ -68,7 +64,7 @@ pub(super) async fn run(url: &str, arguments: &[&str]) -> anyhow::Result<Run> {
             peak_bytes = process::peak_bytes(pid).unwrap_or(0).max(peak_bytes);
             tokio::time::sleep(POLL).await;
         }
-        // It is not waited for yet, so that the kernel still knows what it took.
+        // The process has not been reaped yet, so its CPU time is still readable.
         Ok((begin.elapsed().as_secs_f64(), process::cpu_s(pid).unwrap_or(0.0), peak_bytes))
     };
     let ((told, why), (elapsed_s, cpu_s, peak_bytes)) = tokio::try_join!(output, watch)?;
@@ -90,9 +86,6 @@ async fn read(
 }
 
 /// Uploads a file and returns its CID.
-///
-/// # Errors
-/// As [`run`].
 pub(super) async fn upload(url: &str, path: &Path) -> anyhow::Result<(String, Run)> {
     let run = run(url, &["upload", "--json", text(path)?]).await?;
     let rows: Value =
@@ -102,18 +95,12 @@ pub(super) async fn upload(url: &str, path: &Path) -> anyhow::Result<(String, Ru
     Ok((cid.to_owned(), run))
 }
 
-/// Downloads to a file that is not there yet.
-///
-/// # Errors
-/// As [`run`].
+/// Downloads to `path`, which must not exist.
 pub(super) async fn download(url: &str, cid: &str, path: &Path) -> anyhow::Result<Run> {
     run(url, &["download", cid, "-o", text(path)?]).await
 }
 
-/// Returns the bytes `first..=last` of a file.
-///
-/// # Errors
-/// As [`run`].
+/// Reads the bytes `first..=last` of a file.
 pub(super) async fn range(url: &str, cid: &str, first: u64, last: u64) -> anyhow::Result<Run> {
     run(url, &["cat", cid, "--range", &format!("{first}-{last}")]).await
 }

@@ -1,4 +1,4 @@
-//! `testnet bench`: which benchmarks run, and in which form their results are told.
+//! `testnet bench`: parses the options, runs the selected benchmarks and prints tables or JSON.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ use super::throughput::{self, Throughput};
 use super::wan::{self, Wan};
 use crate::harness::cables;
 
-/// What there is to measure.
+/// The available benchmarks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Bench {
     /// Upload and download speed of one file, compared with raw network, hash and disk speed.
@@ -109,13 +109,13 @@ impl BenchArgs {
     }
 }
 
-/// Says whether what is asked for needs cables between peers: those are laid in a network namespace of one's own.
+/// Returns whether a selected benchmark needs virtual links, and so a private network namespace.
 #[must_use]
 pub fn needs_cables(args: &BenchArgs) -> bool {
     args.wants(Bench::Slow) || args.wants(Bench::Wan) || args.wants(Bench::Catalogs)
 }
 
-/// Everything that was measured.
+/// The `--json` output.
 #[derive(Debug, Serialize)]
 struct Results {
     cores: usize,
@@ -155,10 +155,10 @@ struct Results {
     compare: Option<Comparison>,
 }
 
-/// Runs the benchmarks that are asked for; returns whether every bound held.
+/// Runs the selected benchmarks and returns whether all their checks passed.
 ///
 /// # Errors
-/// A daemon or the client failed, or a wrong byte came back. What was started is taken down all the same.
+/// A daemon or the client fails, or a download is wrong. The networks are still shut down.
 pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Result<bool> {
     let wants = |bench| args.wants(bench);
     if args.name.or(args.only) == Some(Bench::Compare) && args.size.is_some() {
@@ -222,7 +222,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.moves = Some(measured);
     }
-    // Where no cables can be laid it is left out, unless it is asked for by name.
+    // Without virtual links, skip the benchmarks that need them, unless one was requested by name.
     let is_left_out = args.name.or(args.only).is_none() && !cables::has_entered();
     if wants(Bench::Slow) && !is_left_out {
         let measured = slow::run(&scratch, args.size.unwrap_or(slow::SIZE_DEFAULT)).await?;

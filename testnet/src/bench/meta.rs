@@ -1,9 +1,9 @@
-//! Metadata: how many names three peers agree on in a second, and what a bucket of a million objects costs.
+//! Benchmarks the metadata commit rate of three peers, and operations on a bucket of a million
+//! objects.
 //!
-//! A write is a copy of an object to a new name: one command that is agreed on, and no bytes. It is compared with what
-//! the same file system does in the same run: appends of 4 KiB with a sync after each, by one writer; and with what the
-//! same clients get answered when nothing is agreed on, which no rate of writes can exceed.
-//! Never: counts a write that was not acknowledged.
+//! Each write copies an object to a new key, which commits one Raft command and moves no data. Only
+//! acknowledged writes count. The same run measures two baselines: synced 4 KiB appends on the same
+//! file system, and requests that need no consensus, which bound the write rate.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::fs::File;
@@ -27,24 +27,22 @@ use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 use crate::process;
 
-/// Objects in the large bucket unless told otherwise.
+/// Default size of the large bucket.
 pub(super) const OBJECTS_DEFAULT: u64 = 1_000_000;
 
-/// Peers that agree, each with a copy of all metadata.
 const PEERS: usize = 3;
-/// How long one rate is measured.
+/// Duration of each rate measurement.
 const SPELL: Duration = Duration::from_secs(5);
-/// Clients of the busy spell and of the filling.
+/// Concurrent clients for the loaded measurement and for filling the bucket.
 const CLIENTS: u64 = 64;
-/// Bytes of one raw append.
 const APPEND_BYTES: usize = 4 << 10;
-/// Objects when the first rate of creation is taken, and how many creations each of the two rates counts.
+/// Bucket size at which the first creation rate is measured.
 const FEW: u64 = 10_000;
-/// See [`FEW`].
+/// Creations per rate measurement.
 const COUNTED: u64 = 10_000;
-/// Names of a page, and pages that are read.
+/// Keys per listing page.
 const PAGE: u64 = 1_000;
-/// See [`PAGE`].
+/// Pages to read.
 const PAGES: usize = 300;
 
 /// What was measured. Rates are per second.
@@ -52,7 +50,7 @@ const PAGES: usize = 300;
 pub(super) struct Metadata {
     repetitions: u32,
     appends_per_s: f64,
-    /// Of each of [`PEERS`] writers at once.
+    /// Per writer, with [`PEERS`] concurrent writers.
     shared_appends_per_s: f64,
     one_client_per_s: f64,
     one_client_ratio: f64,
@@ -60,13 +58,13 @@ pub(super) struct Metadata {
     many_clients_ratio: f64,
     one_client_answers_per_s: f64,
     many_clients_answers_per_s: f64,
-    /// Processor time of all daemons together for a write of one client, and of many, in microseconds.
+    /// CPU time per write, summed over all daemons.
     one_client_cpu_us: f64,
     many_clients_cpu_us: f64,
     large: Large,
 }
 
-/// What the large bucket costs.
+/// The results for the large bucket.
 #[derive(Clone, Debug, Serialize)]
 struct Large {
     objects: u64,
@@ -75,15 +73,12 @@ struct Large {
     create_ratio: f64,
     page_p50_ms: f64,
     page_p99_ms: f64,
-    /// From the start of a killed daemon until it is ready and knows all others.
+    /// Time from restarting a killed daemon until it is ready and has rejoined.
     restart_s: f64,
     daemon_peak_bytes: Vec<u64>,
 }
 
-/// Measures the rates `repetitions` times, and fills a bucket with `objects` names once.
-///
-/// # Errors
-/// A daemon failed, or did not do what it was asked for.
+/// Measures the rates `repetitions` times, then fills a bucket with `objects` objects.
 pub(super) async fn run(
     scratch: &Scratch,
     objects: u64,
@@ -92,7 +87,7 @@ pub(super) async fn run(
     let options = UpOptions { nodes: vec![PEERS], ..UpOptions::default() };
     let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let measured = measure(scratch, &mut net, objects, repetitions).await;
-    // Daemons do not outlive the benchmark, whatever happened.
+    // Stop the daemons even if the measurement failed.
     net.down()?;
     measured
 }
@@ -140,7 +135,7 @@ async fn measure(
     })
 }
 
-/// What some clients at once were measured to get, once in each repetition.
+/// The results for one number of clients, with one value per repetition.
 #[derive(Debug, Default)]
 struct Load {
     writes_per_s: Vec<f64>,
@@ -148,7 +143,7 @@ struct Load {
     cpu_us: Vec<f64>,
 }
 
-/// Returns the seconds of processor time that all daemons have taken.
+/// Returns the total CPU time of all daemons, in seconds.
 fn cpu_s(net: &Testnet) -> f64 {
     let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
     nodes.filter_map(|node| process::cpu_s(node.pid)).sum()
@@ -187,7 +182,8 @@ async fn large(net: &mut Testnet, writer: &Writer, objects: u64) -> anyhow::Resu
     })
 }
 
-/// Returns how many appends, each with a sync, a file takes in a second while `writers` append to one each in `dir`.
+/// Returns the mean rate of synced appends per writer, with each writer using its own file in
+/// `dir`.
 fn appends(dir: &Path, writers: usize) -> anyhow::Result<f64> {
     let rates = thread::scope(|scope| {
         let paths = (0..writers).map(|writer| dir.join(format!("appends-{writer}")));
@@ -214,7 +210,7 @@ fn append_to(path: &Path) -> anyhow::Result<f64> {
     Ok(rate)
 }
 
-/// Gives one object many names.
+/// Creates objects by copying one source object.
 struct Writer {
     http: Http,
     urls: Vec<String>,
@@ -243,7 +239,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Asks whether a peer lives: the cheapest answer there is.
+    /// Requests `/healthz`, the cheapest route.
     async fn ask(&self, client: u64) -> anyhow::Result<()> {
         let at = usize::try_from(client)? % self.urls.len();
         let answer =
@@ -252,7 +248,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Creates the names with these numbers, in no order of their keys. Returns how many a second.
+    /// Creates the objects `from..until` in scattered key order, and returns the rate per second.
     async fn fill(&self, objects: u64, from: u64, until: u64) -> anyhow::Result<f64> {
         let next = Arc::new(AtomicU64::new(from));
         let begin = Instant::now();
@@ -267,7 +263,7 @@ impl Writer {
         Ok((until - from) as f64 / begin.elapsed().as_secs_f64())
     }
 
-    /// Reads pages at any place of the bucket, through any peer; returns how long each took, in milliseconds.
+    /// Lists random pages through random peers, and returns each latency in milliseconds.
     async fn pages(&self, objects: u64) -> anyhow::Result<Vec<f64>> {
         let mut prng = Prng::new(1);
         let mut took = Vec::new();
@@ -288,7 +284,7 @@ impl Writer {
     }
 }
 
-/// Returns how many requests some clients make in a second, each one after the other.
+/// Returns the total request rate of `clients` clients that each keep one request in flight.
 async fn spell(
     clients: u64,
     request: impl AsyncFn(u64, u64) -> anyhow::Result<()>,
@@ -306,14 +302,13 @@ async fn spell(
     Ok(counts.iter().sum::<u64>() as f64 / begin.elapsed().as_secs_f64())
 }
 
-/// Returns the key's number of the `number`-th creation: each once, far from the one before.
+/// Permutes `0..objects`, so that consecutive creations have distant keys.
 const fn scattered(number: u64, objects: u64) -> u64 {
-    // A prime that divides no sensible count.
+    // A prime that does not divide any realistic object count.
     number * 611_953 % objects
 }
 
 impl Metadata {
-    /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!("metadata: {PEERS} peers, medians of {}", self.repetitions);
         let mut rates = Table::new(title, &["", "per s", "ratio"]);

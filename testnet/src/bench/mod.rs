@@ -1,7 +1,7 @@
-//! Benchmarks of real daemons and of the real client, beside what the machine can do at best.
+//! Benchmarks for the daemon and the CLI.
 //!
-//! Each brings up networks of its own in a folder of its own and takes them down again; that of the cache needs none.
-//! Never: judges speed by a fixed number; machines differ, so raw figures of the same run stand beside it.
+//! Each benchmark that needs daemons starts its own networks in a temporary directory. Machines
+//! differ, so speeds are compared with baselines from the same run and not with fixed thresholds.
 
 mod backup;
 mod cache;

@@ -1,7 +1,7 @@
-//! Moves: what joining and draining cost, and that nobody notices.
+//! Measures how much data a join and a drain move, and checks that client requests are unaffected.
 //!
-//! A sixth peer joins five, and one of the six is drained and killed as soon as that is done, while clients read and write.
-//! Every copy that was made anywhere is counted by its maker, and those of what clients wrote meanwhile are taken off. Never: judges time.
+//! A sixth peer joins five. Another is then drained and immediately killed, while clients read and
+//! write. Moved bytes are all bytes that the peers stored, minus the replicas of client writes.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::sync::Arc;
@@ -24,37 +24,33 @@ use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 
-/// Bytes that are stored unless told otherwise, each copy counted once.
+/// Default data size, before replication.
 pub(super) const SIZE_DEFAULT: u64 = 1 << 30;
 
-/// Bytes of an object: one block.
+/// Each object is one block.
 const BLOCK_BYTES: u64 = 256 << 10;
-/// Peers before one joins.
+/// Peers before the join.
 const PEERS: usize = 5;
-/// Who is drained.
 const DRAINED: &str = "a1";
 
-/// After how long differences are repaired, and what others hold dropped.
+/// Delay before differences are repaired and surplus replicas are deleted.
 const SETTLE: &str = "2s";
-/// What every peer offers, so that all have the same share.
+/// The same for every peer, so that all get equal shares.
 const CAPACITY: &str = "200GB";
-/// Readers, and their pause between two reads.
+/// Number of readers, and the delay between each one's reads.
 const READERS: (u64, Duration) = (4, Duration::from_millis(50));
-/// Pause of the writer between two objects.
 const WRITER_PAUSE: Duration = Duration::from_millis(100);
-/// How long reads are measured before anything moves.
+/// Duration of the baseline read measurement.
 const BEFORE: Duration = Duration::from_secs(10);
-/// How long one request waits for the end of a drain; it is asked again then.
+/// How long one drain request blocks before it is repeated.
 const DRAIN_WAIT: Duration = Duration::from_secs(20);
-/// How long moving may take altogether.
 const PATIENCE: Duration = Duration::from_secs(1_200);
 
-/// Wanted: most bytes moved over the least possible, and the fullest peer over its share.
+/// Target ratio of bytes moved to the minimum possible.
 const MOVED_WANTED: f64 = 1.10;
-/// See [`MOVED_WANTED`].
+/// Target ratio of the fullest peer's blocks to an equal share.
 const FULLEST_WANTED: f64 = 1.10;
 
-/// What was measured.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Moves {
     size_bytes: u64,
@@ -62,7 +58,7 @@ pub(super) struct Moves {
     block_bytes: u64,
     join: Move,
     drain: Move,
-    /// Objects written while things moved.
+    /// Objects written during the run.
     written: u64,
     writes_failed: u64,
     reads_failed: u64,
@@ -71,23 +67,19 @@ pub(super) struct Moves {
     unreadable: usize,
 }
 
-/// One change of who is there.
+/// The results of the join or the drain.
 #[derive(Clone, Debug, Serialize)]
 struct Move {
     bytes_moved: u64,
-    /// The share of who joined; what who was drained held.
+    /// The new peer's share for a join, or the peer's stored bytes for a drain.
     bytes_least: u64,
     ratio: f64,
     fullest_over_share: f64,
-    /// Until it was done: no copy lacked and none was left over; the drain had returned.
+    /// Time until no replica was missing or surplus, or until the drain returned.
     took_s: f64,
     reads: Latencies,
 }
 
-/// Lets one join and drains another.
-///
-/// # Errors
-/// A daemon failed, or moving did not end.
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Moves> {
     let blocks = u32::try_from(size.div_ceil(BLOCK_BYTES))?;
     let flags = ["--away", SETTLE, "--capacity", CAPACITY].map(str::to_owned).to_vec();
@@ -95,7 +87,7 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Moves> {
         UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
     let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let measured = measure(&mut net, blocks, &options.flags).await;
-    // Daemons do not outlive the benchmark, whatever happened.
+    // Stop the daemons even if the measurement failed.
     net.down()?;
     measured
 }
@@ -115,7 +107,7 @@ async fn measure(net: &mut Testnet, blocks: u32, flags: &[String]) -> anyhow::Re
     let drain = drain(net, &http, &clients).await.context("a drain")?;
     let drained = Instant::now();
 
-    // It is safe to lose it now, or the drain was none.
+    // After a drain, it must be safe to lose the peer.
     let lost = net.state().node(DRAINED)?.http.clone();
     clients.exclude(&lost).await;
     net.wipe(DRAINED)?;
@@ -138,7 +130,7 @@ async fn measure(net: &mut Testnet, blocks: u32, flags: &[String]) -> anyhow::Re
     })
 }
 
-/// A sixth peer joins; returns once it holds its share, and nobody holds what is not his.
+/// Adds a peer, and waits until it holds its share and no surplus replicas remain.
 async fn join(
     net: &mut Testnet,
     http: &Http,
@@ -150,7 +142,8 @@ async fn join(
     let name = net.add(None, flags).await?;
     clients.include(net.state().node(&name)?.http.clone()).await;
     let urls = stock::urls(net);
-    // What is written meanwhile has copies on their way: its last ones are waited for when writing rests.
+    // Replicas of new writes are always in flight, so wait for an approximate count first. Then
+    // pause the writer and wait for the exact one.
     until(PATIENCE, async || {
         let (held, objects) = (stock::copies(http, &urls).await?, clients.objects());
         let newcomer = stock::copies(http, urls.get(PEERS..).unwrap_or_default()).await?;
@@ -174,7 +167,7 @@ async fn join(
     Ok(Move::of(moved.saturating_sub(own), least, &held, took_s))
 }
 
-/// One peer gives away what it holds; returns when it said so.
+/// Drains a peer, and waits until the cluster reports it as drained.
 async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<Move> {
     let urls = stock::urls(net);
     let own = net.state().node(DRAINED)?;
@@ -195,14 +188,15 @@ async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<
     let took_s = begun.elapsed().as_secs_f64();
     let moved = made(http, net).await? - before;
     let own = (clients.written() - written) * u64::from(REPLICAS) * BLOCK_BYTES;
-    // That all can be read afterwards says little, with three copies. One of the last write may be on its way.
+    // Count replicas, because reads would succeed even with some missing. One replica of the last
+    // write may still be in flight.
     let wanted = clients.objects() * u64::from(REPLICAS) - 1;
     let held = stock::each(http, &others, "shoal_store_blocks").await?;
     ensure!(held.iter().sum::<u64>() >= wanted, "drained, and others hold {held:?} of {wanted}");
     Ok(Move::of(moved.saturating_sub(own), least, &held, took_s))
 }
 
-/// Returns the bytes of all copies that were ever made at the peers that run.
+/// Returns the block bytes that the running peers have ever stored.
 async fn made(http: &Http, net: &Testnet) -> anyhow::Result<u64> {
     stock::sum(http, &stock::urls(net), "shoal_store_block_bytes_total").await
 }
@@ -222,7 +216,7 @@ impl Move {
     }
 }
 
-/// Readers, and one that writes.
+/// The readers and one writer.
 struct Clients {
     readers: Readers,
     writer: Arc<Writer>,
@@ -230,10 +224,10 @@ struct Clients {
     stored: u64,
 }
 
-/// Writes one object after the other, and remembers those that were acknowledged.
+/// Writes objects one at a time, and remembers the acknowledged ones.
 struct Writer {
     http: Http,
-    /// Held for as long as a write lasts: whoever holds it has writing rest.
+    /// Locked during each write, so holding this lock pauses the writer.
     urls: Mutex<Vec<String>>,
     written: std::sync::Mutex<Vec<Kept>>,
     failed: AtomicU64,
@@ -257,12 +251,11 @@ impl Clients {
         }
     }
 
-    /// Returns how many objects were written.
     fn written(&self) -> u64 {
         self.writer.lock().len() as u64
     }
 
-    /// Returns how many objects there are.
+    /// Returns the number of initial and written objects.
     fn objects(&self) -> u64 {
         self.stored + self.written()
     }
@@ -277,7 +270,7 @@ impl Clients {
         self.readers.exclude(url).await;
     }
 
-    /// Returns once no write is under way; none begins until what is returned is dropped.
+    /// Waits for the current write, and pauses the writer until the guard is dropped.
     async fn rest(&self) -> tokio::sync::MutexGuard<'_, Vec<String>> {
         self.writer.urls.lock().await
     }
@@ -293,7 +286,7 @@ impl Clients {
 
 impl Writer {
     fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Kept>> {
-        // A panic elsewhere leaves a list as it is.
+        // The data stays valid even if another thread panicked.
         self.written.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
@@ -319,7 +312,8 @@ impl Writer {
 }
 
 impl Moves {
-    /// Says whether nothing was lost, no request failed, and no more was moved than is wanted. Times are not judged.
+    /// Returns whether no data was lost, no request failed and both moves met their targets.
+    /// Ignores timing.
     pub(super) fn holds(&self) -> bool {
         let is_fair =
             |one: &Move| one.ratio <= MOVED_WANTED && one.fullest_over_share <= FULLEST_WANTED;
@@ -327,7 +321,6 @@ impl Moves {
         is_whole && is_fair(&self.join) && is_fair(&self.drain)
     }
 
-    /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
             "moves: {} blocks of {} KiB with {REPLICAS} replicas; a sixth peer joins, then {DRAINED} is drained and killed",

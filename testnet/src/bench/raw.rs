@@ -1,4 +1,4 @@
-//! What the machine does at best, piece by piece: the network of one machine, one core's hash, the disk.
+//! Measures the machine's baseline rates: loopback TCP, single-core hashing and disk writes.
 #![expect(clippy::disallowed_methods, reason = "speed is measured in real time")]
 
 use std::fs::File;
@@ -15,24 +15,21 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::content::Content;
 
-/// Bytes handed over at a time: as many as a chunk has.
+/// The chunk size.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Raw figures, in bytes per second.
+/// Baseline rates, in bytes per second.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Raw {
     /// One TCP stream over loopback, between two tasks.
     pub(super) loopback: f64,
     /// The daemon's SHA-256 implementation on one core.
     pub(super) sha256: f64,
-    /// Sequential write of a file and one sync at its end.
+    /// Sequential writes to one file, with a final sync.
     pub(super) disk: f64,
 }
 
-/// Measures all three over `size` bytes each. `dir`: on the file system the daemons will use.
-///
-/// # Errors
-/// No socket, or the file cannot be written.
+/// Measures each rate over `size` bytes. `dir` must be on the file system that the daemons use.
 pub(super) async fn measure(dir: &Path, size: u64) -> anyhow::Result<Raw> {
     let piece = Content { seed: 1, size: PIECE_BYTES as u64 }.slice(0, PIECE_BYTES as u64);
     let pieces = size.div_ceil(PIECE_BYTES as u64);
@@ -72,7 +69,7 @@ async fn loopback(piece: &[u8], pieces: u64) -> anyhow::Result<Duration> {
         stream.write_all(piece).await?;
     }
     stream.shutdown().await?;
-    // One byte back says that everything has arrived.
+    // The receiver replies with one byte once everything has arrived.
     stream.read_u8().await?;
     let elapsed = begin.elapsed();
     receiver.await??;
@@ -88,7 +85,7 @@ fn hash<T>(pieces: u64, hash_piece: impl Fn() -> T) -> Duration {
 }
 
 fn disk(path: &Path, piece: &[u8], pieces: u64) -> std::io::Result<Duration> {
-    // What others left to be written must not be written now.
+    // Flush earlier writes, so that they do not count towards this measurement.
     rustix::fs::sync();
     let begin = Instant::now();
     let mut file = File::create(path)?;

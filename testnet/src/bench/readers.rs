@@ -1,7 +1,7 @@
-//! Clients that go on reading while something happens to the peers, and how long each read took.
+//! Background readers that record read latency while a benchmark changes the cluster.
 //!
-//! Each reads one object after the other, with a pause between two, through any of the peers that it may ask, and compares
-//! every byte. Owns the times. Never: tries again; a read that failed is counted, and told with its reason.
+//! Each reader verifies random objects through random peers, one at a time. Failed reads are
+//! counted and not retried.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,10 +17,10 @@ use tokio::task::JoinSet;
 use super::stock::Kept;
 use crate::http::Http;
 
-/// Failures that are told in words; all are counted.
+/// Failure messages to keep. All failures are counted.
 const FAILURES_TOLD_MAX: usize = 5;
 
-/// One read that was answered.
+/// One successful read.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
     begun: Instant,
@@ -38,27 +38,27 @@ struct Record {
 struct Shared {
     http: Http,
     kept: Vec<Kept>,
-    /// Held for as long as a read lasts, so that a peer that was taken out is asked no more.
+    /// Each read holds the read lock, so removing a peer waits for requests to it.
     urls: RwLock<Vec<String>>,
     pause: Duration,
     record: Mutex<Record>,
     is_over: AtomicBool,
 }
 
-/// Readers at work; dropped, they stop.
+/// The running readers. Dropping this stops them.
 #[derive(Debug)]
 pub(super) struct Readers {
     shared: Arc<Shared>,
     tasks: JoinSet<()>,
 }
 
-/// What readers saw.
+/// The results of all readers.
 #[derive(Debug)]
 pub(super) struct Reads {
     record: Record,
 }
 
-/// How long reads took.
+/// Latency percentiles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub(super) struct Latencies {
     pub(super) reads: usize,
@@ -69,7 +69,7 @@ pub(super) struct Latencies {
 }
 
 impl Readers {
-    /// Starts `count` readers of these objects through these peers.
+    /// Starts `count` readers that each wait for `pause` between reads.
     pub(super) fn start(
         http: &Http,
         urls: Vec<String>,
@@ -91,20 +91,17 @@ impl Readers {
         Self { shared, tasks }
     }
 
-    /// Has them ask this peer too.
+    /// Adds a peer to those that readers use.
     pub(super) async fn include(&self, url: String) {
         self.shared.urls.write().await.push(url);
     }
 
-    /// Has them ask this peer no more, and returns when none does.
+    /// Stops using a peer, and waits for reads in flight.
     pub(super) async fn exclude(&self, url: &str) {
         self.shared.urls.write().await.retain(|other| other != url);
     }
 
-    /// Returns what they saw, once the last read has ended.
-    ///
-    /// # Errors
-    /// One panicked.
+    /// Stops the readers after their current reads, and returns the results.
     pub(super) async fn end(mut self) -> anyhow::Result<Reads> {
         self.shared.is_over.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
@@ -116,7 +113,7 @@ impl Readers {
 
 impl Shared {
     fn record(&self) -> std::sync::MutexGuard<'_, Record> {
-        // A panic elsewhere leaves lists as they are.
+        // The data stays valid even if another thread panicked.
         self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -149,7 +146,7 @@ impl Shared {
     }
 }
 
-/// Tells on the error stream why requests failed.
+/// Prints messages to standard error.
 #[expect(clippy::print_stderr, reason = "why something failed is told beside the results")]
 pub(super) fn tell<'a>(failures: impl IntoIterator<Item = &'a String>) {
     for failure in failures {
@@ -158,12 +155,12 @@ pub(super) fn tell<'a>(failures: impl IntoIterator<Item = &'a String>) {
 }
 
 impl Reads {
-    /// Returns how many reads failed, and why the first ones did.
+    /// Returns the number of failed reads, and the first few errors.
     pub(super) fn failed(&self) -> (u64, &[String]) {
         (self.record.failed, &self.record.failures)
     }
 
-    /// Returns how long those reads took that began from `from` until before `until`.
+    /// Returns the latencies of the reads that started in `from..until`.
     pub(super) fn between(&self, from: Instant, until: Instant) -> Latencies {
         let within = self.record.samples.iter().filter(|one| (from..until).contains(&one.begun));
         Latencies::of(within.map(|one| one.took))
@@ -171,12 +168,12 @@ impl Reads {
 }
 
 impl Latencies {
-    /// Returns the percentiles of these times; all are 0 of none.
+    /// Computes the percentiles. All are 0 if there are no samples.
     pub(super) fn of(took: impl Iterator<Item = Duration>) -> Self {
         let mut sorted: Vec<Duration> = took.collect();
         sorted.sort_unstable();
         let ms = |rank: Option<&Duration>| rank.map_or(0.0, |took| took.as_secs_f64() * 1e3);
-        // The least time that this part of all reads does not exceed.
+        // The nearest-rank percentile.
         let percentile =
             |percent: usize| ms(sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1));
         Self {

@@ -1,8 +1,8 @@
-//! Repair: how soon every block has its copies again after peers were lost for good, and what readers notice of it.
+//! Measures the time to restore replicas after permanent peer loss, and read latency during repair.
 //!
-//! Four networks of five peers lose disks: one while nobody reads; one; a second one while the first is being made up for; two at once. Bytes are compared
-//! with what loopback carries in the same run, reads with those before. Copies are counted by those who hold them, and in the end
-//! everything is read back. Never: judges time.
+//! There are four cases, each on a new five-peer network: one peer lost without readers, one lost
+//! with readers, a second lost during repair, and two lost at once. Copy speed is compared with
+//! loopback TCP, and read latency with that before the loss. Every object is verified at the end.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::{Duration, Instant};
@@ -20,49 +20,46 @@ use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 use crate::process;
 
-/// Bytes that are stored unless told otherwise, each copy counted once.
+/// Default data size, before replication.
 pub(super) const SIZE_DEFAULT: u64 = 2 << 30;
 
-/// Bytes of an object: one block.
+/// Each object is one block.
 const BLOCK_BYTES: u64 = 1 << 20;
-/// Bytes over which the raw speed of the machine is measured.
+/// Bytes over which the baseline rates are measured.
 const RAW_BYTES: u64 = 1 << 30;
-/// Peers of each network.
 const PEERS: usize = 5;
 
-/// How long a peer is away before others take its place, and as long again until they begin.
+/// The offline timeout. Repair starts after the same delay again.
 const AWAY: Duration = Duration::from_secs(2);
-/// Readers, and their pause between two reads.
+/// Number of readers, and the delay between each one's reads.
 const READERS: (u64, Duration) = (4, Duration::from_millis(50));
-/// From the end of the upload until reads are measured: right after it the slowest took two to three times as long.
+/// Delay before measuring reads. Right after the upload, tail latency is two to three times higher.
 const SETTLE: Duration = Duration::from_secs(15);
-/// How long reads are measured before anything is lost.
+/// Duration of the baseline read measurement.
 const BEFORE: Duration = Duration::from_secs(15);
-/// How often it is looked how repair stands.
+/// Interval between progress checks.
 const LOOK: Duration = Duration::from_millis(100);
-/// How long peers may take to say that nothing lacks, once nothing does.
+/// How long peers may take to report full replication after reaching it.
 const SAY_PATIENCE: Duration = Duration::from_secs(30);
-/// How long repair may take altogether.
 const PATIENCE: Duration = Duration::from_secs(1_800);
 
-/// Wanted: the time after the first copy over what loopback would take, and p99 of reads over that before.
+/// Target ratio of copy time to the time that loopback TCP needs for the same bytes.
 const COPYING_WANTED: f64 = 2.0;
-/// See [`COPYING_WANTED`].
+/// Target ratio of p99 read latency during repair to that before.
 const P99_WANTED: f64 = 2.0;
 
-/// Who is lost when.
+/// Which peers are lost, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Lost {
-    /// While there are no clients.
+    /// One peer, with no readers.
     Alone,
     One,
-    /// The second one when half of the copies for the first are made.
+    /// A second peer, when the repair of the first is half done.
     SecondMidway,
     TwoAtOnce,
 }
 
-/// What was measured.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Repair {
     size_bytes: u64,
@@ -70,49 +67,44 @@ pub(super) struct Repair {
     block_bytes: u64,
     loopback_mb_per_s: f64,
     disk_mb_per_s: f64,
-    /// How long a peer was away before others took its place, and as long again until they began.
+    /// The offline timeout.
     away_s: u64,
     losses: Vec<Loss>,
 }
 
-/// One network that lost peers. Times are from the last loss on.
+/// The results of one case. Times are measured from the last loss.
 #[derive(Clone, Debug, Serialize)]
 struct Loss {
     lost: Lost,
-    /// Copies that there were to make after the last loss.
+    /// Replicas missing after the last loss.
     copies_lacking: u64,
-    /// Until the first copy more was held.
+    /// Time until the first new replica.
     first_copy_s: f64,
-    /// Until all copies were held.
+    /// Time until full replication.
     complete_s: f64,
-    /// Until all peers said that none lacks and that there is nothing more to compare; absent when that took longer than
-    /// [`SAY_PATIENCE`].
+    /// Time until all peers reported that repair was finished, or `None` after [`SAY_PATIENCE`].
     said_s: Option<f64>,
-    /// Until the first copy, which tells when the loss was known, and [`COPYING_WANTED`] times what loopback takes for the bytes;
-    /// absent where copies were being made when the last one was lost.
+    /// The target for `complete_s`: `first_copy_s` plus [`COPYING_WANTED`] times the loopback time.
+    /// `None` if repair was already running at the last loss.
     wanted_s: Option<f64>,
-    /// From the first copy to the last one.
+    /// Measured from the first new replica to the last.
     copied_mb_per_s: f64,
-    /// Processors that the peers kept busy meanwhile, on the average.
+    /// Mean number of cores that the peers used over the same interval.
     cores_busy: f64,
     before: Latencies,
-    /// From the first loss to the last copy.
+    /// Reads from the first loss to the last new replica.
     meanwhile: Latencies,
-    /// From the first copy to the last one.
+    /// Reads from the first new replica to the last.
     while_copying: Latencies,
     p99_ratio: f64,
     reads_failed: u64,
-    /// Blocks of which peers said at most that they had one copy left, and how many copies were made until another was begun
-    /// for each of them.
+    /// The peak number of blocks with one replica left, and the replicas copied until each of them
+    /// had a second one under way.
     single_blocks: u64,
     copies_until_none_single: u64,
     unreadable: usize,
 }
 
-/// Loses peers of three networks.
-///
-/// # Errors
-/// A daemon failed, or repair did not end.
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Repair> {
     let blocks = u32::try_from(size.div_ceil(BLOCK_BYTES))?;
     let raw = raw::measure(scratch.path(), RAW_BYTES).await?;
@@ -123,7 +115,7 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Repair> 
             UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
         let net = Testnet::up(&scratch.path().join("net"), &options).await?;
         let measured = lose(&net, lost, blocks, raw.loopback).await;
-        // Daemons do not outlive the benchmark, whatever happened.
+        // Stop the daemons even if the measurement failed.
         net.down()?;
         losses.push(measured.with_context(|| format!("lost: {}", lost.words()))?);
     }
@@ -148,7 +140,7 @@ impl Lost {
         }
     }
 
-    /// Returns who is lost in the end, the first one first.
+    /// Returns the nodes to lose, in order.
     const fn names(self) -> &'static [&'static str] {
         match self {
             Self::Alone | Self::One => &["a4"],
@@ -157,14 +149,14 @@ impl Lost {
     }
 }
 
-/// How repair stood at one moment.
+/// Milestones of a repair.
 #[derive(Clone, Copy, Debug, Default)]
 struct Progress {
-    /// When there was the first copy more, and the processor time that the peers had taken by then, in seconds.
+    /// When the first new replica appeared, and the peers' CPU seconds at that time.
     first: Option<(Instant, f64)>,
-    /// When all copies were there, and the same.
+    /// When replication was complete, and the peers' CPU seconds at that time.
     complete: Option<(Instant, f64)>,
-    /// When all peers said so.
+    /// When all peers reported it as complete.
     said: Option<Instant>,
     single_blocks: u64,
     copies_until_none_single: u64,
@@ -188,7 +180,7 @@ async fn lose(net: &Testnet, lost: Lost, blocks: u32, loopback: f64) -> anyhow::
     pause(SETTLE).await;
     let before = Instant::now();
     while before.elapsed() < BEFORE {
-        // As often as later: whoever is asked serves readers later.
+        // Poll as often as during repair, because polling delays reads.
         stock::status(&http, &left).await?;
         stock::copies(&http, &left).await?;
         pause(LOOK).await;
@@ -231,7 +223,8 @@ async fn lose(net: &Testnet, lost: Lost, blocks: u32, loopback: f64) -> anyhow::
     })
 }
 
-/// Loses who is to be lost, disks and all. Returns when the last one was, and the copies that survivors held then.
+/// Kills and wipes the case's peers. Returns the time of the last loss and the survivors' replica
+/// count.
 async fn lose_all(
     http: &Http,
     net: &Testnet,
@@ -265,7 +258,7 @@ async fn lose_all(
     Ok((last, held))
 }
 
-/// Looks how repair stands until nothing lacks. `held`: the copies that were left after the last loss.
+/// Polls until repair has finished. `held` is the replica count after the last loss.
 async fn watch(
     http: &Http,
     (left, pids): (&[String], &[u32]),
@@ -302,7 +295,7 @@ async fn watch(
     }
 }
 
-/// Tells on the error stream how far it is: all of it takes minutes.
+/// Prints progress to standard error, because a run takes minutes.
 fn say(what: String) {
     tell([what].iter());
 }
@@ -312,10 +305,12 @@ fn or_dash(seconds: Option<f64>) -> String {
 }
 
 impl Repair {
-    /// Says whether nothing was lost, no read failed, and the last copies came first.
+    /// Returns whether no data was lost, no read failed, and blocks with one replica were repaired
+    /// first.
     pub(super) fn holds(&self) -> bool {
         self.losses.iter().all(|loss| {
-            // A quarter of all copies are theirs: in no order it would take four times as many.
+            // These blocks need a quarter of all copies, so a random order would take four times as
+            // many.
             let is_ordered = loss.copies_until_none_single < 2 * loss.single_blocks;
             loss.unreadable == 0
                 && loss.reads_failed == 0
@@ -323,7 +318,6 @@ impl Repair {
         })
     }
 
-    /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
             "repair: {} blocks of {} KiB with {REPLICAS} replicas on {PEERS} peers; loopback {:.0} MB/s, disk {:.0} MB/s",

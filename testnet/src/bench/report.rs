@@ -1,8 +1,8 @@
-//! Tables as people read them, and the median. Never: measures.
+//! Plain-text result tables, and the median.
 
 use std::fmt;
 
-/// Rows below headings, columns aligned, with a title above and remarks below.
+/// A table with a title, aligned columns and footnotes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Table {
     title: String,
@@ -11,18 +11,16 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Returns a table without rows.
     pub(super) fn new(title: impl Into<String>, headings: &[&str]) -> Self {
         let headings = headings.iter().map(|heading| (*heading).to_owned()).collect();
         Self { title: title.into(), rows: vec![headings], remarks: Vec::new() }
     }
 
-    /// Adds a row.
     pub(super) fn row<const N: usize>(&mut self, cells: [String; N]) {
         self.rows.push(cells.into());
     }
 
-    /// Adds a line below the rows.
+    /// Adds a footnote.
     pub(super) fn remark(&mut self, text: impl Into<String>) {
         self.remarks.push(text.into());
     }
@@ -42,7 +40,7 @@ impl fmt::Display for Table {
         let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0)).collect();
         for row in &self.rows {
             let cells = row.iter().zip(&widths).enumerate().map(|(column, (cell, width))| {
-                // Names to the left, figures to the right.
+                // Left-align labels and right-align numbers.
                 if column == 0 { format!("{cell:width$}") } else { format!("{cell:>width$}") }
             });
             writeln!(f, "  {}", cells.collect::<Vec<_>>().join("  ").trim_end())?;
@@ -51,7 +49,7 @@ impl fmt::Display for Table {
     }
 }
 
-/// Returns the middle of some figures, the mean of the two middle ones of an even number; 0 of none.
+/// Returns the median, or 0 if there are no values.
 pub(super) fn median(figures: impl IntoIterator<Item = f64>) -> f64 {
     let mut sorted: Vec<f64> = figures.into_iter().collect();
     sorted.sort_by(f64::total_cmp);

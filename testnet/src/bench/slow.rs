@@ -1,8 +1,9 @@
-//! Slow: what readers notice of one holder that is slow, and how many requests more that costs.
+//! Measures read latency and extra requests when one replica is slow.
 //!
-//! Five peers, each with a cable of the same width; they read from a peer that has no copy of its own, what the slow one holds.
-//! Beside it being quick, that one answers ten times slower (a cable of a tenth of the width), or a second later: as a follower, and as the leader. No peer keeps
-//! anything in memory that was read, so that each read asks a holder. Never: judges time; each spell has a healthy one before it.
+//! Five peers have links of equal bandwidth and no block cache. Clients read through a peer that
+//! must fetch the blocks, some of them from the slow peer. That peer has either a tenth of the
+//! bandwidth or a one-second delay, first as a follower and then as the leader. Each case is
+//! compared with a healthy period just before it.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::{Duration, Instant};
@@ -18,40 +19,35 @@ use crate::chaos::wait::{pause, until};
 use crate::harness::{Testnet, UpOptions, cables};
 use crate::http::Http;
 
-/// Bytes that are stored unless told otherwise, each copy counted once: half of them in short objects, half in long ones.
+/// Default data size before replication, split equally between small and large objects.
 pub(super) const SIZE_DEFAULT: u64 = 256 << 20;
 
-/// Bytes of a short object: one block.
+/// A small object is one block.
 const SHORT_BYTES: u64 = 256 << 10;
-/// Bytes of a long one, and its blocks: one of each MiB, and the root.
+/// A large object has a leaf per MiB, plus the root.
 const LONG_BYTES: u64 = 8 << 20;
-/// See [`LONG_BYTES`].
 const LONG_BLOCKS: u64 = (LONG_BYTES >> 20) + 1;
 
-/// Peers.
 const PEERS: usize = 5;
-/// Who is asked, and the slow one.
+/// The peer that clients read through.
 const ASKED: &str = "a0";
-/// See [`ASKED`].
 const SLOW: &str = "a4";
 
-/// Bytes that each peer may send to the others in a second.
+/// Each peer's outgoing bandwidth, in bytes per second.
 const WIDTH: u64 = 40_000_000;
-/// How much later answers of the slow one come.
 const DELAY: Duration = Duration::from_secs(1);
-/// Readers, and their pause between two reads.
+/// Number of readers, and the delay between each one's reads.
 const READERS: (u64, Duration) = (2, Duration::from_millis(20));
-/// How long one condition is measured.
+/// Duration of each measurement.
 const SPELL: Duration = Duration::from_secs(15);
-/// Longer than it takes to elect somebody, or to hear of it.
+/// Longer than an election and the announcement of its result.
 const ELECTION: Duration = Duration::from_secs(3);
-/// How long storing may take, and getting a certain leader.
+/// Time limit for replication, and for electing the required leader.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// Wanted: most blocks that holders read beyond those that were asked for, as a part of these.
+/// Target for redundant block reads, as a fraction of the blocks that clients requested.
 const EXTRA_WANTED: f64 = 0.05;
 
-/// How the slow one is slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Fault {
@@ -59,40 +55,36 @@ enum Fault {
     OneSecondLate,
 }
 
-/// What was measured.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Slow {
-    /// Short objects that the slow peer holds and the asked one does not.
+    /// Small objects that the slow peer holds and the gateway does not.
     short_objects: usize,
     long_objects: usize,
     bytes_per_s_each: u64,
     spells: Vec<Spell>,
 }
 
-/// One way of being slow, for one kind of objects.
+/// The results for one fault and object size.
 #[derive(Clone, Debug, Serialize)]
 struct Spell {
     fault: Fault,
-    /// Whether the slow one led when it became slow.
+    /// Whether the slow peer was the leader when the fault began.
     leads: bool,
     object_bytes: u64,
     healthy: Latencies,
     slow: Latencies,
     p99_ratio: f64,
     p99_wanted: f64,
-    /// Blocks that holders read beyond those that were asked for, as a part of these.
+    /// Redundant block reads, as a fraction of the blocks that clients requested.
     extra_healthy: f64,
     extra_slow: f64,
-    /// Questions for each of these blocks: also those that are answered by no.
+    /// Peer requests per block, including those that found nothing.
     questions_healthy: f64,
     questions_slow: f64,
     failed: u64,
 }
 
-/// Measures reads beside a slow holder.
-///
-/// # Errors
-/// A daemon failed, or cables cannot be laid here.
+/// Runs the benchmark. Requires virtual links.
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Slow> {
     ensure!(cables::has_entered(), "slowing a peer requires a network namespace");
     let flags = ["--cache", "0"].map(str::to_owned).to_vec();
@@ -107,7 +99,7 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Slow> {
     };
     let net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let measured = measure(&net, size).await;
-    // Daemons do not outlive the benchmark, whatever happened.
+    // Stop the daemons even if the measurement failed.
     net.down()?;
     measured
 }
@@ -164,7 +156,7 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
     })
 }
 
-/// Holds leaders up until the slow one `leads`, or until it does not.
+/// Forces elections by pausing the leader, until the slow peer's role matches `leads`.
 async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
     let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
     until(PATIENCE, async || {
@@ -184,8 +176,10 @@ async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
     .map(drop)
 }
 
-/// Returns the objects of one block each that the one peer holds and the other does not. Nobody else may read meanwhile: a
-/// peer reads its own copy, if it has one.
+/// Returns the single-block objects that `holder` stores and `other` does not.
+///
+/// This relies on a peer reading its own replica if it has one, so no other reads may run
+/// meanwhile.
 async fn held_by_one(
     http: &Http,
     kept: &[Kept],
@@ -207,7 +201,7 @@ async fn held_by_one(
     Ok(found)
 }
 
-/// What readers saw for a while.
+/// The results of one measurement.
 struct Seen {
     latencies: Latencies,
     extra: f64,
@@ -215,7 +209,8 @@ struct Seen {
     failed: u64,
 }
 
-/// Reads through the peer at `url`. `urls`: all peers. `blocks`: those of an object.
+/// Measures reads through `url`. `urls` lists all peers, and `blocks` is the block count per
+/// object.
 async fn spell(
     http: &Http,
     (url, urls): (&str, &[String]),
@@ -234,7 +229,7 @@ async fn spell(
     let latencies = reads.between(begun, Instant::now());
     let objects = latencies.reads as f64;
     let object_bytes = kept.first().map_or(0, |(_, content)| content.size);
-    // What links the chunks of a long object is some hundred bytes, and not told apart here.
+    // Ignore the root of a large object, which is only a few hundred bytes.
     let extra = read_bytes as f64 / (objects * object_bytes as f64) - 1.0;
     let (failed, failures) = reads.failed();
     tell(failures);
@@ -256,7 +251,7 @@ impl Fault {
         }
     }
 
-    /// Returns the wanted p99 over that of healthy peers, at most.
+    /// Returns the target ratio of p99 latency to that of a healthy cluster.
     const fn wanted(self) -> f64 {
         match self {
             Self::TenTimesSlower => 1.5,
@@ -273,12 +268,11 @@ impl Fault {
 }
 
 impl Slow {
-    /// Says whether no read failed, and no more was read than is wanted. Times are not judged.
+    /// Returns whether no read failed and redundant reads met their target. Ignores timing.
     pub(super) fn holds(&self) -> bool {
         self.spells.iter().all(|spell| spell.failed == 0 && spell.extra_slow <= EXTRA_WANTED)
     }
 
-    /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
             "slow: reads through {ASKED} with a slow {SLOW}; {PEERS} peers that send {} MB/s each, {REPLICAS} replicas",

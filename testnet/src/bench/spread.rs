@@ -1,8 +1,9 @@
-//! Spread: what an upload costs the uplink of its gateway, when holders bring copies to each other and when they do not.
+//! Measures a gateway's uplink traffic per upload, with and without forwarding between replicas.
 //!
-//! The same bytes go through one of five peers twice: as one file, whose copies spread from holder to holder, and as files so
-//! short that the gateway sends every copy itself. What the gateway sent to other peers is its own count. Never: judges
-//! the time, which on one machine is that of the processors.
+//! The same amount is uploaded twice through one of five peers: as one large file, which replicas
+//! forward to each other, and as small files, which the gateway sends to every replica. Traffic
+//! comes from the gateway's metrics. Speed is not checked, because on one machine the CPUs limit
+//! it.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::{Duration, Instant};
@@ -17,47 +18,40 @@ use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 
-/// Bytes of the file unless told otherwise.
 pub(super) const SIZE_DEFAULT: u64 = 1 << 30;
 
-/// Copies of every block.
 const REPLICAS: u8 = 3;
-/// Bytes of a short file: all of it is sent by the gateway.
+/// Small enough that the gateway sends every replica itself.
 const SHORT_BYTES: u64 = 8 << 20;
-/// Short files that are uploaded at a time.
+/// Concurrent uploads of small files.
 const AT_A_TIME: usize = 2;
-/// Most bytes that the gateway may send for each of a long file.
+/// Limit on the bytes that the gateway sends per byte of a large file.
 const SENT_MAX: f64 = 1.3;
-/// How long late copies may take.
+/// Time limit for the replicas that finish after the acknowledgement.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two looks.
+/// Polling interval.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// What was measured.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Spread {
     size_bytes: u64,
-    /// As one file.
+    /// One large file.
     long: Sent,
-    /// As many short ones.
+    /// Many small files.
     short: Sent,
     holds: bool,
 }
 
-/// What one of the two ways cost.
+/// The cost of one of the two uploads.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct Sent {
-    /// Bytes that the gateway sent to other peers, for each byte of the file.
+    /// Bytes that the gateway sent to peers, per byte uploaded.
     ratio: f64,
     mb_per_s: f64,
-    /// Jobs that other peers took from it.
+    /// Jobs that other peers stole.
     stolen_jobs: u64,
 }
 
-/// Uploads both ways.
-///
-/// # Errors
-/// A daemon failed.
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Spread> {
     let options = UpOptions { nodes: vec![5], replicas: REPLICAS, ..UpOptions::default() };
     let net = Testnet::up(&scratch.path().join("net"), &options).await?;
@@ -96,12 +90,12 @@ async fn sent_for(urls: &[String], seed: u32, size: u64, piece: u64) -> anyhow::
     })
 }
 
-/// What peers count.
+/// A sample of the peers' counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Told {
-    /// Bytes of blocks, and of questions about them, that the first one sent.
+    /// Bytes of blocks and block requests that the gateway has sent.
     sent: u64,
-    /// Jobs of others that all of them began.
+    /// Stolen jobs, summed over all peers.
     stolen: u64,
 }
 
@@ -114,7 +108,7 @@ async fn told(http: &Http, urls: &[String]) -> anyhow::Result<Told> {
     Ok(Told { sent, stolen })
 }
 
-/// Returns what peers count once the late copies are placed.
+/// Returns the counters once they stop changing, which means that replication has finished.
 async fn settled(http: &Http, urls: &[String]) -> anyhow::Result<Told> {
     let (begin, mut before) = (Instant::now(), told(http, urls).await?);
     loop {
@@ -129,12 +123,11 @@ async fn settled(http: &Http, urls: &[String]) -> anyhow::Result<Told> {
 }
 
 impl Spread {
-    /// Says whether the gateway sent as little as it should.
+    /// Returns whether the gateway's traffic met its target.
     pub(super) const fn holds(&self) -> bool {
         self.holds
     }
 
-    /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
             "spread: {} MiB through one of five peers, {REPLICAS} replicas (at most {SENT_MAX} sent for a large file: {})",

@@ -1,6 +1,6 @@
-//! The stock of a measurement: objects of one block each, what peers hold of them, and what lacks.
+//! Loads a cluster with test objects, and counts or waits for their replicas.
 //!
-//! One size for all of them, so that bytes held follow from blocks held. Never: decides how long that may take.
+//! The objects of one data set have equal sizes, so byte counts follow from block counts.
 
 use std::time::Duration;
 
@@ -13,19 +13,15 @@ use crate::content::Content;
 use crate::harness::Testnet;
 use crate::http::Http;
 
-/// Copies of every block.
 pub(crate) const REPLICAS: u8 = 3;
 
-/// Requests at a time, while nobody measures.
+/// Concurrent requests during untimed setup and verification.
 const AT_A_TIME: usize = 8;
 
-/// An object and its name.
+/// A root CID and its content.
 pub(crate) type Kept = (String, Content);
 
-/// Stores `count` objects of `size` bytes through these peers in turn. `seed`: that of the first one.
-///
-/// # Errors
-/// One was not stored.
+/// Stores `count` objects of `size` bytes, with consecutive seeds, through these peers in turn.
 pub(crate) async fn fill(
     http: &Http,
     urls: &[String],
@@ -44,7 +40,7 @@ pub(crate) async fn fill(
         .await
 }
 
-/// Reads every object through one of these peers, in turn, and compares every byte. Returns what could not be read.
+/// Verifies every object through these peers in turn, and returns the errors.
 pub(super) async fn unreadable(http: &Http, urls: &[String], kept: &[Kept]) -> Vec<String> {
     stream::iter(kept.iter().zip(urls.iter().cycle()))
         .map(async |((cid, content), url)| {
@@ -57,10 +53,7 @@ pub(super) async fn unreadable(http: &Http, urls: &[String], kept: &[Kept]) -> V
         .await
 }
 
-/// Returns a metric of each of these peers, in order.
-///
-/// # Errors
-/// One does not answer.
+/// Returns the value of a metric on each peer, in order.
 pub(crate) async fn each(http: &Http, urls: &[String], metric: &str) -> anyhow::Result<Vec<u64>> {
     let mut found = Vec::new();
     for url in urls {
@@ -70,25 +63,16 @@ pub(crate) async fn each(http: &Http, urls: &[String], metric: &str) -> anyhow::
 }
 
 /// Returns the sum of a metric over these peers.
-///
-/// # Errors
-/// As [`each`].
 pub(crate) async fn sum(http: &Http, urls: &[String], metric: &str) -> anyhow::Result<u64> {
     Ok(each(http, urls, metric).await?.iter().sum())
 }
 
-/// Returns the blocks that these peers hold, each counted as often as it is held.
-///
-/// # Errors
-/// As [`each`].
+/// Returns the total number of replicas on these peers.
 pub(crate) async fn copies(http: &Http, urls: &[String]) -> anyhow::Result<u64> {
     sum(http, urls, "shoal_store_blocks").await
 }
 
-/// Returns what these peers say together of what lacks: `GET /api/v1/repair?own=true`.
-///
-/// # Errors
-/// One does not answer.
+/// Returns the combined repair status of these peers.
 pub(super) async fn status(http: &Http, urls: &[String]) -> anyhow::Result<RepairStatus> {
     let mut together = RepairStatus::default();
     for url in urls {
@@ -98,20 +82,17 @@ pub(super) async fn status(http: &Http, urls: &[String]) -> anyhow::Result<Repai
     Ok(together)
 }
 
-/// Fails unless these peers hold `wanted` copies or more, and know of none that lacks.
+/// Fails unless these peers hold at least `wanted` replicas and report none missing.
 pub(crate) async fn ensure_whole(http: &Http, urls: &[String], wanted: u64) -> anyhow::Result<()> {
     let held = copies(http, urls).await?;
     ensure!(held >= wanted, "{held} copies instead of {wanted}");
     let status = status(http, urls).await?;
-    // One that has more to compare may say so for minutes, when a copy lies with a stand-in.
+    // Ignore `is_more`, which can stay set for minutes while a replica is on a substitute peer.
     ensure!(status.blocks_missing_copies == 0, "peers report {status:?}");
     Ok(())
 }
 
-/// Waits until there are exactly as many copies of so many objects as there should be, and nobody knows of any that lacks.
-///
-/// # Errors
-/// That takes longer than `patience`.
+/// Waits until `objects` single-block objects have exactly the right number of replicas.
 pub(crate) async fn settled(
     http: &Http,
     urls: &[String],
@@ -129,10 +110,7 @@ pub(crate) async fn settled(
     .map(drop)
 }
 
-/// Waits until the last of these peers holds its share of so many objects, and nobody holds what is not his any more.
-///
-/// # Errors
-/// As [`settled`].
+/// Waits until the last peer in `urls` holds its share and no surplus replicas remain.
 pub(crate) async fn joined(
     http: &Http,
     urls: &[String],
@@ -141,7 +119,7 @@ pub(crate) async fn joined(
 ) -> anyhow::Result<()> {
     let newcomer = urls.last().context("no peer is running")?;
     let share = u64::from(REPLICAS) * objects / urls.len() as u64;
-    // Before anybody has noticed that it joined, nothing lacks and nothing is left over.
+    // The total is also correct before rebalancing starts, so first wait for the new peer to fill.
     until(patience, async || {
         let held = http.metric(newcomer, "shoal_store_blocks").await?;
         ensure!(held * 10 > share * 8, "the peer holds {held}; its share is {share}");
@@ -151,7 +129,7 @@ pub(crate) async fn joined(
     settled(http, urls, objects, patience).await
 }
 
-/// Returns the addresses of all nodes of a network that run.
+/// Returns the URLs of all running nodes.
 pub(crate) fn urls(net: &Testnet) -> Vec<String> {
     let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
     nodes.filter(|node| net.is_running(node)).map(|node| node.http.clone()).collect()

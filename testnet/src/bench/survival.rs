@@ -1,5 +1,6 @@
-//! Survival: a file uploaded through one of five peers outlives the loss of any two of them, that one among
-//! them; ranges are slices; nobody needs much memory for it.
+//! Checks that a large file survives the loss of two of five peers, including its gateway.
+//!
+//! Also verifies range reads, and checks the peak memory of the daemons and the client.
 
 use std::collections::BTreeMap;
 
@@ -14,41 +15,36 @@ use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::process;
 
-/// Bytes of the file unless told otherwise.
 pub(super) const SIZE_DEFAULT: u64 = 2 << 30;
 
-/// Most resident memory that a daemon may ever have.
 const DAEMON_PEAK_BYTES_MAX: u64 = 300 << 20;
 
-/// Most resident memory that the client may ever have.
 const CLIENT_PEAK_BYTES_MAX: u64 = 100 << 20;
 
-/// The peer that is uploaded through.
 const GATEWAY: &str = "a0";
 
-/// Pairs that are killed, and who is asked then.
+/// The pairs to kill, each with the peer to download from.
 const PAIRS: [([&str; 2], &str); 4] = [
     ([GATEWAY, "a1"], "a2"),
     ([GATEWAY, "a2"], "a3"),
     ([GATEWAY, "a4"], "a1"),
-    // One without the gateway: it is no better or worse than the others.
+    // The gateway has no special role, so also try a pair without it.
     (["a2", "a3"], "a4"),
 ];
 
-/// Random ranges that are read.
+/// Number of random range reads.
 const RANGES: usize = 50;
 
-/// Longest random range, in bytes: over several chunks.
+/// Spans several chunks.
 const RANGE_BYTES_MAX: u64 = 5 << 20;
 
-/// What was found.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Survival {
     size_bytes: u64,
     cid: String,
     survived: Vec<Survived>,
     ranges_equal: usize,
-    /// By name; the largest over its lives.
+    /// By node name, as the maximum across restarts.
     daemons_peak_bytes: BTreeMap<String, u64>,
     client_peak_bytes: BTreeMap<&'static str, u64>,
     holds: bool,
@@ -61,11 +57,7 @@ struct Survived {
     mb_per_s: f64,
 }
 
-/// Uploads, kills, downloads and compares.
-///
-/// # Errors
-/// A daemon or the client failed, or a wrong byte came back. Memory beyond a bound is no error: see
-/// [`Survival::holds`].
+/// Runs the benchmark. Exceeding a memory limit is not an error; see [`Survival::holds`].
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Survival> {
     let content = Content { seed: 2, size };
     let source = scratch.write("source", content)?;
@@ -84,7 +76,7 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Survival
         anyhow::Ok(())
     }
     .await;
-    // Daemons do not outlive the benchmark, whatever happened.
+    // Stop the daemons even if the measurement failed.
     net.down()?;
     std::fs::remove_file(&source)?;
     survived?;
@@ -97,12 +89,12 @@ fn url_of<'a>(net: &'a Testnet, name: &str) -> anyhow::Result<&'a str> {
 }
 
 impl Survival {
-    /// Says whether everybody stayed within the bounds of memory.
+    /// Returns whether every process stayed within its memory limit.
     pub(super) fn holds(&self) -> bool {
         self.holds
     }
 
-    /// Kills a pair, downloads from another and compares, and starts the pair again.
+    /// Kills a pair, verifies a download through `asked`, and restarts the pair.
     async fn lose(
         &mut self,
         scratch: &Scratch,
@@ -111,7 +103,7 @@ impl Survival {
         killed: [&'static str; 2],
         asked: &'static str,
     ) -> anyhow::Result<()> {
-        // The kernel forgets the peak of a process with the process.
+        // Record the peaks now, because the kernel discards them when a process exits.
         self.note_daemons(net);
         for name in killed {
             net.kill(name)?;
@@ -162,7 +154,6 @@ impl Survival {
             && self.client_peak_bytes.values().all(|peak| within(peak, CLIENT_PEAK_BYTES_MAX))
     }
 
-    /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!("survival: {} bytes through {GATEWAY}, 5 peers, R=3", self.size_bytes);
         let mut lost = Table::new(title, &["killed", "downloaded from", "MB/s", "bytes"]);

@@ -1,9 +1,11 @@
-//! Throughput: one file up and down again through the real client, beside the raw speed of the machine.
+//! Measures upload and download speed of one file through the CLI, relative to the machine's
+//! limits.
 //!
-//! Whatever is moved, hashed or written for one byte of the file is counted; a raw speed divided by that count
-//! bounds the transfer, and the lowest bound is what it is compared with. Files are in the page cache when
-//! they are read, in every case, and what is dirty is written out before the clock starts.
-//! Never: reuses a daemon or a file, since a block that is there already is not sent again.
+//! Each byte of the file is sent, hashed and written a known number of times. Dividing each
+//! baseline rate by that count gives a bound, and the transfer is compared with the lowest one.
+//!
+//! Source files are always in the page cache, and dirty pages are flushed before timing starts.
+//! Every run uses new daemons and a new file, because existing blocks would not be sent again.
 
 use std::time::Duration;
 
@@ -18,19 +20,17 @@ use crate::content::Content;
 use crate::harness::{NodeState, Testnet, UpOptions};
 use crate::process;
 
-/// Bytes of the file unless told otherwise.
 pub(super) const SIZE_DEFAULT: u64 = 1 << 30;
 
-/// How long daemons may go on with what a transfer left to do, before their time is taken.
+/// Time for daemons to finish deferred work before their CPU time is read.
 const SETTLE: Duration = Duration::from_millis(300);
 
 const GIB: f64 = (1_u64 << 30) as f64;
 const MB: f64 = 1e6;
 
-/// Peers and copies that are measured.
 const SETUPS: [Setup; 2] = [Setup { peers: 1, replicas: 1 }, Setup { peers: 3, replicas: 3 }];
 
-/// A cluster in which every peer holds everything: as many peers as copies.
+/// A cluster with as many replicas as peers, so that every peer holds every block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 struct Setup {
     peers: u8,
@@ -44,18 +44,18 @@ enum Direction {
     Download,
 }
 
-/// Bytes per byte of the file, over all processes.
+/// How often each byte of the file is processed, over all processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 struct Moved {
-    /// Through sockets: HTTP, and copies between peers.
+    /// Sent over HTTP or between peers.
     network: u8,
-    /// Through SHA-256, by whoever relies on the bytes.
+    /// Hashed with SHA-256.
     hashed: u8,
-    /// To files.
+    /// Written to a file.
     written: u8,
 }
 
-/// What one transfer took.
+/// The measurements of one transfer.
 #[derive(Clone, Debug)]
 struct Sample {
     bytes_per_s: f64,
@@ -64,7 +64,7 @@ struct Sample {
     daemons_cpu_s: Vec<f64>,
 }
 
-/// Medians of what was measured.
+/// Medians over all repetitions.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Throughput {
     size_bytes: u64,
@@ -87,20 +87,17 @@ struct Transfer {
     setup: Setup,
     mb_per_s: f64,
     moved: Moved,
-    /// The raw figure that bounds it most.
+    /// The resource with the lowest bound.
     slowest: &'static str,
     bound_mb_per_s: f64,
     ratio: f64,
     client_cpu_s_per_gib: f64,
     client_peak_bytes: u64,
-    /// The peer that the client talks to first.
+    /// The gateway comes first.
     daemons_cpu_s_per_gib: Vec<f64>,
 }
 
-/// Measures every setup `repetitions` times, and the raw figures as often.
-///
-/// # Errors
-/// A daemon or the client failed, or a wrong byte came back.
+/// Measures the baselines and every setup `repetitions` times.
 pub(super) async fn run(
     scratch: &Scratch,
     size: u64,
@@ -132,7 +129,7 @@ pub(super) async fn run(
     Ok(Throughput { size_bytes: size, repetitions, raw, transfers })
 }
 
-/// Uploads and downloads once, over fresh daemons.
+/// Uploads and downloads once, on a new cluster.
 async fn measure(scratch: &Scratch, setup: Setup, content: Content) -> anyhow::Result<[Sample; 2]> {
     let source = scratch.write("source", content)?;
     let options = UpOptions {
@@ -158,20 +155,20 @@ async fn measure(scratch: &Scratch, setup: Setup, content: Content) -> anyhow::R
         Ok([upload, download])
     }
     .await;
-    // Daemons do not outlive the benchmark, whatever happened.
+    // Stop the daemons even if the measurement failed.
     net.down()?;
     std::fs::remove_file(&source)?;
     drop(std::fs::remove_file(&target));
     both
 }
 
-/// Takes the time of a transfer, and the processor time of all that have a part in it.
+/// Measures a transfer's speed and the CPU time of every process involved.
 async fn timed<T>(
     nodes: &[NodeState],
     size: u64,
     transfer: impl Future<Output = anyhow::Result<(T, Run)>>,
 ) -> anyhow::Result<(T, Sample)> {
-    // Writing out what came before is not part of what is measured.
+    // Flush earlier writes, so that they do not count towards this transfer.
     rustix::fs::sync();
     let cpu_s = || nodes.iter().map(|node| process::cpu_s(node.pid).unwrap_or(0.0));
     let before: Vec<f64> = cpu_s().collect();
@@ -192,22 +189,20 @@ async fn settle() {
 }
 
 impl Moved {
-    /// Returns what a transfer moves when every peer holds everything.
     fn by(direction: Direction, setup: Setup) -> Self {
         let others = setup.replicas - 1;
         match direction {
-            // HTTP, then a copy to every other peer; hashed by the client, by the peer it talks to, and by
-            // every other peer before it keeps the copy.
+            // Sent over HTTP and then to every other peer. The client and every peer hash it.
             Direction::Upload => {
                 Self { network: 1 + others, hashed: 2 + others, written: setup.replicas }
             }
-            // The peer that is asked holds everything: HTTP only; hashed by it and by the client, which
-            // writes the file.
+            // The gateway has every block, so only HTTP is needed. The gateway and the client hash
+            // the data, and the client writes the file.
             Direction::Download => Self { network: 1, hashed: 2, written: 1 },
         }
     }
 
-    /// Returns the speed that the raw figures allow, and the one that allows least.
+    /// Returns the lowest bound in MB/s, and the name of its resource.
     fn bound(self, raw: RawRow) -> (f64, &'static str) {
         let bounds = [
             (raw.loopback_mb_per_s / f64::from(self.network), "loopback"),
@@ -249,7 +244,6 @@ impl Transfer {
 }
 
 impl Throughput {
-    /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         let what = format!("{} bytes, medians of {}", self.size_bytes, self.repetitions);
         let mut raw = Table::new(format!("raw speed of this machine: {what}"), &["", "MB/s"]);

@@ -17,7 +17,6 @@ use super::scratch::{Scratch, compare};
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions, WanLink};
 
-/// Bytes of the file unless told otherwise.
 pub(super) const SIZE_DEFAULT: u64 = 320 << 20;
 
 /// Two cores sustain this rate for both daemons, the client and the link emulator.
@@ -27,7 +26,6 @@ const LINK: WanLink =
 /// The share of plain TCP's rate that each transfer should reach.
 const TARGET: f64 = 0.8;
 
-/// What was measured.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Wan {
     size_bytes: u64,

@@ -1,8 +1,7 @@
-//! Hit rates of the peers' cache, beside those of plain policies and of the best that could be.
+//! Compares the block cache's hit rate with LRU, LFU and the optimal policy.
 //!
-//! The cache is the daemon's own type; the others are written for this. All see the same requests, from empty, and
-//! hold the same number of objects of one size. [`trace`] says what is asked for.
-//! Never: starts a daemon; measures time.
+//! The block cache is the daemon's own type, but no daemon runs. Every policy starts empty, holds
+//! the same number of equal-sized objects and sees the same requests from [`trace`].
 
 mod optimum;
 mod policies;

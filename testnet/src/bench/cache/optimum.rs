@@ -1,17 +1,16 @@
-//! The most hits that any policy could have, given what is asked for later.
+//! Belady's optimal cache policy, which uses knowledge of future requests to give an upper bound.
 //!
-//! Whatever is wanted last of all goes, or does not even come in. Never: runs outside of a benchmark; it knows the
-//! future.
-//! Source: Belady, "A study of replacement algorithms for a virtual-storage computer", 1966.
+//! It evicts, or declines to admit, the object whose next use is furthest away. See Belady, "A
+//! study of replacement algorithms for a virtual-storage computer", 1966.
 
 use std::collections::BTreeSet;
 
-/// Returns how many of the requests for objects below `objects` a cache for `capacity` of them answers at best.
+/// Returns the most hits possible with `capacity` entries. Object numbers must be below `objects`.
 ///
-/// Cost: O(requests · log capacity).
+/// Runs in O(requests · log capacity).
 pub(super) fn hits(requests: &[usize], objects: usize, capacity: usize) -> u64 {
     let next = next_uses(requests, objects);
-    // By when they are wanted again, and when each object that is kept is.
+    // The cached objects ordered by next use, and the next use of each cached object.
     let mut kept: BTreeSet<(usize, usize)> = BTreeSet::new();
     let mut wanted_at = vec![None; objects];
     let mut hits = 0;
@@ -31,7 +30,8 @@ pub(super) fn hits(requests: &[usize], objects: usize, capacity: usize) -> u64 {
     hits
 }
 
-/// Returns for each request when the same object is asked for again; behind the end where it is not.
+/// Returns, for each request, the index of the next request for the same object, or the length if
+/// none.
 fn next_uses(requests: &[usize], objects: usize) -> Vec<usize> {
     let mut seen = vec![requests.len(); objects];
     let mut next: Vec<usize> = requests
@@ -49,7 +49,7 @@ mod tests {
     use super::hits;
     use protocol::Prng;
 
-    /// Returns the most hits, by trying everything.
+    /// Finds the most hits by exhaustive search.
     fn tried(requests: &[usize], kept: &[usize], capacity: usize) -> u64 {
         let Some((object, rest)) = requests.split_first() else { return 0 };
         if kept.contains(object) {

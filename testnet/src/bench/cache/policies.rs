@@ -1,6 +1,4 @@
-//! The cache of peers and the plain policies that it is compared with, as one sees them from outside.
-//!
-//! Each owns what it holds. Never: knows what is asked for later.
+//! The block cache, LRU and LFU behind one interface.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -9,16 +7,15 @@ use lru::LruCache;
 use node::cache::{BlockCache, ENTRY_OVERHEAD_BYTES, VerifiedBlock};
 use protocol::{Cid, Codec};
 
-/// Bytes of each object.
 const OBJECT_BYTES: usize = 1_024;
 
-/// Something that holds a part of the objects.
+/// A cache replacement policy.
 pub(super) trait Policy {
-    /// Reads an object, and says whether it was held. It may be held from then on.
+    /// Requests an object and returns whether it was a hit. A miss may admit the object.
     fn read(&mut self, object: usize) -> bool;
 }
 
-/// Returns the objects as blocks, by number.
+/// Returns one block per object number.
 pub(super) fn blocks(objects: usize) -> Vec<VerifiedBlock> {
     let block = |number: usize| {
         let bytes = (number as u64).to_le_bytes().repeat(OBJECT_BYTES / 8);
@@ -27,14 +24,14 @@ pub(super) fn blocks(objects: usize) -> Vec<VerifiedBlock> {
     (0..objects).filter_map(block).collect()
 }
 
-/// The cache of peers.
+/// The daemon's block cache.
 pub(super) struct Peers<'a> {
     cache: BlockCache,
     blocks: &'a [VerifiedBlock],
 }
 
 impl<'a> Peers<'a> {
-    /// Returns one that has the memory for `capacity` of the blocks.
+    /// Creates a cache with enough memory for `capacity` blocks.
     pub(super) fn new(capacity: usize, blocks: &'a [VerifiedBlock]) -> Self {
         let bytes = OBJECT_BYTES as u64 + u64::from(ENTRY_OVERHEAD_BYTES);
         Self { cache: BlockCache::new(capacity as u64 * bytes), blocks }
@@ -52,11 +49,10 @@ impl Policy for Peers<'_> {
     }
 }
 
-/// Whatever was not read for longest goes.
+/// Evicts the least recently used object.
 pub(super) struct Lru(LruCache<usize, ()>);
 
 impl Lru {
-    /// Returns one for `capacity` objects.
     pub(super) fn new(capacity: usize) -> Self {
         Self(LruCache::new(NonZeroUsize::new(capacity).unwrap_or(NonZeroUsize::MIN)))
     }
@@ -72,28 +68,27 @@ impl Policy for Lru {
     }
 }
 
-/// For how long reads are counted.
+/// Which objects LFU keeps counts for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Memory {
-    /// While the object is held: the plain policy.
+    /// Only cached objects. This is plain LFU.
     Held,
-    /// For ever, for all objects that there are, and what was read less often than all that is held does not come in.
+    /// All objects, forever. An object is not admitted if every cached object has a higher count.
     Everything,
 }
 
-/// Whatever was read least often goes; of several, what was not read for longest.
+/// Evicts the least frequently used object, breaking ties by recency.
 pub(super) struct Lfu {
     capacity: usize,
     memory: Memory,
-    /// Reads, the time of the last one, and the object.
+    /// The cached objects as `(count, last use, object)`, in eviction order.
     held: BTreeSet<(u64, u64, usize)>,
-    /// Reads that count and the time of the last one, by object.
+    /// `(count, last use)` by object.
     seen: Vec<(u64, u64)>,
     now: u64,
 }
 
 impl Lfu {
-    /// Returns one for `capacity` of `objects`.
     pub(super) fn new(capacity: usize, objects: usize, memory: Memory) -> Self {
         Self { capacity, memory, held: BTreeSet::new(), seen: vec![(0, 0); objects], now: 0 }
     }
@@ -105,7 +100,7 @@ impl Policy for Lfu {
         let (reads, last) = self.seen[object];
         let is_hit = self.held.remove(&(reads, last, object));
         if !is_hit && self.memory == Memory::Held {
-            // Room first: the newcomer has one read, and would have to go at once.
+            // Evict first. Otherwise the new object, with a count of one, would evict itself.
             if self.held.len() >= self.capacity
                 && let Some((_, _, gone)) = self.held.pop_first()
             {
@@ -138,7 +133,7 @@ mod tests {
     #[test]
     fn the_least_often_read_goes() {
         let mut lfu = Lfu::new(2, 4, Memory::Held);
-        // 1 was read once, 0 three times; then 2 takes the place of 1, and 3 that of 2.
+        // Object 0 is read three times and object 1 once. Then 2 evicts 1, and 3 evicts 2.
         let found = hits(&mut lfu, &[0, 0, 0, 1, 2, 2, 3, 0, 2]);
         assert_eq!(found, [false, true, true, false, false, true, false, true, false]);
     }
@@ -146,7 +141,7 @@ mod tests {
     #[test]
     fn who_remembers_everything_lets_in_what_comes_again() {
         let mut lfu = Lfu::new(1, 3, Memory::Everything);
-        // 1 is read as often as 0 at the sixth request, and later than it.
+        // At the sixth request, object 1 ties with object 0 and is more recent.
         let found = hits(&mut lfu, &[0, 0, 1, 0, 1, 1, 1, 0]);
         assert_eq!(found, [false, true, false, true, false, false, true, false]);
     }

@@ -1,4 +1,4 @@
-//! The rates: every policy on every trace, at every size.
+//! Runs every cache policy on every trace at several cache sizes, and reports the hit rates.
 
 use protocol::Prng;
 use serde::Serialize;
@@ -7,18 +7,16 @@ use super::policies::{Lfu, Lru, Memory, Peers, Policy, blocks};
 use super::{optimum, trace};
 use crate::bench::report::Table;
 
-/// Seed of the traces.
 const SEED: u64 = 1;
 
-/// Parts of the objects that a cache holds, in percent.
+/// Cache sizes, as a percentage of all objects.
 const PARTS_PERCENT: [usize; 3] = [10, 20, 40];
 
-/// Least rate that is wanted, as a part of the better of LRU and LFU.
+/// Minimum hit rate, relative to the better of LRU and LFU.
 const OF_THE_BETTER_MIN: f64 = 0.95;
-/// The cache, in percent of all objects, that is wanted to be better than both.
+/// The cache size at which the block cache must beat both.
 const AHEAD_AT_PERCENT: usize = 20;
 
-/// What was found.
 #[derive(Clone, Debug, Serialize)]
 pub(in crate::bench) struct Rates {
     objects: usize,
@@ -26,7 +24,7 @@ pub(in crate::bench) struct Rates {
     rows: Vec<Row>,
 }
 
-/// Parts of the requests that were answered from a cache.
+/// Hit rates for one trace and cache size, as fractions.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct Row {
     trace: &'static str,
@@ -38,7 +36,6 @@ struct Row {
     optimum: f64,
 }
 
-/// Runs every policy on every trace.
 pub(in crate::bench) fn run() -> Rates {
     let blocks = blocks(trace::OBJECTS);
     let mut rows = Vec::new();
@@ -72,7 +69,7 @@ fn part(hits: u64, requests: &[usize]) -> f64 {
 }
 
 impl Row {
-    /// Returns the rate of the peers' cache as a part of that of the better of LRU and LFU.
+    /// Returns the block cache's hit rate relative to the better of LRU and LFU.
     fn of_the_better(&self) -> f64 {
         self.peers / self.lru.max(self.lfu)
     }
@@ -84,12 +81,11 @@ impl Row {
 }
 
 impl Rates {
-    /// Says whether every rate is as wanted.
+    /// Returns whether every hit rate meets its target.
     pub(in crate::bench) fn holds(&self) -> bool {
         self.rows.iter().all(Row::holds)
     }
 
-    /// Returns the results as tables.
     pub(in crate::bench) fn tables(&self) -> Vec<Table> {
         let title = format!(
             "cache: hit rate (%) over {} requests for {} equal-sized objects, starting empty",

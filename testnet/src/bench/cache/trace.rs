@@ -1,61 +1,61 @@
-//! Requests for objects, 80 % of them for 20 % of the objects, from a seed.
+//! Generates seeded traces of a million requests for 10,000 objects, with 80% going to 20% of the
+//! objects.
 //!
-//! A million requests for ten thousand objects. How popular an object is follows from its rank, in one of two ways:
+//! An object's rank determines its popularity, under one of two distributions:
 //!
-//! - **Two classes.** With a chance of 4/5 one of the 2,000 first ranks, each as likely as any other of them; else
-//!   one of the 8,000 others, likewise. Nothing distinguishes the popular ones from each other.
-//! - **Nested.** The same again within the popular fifth, and so on: 2,000, 400, 80 and 16 ranks get 4/5 of what the
-//!   class around them gets, the rest of each class one share each. Popularity in steps, as measured ones fall off.
+//! - **Two classes.** 80% of requests go uniformly to the first 2,000 ranks, and the rest uniformly
+//!   to the other 8,000.
+//! - **Nested.** The same split repeats within the popular class. The first 2,000, 400, 80 and 16
+//!   ranks each get 80% of the enclosing class's requests, which approximates measured popularity
+//!   curves.
 //!
-//! and which objects have these ranks, in one of two ways:
+//! The assignment of objects to ranks is one of:
 //!
-//! - **Steady.** Who is popular stays so: each request is drawn independently of all others. No such trace was
-//!   ever recorded; counting is the best that can be done on it.
-//! - **Changing.** After every 500 requests one of the 2,000 first ranks, each as likely, changes places with one of
-//!   all ranks: each changes hands once in the trace on average. And before every 50,000 requests somebody
-//!   reads 1,000 objects once each, one behind the other in the order of their numbers, from a random one on, as
-//!   a backup does: 2 % of all requests.
+//! - **Steady.** Ranks are fixed and requests are independent. Real traces are never like this, and
+//!   counting is the best possible policy for it.
+//! - **Changing.** Every 500 requests, a random popular rank swaps objects with a random rank, so
+//!   each popular object is replaced once on average. Every 50,000 requests, a scan reads 1,000
+//!   consecutive objects from a random start, as a backup would. Scans make up 2% of all requests.
 //!
-//! Never: looks at a policy; what it says was chosen before any was measured.
+//! The parameters were chosen before any policy was measured.
 
 use protocol::Prng;
 
-/// Objects.
 pub(super) const OBJECTS: usize = 10_000;
 
-/// Requests, those of scans among them.
+/// Includes the requests of scans.
 pub(super) const REQUESTS: usize = 1_000_000;
 
-/// One in so many objects is popular.
+/// One in this many objects is popular.
 const POPULAR_PART: usize = 5;
 
-/// Smallest class that is popular throughout.
+/// Size of the innermost class of the nested distribution.
 const CORE: usize = 16;
 
-/// Requests between two changes of rank.
+/// Requests between rank swaps.
 const CHANGE_EVERY: usize = 500;
 
-/// Requests from the beginning of a scan to that of the next.
+/// Requests between the starts of two scans.
 const SCAN_EVERY: usize = 50_000;
 
-/// Objects of a scan.
+/// Objects per scan.
 const SCAN: usize = 1_000;
 
-/// How popular an object of a rank is; see the module.
+/// The distribution of requests over ranks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Popularity {
     TwoClasses,
     Nested,
 }
 
-/// Whether ranks change hands; see the module.
+/// Whether objects change rank over time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Course {
     Steady,
     Changing,
 }
 
-/// All kinds of traces, and how they are called.
+/// Every kind of trace, with its label.
 pub(super) const KINDS: [(&str, Popularity, Course); 4] = [
     ("two classes, steady", Popularity::TwoClasses, Course::Steady),
     ("two classes, changing", Popularity::TwoClasses, Course::Changing),
@@ -63,7 +63,7 @@ pub(super) const KINDS: [(&str, Popularity, Course); 4] = [
     ("nested, changing", Popularity::Nested, Course::Changing),
 ];
 
-/// Returns the numbers of the objects that are asked for, in order.
+/// Generates a trace as a sequence of object numbers.
 pub(super) fn draw(popularity: Popularity, course: Course, mut prng: Prng) -> Vec<usize> {
     let mut by_rank: Vec<usize> = (0..OBJECTS).collect();
     prng.shuffle(&mut by_rank);
@@ -121,7 +121,7 @@ mod tests {
             let share =
                 |first: usize| f64::from(counts[..first].iter().sum::<u32>()) / REQUESTS as f64;
             assert!((0.795..0.81).contains(&share(OBJECTS / 5)), "{popularity:?}");
-            // The first sixteen of two equal classes are the luckiest of equals.
+            // With two classes, the top 16 objects lead only by chance.
             assert!((share(16) - core).abs() < 0.003, "{popularity:?}: {}", share(16));
         }
     }

@@ -1,7 +1,7 @@
-//! One cluster that is cut off from all others for a while, changes its catalog meanwhile, and comes back.
+//! Partitions one cluster, changes its catalog, and measures how the others catch up afterwards.
 //!
-//! Its cables are pulled: its peers reach each other, and clients reach everybody. Never: changes anything elsewhere meanwhile, so
-//! that all that is pulled afterwards is on its account.
+//! The partitioned peers still reach each other, and clients reach all peers. No other catalog
+//! changes, so all later sync traffic is due to the partition.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::{Duration, Instant};
@@ -17,42 +17,41 @@ use crate::chaos::wait::until;
 use crate::harness::Testnet;
 use crate::http::Http;
 
-/// How long searches are measured on each side of the cut.
+/// How long to measure searches on each side of the partition.
 const SPELL: Duration = Duration::from_secs(15);
-/// How long others may take to say that it cannot be reached, and to catch up.
+/// Time limit for detecting the partition, and for catching up.
 const PATIENCE: Duration = Duration::from_secs(240);
-/// The tag of what it publishes meanwhile.
+/// The tag on objects that change during the partition.
 const TAG: &str = "late";
 
-/// What was seen.
+/// The results of the partition phase.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Cut {
-    /// Searches through those that are left, and through the peers of the one that is cut off.
+    /// Searches through the majority side. The next field covers the partitioned cluster.
     pub(super) searches: Answered,
     pub(super) searches_inside: Answered,
-    /// Peers that said what they know of the other side is as old as the cut at least, of all.
+    /// Peers, out of `peers`, that reported the other side's catalog as at least as old as the
+    /// partition.
     pub(super) marked: usize,
     pub(super) peers: usize,
-    /// Until all of them said that it cannot be reached.
+    /// Time until all other peers reported the cluster as unreachable.
     pub(super) unreachable_after_s: f64,
-    /// What it changed: new names, withdrawn ones, and ones with other tags.
+    /// Entries published, unpublished and retagged during the partition.
     pub(super) added: u64,
     pub(super) withdrawn: u64,
     pub(super) changed: u64,
-    /// Bytes of the entries that the others lack then.
+    /// Size of the entries that the other clusters were missing.
     pub(super) lacking_bytes: u64,
-    /// Bytes of answers that the peer took that needed most of them, the mean, and those of its questions.
+    /// Response bytes pulled per peer (maximum and mean), and mean request bytes.
     pub(super) pulled_bytes_max: u64,
     pub(super) pulled_bytes: u64,
     pub(super) asked_bytes: u64,
-    /// From the end of the cut until the last peer had caught up.
+    /// Time from the end of the partition until the last peer had caught up.
     pub(super) caught_up_after_s: f64,
 }
 
-/// Cuts the last cluster off. `each`: names that it has, the last ones below `numbers`, above which none was published.
-///
-/// # Errors
-/// A peer does not answer, or does not catch up.
+/// Partitions the last cluster, which published the numbers in `own`. Numbers from `unused` on are
+/// free, and searches cover those below `total`.
 pub(super) async fn cut(
     net: &Testnet,
     http: &Http,
@@ -70,7 +69,7 @@ pub(super) async fn cut(
     let searches_inside = spell(http, lost, total, SPELL).await?;
     let mut marked = 0;
     for url in clusters.iter().flatten() {
-        // Before it is asked: the answer is younger.
+        // Read the clock before the request, so that the reported age can only be larger.
         let lasts = since.elapsed();
         let found = find(http, url, "", 1).await?;
         let is_inside = lost.contains(url);
@@ -79,7 +78,7 @@ pub(super) async fn cut(
         marked += usize::from(far.clone().count() > 0 && far.map(|part| part.age_ms).all(is_old));
     }
 
-    // It goes on publishing meanwhile: of twenty names one is new, one of a hundred is withdrawn, and one of a hundred is changed.
+    // During the partition, add 5% new entries, unpublish 1% and retag 1%.
     let size = own.end - own.start;
     let pick = |every: usize, from: u64| (own.start + from..own.end).step_by(every);
     let added: Vec<Name> = (unused..unused + size / 20).map(|n| (n, Some(TAG))).collect();
@@ -151,12 +150,12 @@ fn part_of(found: &Found, cluster: &str) -> anyhow::Result<SearchState> {
     Ok(part.context("the cluster is missing from the search response")?.state)
 }
 
-/// Returns what a peer knows of all clusters.
+/// Returns a peer's list of known clusters.
 pub(super) async fn known(http: &Http, url: &str) -> anyhow::Result<Clusters> {
     Ok(serde_json::from_str(&http.get(&format!("{url}/api/v1/catalog/clusters")).await?)?)
 }
 
-/// Returns the bytes that each of these peers was told while it pulled catalogs, and those of its questions.
+/// Returns each peer's catalog sync traffic as `(response bytes, request bytes)`.
 async fn pulled(http: &Http, urls: &[String]) -> anyhow::Result<Vec<(u64, u64)>> {
     let mut all = Vec::new();
     for url in urls {

@@ -1,7 +1,6 @@
-//! How soon a name that was just published is found through every peer of every cluster.
+//! Measures how soon a newly published object is searchable through every peer of every cluster.
 //!
-//! One name after the other, by each cluster in turn; meanwhile each peer is asked again and again for all of them.
-//! Never: publishes faster than that.
+//! The clusters take turns to publish one object at a fixed pace, while every peer is polled.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::collections::BTreeMap;
@@ -20,41 +19,38 @@ use crate::bench::search;
 use crate::chaos::wait::pause;
 use crate::http::Http;
 
-/// Names that are published: as many as one page of hits shows.
+/// Objects to publish: one full page of hits.
 const COUNT: usize = SEARCH_HITS_MAX;
-/// Time between two of them.
+/// Interval between publications.
 const PACE: Duration = Duration::from_millis(700);
-/// Pause between two questions to a peer.
+/// Interval between searches on each peer.
 const POLL: Duration = Duration::from_millis(200);
-/// How long the last ones are waited for.
+/// How long to keep polling after the last publication.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The tag by which they are found together.
+/// The tag that finds all of these objects.
 const TAG: &str = "fresh";
 
-/// How soon names were found.
+/// Delays until new objects became searchable.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Fresh {
     published: usize,
-    /// From its acknowledgement until the last peer found it.
+    /// From the acknowledgement until the last peer found the object.
     pub(super) everywhere: Latencies,
-    /// The same for each peer by itself.
+    /// From the acknowledgement until each individual peer found it.
     pub(super) each: Latencies,
-    /// Names that some peer did not find in [`PATIENCE`].
+    /// Objects that some peer did not find within [`PATIENCE`].
     pub(super) missed: usize,
-    /// How long the questions took that were asked meanwhile.
+    /// Latency of the polling searches.
     pub(super) searches: Latencies,
 }
 
-/// What one peer was seen to know.
+/// When one peer first returned each key, and the latency of each search.
 struct Seen {
     at: BTreeMap<String, Instant>,
     took: Vec<Duration>,
 }
 
-/// Publishes names, the first of this number, and looks when each is found through each peer.
-///
-/// # Errors
-/// A peer does not answer.
+/// Publishes objects numbered from `first`, and records when each peer finds them.
 pub(super) async fn watch(
     http: &Http,
     names: &Names,
@@ -94,7 +90,7 @@ pub(super) async fn watch(
     })
 }
 
-/// Asks a peer for the names until it knows all of them, or `ended` says that it is too late.
+/// Polls a peer until it has found every object or the deadline in `ended` passes.
 async fn look(
     http: &Http,
     url: &str,

@@ -1,7 +1,8 @@
-//! Catalogs: what five clusters know of each other's public names, how soon, and what that costs them.
+//! Benchmarks federated search over five clusters: latency, freshness, recall, partitions and idle
+//! traffic.
 //!
-//! Each has three peers, with cables that can be pulled. Figures are of one client beside peers that share the machine with it.
-//! Never: judges; the bounds that are wanted stand beside what was measured.
+//! Each cluster has three peers on virtual links. One client shares the machine with all peers. The
+//! report shows the targets, but missing one does not fail the run.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 mod cut;
@@ -30,60 +31,54 @@ use crate::chaos::wait::{pause, until};
 use crate::harness::{Testnet, UpOptions, cables};
 use crate::http::Http;
 
-/// Names of all clusters together unless told otherwise.
+/// Default number of objects, over all clusters.
 pub(super) const NAMES_DEFAULT: u64 = 100_000;
 
-/// Clusters, and the peers of each.
 const CLUSTERS: usize = 5;
-/// See [`CLUSTERS`].
+/// Peers per cluster.
 const PEERS: usize = 3;
-/// Memory of each peer for blocks that were read: nobody reads any.
+/// Block cache size. This benchmark reads no blocks.
 const CACHE: &str = "1MiB";
 
-/// Names older than this should be known everywhere.
+/// Target time for a published object to reach every peer.
 const OLD: Duration = Duration::from_secs(10);
-/// Names that each peer is asked for just so.
+/// Exact-name queries per peer.
 const RECALLED: usize = 100;
-/// How long searches are measured.
+/// Duration of each search measurement.
 const SPELL: Duration = Duration::from_secs(20);
-/// How long everybody may take to know everything.
+/// Time limit for all catalogs to replicate.
 const PATIENCE: Duration = Duration::from_secs(900);
-/// Which of so many names are published while the clusters know each other. Most have been there before they meet: every peer
-/// of every cluster looks at each change, and all of them share one machine here.
+/// One in this many objects is published after the clusters connect. The rest are published before,
+/// because every peer processes each live change and all share one machine.
 const LIVE_ONE_IN: u64 = 100;
-/// By which a peer takes part among other clusters.
 const FEDERATE: &str = "--federate";
 
-/// What was measured.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Catalogs {
     names: u64,
-    /// Until all but one in [`LIVE_ONE_IN`] were published, before the clusters knew of each other.
+    /// Time to publish the initial objects, before the clusters connected.
     published_alone_s: f64,
-    /// From the restart by which the clusters met until every peer knew those.
+    /// Time from the restart that connected the clusters until every peer had those objects.
     met_after_s: f64,
-    /// Until the others were published.
+    /// Time to publish the remaining objects.
     published_live_s: f64,
-    /// Names that the peer knew that knew fewest, [`OLD`] after the last one.
+    /// The lowest object count of any peer, [`OLD`] after the last publication.
     known_after_10_s: u64,
-    /// From the last one until every peer knew all.
+    /// Time from the last publication until every peer had all objects.
     complete_after_s: f64,
-    /// Names that were asked for just so through every peer then, and those found.
+    /// Exact-name queries over all peers, and how many found their object.
     recall_asked: u64,
     recall_found: u64,
-    /// Within half a minute after the last names came, while every peer tidies its indexes.
+    /// Searches within 30 s of the last publication, while peers still merge their indexes.
     searches_early: Answered,
-    /// After all have rested.
+    /// Searches after the idle period.
     searches: Answered,
     rest: Rest,
     fresh: Fresh,
     cut: Cut,
 }
 
-/// Measures five clusters that have so many public names together.
-///
-/// # Errors
-/// A daemon failed, or cables cannot be laid here.
+/// Runs the benchmark with `names` public objects in total. Requires virtual links.
 pub(super) async fn run(scratch: &Scratch, names: u64) -> anyhow::Result<Catalogs> {
     ensure!(cables::has_entered(), "partitioning a cluster requires a network namespace");
     let flags = ["--cache", CACHE, FEDERATE, "false"].map(str::to_owned).to_vec();
@@ -96,7 +91,7 @@ pub(super) async fn run(scratch: &Scratch, names: u64) -> anyhow::Result<Catalog
     };
     let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let measured = measure(&mut net, names / CLUSTERS as u64).await;
-    // Daemons do not outlive the benchmark, whatever happened.
+    // Stop the daemons even if the measurement failed.
     net.down()?;
     measured
 }
@@ -157,7 +152,7 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
         "new names took {:.0} ms at p99; partitioning one cluster",
         fresh.everywhere.p99_ms
     ));
-    // Above those that were published just now.
+    // `2 * total` is above the numbers that the freshness phase used.
     let own = total - each..total;
     let cut = cut::cut(net, &http, &names, &clusters, (own, 2 * total, total)).await?;
     Ok(Catalogs {
@@ -177,7 +172,7 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
     })
 }
 
-/// Has every cluster publish a part of the `each` names that are its own, all at the same time.
+/// Has all clusters concurrently publish the range `part` of their `each` objects.
 async fn fill(names: &Names, each: u64, part: std::ops::Range<u64>) -> anyhow::Result<()> {
     let fill = async |cluster: usize| {
         let first = cluster as u64 * each;
@@ -187,7 +182,7 @@ async fn fill(names: &Names, each: u64, part: std::ops::Range<u64>) -> anyhow::R
     try_join_all((0..CLUSTERS).map(fill)).await.context("publishing").map(drop)
 }
 
-/// Waits until all of these peers find so many names.
+/// Waits until all of these peers find `total` objects.
 async fn until_known(http: &Http, urls: &[String], total: u64) -> anyhow::Result<()> {
     until(PATIENCE, async || {
         let known = try_join_all(urls.iter().map(|url| count(http, url))).await?;
@@ -198,18 +193,17 @@ async fn until_known(http: &Http, urls: &[String], total: u64) -> anyhow::Result
     .map(drop)
 }
 
-/// Returns how many public names a peer finds: all but that of the content, which is its own cluster's alone.
+/// Returns how many public objects a peer finds, excluding its own cluster's private source object.
 async fn count(http: &Http, url: &str) -> anyhow::Result<u64> {
     Ok(searches::find(http, url, "", 1).await?.total.saturating_sub(1))
 }
 
-/// Tells on the error stream how far it is: all of it takes minutes.
+/// Prints progress to standard error, because a run takes minutes.
 fn say(what: String) {
     tell([what].iter());
 }
 
 impl Catalogs {
-    /// Returns the results as tables.
     pub(super) fn tables(&self) -> Vec<Table> {
         report::tables(self)
     }

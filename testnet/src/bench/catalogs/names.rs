@@ -1,6 +1,6 @@
-//! Public names that clusters are given, many for one small content, and taken.
+//! Publishes, retags and unpublishes many objects, all copies of one small source object.
 //!
-//! Which one a number stands for is the same as in the benchmark of searches. Never: waits until somebody has heard of one.
+//! Keys and tags come from the generator of the search benchmark.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,25 +18,22 @@ use crate::bench::search;
 use crate::chaos::wait::pause;
 use crate::http::Http;
 
-/// Where all of them are, and the name that has the content first.
+/// The bucket of all objects, and the key of the source object.
 const BUCKET: &str = "names";
-/// See [`BUCKET`].
 const SOURCE: &str = "source";
-/// What all of them are names of.
 const CONTENT: &[u8] = b"content";
 
-/// Clients that give names to one cluster at a time.
+/// Concurrent clients per cluster.
 const CLIENTS: usize = 16;
 
-/// How often a request is repeated that a busy peer refuses, and the pause before.
+/// Attempts for a request that a busy peer rejects.
 const TRIES: u32 = 100;
-/// See [`TRIES`].
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
-/// A public name: its number, and a tag that it has beside its own.
+/// An object's number and an optional extra tag.
 pub(super) type Name = (u64, Option<&'static str>);
 
-/// Gives and takes names. `clusters`: the addresses of the peers of each.
+/// A client for all clusters. `clusters` holds the peer URLs of each.
 #[derive(Clone, Debug)]
 pub(super) struct Names {
     http: Http,
@@ -44,10 +41,7 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// Stores the content in every cluster.
-    ///
-    /// # Errors
-    /// One did not take it.
+    /// Stores the source object in every cluster.
     pub(super) async fn new(http: &Http, clusters: Vec<Vec<String>>) -> anyhow::Result<Self> {
         for urls in &clusters {
             let url = urls.first().context("the cluster has no peers")?;
@@ -58,10 +52,7 @@ impl Names {
         Ok(Self { http: http.clone(), clusters })
     }
 
-    /// Has a cluster publish names, by many clients at a time.
-    ///
-    /// # Errors
-    /// One was not taken.
+    /// Creates and publishes objects in one cluster.
     pub(super) async fn publish(&self, cluster: usize, names: &[Name]) -> anyhow::Result<()> {
         self.for_each(names, async |client, name| {
             let entry = search::entry(name.0);
@@ -74,10 +65,7 @@ impl Names {
         .await
     }
 
-    /// Has a cluster take back names that it published.
-    ///
-    /// # Errors
-    /// As [`Self::publish`].
+    /// Unpublishes objects.
     pub(super) async fn withdraw(&self, cluster: usize, names: &[Name]) -> anyhow::Result<()> {
         self.for_each(names, async |client, (number, _)| {
             self.act((cluster, client), &search::entry(number).key, &set_public(false)).await
@@ -85,10 +73,7 @@ impl Names {
         .await
     }
 
-    /// Has a cluster change the tags of names that it published to those that they have here.
-    ///
-    /// # Errors
-    /// As [`Self::publish`].
+    /// Replaces the tags of published objects.
     pub(super) async fn change(&self, cluster: usize, names: &[Name]) -> anyhow::Result<()> {
         self.for_each(names, async |client, name| {
             let set = ObjectOp::Set { tags: Some(tags(name)), content_type: None, public: None };
@@ -126,7 +111,7 @@ impl Names {
             let answer = self.http.request(Method::POST, &url).json(op).send().await?;
             let status = answer.status();
             if status.is_success() {
-                // Read, so that the connection is used again.
+                // Read the body, so that the connection can be reused.
                 answer.bytes().await?;
                 return Ok(());
             }
@@ -147,10 +132,7 @@ fn tags((number, tag): Name) -> BTreeMap<String, String> {
     own.into_iter().chain(tag.map(|tag| (tag.to_owned(), "yes".to_owned()))).collect()
 }
 
-/// Returns the bytes of a name's entry in a catalog of `sequence` changes, its signature included.
-///
-/// # Errors
-/// It can have no entry.
+/// Returns the size of an object's catalog entry at `sequence`, including its signature.
 pub(super) fn entry_bytes(name: Name, sequence: u64) -> anyhow::Result<u64> {
     let object = search::entry(name.0);
     let entry = Entry {

@@ -1,18 +1,17 @@
-//! The results, beside what is wanted. Never: measures.
+//! Formats the results of the catalog benchmark next to their targets.
 
 use super::super::report::Table;
 use super::{CLUSTERS, Catalogs, OLD, PEERS};
 
-/// Wanted: slowest search of a hundred, in milliseconds.
+/// Target p99 search latency.
 const SEARCH_MS: f64 = 50.0;
-/// Wanted: how long the slowest new name of a hundred takes until it is found everywhere, in milliseconds.
+/// Target p99 delay until a new object is searchable everywhere.
 const FRESH_MS: f64 = 10_000.0;
-/// Wanted: most bytes pulled over those of the entries that were missing.
+/// Target ratio of bytes pulled after a partition to bytes missing.
 const PULLED: f64 = 1.5;
-/// Wanted: bytes that a peer sends to other clusters in a second while nothing happens.
+/// Target idle traffic from one peer to other clusters, in bytes per second.
 const REST_BYTES: f64 = 2_000.0;
 
-/// Returns the results as tables.
 pub(super) fn tables(of: &Catalogs) -> Vec<Table> {
     let title = format!(
         "catalogs: {CLUSTERS} clusters of {PEERS} peers, {} public names each",

@@ -1,6 +1,4 @@
-//! What peers send each other while nothing happens.
-//!
-//! Never: takes what passes within a cluster for what passes between clusters.
+//! Measures idle traffic between clusters, separately from the traffic within each cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,30 +9,26 @@ use serde::Serialize;
 use crate::chaos::wait::pause;
 use crate::harness::{Connection, Testnet};
 
-/// Bytes that a peer sent and received in a second: in the mean, and of the peer that sent or received most.
+/// Bytes per second exchanged with other clusters, as the mean and the maximum over all peers.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Rest {
     pub(super) sent_per_s: f64,
     pub(super) sent_per_s_max: f64,
     pub(super) received_per_s: f64,
     pub(super) received_per_s_max: f64,
-    /// The same with members of its own cluster, all traffic together.
+    /// Mean bytes per second sent within a peer's own cluster.
     pub(super) own_sent_per_s: f64,
-    /// As `sent_per_s_max`, in the minute in which that is most.
+    /// The highest `sent_per_s_max` of any single minute.
     pub(super) sent_per_s_busiest: f64,
 }
 
-/// A part of the time.
+/// The sampling interval.
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// How many of them: as long as it takes until all that peers do now and then was done once, their refreshes of Kademlia's tables being the
-/// rarest.
+/// Long enough to include every periodic task. The Kademlia table refresh is the least frequent.
 const MINUTES: u32 = 5;
 
-/// Listens for [`MINUTES`].
-///
-/// # Errors
-/// Connections cannot be looked at.
+/// Measures traffic for [`MINUTES`] minutes.
 pub(super) async fn listen(net: &Testnet) -> anyhow::Result<Rest> {
     let first = carried(net)?;
     let (mut last, mut busiest) = (first.clone(), 0.0_f64);
@@ -47,7 +41,7 @@ pub(super) async fn listen(net: &Testnet) -> anyhow::Result<Rest> {
     Ok(Rest { sent_per_s_busiest: busiest, ..between(&first, &last, MINUTE * MINUTES) })
 }
 
-/// Returns what passed between two looks.
+/// Computes the rates between two samples.
 fn between(before: &All, after: &All, time: Duration) -> Rest {
     let seconds = time.as_secs_f64();
     let mut rest = Rest::default();
@@ -75,13 +69,13 @@ fn between(before: &All, after: &All, time: Duration) -> Rest {
     rest
 }
 
-/// Connections by their ends, and whether they are with a member of the same cluster.
+/// A node's connections by socket addresses, each with whether it stays within the cluster.
 type Carried = BTreeMap<String, (Connection, bool)>;
 
-/// The same of all nodes, by their names.
+/// The connections of all nodes, by node name.
 type All = BTreeMap<String, Carried>;
 
-/// Returns what every node's connections with other nodes carried.
+/// Samples the byte counters of every connection between nodes.
 fn carried(net: &Testnet) -> anyhow::Result<All> {
     let mut places = BTreeMap::new();
     for cluster in &net.state().clusters {

@@ -1,6 +1,4 @@
-//! What a client is told that searches: how soon, and whether all is there.
-//!
-//! Never: searches again what was not answered; that is a failure of the run.
+//! Measures search latency and recall from a client. A failed search fails the run.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::{Duration, Instant};
@@ -15,22 +13,19 @@ use crate::bench::readers::Latencies;
 use crate::bench::search::{self, KINDS};
 use crate::http::Http;
 
-/// Questions to each peer before any is measured.
+/// Untimed queries per peer.
 const WARM_UP: usize = 3 * KINDS.len();
 
-/// How soon searches were answered.
+/// Search latencies.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Answered {
     pub(super) all: Latencies,
-    /// The kind of questions whose slowest ones took longest.
+    /// The kind of query with the highest p99.
     pub(super) slowest_kind: &'static str,
     pub(super) slowest: Latencies,
 }
 
 /// Searches through one peer.
-///
-/// # Errors
-/// It does not answer.
 pub(super) async fn find(
     http: &Http,
     url: &str,
@@ -45,11 +40,8 @@ pub(super) async fn find(
     Ok(serde_json::from_str(&text)?)
 }
 
-/// Has one client ask questions of all kinds for a while, one after the other, through any of these peers. `names`: what they are
-/// about.
-///
-/// # Errors
-/// One is not answered.
+/// Sends queries of all kinds to random peers, one at a time, for `time`. The queries refer to
+/// objects numbered below `names`.
 pub(super) async fn spell(
     http: &Http,
     urls: &[String],
@@ -82,15 +74,12 @@ pub(super) async fn spell(
     Ok(Answered { all, slowest_kind, slowest })
 }
 
-/// Returns how many of these names are found at a peer when they are asked for just so.
-///
-/// # Errors
-/// It does not answer.
+/// Returns how many of these objects a peer finds with an exact phrase query.
 pub(super) async fn recall(http: &Http, url: &str, numbers: &[u64]) -> anyhow::Result<u64> {
     let mut found = 0;
     for number in numbers {
         let key = search::entry(*number).key;
-        // The last word, and the number behind it, which no other name has.
+        // The phrase is the key's last word and its unique number.
         let mut words = key.rsplitn(3, ' ');
         let (last, before) = (words.next(), words.next());
         let (last, before) = last.zip(before).context("the key has no words")?;

@@ -1,6 +1,4 @@
-//! Names that look like people's, and questions about them: drawn from a seed.
-//!
-//! Never: reads a file.
+//! Generates realistic object metadata and search queries from a seed.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +7,15 @@ use protocol::Prng;
 
 use crate::words::{WORDS, rank, with_errors, word};
 
-/// Media types, the first ones more often.
+/// Media types, from most to least common.
 const TYPES: [&str; 6] =
     ["image/jpeg", "application/pdf", "text/plain", "video/mp4", "audio/flac", "application/zip"];
 
-/// Milliseconds since 1970 of the newest name.
+/// The newest modification time, in Unix milliseconds.
 pub(super) const NOW_MS: u64 = 1_700_000_000_000;
-/// Of a year.
 const YEAR_MS: u64 = 365 * 24 * 3600 * 1000;
 
-/// Returns the name of a number.
+/// Generates the object with this number.
 pub(in crate::bench) fn entry(number: u64) -> Document {
     let mut prng = Prng::new(number ^ 0x5ea7_c4e5);
     let mut words =
@@ -38,7 +35,7 @@ pub(in crate::bench) fn entry(number: u64) -> Document {
         owner: format!("user{}", prng.below(50)),
         cid: format!("bafkrei{number:052}"),
         size: 1 << prng.below(32),
-        // Six of the first, five of the second, and so on.
+        // Skew towards the first types.
         content_type: TYPES[kind % TYPES.len().min(kind + 1)].to_owned(),
         tags,
         modified_ms: NOW_MS - prng.below(3 * YEAR_MS),
@@ -47,15 +44,16 @@ pub(in crate::bench) fn entry(number: u64) -> Document {
     }
 }
 
-/// A kind of question, with one as peers read it, and as SQLite does: the words to match and a condition besides.
+/// One query in Shoal's syntax, and its SQLite equivalent as a match expression and an extra
+/// condition.
 pub(in crate::bench) struct Question {
     pub(in crate::bench) ours: String,
-    /// None where FTS5 has no such thing.
+    /// `None` if FTS5 cannot express the query.
     pub(super) matches: Option<String>,
     pub(super) besides: String,
 }
 
-/// The kinds of questions.
+/// Labels for the kinds of query.
 pub(in crate::bench) const KINDS: [&str; 10] = [
     "a frequent word",
     "a rare word",
@@ -69,7 +67,7 @@ pub(in crate::bench) const KINDS: [&str; 10] = [
     "a word, type and size",
 ];
 
-/// Returns a question of a kind about one of so many names.
+/// Generates a query of the given kind for a random object numbered below `names`.
 pub(in crate::bench) fn question(kind: usize, names: u64, prng: &mut Prng) -> Question {
     let asked = entry(prng.below(names));
     let (_, name) = asked.key.split_once('/').unwrap_or_default();
@@ -153,7 +151,7 @@ mod tests {
                 let found = index.search(&query, page, now).expect("it reads");
                 if let Some(matches) = &asked.matches {
                     let theirs = sqlite.count(matches, &asked.besides).expect("it reads");
-                    // Errors are forgiven by one of them alone.
+                    // Only Shoal tolerates typos, so it may find more.
                     let is_just_so = matches.contains(['*', '"']);
                     assert!(found.total >= theirs, "{}: {found:?} and {theirs}", asked.ours);
                     assert!(!is_just_so || found.total == theirs, "{}: {theirs}", asked.ours);

@@ -1,24 +1,21 @@
-//! SQLite's full-text index over the same names: what most people would take.
+//! The baseline for the search benchmark: an SQLite FTS5 index of the same objects.
 //!
-//! The one home of the package `rusqlite`, which no daemon has. Never: part of what is measured for peers.
+//! This is the only use of `rusqlite`. The daemon does not depend on it.
 
 use std::path::Path;
 
 use node::index::Document;
 use rusqlite::{Connection, params};
 
-/// A database with an index.
 pub(super) struct Fts5(Connection);
 
 impl Fts5 {
-    /// Makes one in a file.
     pub(super) fn create(path: &Path) -> rusqlite::Result<Self> {
         let connection = Connection::open(path)?;
         connection.pragma_update(None, "journal_mode", "WAL")?;
         Self::over(connection)
     }
 
-    /// Makes one in memory.
     #[cfg(test)]
     pub(super) fn in_memory() -> rusqlite::Result<Self> {
         Self::over(Connection::open_in_memory()?)
@@ -35,7 +32,7 @@ impl Fts5 {
         Ok(Self(connection))
     }
 
-    /// Takes names, in one transaction.
+    /// Inserts documents in one transaction.
     pub(super) fn put(&self, documents: impl Iterator<Item = Document>) -> rusqlite::Result<()> {
         self.0.execute_batch("BEGIN")?;
         {
@@ -63,7 +60,7 @@ impl Fts5 {
         self.0.execute_batch("COMMIT")
     }
 
-    /// Returns how many names match.
+    /// Returns the number of matches.
     #[cfg(test)]
     pub(super) fn count(&self, matches: &str, besides: &str) -> rusqlite::Result<u64> {
         let sql = format!(
@@ -73,7 +70,7 @@ impl Fts5 {
         Ok(count.cast_unsigned())
     }
 
-    /// Returns how many of the best twenty there are.
+    /// Fetches the top 20 matches and returns how many there were.
     pub(super) fn best(&self, matches: &str, besides: &str) -> rusqlite::Result<usize> {
         let sql = format!(
             "SELECT objects.key, objects.cid, objects.size FROM words JOIN objects ON objects.id = words.rowid

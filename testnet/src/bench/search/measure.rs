@@ -1,4 +1,4 @@
-//! The measuring: both systems take the same names and answer the same questions.
+//! Indexes the same objects in Shoal's index and in SQLite, and times the same queries on both.
 
 #![expect(clippy::disallowed_methods, reason = "what is measured takes real time")]
 
@@ -17,39 +17,37 @@ use crate::bench::report::Table;
 use crate::bench::scratch::Scratch;
 use crate::process;
 
-/// Names unless others are asked for.
 pub(in crate::bench) const OBJECTS_DEFAULT: u64 = 1_000_000;
 
-/// Names that are taken at a time.
+/// Objects per indexing batch.
 const STEP: u64 = 1_000;
 
-/// Names between two commits of the peers' index: as when one is made anew.
+/// Objects per commit, the same as in an index rebuild.
 const COMMIT_EVERY: u64 = 50_000;
 
-/// Questions of each kind.
+/// Queries of each kind.
 const QUESTIONS: usize = 200;
 
-/// What was measured.
 #[derive(Clone, Debug, Serialize)]
 pub(in crate::bench) struct Searches {
     objects: u64,
     ours: Cost,
     sqlite: Cost,
     kinds: Vec<Kind>,
-    /// A commit of as many changes as come in a second: the median of some.
+    /// Median time to commit one second's worth of changes.
     commit_ms: f64,
 }
 
-/// What a system costs.
+/// The cost of building one index.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct Cost {
     names_per_s: f64,
     disk_bytes: u64,
-    /// By how much the process grew while the names were taken.
+    /// Growth in resident memory while indexing.
     memory_bytes: u64,
 }
 
-/// How soon a kind of question was answered.
+/// Latencies for one kind of query.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct Kind {
     kind: &'static str,
@@ -59,10 +57,6 @@ struct Kind {
     sqlite_p99_ms: Option<f64>,
 }
 
-/// Measures both over so many names.
-///
-/// # Errors
-/// One of them cannot be written or read.
 pub(in crate::bench) fn run(scratch: &Scratch, objects: u64) -> anyhow::Result<Searches> {
     ensure!(objects >= STEP, "the benchmark needs at least {STEP} names");
     let folder = scratch.path().join("names");
@@ -152,7 +146,7 @@ fn answers(index: &Index, sqlite: &Fts5, kind: usize, objects: u64) -> anyhow::R
         let begun = Instant::now();
         let best = sqlite.best(matches, &asked.besides)?;
         theirs.push(begun.elapsed().as_secs_f64() * 1e3);
-        // Forgiving errors finds more, never less.
+        // Typo tolerance can only add hits.
         ensure!(found.hits.len() >= best, "{:?}: {} and {best}", asked.ours, found.hits.len());
     }
     let has_theirs = !theirs.is_empty();
@@ -165,7 +159,7 @@ fn answers(index: &Index, sqlite: &Fts5, kind: usize, objects: u64) -> anyhow::R
     })
 }
 
-/// Returns a percentile of some figures, 0 of none.
+/// Returns the nearest-rank percentile, or 0 if there are no values.
 fn percentile(figures: &mut [f64], percent: usize) -> f64 {
     figures.sort_by(f64::total_cmp);
     let rank = (figures.len() * percent).div_ceil(100).max(1) - 1;
@@ -173,7 +167,6 @@ fn percentile(figures: &mut [f64], percent: usize) -> f64 {
 }
 
 impl Searches {
-    /// Returns what was measured, for people.
     pub(in crate::bench) fn tables(&self) -> Vec<Table> {
         let mut costs = Table::new(
             format!("search: {} names, 3 words and a tag or two each", self.objects),

@@ -1,7 +1,7 @@
-//! Searches over many names: what the peers' index costs and how soon it answers, beside SQLite's FTS5 over the same names.
+//! Compares the build cost and query latency of Shoal's search index with SQLite FTS5.
 //!
-//! The index is the daemon's own type, in a folder of its own; nothing else of a daemon runs. Both answer the same questions
-//! one after the other, from a process that has just written them. Never: judges.
+//! The index is the daemon's own type, but no daemon runs. Both indexes answer the same queries,
+//! one at a time, in the process that has just built them.
 
 mod entries;
 mod fts5;
