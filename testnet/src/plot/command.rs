@@ -1,4 +1,4 @@
-//! `testnet plot`: which pictures are drawn, and where they lie.
+//! `testnet plot`: parses the options, runs the selected measurements and saves their charts.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use super::{draw, failure, growth, healing, stealing};
 use crate::bench::scratch::Scratch;
 
-/// What there is to draw.
+/// The available charts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Plot {
     /// Requests per peer before, during and after a leader failure.
@@ -22,7 +22,7 @@ enum Plot {
     Stealing,
 }
 
-/// Draw what real daemons do, from runs that are measured for it.
+/// Run measurements on real daemons and plot the results.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Example: testnet plot --only failure --out /tmp/plots")]
 pub struct PlotArgs {
@@ -40,10 +40,10 @@ pub struct PlotArgs {
     dir: Option<PathBuf>,
 }
 
-/// Draws what is asked for.
+/// Measures and draws the selected charts.
 ///
 /// # Errors
-/// A daemon failed, or a picture cannot be written. What was started is taken down all the same.
+/// A daemon fails, or a chart cannot be written. The networks are still shut down.
 pub async fn main(args: &PlotArgs, out: &mut (impl Write + Send)) -> anyhow::Result<()> {
     std::fs::create_dir_all(&args.out)
         .with_context(|| format!("cannot create {}", args.out.display()))?;
@@ -66,13 +66,13 @@ pub async fn main(args: &PlotArgs, out: &mut (impl Write + Send)) -> anyhow::Res
     Ok(())
 }
 
-/// Returns on what it was measured, and how busy that was.
+/// Describes the machine and its load, for the caption.
 fn machine(plot: Plot) -> anyhow::Result<String> {
     if plot == Plot::Stealing {
         return Ok(String::new());
     }
     let cores = std::thread::available_parallelism()?;
-    // Of the last minute; absent where the system does not tell.
+    // The one-minute load average, if the system provides it.
     let text = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let load = text
         .split_whitespace()

@@ -1,7 +1,7 @@
-//! Draws a figure, the same way as SVG and as PNG.
+//! Renders a figure as SVG and PNG with the same layout.
 //!
-//! From top to bottom: title, legend, panels, caption; nothing but marks lies over what was measured. The letters of a PNG are those of
-//! a font that comes with a package (Ubuntu Light), as a machine may have none. Never: changes a figure.
+//! From top to bottom, it draws the title, legend, panels and caption. Only event marks overlap the
+//! data. PNG text uses a bundled font (Ubuntu Light), because a machine may have none installed.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -19,27 +19,27 @@ use plotters::style::{FontStyle, FontTransform, register_font};
 
 use super::figure::{Colour, Figure, Panel, Point, Series, Shape, number, rows_apart};
 
-/// Width and height of a picture, in pixels.
+/// Width and height in pixels.
 const SIZE: (u32, u32) = (1_200, 700);
 
-/// The name under which the font is known; in an SVG the reader's own font of this kind.
+/// The name under which the bundled font is registered. An SVG viewer substitutes its own.
 const FONT: &str = "sans-serif";
 const TITLE_PX: u32 = 28;
 const PANEL_TITLE_PX: u32 = 20;
 const TEXT_PX: u32 = 18;
 const SMALL_PX: u32 = 16;
 
-/// Room between things, and beside the picture.
+/// Spacing and margin, in pixels.
 const GAP: i32 = 16;
 /// Height of a line of text.
 const LINE: i32 = 22;
-/// Width of a sample in the legend.
+/// Width of a legend swatch.
 const SAMPLE: i32 = 26;
-/// Room left of and below the axes of a panel.
+/// Space for the labels left of and below a panel's axes.
 const Y_LABELS: i32 = 74;
 const X_LABELS: i32 = 46;
 
-/// Lines that are not data.
+/// Colours of the grid, the text and the event marks.
 const GRID: RGBColor = RGBColor(225, 225, 225);
 const INK: RGBColor = RGBColor(0, 0, 0);
 const MARK: RGBColor = RGBColor(90, 90, 90);
@@ -55,7 +55,7 @@ struct Frame {
     bottom: i32,
 }
 
-/// An axis with the ticks that a figure says; those of the library stand where it likes.
+/// A linear axis with explicit ticks, because `plotters` would choose its own.
 struct Scale {
     begin: f64,
     end: f64,
@@ -94,10 +94,7 @@ impl Colour {
     }
 }
 
-/// Writes a figure as `NAME.svg`, `NAME.png` and `NAME.csv`, and returns where they are.
-///
-/// # Errors
-/// It cannot be drawn, or the folder not written.
+/// Writes `NAME.svg`, `NAME.png` and `NAME.csv` to `dir`, and returns their paths.
 pub(crate) fn save(figure: &Figure, dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let files = [
         ("svg", svg(figure)?.into_bytes()),
@@ -113,20 +110,12 @@ pub(crate) fn save(figure: &Figure, dir: &Path) -> anyhow::Result<Vec<PathBuf>> 
     Ok(written)
 }
 
-/// Returns a figure as SVG.
-///
-/// # Errors
-/// It cannot be drawn.
 fn svg(figure: &Figure) -> anyhow::Result<String> {
     let mut text = String::new();
     draw(&SVGBackend::with_string(&mut text, SIZE).into_drawing_area(), figure)?;
     Ok(text)
 }
 
-/// Returns a figure as PNG.
-///
-/// # Errors
-/// It cannot be drawn.
 fn png(figure: &Figure) -> anyhow::Result<Vec<u8>> {
     let mut pixels = vec![0; SIZE.0 as usize * SIZE.1 as usize * 3];
     draw(&BitMapBackend::with_buffer(&mut pixels, SIZE).into_drawing_area(), figure)?;
@@ -142,7 +131,7 @@ fn draw<B: DrawingBackend>(area: &Area<'_, B>, figure: &Figure) -> anyhow::Resul
 where
     B::ErrorType: 'static,
 {
-    // Doing so again changes nothing.
+    // Registration is idempotent.
     register_font(FONT, FontStyle::Normal, epaint_default_fonts::UBUNTU_LIGHT)
         .map_err(|_| anyhow!("cannot load the font"))?;
     area.fill(&WHITE)?;
@@ -167,7 +156,7 @@ where
     Ok(())
 }
 
-/// Draws what tells the series apart, and returns where there is room below.
+/// Draws the legend and returns the y coordinate below it.
 fn legend<B: DrawingBackend>(
     area: &Area<'_, B>,
     figure: &Figure,
@@ -202,7 +191,7 @@ where
     Ok(y)
 }
 
-/// Draws a series as the legend shows it.
+/// Draws the legend swatch of a series.
 fn sample<B: DrawingBackend>(
     area: &Area<'_, B>,
     series: &Series,
@@ -224,7 +213,6 @@ where
     Ok(())
 }
 
-/// Draws one panel into its part of the picture.
 fn panel<B: DrawingBackend>(area: &Area<'_, B>, panel: &Panel, frame: Frame) -> anyhow::Result<()>
 where
     B::ErrorType: 'static,
@@ -236,7 +224,7 @@ where
         write(area, &panel.title, (middle, frame.top + 2), &title)?;
     }
     let marks_top = frame.top + if has_title { LINE + 4 } else { 4 };
-    // The plotting area lies between what `ChartBuilder` is told below.
+    // These bounds must match the margins given to `ChartBuilder` below.
     let (from, to) = (frame.left + Y_LABELS, frame.right - GAP);
     let (x_begin, x_end) = panel.x_range();
     let x_scale = Scale { begin: x_begin, end: x_end, ticks: panel.x_ticks() };
@@ -245,13 +233,13 @@ where
     for mark in panel.marks.iter().filter(|mark| !mark.label.is_empty()) {
         let width = width_of(area, &mark.label, &text)?;
         let x = x_scale.map(&mark.x, (from, to));
-        // Beside its line, on the side where there is room.
+        // Put the label right of its line if it fits, and otherwise left.
         let left = if x + 4 + width <= to { x + 4 } else { x - 4 - width };
         stretches.push((left, left + width + 8));
     }
     let rows = rows_apart(&stretches);
     let mark_rows = i32::try_from(rows.iter().max().map_or(0, |row| row + 1))?;
-    // What exceeds the axis is told above it.
+    // Leave a row above the axis for the values of clipped bars.
     let cut_row = if panel.is_cut() { LINE } else { 0 };
     let chart_top = marks_top + mark_rows * LINE + cut_row + if has_title { 2 } else { 8 };
 
@@ -316,7 +304,8 @@ where
     Ok(())
 }
 
-/// Draws the bars of a panel: those of one name beside each other, with its value on each that the axis is too short for.
+/// Draws a panel's bars, grouped by category. A bar that exceeds the axis is labelled with its
+/// value.
 fn bars<B: DrawingBackend>(
     area: &Area<'_, B>,
     panel: &Panel,
@@ -339,7 +328,7 @@ where
                 let text = style(SMALL_PX, HPos::Center, VPos::Bottom);
                 let told = if *y < 10.0 { format!("{y:.1}") } else { number(y.round()) };
                 write(area, &told, (middle, top_left.1 - 2), &text)?;
-                // A gap says that the bar goes on.
+                // A break shows that the bar is clipped.
                 let gap = Rectangle::new(
                     [(top_left.0, top_left.1 + 6), (bottom_right.0, top_left.1 + 9)],
                     WHITE.filled(),
@@ -361,7 +350,7 @@ where
     B::ErrorType: 'static,
 {
     area.draw(&Rectangle::new([top_left, bottom_right], colour.rgb().filled()))?;
-    // Yellow is seen on white by its edge.
+    // The outline keeps yellow bars visible on white.
     area.draw(&Rectangle::new([top_left, bottom_right], MARK.stroke_width(1)))?;
     Ok(())
 }
@@ -379,7 +368,7 @@ where
     Ok(())
 }
 
-/// Draws a dot, and a stroke from the least to the most.
+/// Draws a point with a whisker from the minimum to the maximum.
 fn whisker<B: DrawingBackend>(
     area: &Area<'_, B>,
     (x, y): (i32, i32),
@@ -399,7 +388,7 @@ where
     Ok(())
 }
 
-/// Draws a dashed line, straight across or straight down.
+/// Draws a horizontal or vertical dashed line.
 fn dashes<B: DrawingBackend>(
     area: &Area<'_, B>,
     from: (i32, i32),
@@ -454,7 +443,7 @@ where
     Ok(i32::try_from(area.estimate_text_size(text, style)?.0)?)
 }
 
-/// Returns a text in lines that are no wider than this.
+/// Wraps text into lines of at most `width` pixels.
 fn wrapped<B: DrawingBackend>(
     area: &Area<'_, B>,
     text: &str,
@@ -570,7 +559,7 @@ mod tests {
             let rgb = colour.rgb();
             assert!(colours.contains(&[rgb.0, rgb.1, rgb.2]), "{colour:?} is not there");
         }
-        // The title alone stands there.
+        // These rows contain only the title.
         let rows = pixels.chunks(SIZE.0 as usize).skip(8).take(30);
         let inked = rows.flatten().filter(|[red, ..]| *red < 128).count();
         assert!(inked > 300, "the title has {inked} dark pixels");

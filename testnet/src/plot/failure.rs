@@ -1,6 +1,6 @@
-//! Failure: what each peer answers while one of them is killed and comes back.
+//! Plots requests per peer while the Raft leader is killed and restarted.
 //!
-//! The one that leads the agreement on names is killed, as nobody is missed more. Never: hides a request that nobody answered.
+//! The leader's loss is the most disruptive one. The caption reports any failed requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 
 const PEERS: usize = 5;
-/// Objects that are read: so many, of so many bytes.
+/// Number and size of the objects that clients read.
 const OBJECTS: (u32, u64) = (200, 64 << 10);
 const HABITS: Habits = Habits {
     clients: 40,
@@ -26,14 +26,13 @@ const HABITS: Habits = Habits {
     write_each: 10,
     write_bytes: 64 << 10,
 };
-/// How often answers are counted.
+/// Sampling interval.
 const EVERY: Duration = Duration::from_millis(500);
-/// How long it goes on before the kill, without the peer, and after its return.
+/// Durations before the kill, while the peer is down, and after it returns.
 const BEFORE: Duration = Duration::from_secs(8);
 const WITHOUT: Duration = Duration::from_secs(8);
 const AFTER: Duration = Duration::from_secs(8);
 
-/// What was measured.
 struct Failure {
     names: Vec<String>,
     killed: String,
@@ -42,15 +41,11 @@ struct Failure {
     marks: Vec<Mark>,
 }
 
-/// Kills one of five peers and starts it again.
-///
-/// # Errors
-/// A daemon failed, or a client got wrong bytes.
 pub(super) async fn measure(scratch: &Scratch) -> anyhow::Result<Figure> {
     let options = UpOptions { nodes: vec![PEERS], replicas: REPLICAS, ..UpOptions::default() };
     let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let measured = run(&mut net).await;
-    // Daemons do not outlive the picture, whatever happened.
+    // Stop the daemons even if the measurement failed.
     net.down()?;
     Ok(measured.context("failure")?.figure())
 }
@@ -104,7 +99,7 @@ async fn run(net: &mut Testnet) -> anyhow::Result<Failure> {
 impl Failure {
     fn figure(self) -> Figure {
         let colours = [Colour::Blue, Colour::Orange, Colour::Green, Colour::Purple, Colour::Sky];
-        // The killed one last, over the others.
+        // Draw the killed peer last, on top of the others.
         let survivors = self.names.iter().filter(|name| **name != self.killed);
         let mut series: Vec<Series> = survivors
             .zip(colours)

@@ -1,47 +1,45 @@
-//! What a picture shows: panels, their axes, what was measured, and in which words.
+//! The data model of a chart: panels, axes and series.
 //!
-//! Values only; ranges, ticks, labels and the file of figures follow from them. Never: draws, measures, or leaves a point out.
+//! Axis ranges, ticks, labels and the CSV export are derived here. `draw` does the rendering.
 
-/// Most ticks of an axis.
 const TICKS_MAX: usize = 8;
 
-/// A picture.
+/// A chart with one or more panels.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Figure {
-    /// What its files are called.
+    /// The base name of the output files.
     pub(crate) name: &'static str,
     pub(crate) title: String,
-    /// Panels side by side; further ones stand below.
+    /// Panels per row.
     pub(crate) columns: usize,
     pub(crate) panels: Vec<Panel>,
     /// What was measured, and how.
     pub(crate) caption: String,
 }
 
-/// Series over the same two axes.
+/// Series that share a pair of axes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Panel {
     pub(crate) title: String,
     pub(crate) x: XAxis,
     pub(crate) y_label: String,
-    /// Where the y axis ends although there are values above; those are told in figures.
+    /// Upper limit of the y axis. Larger values are clipped and labelled.
     pub(crate) y_cut: Option<f64>,
     pub(crate) series: Vec<Series>,
     pub(crate) marks: Vec<Mark>,
 }
 
-/// An axis of numbers, from zero on, or of names.
+/// A numeric axis that starts at zero, or a categorical axis.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct XAxis {
-    /// With the unit.
+    /// Includes the unit.
     pub(crate) label: String,
-    /// What stands at 0, 1, 2 and so on; none for an axis of numbers.
+    /// Category labels at positions 0, 1, 2 and so on. Empty for a numeric axis.
     pub(crate) names: Vec<String>,
-    /// Where an axis of numbers ends at least, so that panels below each other have the same.
+    /// Minimum extent of a numeric axis, so that stacked panels can share a scale.
     pub(crate) end: f64,
 }
 
-/// Something that was measured at several places of the x axis.
 #[derive(Clone, Debug)]
 pub(crate) struct Series {
     pub(crate) name: String,
@@ -50,7 +48,7 @@ pub(crate) struct Series {
     pub(crate) points: Vec<Point>,
 }
 
-/// Colours that people tell apart however they see them: those of Okabe and Ito.
+/// The Okabe-Ito palette, which is distinguishable with colour blindness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Colour {
     Ink,
@@ -66,32 +64,29 @@ pub(crate) enum Colour {
 /// How a series is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
-    /// From point to point.
     Line,
-    /// The same, but thicker.
     ThickLine,
-    /// From point to point, each with its least and most.
+    /// A line with the minimum and maximum at each point.
     Whiskers,
-    /// A bar at each name, beside those of the other series.
+    /// A bar per category, grouped with those of the other series.
     Bars,
-    /// A dashed line over each name, through all bars there.
+    /// A dashed horizontal line across each category's bars.
     Level,
 }
 
-/// One figure that was measured.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Point {
     pub(crate) x: f64,
     pub(crate) y: f64,
-    /// The least and the most of what `y` is the mean of.
+    /// The minimum and maximum of the values whose mean is `y`.
     pub(crate) spread: Option<(f64, f64)>,
 }
 
-/// When something happened.
+/// An event, drawn as a vertical line.
 #[derive(Clone, Debug)]
 pub(crate) struct Mark {
     pub(crate) x: f64,
-    /// Empty where another panel says it.
+    /// Empty if another panel shows the label.
     pub(crate) label: String,
 }
 
@@ -100,7 +95,7 @@ impl Point {
         Self { x, y, spread: None }
     }
 
-    /// Returns the mean of some figures with their least and most; `None` of none.
+    /// Returns the mean of `figures` with their range, or `None` if there are none.
     pub(crate) fn mean_of(x: f64, figures: &[f64]) -> Option<Self> {
         let least = figures.iter().copied().min_by(f64::total_cmp)?;
         let most = figures.iter().copied().max_by(f64::total_cmp)?;
@@ -114,12 +109,12 @@ impl XAxis {
         Self { label: label.to_owned(), ..Self::default() }
     }
 
-    /// Returns an axis of these names.
+    /// Creates a categorical axis.
     pub(crate) fn names(label: &str, names: Vec<String>) -> Self {
         Self { label: label.to_owned(), names, ..Self::default() }
     }
 
-    /// Returns where the axis begins and ends, for points and marks up to `furthest`.
+    /// Returns the axis range, given the largest x of any point or mark.
     fn range(&self, furthest: f64) -> (f64, f64) {
         match self.names.len() {
             0 if furthest.max(self.end) > 0.0 => (0.0, furthest.max(self.end)),
@@ -130,14 +125,12 @@ impl XAxis {
 }
 
 impl Panel {
-    /// Returns where the x axis begins and ends.
     pub(crate) fn x_range(&self) -> (f64, f64) {
         let points = self.series.iter().flat_map(|series| &series.points).map(|point| point.x);
         let marks = self.marks.iter().map(|mark| mark.x);
         self.x.range(points.chain(marks).fold(0.0, f64::max))
     }
 
-    /// Returns the ticks of the x axis.
     pub(crate) fn x_ticks(&self) -> Vec<f64> {
         let (_, end) = self.x_range();
         match self.x.names.len() {
@@ -146,7 +139,7 @@ impl Panel {
         }
     }
 
-    /// Returns what stands at a place of the x axis.
+    /// Returns the label at a position on the x axis.
     pub(crate) fn x_text(&self, x: f64) -> String {
         if self.x.names.is_empty() {
             return number(x);
@@ -156,13 +149,14 @@ impl Panel {
         found.map_or(String::new(), |(name, _)| name.clone())
     }
 
-    /// Returns the ticks of the y axis: from zero to the first one that nothing exceeds, or to where the axis is cut.
+    /// Returns the y ticks, from zero to the first one at or above the largest value or the clip
+    /// limit.
     pub(crate) fn y_ticks(&self) -> Vec<f64> {
         let most = self.most();
         ticks(self.y_cut.map_or(most, |cut| most.min(cut)))
     }
 
-    /// Says whether there is something that the y axis is too short for.
+    /// Returns whether any value is clipped.
     pub(crate) fn is_cut(&self) -> bool {
         self.y_cut.is_some_and(|cut| self.most() > cut)
     }
@@ -175,7 +169,7 @@ impl Panel {
 }
 
 impl Figure {
-    /// Returns the series that the legend tells apart, each name once.
+    /// Returns the first series with each name.
     pub(crate) fn legend(&self) -> Vec<&Series> {
         let mut told: Vec<&Series> = Vec::new();
         for series in self.panels.iter().flat_map(|panel| &panel.series) {
@@ -186,7 +180,7 @@ impl Figure {
         told
     }
 
-    /// Returns everything that is drawn as rows of comma-separated values.
+    /// Exports all points and labelled marks as CSV.
     pub(crate) fn csv(&self) -> String {
         let mut rows = vec!["panel,series,x,y,least,most".to_owned()];
         for panel in &self.panels {
@@ -208,7 +202,7 @@ impl Figure {
     }
 }
 
-/// Returns a field of comma-separated values (RFC 4180).
+/// Quotes a CSV field as RFC 4180 requires.
 fn quoted(field: &str) -> String {
     if field.contains([',', '"', '\n']) {
         format!("\"{}\"", field.replace('"', "\"\""))
@@ -217,7 +211,7 @@ fn quoted(field: &str) -> String {
     }
 }
 
-/// Returns ticks at round distances: from zero to the first one that `most` does not exceed.
+/// Returns round-numbered ticks from zero to the first one at or above `most`.
 fn ticks(most: f64) -> Vec<f64> {
     if !most.is_finite() || most <= 0.0 {
         return vec![0.0, 1.0];
@@ -226,12 +220,12 @@ fn ticks(most: f64) -> Vec<f64> {
     let steps = [1.0, 2.0, 5.0, 10.0].map(|step| step * scale);
     let fits = |step: &&f64| (most / **step).ceil() < TICKS_MAX as f64;
     let step = steps.iter().find(fits).copied().unwrap_or(10.0 * scale);
-    // A quotient a rounding error above a whole number is that number.
+    // The epsilon keeps a rounding error from adding a tick.
     let last = (most / step - 1e-9).ceil();
     (0u32..).map(f64::from).take_while(|tick| *tick <= last).map(|tick| tick * step).collect()
 }
 
-/// Returns a number as people read it: thousands apart, and no more digits than it needs.
+/// Formats a number with thousands separators and up to three decimals, without trailing zeros.
 pub(crate) fn number(value: f64) -> String {
     let text = format!("{value:.3}");
     let (whole, rest) = text.split_once('.').unwrap_or((&text, ""));
@@ -250,7 +244,7 @@ pub(crate) fn number(value: f64) -> String {
     }
 }
 
-/// Returns the row that each of these stretches stands in, so that none touches another: each in the first that has room.
+/// Assigns each horizontal span to the first row in which it does not touch an earlier one.
 pub(crate) fn rows_apart(stretches: &[(i32, i32)]) -> Vec<usize> {
     let mut ends: Vec<i32> = Vec::new();
     let mut rows = Vec::new();

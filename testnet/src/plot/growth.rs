@@ -1,6 +1,6 @@
-//! Growth: what each peer has to do and to hold as peers are added, under the same clients.
+//! Plots load and stored data per peer as the cluster grows under a constant workload.
 //!
-//! Never: begins to measure before what the newcomer should hold is there, and what others should not hold is gone.
+//! Each cluster size is measured only after rebalancing has finished.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::time::{Duration, Instant};
@@ -16,9 +16,9 @@ use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 use crate::process;
 
-/// Peers at first, and in the end.
+/// Initial and final cluster size.
 const PEERS: (usize, usize) = (3, 7);
-/// Objects of one block each: so many, of so many bytes.
+/// Number and size of the single-block objects.
 const OBJECTS: (u32, u64) = (600, 64 << 10);
 const HABITS: Habits = Habits {
     clients: 40,
@@ -27,35 +27,31 @@ const HABITS: Habits = Habits {
     write_each: 0,
     write_bytes: 0,
 };
-/// How long the load is measured at each number of peers.
+/// Duration of the measurement at each cluster size.
 const MEASURED: Duration = Duration::from_secs(4);
-/// After how long differences are repaired, and what others hold dropped; what every peer offers, so that all have the same share.
+/// A short delay before repair and surplus deletion, and equal capacities so that shares are equal.
 const FLAGS: [&str; 4] = ["--away", "2s", "--capacity", "200GB"];
-/// How long moving may take.
+/// Time limit for rebalancing.
 const PATIENCE: Duration = Duration::from_secs(180);
 
-/// What was measured at one number of peers; of each peer, in order.
+/// The results for one cluster size. Each vector has one value per peer.
 struct Stage {
     peers: usize,
     requests_per_s: Vec<f64>,
-    /// Processor time per time.
+    /// Cores in use.
     processors: Vec<f64>,
     blocks: Vec<f64>,
-    /// Blocks that were copied as the last one joined.
+    /// Blocks copied by the latest join.
     moved: Option<f64>,
 }
 
-/// Adds peers one by one.
-///
-/// # Errors
-/// A daemon failed, or moving did not end.
 pub(super) async fn measure(scratch: &Scratch) -> anyhow::Result<Figure> {
     let flags = FLAGS.map(str::to_owned).to_vec();
     let options =
         UpOptions { nodes: vec![PEERS.0], replicas: REPLICAS, flags, ..UpOptions::default() };
     let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let measured = run(&mut net, &options.flags).await;
-    // Daemons do not outlive the picture, whatever happened.
+    // Stop the daemons even if the measurement failed.
     net.down()?;
     Ok(figure(&measured.context("growth")?))
 }
@@ -87,12 +83,12 @@ async fn run(net: &mut Testnet, flags: &[String]) -> anyhow::Result<Vec<Stage>> 
     Ok(stages)
 }
 
-/// Returns the bytes of all copies that were ever made.
+/// Returns the block bytes that the peers have ever stored.
 async fn made(http: &Http, net: &Testnet) -> anyhow::Result<u64> {
     stock::sum(http, &stock::urls(net), "shoal_store_block_bytes_total").await
 }
 
-/// Measures the load of those who are there.
+/// Measures the load on each current peer.
 async fn stage(
     http: &Http,
     net: &Testnet,

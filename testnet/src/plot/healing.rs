@@ -1,6 +1,7 @@
-//! Healing: what lacks and what is copied while a peer joins, and while one is lost for good.
+//! Plots missing replicas and the copy rate during a join and after a permanent peer loss.
 //!
-//! Copies are counted at those who hold them, beside what peers say of what lacks. Never: has clients; what is copied is for healing.
+//! The chart shows both the counted replicas and the peers' own reports. No clients run, so all
+//! copying is due to repair and rebalancing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,38 +19,33 @@ use crate::harness::{Testnet, UpOptions};
 use crate::http::{Http, metric_in};
 
 const PEERS: usize = 5;
-/// Objects of one block each: so many, of so many bytes.
+/// Number and size of the single-block objects.
 const OBJECTS: (u32, u64) = (2_400, 256 << 10);
-/// How long a peer is away before others take its place; after how long differences are repaired, and what others hold dropped.
+/// The offline timeout, which is also the delay before repair and surplus deletion.
 const AWAY_S: u64 = 2;
-/// What every peer offers, so that all have the same share.
+/// The same for every peer, so that all get equal shares.
 const CAPACITY: &str = "200GB";
-/// Who is lost.
 const LOST: &str = "a4";
-/// How often peers are asked.
+/// Sampling interval.
 const EVERY: Duration = Duration::from_millis(250);
-/// How long it goes on where nothing happens.
+/// Idle time before, between and after the events.
 const REST: Duration = Duration::from_secs(3);
-/// How long moving may take.
+/// Time limit for rebalancing and for repair.
 const PATIENCE: Duration = Duration::from_secs(180);
 
-/// Bytes of blocks made durable, of each peer.
+/// Counts the block bytes that a peer has made durable.
 const MADE: &str = "shoal_store_block_bytes_total";
-/// Blocks that peers say lack copies, and copies that there are in all.
+/// Gauge names: blocks reported as under-replicated, and the total number of replicas.
 const SAID: &str = "said";
 const HELD: &str = "held";
 
-/// Who is asked; of those that have answered, an answer is waited for.
+/// The peers to sample, and those among them that have responded at least once.
 #[derive(Debug)]
 struct Asked {
     http: Http,
     urls: Mutex<(Vec<String>, BTreeSet<String>)>,
 }
 
-/// Lets a peer join, and then loses another.
-///
-/// # Errors
-/// A daemon failed, or healing did not end.
 pub(super) async fn measure(scratch: &Scratch) -> anyhow::Result<Figure> {
     let away = format!("{AWAY_S}s");
     let flags = ["--away", &away, "--capacity", CAPACITY].map(str::to_owned).to_vec();
@@ -57,7 +53,7 @@ pub(super) async fn measure(scratch: &Scratch) -> anyhow::Result<Figure> {
         UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
     let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let measured = run(&mut net, &options.flags).await;
-    // Daemons do not outlive the picture, whatever happened.
+    // Stop the daemons even if the measurement failed.
     net.down()?;
     let (looks, marks) = measured.context("healing")?;
     Ok(figure(&looks, &marks))
@@ -102,18 +98,19 @@ async fn run(net: &mut Testnet, flags: &[String]) -> anyhow::Result<(Looks, Vec<
     Ok((sampler.end().await?, marks))
 }
 
-/// Returns the address of a node that there is.
+/// Returns a node's URL, or an empty string if it does not exist.
 fn net_url(net: &Testnet, name: &str) -> String {
     net.state().node(name).map_or(String::new(), |node| node.http.clone())
 }
 
 impl Asked {
     fn change(&self, change: impl FnOnce(&mut Vec<String>)) {
-        // A panic elsewhere leaves a list as it is.
+        // The data stays valid even if another thread panicked.
         change(&mut self.urls.lock().unwrap_or_else(PoisonError::into_inner).0);
     }
 
-    /// Asks every peer how it stands; `None` when one does not answer that did before, as a sum without it would be wrong.
+    /// Samples every peer. Returns `None` if one that responded before does not, because the sums
+    /// would be wrong.
     async fn look(&self) -> Option<Seen> {
         let (urls, known) = self.urls.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let (mut counters, mut held, mut said) = (BTreeMap::new(), 0, RepairStatus::default());
@@ -155,7 +152,7 @@ fn figure(looks: &Looks, marks: &[Mark]) -> Figure {
     };
     let rates = looks.rates(|_| true);
     let rates = rates.into_iter().map(|point| Point { y: point.y / 1e6, ..point }).collect();
-    // Rates end midway between the last two looks.
+    // Set the end explicitly, because the rates stop midway between the last two samples.
     let x = XAxis { end: looks.end_s(), ..XAxis::numbers("time (s)") };
     let panels = vec![
         Panel {

@@ -1,7 +1,7 @@
-//! Clients that ask peers, and another one where a peer does not answer; answers are counted by the peer that gave them.
+//! A client workload with failover that counts completed requests per peer.
 //!
-//! Daemons do not count what they answer, so it is counted here: whole answers with every byte compared, nothing else.
-//! Never: gives up while a peer is slow, or measures how long an answer took.
+//! A request counts only after a complete response with verified content. Clients wait for slow
+//! peers and do not measure latency.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,22 +16,20 @@ use crate::chaos::wait::pause;
 use crate::content::Content;
 use crate::http::{Http, HttpError};
 
-/// Who asks how often for what.
+/// The parameters of a workload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Habits {
     pub(super) clients: u64,
-    /// Whether a client begins with the same peer each time, those of all clients in turn, or with the next one.
+    /// If set, each client always tries its own peer first. Otherwise it rotates through the peers.
     pub(super) stays: bool,
-    /// Between an answer and the next request of the same client, on average: from half of it to half as much again, as clients
-    /// that think equally long walk from peer to peer in step.
+    /// Mean think time. It varies by ±50%, or the clients would move from peer to peer in lockstep.
     pub(super) think: Duration,
-    /// One of so many requests stores a new object under a name of its own; none where this is zero.
+    /// One in this many requests writes a new object. Zero disables writes.
     pub(super) write_each: u32,
-    /// Bytes of such an object.
     pub(super) write_bytes: u64,
 }
 
-/// A peer as clients see it.
+/// A peer and its count of completed requests.
 #[derive(Debug)]
 pub(super) struct Endpoint {
     pub(super) name: String,
@@ -40,7 +38,6 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Returns how many requests it answered.
     pub(super) fn answered(&self) -> u64 {
         self.answered.load(Ordering::Relaxed)
     }
@@ -59,24 +56,24 @@ struct Shared {
     is_over: AtomicBool,
 }
 
-/// Clients at work; dropped, they stop.
+/// The running clients. Dropping this stops them.
 #[derive(Debug)]
 pub(super) struct Load {
     shared: Arc<Shared>,
     tasks: JoinSet<()>,
 }
 
-/// What became of the requests that were not answered at once.
+/// Counts of the requests that did not succeed on their first peer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ended {
-    /// How often a client went to another peer.
+    /// Failovers to another peer.
     pub(super) passed_on: u64,
-    /// Requests that no peer answered.
+    /// Requests that failed on every peer.
     pub(super) unanswered: u64,
 }
 
 impl Load {
-    /// Starts clients of these peers, given by name and address, that read these objects.
+    /// Starts clients that read the objects in `kept`. `peers` yields names and URLs.
     pub(super) fn start(
         http: &Http,
         peers: impl IntoIterator<Item = (String, String)>,
@@ -104,21 +101,18 @@ impl Load {
         load
     }
 
-    /// Has clients ask this peer too.
+    /// Adds a peer to those that clients use.
     pub(super) fn include(&self, name: String, url: String) {
         let endpoint = Endpoint { name, url, answered: AtomicU64::new(0) };
         self.shared.lock().push(Arc::new(endpoint));
     }
 
-    /// Returns the peers that clients ask.
     pub(super) fn endpoints(&self) -> Vec<Arc<Endpoint>> {
         self.shared.lock().clone()
     }
 
-    /// Returns what became of their requests, once the last one has ended.
-    ///
-    /// # Errors
-    /// A client panicked, or got wrong bytes.
+    /// Stops the clients after their current requests. Fails if any panicked or received wrong
+    /// bytes.
     pub(super) async fn end(mut self) -> anyhow::Result<Ended> {
         self.shared.is_over.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
@@ -135,24 +129,24 @@ impl Load {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Endpoint>>> {
-        // A panic elsewhere leaves a list as it is.
+        // The data stays valid even if another thread panicked.
         self.endpoints.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn go_on(self: Arc<Self>, number: u64) {
         let mut prng = Prng::new(number);
-        // Each begins with another peer.
+        // Spread the clients over the peers.
         let mut turn = usize::try_from(number).unwrap_or(0);
         while !self.is_over.load(Ordering::Relaxed) {
             self.request(turn, &mut prng).await;
             turn = turn.wrapping_add(usize::from(!self.habits.stays));
-            // In thousandths.
+            // Between 500 and 1,500 thousandths of the mean.
             let share = u32::try_from(500 + prng.below(1_001)).unwrap_or(1_000);
             pause(self.habits.think * share / 1_000).await;
         }
     }
 
-    /// Asks the peer that it begins with, and then any of the others until one answers.
+    /// Tries the peer at `turn`, then the others in random order until one succeeds.
     async fn request(&self, turn: usize, prng: &mut Prng) {
         let new = (self.habits.write_each > 0 && prng.chance(1, self.habits.write_each.into()))
             .then(|| self.written.fetch_add(1, Ordering::Relaxed));
@@ -185,7 +179,6 @@ impl Shared {
         self.unanswered.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Stores one more object under a name of its own.
     async fn write(&self, url: &str, number: u64) -> Result<(), HttpError> {
         let seed = u32::try_from(number).unwrap_or(u32::MAX);
         let content = Content { seed, size: self.habits.write_bytes };

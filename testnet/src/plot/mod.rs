@@ -1,7 +1,7 @@
-//! Pictures of how real daemons fare, from runs that are measured for them: as SVG, as PNG, and as the figures behind both.
+//! Runs measurements and saves them as charts in SVG, PNG and CSV form.
 //!
-//! Each brings up a network of its own and takes it down again; that of stealing needs none, only the simulation.
-//! Never: smooths what was measured, begins a y axis elsewhere than at zero, or judges.
+//! Each chart starts its own network, except the work-stealing one, which uses the simulator. Data
+//! is never smoothed, and y axes start at zero.
 
 mod command;
 mod draw;

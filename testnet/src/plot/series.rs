@@ -1,6 +1,6 @@
-//! Counters and gauges looked at again and again, and what follows from them over time.
+//! Samples counters and gauges at a fixed interval, and turns them into time series.
 //!
-//! Owns what was seen until it is asked for. Never: fills a gap; where nobody answered there is no point.
+//! A failed sample produces no point. Gaps are not interpolated.
 #![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 use std::collections::BTreeMap;
@@ -14,20 +14,19 @@ use tokio::time::MissedTickBehavior;
 
 use super::figure::Point;
 
-/// What one look found.
+/// One sample.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Seen {
-    /// What only grows while a peer runs, each under a name of its own.
+    /// Values that only increase while a peer runs.
     pub(super) counters: BTreeMap<String, u64>,
-    /// What stands at the moment.
     pub(super) gauges: BTreeMap<&'static str, f64>,
 }
 
-/// Everything that was seen, in order, with the seconds since the first look was due.
+/// All samples in order, each with its time in seconds since sampling started.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Looks(Vec<(f64, Seen)>);
 
-/// Looks at fixed intervals; dropped, it stops.
+/// A background sampling task. Dropping it stops the task.
 #[derive(Debug)]
 pub(super) struct Sampler {
     begun: Instant,
@@ -36,7 +35,7 @@ pub(super) struct Sampler {
 }
 
 impl Sampler {
-    /// Starts looking; a look that finds nothing is left out.
+    /// Calls `look` at each interval, and skips the samples for which it returns `None`.
     pub(super) fn start<F>(every: Duration, look: impl Fn() -> F + Send + 'static) -> Self
     where
         F: Future<Output = Option<Seen>> + Send,
@@ -51,7 +50,7 @@ impl Sampler {
                 ticks.tick().await;
                 let before = begun.elapsed();
                 if let Some(seen) = look().await {
-                    // Who was asked answered somewhere between.
+                    // The values were read at some point during the call, so use its midpoint.
                     let at_s = f64::midpoint(before.as_secs_f64(), begun.elapsed().as_secs_f64());
                     looks.0.push((at_s, seen));
                 }
@@ -61,15 +60,12 @@ impl Sampler {
         Self { begun, is_over, task }
     }
 
-    /// Returns the seconds since the first look was due.
+    /// Returns the seconds since sampling started.
     pub(super) fn now_s(&self) -> f64 {
         self.begun.elapsed().as_secs_f64()
     }
 
-    /// Returns what was seen, after one last look.
-    ///
-    /// # Errors
-    /// The sampler panicked.
+    /// Takes one last sample and returns all of them.
     pub(super) async fn end(mut self) -> anyhow::Result<Looks> {
         self.is_over.store(true, Ordering::Relaxed);
         (&mut self.task).await.context("the sampler panicked")
@@ -83,11 +79,11 @@ impl Drop for Sampler {
 }
 
 impl Looks {
-    /// Returns how much those counters grew per second that `counts` says so of, together, between each two looks; each
-    /// point stands midway between them.
+    /// Returns the combined rate per second of the counters that `counts` selects. Each point lies
+    /// midway between two samples.
     ///
-    /// One that is smaller than before began anew, and one that was not there before began at zero; but the first look only says where
-    /// counters stand.
+    /// The first sample is only a baseline. After it, a counter that decreases or first appears is
+    /// taken to have started from zero.
     pub(super) fn rates(&self, counts: impl Fn(&str) -> bool) -> Vec<Point> {
         let Some(((first_s, first), later)) = self.0.split_first() else { return Vec::new() };
         let mut last_s = *first_s;
@@ -106,12 +102,12 @@ impl Looks {
         points
     }
 
-    /// Returns when the last look was.
+    /// Returns the time of the last sample.
     pub(super) fn end_s(&self) -> f64 {
         self.0.last().map_or(0.0, |(at_s, _)| *at_s)
     }
 
-    /// Returns how a gauge stood at each look that found it.
+    /// Returns a gauge's value in each sample that contains it.
     pub(super) fn gauge(&self, name: &str) -> Vec<Point> {
         let found = self.0.iter().filter_map(|(at_s, seen)| Some((*at_s, *seen.gauges.get(name)?)));
         found.map(|(at_s, value)| Point::new(at_s, value)).collect()

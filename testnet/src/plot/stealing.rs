@@ -1,22 +1,18 @@
-//! Stealing: the table of `testnet sim --scenario steal` as bars, from a run of the same simulation.
+//! Runs the simulation behind `testnet sim --scenario steal` and plots its results as bars.
 //!
-//! Only the shorter delay, which the targets are for. Never: judges; the scenario does.
+//! Only the shorter message delay is shown, because the targets apply to it.
 
 use anyhow::Context;
 
 use super::figure::{Colour, Figure, Panel, Point, Series, Shape, XAxis};
 use crate::sim::steal::{self, DELAYS, JOBS_PER_PEER, PEERS, Row, SEEDS, Start, Way};
 
-/// Most peers that all ways are run with, and the ways of more: at a thousand the worst alone take minutes.
+/// Larger clusters run only `WAYS_OF_MORE`. With 1,000 peers, the worst strategies take minutes.
 const ALL_WAYS_PEERS_MAX: usize = 100;
 const WAYS_OF_MORE: [Way; 1] = [Way::Chosen];
-/// Where the axis ends; longer makespans are told in figures.
+/// Upper limit of the y axis. Longer makespans are clipped and labelled.
 const MAKESPAN_SHOWN: f64 = 3.0;
 
-/// Runs the simulation.
-///
-/// # Errors
-/// It panicked.
 #[expect(clippy::disallowed_methods, reason = "a simulation keeps a processor busy for seconds")]
 pub(super) async fn measure() -> anyhow::Result<Figure> {
     let runs = Start::ALL.map(|start| {
