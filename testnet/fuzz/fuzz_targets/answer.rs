@@ -1,4 +1,4 @@
-//! `metadata::decode_answer`: what is accepted survives being encoded and decoded again.
+//! `metadata::decode_answer`: accepted input survives a round trip.
 #![no_main]
 
 use protocol::metadata::{decode_answer, encode_answer};

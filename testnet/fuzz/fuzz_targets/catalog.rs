@@ -1,4 +1,4 @@
-//! What peers of other clusters ask and answer: what is accepted survives being encoded and decoded again.
+//! Catalog requests and responses from other clusters: accepted input survives a round trip.
 #![no_main]
 
 use protocol::catalog::{Answer, Head, Question};

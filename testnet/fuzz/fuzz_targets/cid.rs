@@ -1,4 +1,4 @@
-//! CIDs in both forms: what is accepted survives being written and read again.
+//! CIDs in text and binary form: accepted input survives a round trip.
 #![no_main]
 
 use protocol::Cid;

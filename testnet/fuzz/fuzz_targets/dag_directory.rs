@@ -1,4 +1,4 @@
-//! `dag::directory::parse_node`: no input panics, and no name that escapes its folder is let through.
+//! `dag::directory::parse_node`: never panics, and rejects names that would escape their directory.
 #![no_main]
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! `dag::pb::Node::decode`: what is accepted encodes to a node that decodes to the same.
+//! `dag::pb::Node::decode`: accepted input survives a round trip.
 #![no_main]
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! `dag::Reader::supply`: a hostile root makes a reader neither panic nor hand out a byte.
+//! `dag::Reader::supply`: a malformed root causes no panic and yields no data.
 #![no_main]
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! `FrameHeader::decode`: what is accepted encodes to the same bytes.
+//! `FrameHeader::decode`: an accepted header re-encodes to the same bytes.
 #![no_main]
 
 use protocol::wire::FrameHeader;

@@ -1,5 +1,5 @@
-//! Texts of HTTP headers that are read by the project itself: `api::Asked::of`, a range, lies within what it is a range
-//! of; an entity tag that is accepted survives being written and read again.
+//! HTTP headers: a range from `api::Asked::of` lies within the content, and an accepted entity tag
+//! survives a round trip.
 #![no_main]
 
 use protocol::api::{Asked, parse_digests};

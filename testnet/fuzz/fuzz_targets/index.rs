@@ -1,4 +1,5 @@
-//! The keys and values of a peer's own index, and the place of its scrub: what is accepted encodes to the same bytes.
+//! Block index keys and values, and the scrub position: accepted input re-encodes to the same
+//! bytes.
 #![no_main]
 
 use protocol::Instant;
@@ -23,7 +24,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         Segment::decode(input).map(Segment::encode),
     ];
     assert!(values.iter().flatten().all(|value| value == input));
-    // What is none is the beginning of a pass.
+    // An invalid position restarts the pass.
     let scrub = Scrub::resume(Instant::ZERO, ScrubSettings::default(), input).encode();
     let again = Scrub::resume(Instant::ZERO, ScrubSettings::default(), &scrub).encode();
     assert_eq!(scrub, again);

@@ -1,4 +1,4 @@
-//! `log_end::log_end`: what stands before damage is a log of its own that is whole.
+//! `log_end::log_end`: the part before any corruption is itself a valid log.
 #![no_main]
 
 use protocol::log_end::{LogEnd, WalPosition, log_end, log_end_after_sync, valid_length};

@@ -1,6 +1,6 @@
-//! `Message::decode`: what is accepted encodes, fits a frame, and decodes to the same message.
+//! `Message::decode`: an accepted message fits in a frame and survives a round trip.
 //!
-//! The first byte is the length of the body, the rest is the head.
+//! The first input byte is the length of the body, and the rest is the head.
 #![no_main]
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Names that people choose, as they come in URLs and settings: what is accepted is its own text, and has no NUL.
+//! User-chosen names in URLs and settings: an accepted name is unchanged and contains no NUL.
 #![no_main]
 
 use protocol::metadata::{BucketName, DisplayName, Label, LockName, ObjectKey, S3AccessKey, UserName};

@@ -1,4 +1,4 @@
-//! Ids as text: what is accepted survives being written and read again.
+//! IDs in text form: accepted input survives a round trip.
 #![no_main]
 
 use protocol::{ClusterId, OwnerId, PeerId};

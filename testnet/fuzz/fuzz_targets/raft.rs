@@ -1,5 +1,4 @@
-//! `raft::decode` of letters, their answers and what lies on the disk: what is accepted survives being encoded and
-//! decoded again.
+//! `raft::decode` for requests, responses and stored records: accepted input survives a round trip.
 #![no_main]
 
 use std::fmt::Debug;
@@ -12,14 +11,14 @@ use serde::de::DeserializeOwned;
 
 fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(input: &[u8]) {
     if let Ok(value) = decode::<T>("value", input) {
-        // A number may be written longer than it has to be, but never the other way round.
+        // The input may use overlong varints, so re-encoding can only shorten it.
         let bytes = encode("value", &value).expect("it was within the bound");
         assert_eq!(decode::<T>("value", &bytes), Ok(value));
     }
 }
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    // As it comes from the network; what passes has a checksum, which chance does not find.
+    // The network form has a checksum, which random input will not match.
     drop(open::<Letter>("letter", input));
     check::<Letter>(input);
     check::<Answer>(input);

@@ -1,4 +1,4 @@
-//! `record::RecordHeader::decode`: what is accepted encodes to the same bytes.
+//! `record::RecordHeader::decode`: an accepted header re-encodes to the same bytes.
 #![no_main]
 
 use protocol::record::RecordHeader;

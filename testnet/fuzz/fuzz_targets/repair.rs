@@ -1,4 +1,4 @@
-//! `repair::{Question, Answer, RepairStatus}::decode`: what is accepted survives being encoded and decoded again.
+//! `repair::{Question, Answer, RepairStatus}::decode`: accepted input survives a round trip.
 #![no_main]
 
 use protocol::repair::{Answer, Question, RepairStatus};

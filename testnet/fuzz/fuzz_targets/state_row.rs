@@ -1,5 +1,5 @@
-//! Values of the agreed state, which snapshots bring from other peers: what is accepted survives being encoded and
-//! decoded again.
+//! Replicated state rows, which arrive in snapshots from other peers: accepted input survives a
+//! round trip.
 #![no_main]
 
 use std::fmt::Debug;
@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 
 fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(input: &[u8]) {
     if let Ok(value) = decode::<T>("a value", input, usize::MAX) {
-        // A number may be written longer than it has to be, but never the other way round.
+        // The input may use overlong varints, so re-encoding can only shorten it.
         let bytes = encode("a value", &value, usize::MAX).expect("it was within the bound");
         assert_eq!(decode::<T>("a value", &bytes, usize::MAX), Ok(value));
     }

@@ -1,4 +1,4 @@
-//! Summaries of other clusters' catalogs, and what they say of a query.
+//! Decodes a summary of another cluster's catalog, and matches a query against it.
 #![no_main]
 
 use protocol::search::{Query, Statistics, Summary, Wish};

@@ -1,4 +1,4 @@
-//! `invite::Ticket::from_text`: what is accepted survives being written and read again.
+//! `invite::Ticket::from_text`: accepted input survives a round trip.
 #![no_main]
 
 use protocol::invite::Ticket;

@@ -1,4 +1,5 @@
-//! `invite::decode_answer`: a welcome or a refusal survives being encoded and decoded again.
+//! `invite::decode_answer`: a join response, whether acceptance or rejection, survives a round
+//! trip.
 #![no_main]
 
 use protocol::invite::{WELCOME_PEERS_MAX, decode_answer, encode_answer};
@@ -7,7 +8,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let mut answer = decode_answer(input);
     let again = decode_answer(&encode_answer(&answer));
     if let Ok(welcome) = &mut answer {
-        // No more are ever sent.
+        // A real response never contains more.
         welcome.peers.truncate(WELCOME_PEERS_MAX);
     }
     assert_eq!(again, answer);

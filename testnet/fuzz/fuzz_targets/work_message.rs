@@ -1,4 +1,4 @@
-//! `work::Message::decode`: what is accepted survives being encoded and decoded again.
+//! `work::Message::decode`: accepted input survives a round trip.
 #![no_main]
 
 use protocol::work::Message;

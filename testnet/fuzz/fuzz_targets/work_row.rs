@@ -1,4 +1,4 @@
-//! `work::Row::decode`: what is accepted survives being encoded and decoded again.
+//! `work::Row::decode`: accepted input survives a round trip.
 #![no_main]
 
 use protocol::work::Row;
