@@ -18,7 +18,7 @@ fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(input: &[u8]) {
 }
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    // The network form has a checksum, which random input will not match.
+    // Random input rarely passes the checksum of the network form, so also decode without it.
     drop(open::<Letter>("letter", input));
     check::<Letter>(input);
     check::<Answer>(input);

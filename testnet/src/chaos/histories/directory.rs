@@ -16,6 +16,7 @@ pub(super) type Contents = [Option<Value>; KEYS];
 /// An operation and its result. A write's result is `None` if the outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
+    /// Reads one key.
     Read { key: usize, found: Option<Value> },
     /// Reads all keys atomically.
     List { found: Contents },
@@ -23,6 +24,7 @@ pub(super) enum Operation {
     Create { key: usize, value: Value, is_done: Option<bool> },
     /// Writes only if the object has the expected value.
     Replace { key: usize, expected: Value, value: Value, is_done: Option<bool> },
+    /// Deletes a key and reports whether it existed.
     Delete { key: usize, existed: Option<bool> },
 }
 
