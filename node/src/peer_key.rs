@@ -16,7 +16,7 @@ use crate::meta::{Freshness, Meta};
 use crate::net::identity::SecretKey;
 
 const REMEDY: &str = "restore the file from a copy, or see \"The key file is damaged\" in \
-                      docs/recovery.md to give this peer a new key";
+                      docs/operating/recovery.md to give this peer a new key";
 
 /// Reads the key in a data directory. Returns `None` if the directory has never had one.
 ///

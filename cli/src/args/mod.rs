@@ -1,4 +1,4 @@
-//! Command-line definitions. Their doc comments are the `--help` text and the source of `docs/cli.md`.
+//! Command-line definitions. Their doc comments are the `--help` text and the source of `docs/using/cli.md`.
 
 mod access;
 mod admin;

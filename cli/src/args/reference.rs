@@ -1,4 +1,4 @@
-//! Generates the reference part of `docs/cli.md` from the clap definitions.
+//! Generates the reference part of `docs/using/cli.md` from the clap definitions.
 
 use std::{env, fs};
 
@@ -6,7 +6,7 @@ use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/using/cli.md");
 const MARKER: &str = "<!-- The rest is generated from cli/src/args. Run the tests with SHOAL_UPDATE_DOCS=1 to update it. -->\n";
 
 fn reference() -> String {
@@ -83,6 +83,9 @@ fn the_reference_page_is_current() {
     if env::var_os("SHOAL_UPDATE_DOCS").is_some_and(|value| value == "1") {
         fs::write(PAGE, format!("{introduction}{MARKER}{}", reference())).unwrap();
     } else {
-        assert!(generated == reference(), "docs/cli.md is stale; rerun with SHOAL_UPDATE_DOCS=1");
+        assert!(
+            generated == reference(),
+            "docs/using/cli.md is stale; rerun with SHOAL_UPDATE_DOCS=1"
+        );
     }
 }

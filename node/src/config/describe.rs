@@ -48,7 +48,7 @@ impl Config {
     }
 }
 
-/// Returns the contents of `docs/configuration.md`.
+/// Returns the contents of `docs/operating/configuration.md`.
 #[must_use]
 pub fn reference() -> String {
     let rows = SETTINGS.iter().map(|setting| {

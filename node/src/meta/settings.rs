@@ -135,7 +135,7 @@ impl MetaSettings {
         }
     }
 
-    /// Returns the openraft configuration. `docs/design-decisions.md` explains the choices.
+    /// Returns the openraft configuration. `docs/internals/design-decisions.md` explains the choices.
     pub(super) fn config(&self) -> Result<Arc<Config>, Fault> {
         let config = Config {
             cluster_name: self.cluster.to_string(),

@@ -6,7 +6,7 @@
 //!
 //! Acknowledged writes are durable. After a crash the index may lag behind a segment, so recovery
 //! replays the segment's tail. A failed sync is never retried. Callers must verify a block against
-//! its CID before they put it. `docs/protocol.md` specifies the formats.
+//! its CID before they put it. `docs/internals/protocol.md` specifies the formats.
 
 mod batch;
 mod changes;

@@ -2,7 +2,7 @@
 //!
 //! `golden.txt` has a line for each, and lines are only added. A changed line is a changed format,
 //! under which peers of two builds would diverge. That needs a new format version and an entry in
-//! `docs/design-decisions.md`. On a mismatch, the test prints the actual lines.
+//! `docs/internals/design-decisions.md`. On a mismatch, the test prints the actual lines.
 
 use std::collections::BTreeMap;
 

@@ -6,7 +6,7 @@
 //! same state. Time and randomness arrive in the log entry. A command makes a bounded number of
 //! reads and writes whatever the size of the state, and queries are paginated.
 //!
-//! The "Metadata" section of `docs/protocol.md` describes the tables and commands, and why they are
+//! The "Metadata" section of `docs/internals/protocol.md` describes the tables and commands, and why they are
 //! safe.
 
 mod access;

@@ -6,7 +6,7 @@
 //!
 //! Every peer computes the same table from the same topology, so placement needs no messages. It
 //! ignores liveness, and avoids floating point because ties could break differently between
-//! machines. See `docs/design-decisions.md` and `docs/benchmarks.md`.
+//! machines. See `docs/internals/design-decisions.md` and `docs/internals/benchmarks.md`.
 //!
 //! Sources: Thaler and Ravishankar, "Using name-based mappings to increase hit rates", 1998;
 //! Mirrokni, Thorup and Zadimoghaddam, "Consistent hashing with bounded loads", 2016.

@@ -25,7 +25,7 @@ impl Placement {
     /// If the topology has no weights, they are tuned first. Tuning is deterministic, and depends
     /// only on ids, zones, capacities and the replica count.
     ///
-    /// CPU: 60 ms for 20 peers, 2 s for 1,000 and about 20 s for 10,000. See `docs/benchmarks.md`.
+    /// CPU: 60 ms for 20 peers, 2 s for 1,000 and about 20 s for 10,000. See `docs/internals/benchmarks.md`.
     #[must_use]
     pub fn new(topology: &Topology) -> Self {
         let mut rendezvous = Rendezvous::new(topology);

@@ -215,7 +215,7 @@ fn moves_lead_from_one_placement_to_the_other() {
 #[test]
 fn the_placement_of_a_known_topology_never_changes() {
     // Peers that disagree on a row would store and look for blocks in different places. Changing
-    // these digests needs an entry in `docs/design-decisions.md` and a migration path.
+    // these digests needs an entry in `docs/internals/design-decisions.md` and a migration path.
     let digest = |topology: &Topology| {
         let placement = Placement::new(topology);
         let mut bytes = Vec::new();

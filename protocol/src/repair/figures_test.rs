@@ -1,4 +1,4 @@
-//! Measures the traffic of inventory comparisons. To print the figures for `docs/benchmarks.md`,
+//! Measures the traffic of inventory comparisons. To print the figures for `docs/internals/benchmarks.md`,
 //! run `cargo test --release -p protocol --lib repair::figures -- --nocapture`.
 
 use super::Row;

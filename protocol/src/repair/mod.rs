@@ -13,7 +13,7 @@
 //!
 //! [`may_drop`] decides when a surplus partition can be deleted, and [`Scrub`] paces the
 //! verification of stored blocks. The metadata decides which block owners are dead. See
-//! `docs/design-decisions.md` for the rationale.
+//! `docs/internals/design-decisions.md` for the rationale.
 
 mod absence;
 mod agenda;

@@ -1,6 +1,6 @@
 //! The wire protocol between cluster members: frames, messages and traffic classes.
 //!
-//! `docs/protocol.md` is the specification. Decoders check limits before allocating and never
+//! `docs/internals/protocol.md` is the specification. Decoders check limits before allocating and never
 //! panic.
 
 mod batch;

@@ -1,4 +1,4 @@
-//! The Protobuf schema of messages, as `docs/protocol.md` specifies it.
+//! The Protobuf schema of messages, as `docs/internals/protocol.md` specifies it.
 //!
 //! These types are unvalidated and private to `wire`. Never reuse a field number. Unknown fields
 //! are skipped. Lists of messages are declared as lists of bytes, which is identical on the wire,

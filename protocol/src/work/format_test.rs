@@ -1,7 +1,7 @@
 //! Golden vectors and validation tests for queue rows and messages.
 //!
 //! `golden.txt` has one line for each kind of message and row. Only add lines: changing one changes
-//! the format, which needs a new version and an entry in `docs/design-decisions.md`.
+//! the format, which needs a new version and an entry in `docs/internals/design-decisions.md`.
 
 use super::testing::{Harness, id, lent};
 use super::{

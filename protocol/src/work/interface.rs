@@ -30,7 +30,7 @@ pub enum StealAmount {
 }
 
 /// Concurrency and work-stealing settings. The defaults were chosen by simulation; see
-/// `docs/design-decisions.md`.
+/// `docs/internals/design-decisions.md`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
     /// Concurrent foreground jobs, from 1 to [`WORK_SLOTS_MAX`](crate::limits::WORK_SLOTS_MAX).

@@ -1,7 +1,7 @@
 //! What placement does at every size: load, movement, zones and time, measured against the targets.
 //!
 //! Uses `protocol` alone: no runtime, no network. Deterministic but for the times.
-//! The results are in `docs/benchmarks.md`.
+//! The results are in `docs/internals/benchmarks.md`.
 
 use std::collections::BTreeSet;
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! Formats a comparison as Markdown for `docs/benchmarks.md`.
+//! Formats a comparison as Markdown for `docs/internals/benchmarks.md`.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
 //! `testnet bench compare`: Shoal, SeaweedFS, Garage and MinIO under the same S3 load.
 //!
 //! In each round, every system starts empty, runs all cells and is deleted before the next one starts, so that no
-//! system pays for another's background work. `docs/benchmarks.md` describes the method.
+//! system pays for another's background work. `docs/internals/benchmarks.md` describes the method.
 
 mod chart;
 mod client;

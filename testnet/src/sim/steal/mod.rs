@@ -3,7 +3,7 @@
 //!
 //! Uses `protocol` alone: the queues are the machines themselves, on a network of virtual time where every message takes the same
 //! time and every peer handles one after the other. A seed decides everything.
-//! The results are in `docs/benchmarks.md`.
+//! The results are in `docs/internals/benchmarks.md`.
 
 mod table;
 mod ways;
