@@ -169,6 +169,10 @@ impl<E: Env> Machine<E> {
                     Configured { at, configuration: convert::configuration(membership) };
             }
         }
+        // Before the write, so that neither a crash nor a reader gets ahead of the observer.
+        for entry in entries.iter().filter(|_| self.observer.wants()) {
+            self.observer.applied(entry.log_id.index, &convert::record(entry));
+        }
         let entries: Arc<[Entry]> = entries.into();
         let encoded = encode("progress", &progress).map_err(|error| error.to_string())?;
         let mut tries = 0;
@@ -189,9 +193,6 @@ impl<E: Env> Machine<E> {
                 Ok(step) => break step?,
             }
         };
-        for entry in entries.iter().filter(|_| self.observer.wants()) {
-            self.observer.applied(entry.log_id.index, &convert::record(entry));
-        }
         self.rows.changed(step.changes);
         let applied = progress.applied.map_or(0, |place| place.index + 1);
         *self.progress() = progress;

@@ -19,7 +19,9 @@ mod quota;
 mod release;
 pub(crate) mod replica;
 mod root;
-pub(crate) mod s3;
+// Public for the simulator.
+#[doc(hidden)]
+pub mod s3;
 mod upload;
 mod write;
 

@@ -19,20 +19,20 @@ const PART_READS_MAX: usize = 4;
 
 /// Content that is durable but not yet committed. Its session protects it while this value lives.
 #[derive(Debug)]
-pub(crate) struct Staged {
+pub struct Staged {
     upload: sessions::Upload,
-    pub(crate) root: Cid,
-    pub(crate) size: u64,
+    pub root: Cid,
+    pub size: u64,
 }
 
 impl Staged {
-    pub(crate) fn owner(&self) -> OwnerId {
+    pub fn owner(&self) -> OwnerId {
         self.upload.owner()
     }
 }
 
 /// Stores a byte stream. If the stream fails, its blocks are released.
-pub(crate) async fn stage<E: Env>(
+pub async fn stage<E: Env>(
     context: &ObjectContext<E>,
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
 ) -> Result<Staged, Fault> {
@@ -52,7 +52,7 @@ async fn stage_pieces<E: Env>(
 
 /// Builds one file from the leaves of `parts`, without reading or copying them. Also stores the
 /// parts' [`Manifest`] and returns its CID.
-pub(crate) async fn assemble<E: Env>(
+pub async fn assemble<E: Env>(
     context: &ObjectContext<E>,
     parts: &[Part],
 ) -> Result<(Staged, Cid), Fault> {
@@ -97,17 +97,14 @@ async fn leaves<E: Env>(
 }
 
 /// Reads the part list of an assembled object.
-pub(crate) async fn manifest<E: Env>(
-    context: &ObjectContext<E>,
-    cid: Cid,
-) -> Result<Manifest, Fault> {
+pub async fn manifest<E: Env>(context: &ObjectContext<E>, cid: Cid) -> Result<Manifest, Fault> {
     let bytes = block(context, Root::Named(cid)).await?;
     Manifest::decode(&bytes).map_err(|error| Fault::new(Kind::Corrupt, error.to_string()))
 }
 
 /// Proposes a command. If it is rejected, the blocks of `staged` are released. After an outer
 /// error the outcome is unknown, so they are left to garbage collection.
-pub(crate) async fn commit<E: Env>(
+pub async fn commit<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
     op: Op,

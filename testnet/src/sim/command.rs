@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use protocol::Kind;
+use protocol::fault_injection::Bug;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -11,7 +12,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use super::agreement;
 use super::oracle::Stats;
 use super::properties::{Property, Violation};
-use super::scenario::{Options, Outcome, Plant, catalogs, run};
+use super::scenario::{Options, Outcome, Plant, catalogs, run, storage};
 
 /// What is simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -22,6 +23,8 @@ pub enum ScenarioName {
     Meta,
     /// Publishing and unpublishing across clusters under crashes and partitions. Seeded.
     Catalogs,
+    /// S3, permissions, deadlines and disaster recovery under faults and clock jumps. Seeded.
+    Storage,
     /// Balance and stability of block placement on up to 10,000 peers. Takes no seed.
     Placement,
     /// Work-stealing strategies compared on up to 1,000 peers. Takes no seed.
@@ -59,6 +62,12 @@ pub enum Defect {
     LeaseCutShort,
     /// A peer that lost its Raft state restarts with its old ID (meta).
     ReusedId,
+    /// A peer collects garbage after a recovery without restoring its references (storage).
+    SkipReferenceRestore,
+    /// Reference restoration omits the part list of a multipart object (storage).
+    SkipManifest,
+    /// A jump of the leader's wall clock counts as elapsed time (storage).
+    TrustWallClock,
 }
 
 impl Defect {
@@ -76,7 +85,10 @@ impl Defect {
             | Self::LeaderRestoreOn
             | Self::StaleRead
             | Self::LeaseCutShort
-            | Self::ReusedId => None,
+            | Self::ReusedId
+            | Self::SkipReferenceRestore
+            | Self::SkipManifest
+            | Self::TrustWallClock => None,
         }
     }
 
@@ -94,7 +106,21 @@ impl Defect {
             | Self::CollectUploads
             | Self::DropEarly
             | Self::SkipPartitions
-            | Self::BelieveLagging => None,
+            | Self::BelieveLagging
+            | Self::SkipReferenceRestore
+            | Self::SkipManifest
+            | Self::TrustWallClock => None,
+        }
+    }
+
+    /// Returns the bug, if the `storage` scenario covers it.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other scenarios cover the other bugs")]
+    const fn of_storage(self) -> Option<Bug> {
+        match self {
+            Self::SkipReferenceRestore => Some(Bug::SkipReferenceRestore),
+            Self::SkipManifest => Some(Bug::SkipManifest),
+            Self::TrustWallClock => Some(Bug::TrustWallClock),
+            _ => None,
         }
     }
 }
@@ -164,6 +190,7 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         ScenarioName::Faults => seeds(args, out),
         ScenarioName::Meta => agreement_seeds(args, out),
         ScenarioName::Catalogs => catalog_seeds(args, out),
+        ScenarioName::Storage => storage_seeds(args, out),
     }
 }
 
@@ -204,6 +231,38 @@ fn catalog_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
             return Ok(true);
         }
     }
+    writeln!(out, "{} seeds, {} with violations {failed:?}", args.count, failed.len())?;
+    Ok(failed.is_empty() && args.plant.is_none())
+}
+
+fn storage_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
+    let bug = args.plant.map(|defect| defect.of_storage().ok_or_else(|| elsewhere(defect)));
+    let (peers, bug, verbose) = (args.peers, bug.transpose()?, args.trace);
+    let options = storage::Options { peers, bug, verbose, ..storage::Options::default() };
+    let (mut failed, mut totals) = (Vec::new(), BTreeMap::<&str, u64>::new());
+    for seed in args.seed..args.seed.saturating_add(args.count) {
+        let outcome = storage::run(seed, &options)?;
+        for line in outcome.lines.iter().chain([&outcome.summary]) {
+            writeln!(out, "{line}")?;
+        }
+        for violation in &outcome.violations {
+            writeln!(out, "  violation {violation}")?;
+        }
+        for (name, count) in outcome.counts {
+            *totals.entry(name).or_default() += count;
+        }
+        if !outcome.violations.is_empty() {
+            failed.push(seed);
+        }
+        if let Some(property) = bug.and_then(storage::violated_by)
+            && outcome.violations.iter().any(|violation| violation.property == property)
+        {
+            let name = property.name();
+            writeln!(out, "found at seed {seed}, attempt {}, by {name}", seed - args.seed + 1)?;
+            return Ok(true);
+        }
+    }
+    writeln!(out, "completed: {totals:?}")?;
     writeln!(out, "{} seeds, {} with violations {failed:?}", args.count, failed.len())?;
     Ok(failed.is_empty() && args.plant.is_none())
 }

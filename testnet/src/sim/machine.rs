@@ -7,7 +7,7 @@
 use std::fmt;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -16,17 +16,19 @@ use node::env::Env;
 use protocol::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
 
-use super::chance::Chance;
+use super::chance::{Chance, nanos};
 use super::clock::Clock;
 use super::disk::{Device, SimDisk};
 use super::lock::lock;
 use super::net::SimNet;
 use super::world::{World, panic_text};
 
-/// Civil time at the start of every run: 2026-01-01.
-const EPOCH_UNIX_MILLIS: u64 = 1_767_225_600_000;
 /// Clocks of machines are wrong by up to this much.
-const SKEW_MILLIS_MAX: u64 = 5_000;
+const SKEW_MILLIS_MAX: i64 = 5_000;
+
+/// Skipped time ends sleeps of this length. Shorter ones end late, which keeps Raft's timers from
+/// all firing at once.
+const LONG_SLEEP: Duration = Duration::from_secs(5);
 
 /// How a process ends without being asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,8 +50,8 @@ pub struct Machine {
     peer: PeerId,
     address: String,
     device: Arc<Device>,
-    /// How far its civil clock is ahead of the slowest one there may be.
-    skew_millis: Arc<AtomicU64>,
+    /// How far its wall clock is ahead of the true date.
+    skew_millis: Arc<AtomicI64>,
     chance: Chance,
     life: Mutex<Option<Arc<Life>>>,
 }
@@ -60,7 +62,7 @@ pub(crate) struct Life {
     world: World,
     peer: PeerId,
     origin: u64,
-    skew_millis: Arc<AtomicU64>,
+    skew_millis: Arc<AtomicI64>,
     chance: Chance,
     running: AtomicBool,
     tasks: Mutex<Vec<AbortHandle>>,
@@ -82,7 +84,9 @@ impl Machine {
             peer,
             device: Arc::new(Device::new(address.clone(), prng.fork())),
             address,
-            skew_millis: Arc::new(AtomicU64::new(prng.below(2 * SKEW_MILLIS_MAX))),
+            skew_millis: Arc::new(AtomicI64::new(
+                prng.below(2 * SKEW_MILLIS_MAX.unsigned_abs()).cast_signed() - SKEW_MILLIS_MAX,
+            )),
             chance: Chance::new(prng),
             life: Mutex::default(),
         }
@@ -106,11 +110,16 @@ impl Machine {
         &self.device
     }
 
-    /// Moves its civil clock, as an operator or a time server does; not before the epoch of the run.
+    /// Moves its wall clock, as an operator or a time server does.
     pub fn jump_clock(&self, millis: i64) {
         self.world.record(format_args!("jump {} {millis}", self.address), &[]);
-        let skew = self.skew_millis.load(Ordering::Relaxed);
-        self.skew_millis.store(skew.saturating_add_signed(millis), Ordering::Relaxed);
+        self.skew_millis.fetch_add(millis, Ordering::Relaxed);
+    }
+
+    /// Sets its wall clock.
+    pub fn set_clock(&self, date: WallTime) {
+        let [date, now] = [date, self.world.date()].map(|it| it.as_unix_millis().cast_signed());
+        self.jump_clock(date - now - self.skew_millis.load(Ordering::Relaxed));
     }
 
     /// Says whether a process runs.
@@ -128,7 +137,7 @@ impl Machine {
         let life = Arc::new(Life {
             world: self.world.clone(),
             peer: self.peer,
-            origin: lead.wrapping_sub(self.world.clock().nanos()),
+            origin: lead.wrapping_sub(nanos(self.world.elapsed())),
             skew_millis: Arc::clone(&self.skew_millis),
             chance: Chance::new(self.chance.fork()),
             running: AtomicBool::new(true),
@@ -246,19 +255,26 @@ impl Env for SimEnv {
     type Disk = SimDisk;
 
     fn now(&self) -> Instant {
-        Instant::from_nanos(self.life.clock().nanos().wrapping_add(self.life.origin))
+        Instant::from_nanos(nanos(self.world().elapsed()).wrapping_add(self.life.origin))
     }
 
     fn wall(&self) -> WallTime {
-        let run = self.life.clock().nanos() / 1_000_000;
         let skew = self.life.skew_millis.load(Ordering::Relaxed);
-        let skewed = EPOCH_UNIX_MILLIS - SKEW_MILLIS_MAX + skew;
-        WallTime::from_unix_millis(skewed + run)
+        WallTime::from_unix_millis(self.world().date().as_unix_millis().saturating_add_signed(skew))
     }
 
     async fn sleep_until(&self, at: Instant) {
-        let left = at.since(self.now());
-        self.life.clock().sleep(left).await;
+        loop {
+            let left = at.since(self.now());
+            if left < LONG_SLEEP {
+                return self.life.clock().sleep(left).await;
+            }
+            tokio::select! {
+                biased; // a deadline that has passed needs no second look
+                () = self.life.clock().sleep(left) => return,
+                () = self.world().next_skip() => {}
+            }
+        }
     }
 
     fn prng(&self) -> Prng {

@@ -2,19 +2,29 @@
 #![expect(clippy::disallowed_methods, reason = "tasks of the run itself belong to no machine")]
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures::FutureExt as _;
-use protocol::Prng;
+use protocol::{Prng, WallTime};
+use tokio::sync::Notify;
 
-use super::chance::Chance;
+use super::chance::{Chance, nanos};
 use super::clock::Clock;
 use super::lock::lock;
 use super::net::Network;
 use super::trace::Trace;
+
+/// The true date at the start of every run: 2026-01-01.
+const START_DATE: WallTime = WallTime::from_unix_millis(1_767_225_600_000);
+
+/// The longest that a leader runs between timestamping a command and writing it to its log.
+const APPEND_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// A run. Clones are handles to the same one.
 #[derive(Clone, Debug)]
@@ -29,6 +39,12 @@ struct Shared {
     trace: Mutex<Trace>,
     failures: Mutex<Vec<String>>,
     network: Network,
+    /// When any peer first wrote each index of a Raft log.
+    appends: Mutex<BTreeMap<u64, Duration>>,
+    /// The start and end of each skipped interval.
+    skips: Mutex<Vec<(Duration, Duration)>>,
+    skipped_nanos: AtomicU64,
+    on_skip: Notify,
 }
 
 impl World {
@@ -43,6 +59,10 @@ impl World {
                 trace: Mutex::new(Trace::new(verbose)),
                 failures: Mutex::default(),
                 network,
+                appends: Mutex::default(),
+                skips: Mutex::default(),
+                skipped_nanos: AtomicU64::new(0),
+                on_skip: Notify::new(),
             }),
         }
     }
@@ -51,6 +71,51 @@ impl World {
     #[must_use]
     pub fn clock(&self) -> Clock {
         self.shared.clock
+    }
+
+    /// Returns the true date, which a machine's clock may not show.
+    #[must_use]
+    pub fn date(&self) -> WallTime {
+        START_DATE.after_millis(nanos(self.elapsed()) / 1_000_000)
+    }
+
+    /// Notes that a peer writes an entry to its Raft log.
+    pub(crate) fn note_append(&self, index: u64) {
+        lock(&self.shared.appends).entry(index).or_insert(self.elapsed());
+    }
+
+    /// Returns the earliest time at which a leader can have proposed the log entry with this index.
+    pub(crate) fn proposed(&self, index: u64) -> Duration {
+        let appended = lock(&self.shared.appends).get(&index).copied().unwrap_or_default();
+        let mut earliest = appended.saturating_sub(APPEND_DELAY_MAX);
+        for (start, end) in lock(&self.shared.skips).iter().rev() {
+            if *start <= appended && earliest <= *end {
+                earliest = start.saturating_sub(APPEND_DELAY_MAX);
+            }
+        }
+        earliest
+    }
+
+    /// Advances the date and every process's monotonic clock at once. Events in the network and on
+    /// disks, which follow [`Self::clock`], are not affected.
+    pub(crate) fn skip(&self, duration: Duration) {
+        let now = self.elapsed();
+        self.record(format_args!("skip {duration:?}"), &[]);
+        lock(&self.shared.skips).push((now, now + duration));
+        self.shared.skipped_nanos.fetch_add(nanos(duration), Ordering::Relaxed);
+        self.shared.on_skip.notify_waiters();
+    }
+
+    /// Returns when time is next skipped.
+    pub(crate) async fn next_skip(&self) {
+        self.shared.on_skip.notified().await;
+    }
+
+    /// Returns the time since the start of the run, including what was skipped.
+    pub(crate) fn elapsed(&self) -> Duration {
+        Duration::from_nanos(
+            self.clock().nanos() + self.shared.skipped_nanos.load(Ordering::Relaxed),
+        )
     }
 
     /// Returns the network.

@@ -17,5 +17,6 @@ mod recovery;
 mod returning;
 mod slow;
 mod spread;
+mod storage;
 mod unread;
 mod wan;

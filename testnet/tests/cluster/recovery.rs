@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::env::{Batch, Disk as _, Durability, Env as _, Map};
+use node::env::Env as _;
 use node::meta::Freshness;
 use node::meta::recovery::{self, Survivor};
 use node::{Node, Root};
@@ -118,17 +118,6 @@ async fn members(node: &Node<SimEnv>) -> Vec<Member> {
     read.await.expect("there is a quorum")
 }
 
-/// Stops a peer and empties its metadata database, as `--rejoin` does.
-async fn discard_metadata(host: &Host) {
-    host.end(Loss::Process);
-    let mut batch = Batch::default();
-    for map in [Map::RaftLog, Map::RaftState, Map::Metadata] {
-        batch.delete_range(map, Vec::new(), vec![0xFF; 16]);
-    }
-    host.machine.boot().disk().write(batch, Durability::Synced).await.expect("the disk works");
-    host.machine.end(Loss::Process);
-}
-
 /// Runs a recovery on a stopped peer, and cuts the power after `limit`.
 async fn recover(cluster: &Cluster, host: &Host, member: Member, limit: Duration) {
     let env = host.machine.boot();
@@ -183,7 +172,8 @@ fn a_recovered_survivor_keeps_its_data_and_ignores_the_old_majority() {
             assert_eq!(node.meta().read(Freshness::Latest, read).await, Ok(Vec::new()));
 
             // One of them rejoins. It keeps the forked block until garbage collection resumes.
-            discard_metadata(second).await;
+            second.end(Loss::Process);
+            second.machine.device().discard_metadata();
             second.set_rejoining();
             operator::invite(cluster, survivor, second).await;
             let rejoined = start(cluster, second).await;

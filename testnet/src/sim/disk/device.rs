@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::env::{Batch, DiskError, Durability, Home, Map, Space};
-use protocol::Prng;
+use protocol::index::{self, Place, TOTALS_KEY, Totals, footprint};
+use protocol::record::checksum;
+use protocol::{OwnerId, Prng};
 use tokio::sync::oneshot;
 
 use super::file::FileContent;
@@ -218,6 +220,36 @@ impl Device {
         let mut state = lock(&self.state);
         state.detach();
         state.metadata.maps.keep_only(Map::RaftState, &[b"home", b"identity"]);
+    }
+
+    /// Empties the metadata database, as `--rejoin` and `shoald recover --from` do.
+    pub fn discard_metadata(&self) {
+        lock(&self.state).metadata = Database::default();
+    }
+
+    /// Replaces the block index as the real driver replaces a corrupt one. Only the small blocks are
+    /// salvaged, under the placeholder owner. No process may be running.
+    pub fn rebuild_index(&self) {
+        let mut state = lock(&self.state);
+        let old = std::mem::take(&mut state.blocks);
+        let (mut batch, mut totals) = (Batch::default(), Totals::default());
+        for (key, bytes) in old.maps.entries(Map::Small, &[], None, usize::MAX) {
+            let (Some(cid), Ok(length)) = (index::block_in(&key), u32::try_from(bytes.len()))
+            else {
+                continue;
+            };
+            totals.blocks += 1;
+            totals.small_bytes += footprint(length.into());
+            let place = Place::Small { bytes: length, checksum: checksum(&bytes) };
+            for key in index::reference_keys(&cid, &OwnerId::REPAIR) {
+                batch.put(Map::References, key, Bytes::new());
+            }
+            batch.put(Map::Blocks, key.clone(), place.encode());
+            batch.put(Map::Small, key, bytes);
+            batch.put(Map::Segments, TOTALS_KEY, totals.encode());
+        }
+        state.blocks.maps.submit(vec![batch]);
+        state.blocks.maps.recover();
     }
 
     /// Returns a copy of what was agreed on, of the log and the votes.

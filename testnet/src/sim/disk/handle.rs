@@ -178,6 +178,13 @@ impl Disk for SimDisk {
     async fn write(&self, batch: Batch, durability: Durability) -> Result<(), DiskError> {
         self.check()?;
         let home = batch.home()?;
+        for change in &batch.changes {
+            if let Change::Put { map: Map::RaftLog, key, .. } = change
+                && let Ok(index) = key[..].try_into()
+            {
+                self.life.world().note_append(u64::from_be_bytes(index));
+            }
+        }
         let (reply, done) = oneshot::channel();
         let idle = {
             let mut state = lock(&self.device.state);

@@ -23,6 +23,16 @@ pub enum Property {
     Withdrawn,
     /// 9: with faults removed, everything works again by itself.
     Heals,
+    /// No unreferenced block outlasts the faults and the grace period.
+    Collected,
+    /// Nothing is purged or expired early in real time.
+    Deadline,
+    /// A version under object lock does not change.
+    Immutable,
+    /// Users read and change only what their permissions allow.
+    Permitted,
+    /// No write exceeds a quota.
+    Quota,
     /// No number: the daemon's code panicked, or broke the contract of the machine below it.
     Sound,
 }
@@ -41,6 +51,11 @@ impl Property {
             Self::Kept => "6-kept",
             Self::Withdrawn => "8-withdrawn",
             Self::Heals => "9-heals",
+            Self::Collected => "collected",
+            Self::Deadline => "deadline",
+            Self::Immutable => "immutable",
+            Self::Permitted => "permitted",
+            Self::Quota => "quota",
             Self::Sound => "sound",
         }
     }

@@ -100,7 +100,7 @@ fn small(prng: &mut Prng) -> Bytes {
     filled(&mut prng.fork(), size)
 }
 
-fn filled(prng: &mut Prng, size: u64) -> Bytes {
+pub(super) fn filled(prng: &mut Prng, size: u64) -> Bytes {
     let size = usize::try_from(size).unwrap_or(0);
     let mut bytes = Vec::with_capacity(size + 8);
     while bytes.len() < size {

@@ -10,9 +10,9 @@ use std::time::Duration;
 use node::index::Index;
 use node::meta::{Observed, Observer};
 use node::peers::Placements;
-use node::{CatalogQuota, Entry, Federation, MetaProbe, NodeSettings, Planted, WorkSettings};
+use node::{CatalogQuota, Entry, Federation, MetaProbe, Node, NodeSettings, Planted, WorkSettings};
 use protocol::limits::LATE_REPLICA_WAIT_MIN;
-use protocol::metadata::DisplayName;
+use protocol::metadata::{Actor, DisplayName, Op};
 use protocol::topology::Zone;
 
 pub use super::host::Host;
@@ -20,7 +20,9 @@ use super::operator;
 use super::plan::Plan;
 use crate::sim::lock::lock;
 use crate::sim::oracle::Oracle;
-use crate::sim::{Loss, Machine, World};
+use crate::sim::{Loss, Machine, SimEnv, World};
+
+const TICK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Bytes of a healthy device.
 pub const DEVICE_BYTES: u64 = 1 << 30;
@@ -103,15 +105,29 @@ impl Cluster {
     /// Returns eyes on what peers carry out.
     fn observer(&self) -> Observer {
         let oracle = self.oracle.clone();
-        Observer::new(move |observed| match observed {
+        let default = Observer::new(move |observed| match observed {
             Observed::Applied { index, bytes, .. } => oracle.applied(index, bytes),
             Observed::Installed { .. } => {}
-        })
+        });
+        self.plan.observer.clone().unwrap_or(default)
     }
 
     /// Returns all machines, those with lost disks too.
     pub fn hosts(&self) -> Vec<Arc<Host>> {
         lock(&self.hosts).clone()
+    }
+
+    /// Lets time pass without simulating it. The leader commits an entry at once, which records the
+    /// time and reaches the followers before they notice a silence.
+    pub(super) async fn skip(&self, duration: Duration) {
+        self.world.skip(duration);
+        let leads = |host: &Arc<Host>| host.node().is_some_and(|it| it.meta().status().is_leader);
+        let Some(leader) = self.hosts().into_iter().find(leads) else { return };
+        let tick = async |node: Node<SimEnv>| {
+            let op = Op::Purge { entries: Vec::new() };
+            node.meta().propose(op, Actor::System, TICK_TIMEOUT).await
+        };
+        leader.ask(TICK_TIMEOUT, tick).await;
     }
 
     /// Cuts the power of every machine at once.

@@ -88,6 +88,11 @@ impl Host {
         lock(&self.state).entry = Some(entry);
     }
 
+    /// Keeps the peer from starting until it is invited again.
+    pub fn lock_out(&self) {
+        lock(&self.state).entry = None;
+    }
+
     /// Sets the feature level that its build supports from the next start on.
     pub fn set_level(&self, level: protocol::metadata::FeatureLevel) {
         lock(&self.state).options.level = level;

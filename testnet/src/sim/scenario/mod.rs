@@ -5,6 +5,7 @@ mod clients;
 #[doc(hidden)]
 pub mod cluster;
 mod faults;
+mod garbage;
 #[doc(hidden)]
 pub mod host;
 #[doc(hidden)]
@@ -14,6 +15,7 @@ pub mod plan;
 mod redundancy;
 #[doc(hidden)]
 pub mod requests;
+pub mod storage;
 mod storm;
 mod verdict;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use node::HealSettings;
+use node::meta::Observer;
 use node::store::StoreSettings;
 use protocol::Prng;
 use protocol::limits::REPAIR_AWAY;
@@ -56,6 +57,8 @@ pub struct Plan {
     pub fault_pause: Duration,
     /// Whether a blackout ends the storm.
     pub ends_in_blackout: bool,
+    /// Receives applied log entries in place of the oracle.
+    pub observer: Option<Observer>,
 }
 
 impl Plan {
@@ -100,6 +103,7 @@ impl Plan {
             storm: Duration::from_millis(8_000 + prng.below(20_000)),
             fault_pause: Duration::from_millis(300 + prng.below(3_000)),
             ends_in_blackout: prng.chance(1, 2),
+            observer: None,
         };
         for _ in 0..prng.below(3) {
             plan.blackouts.insert(1 + prng.below(12));

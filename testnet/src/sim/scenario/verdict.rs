@@ -13,14 +13,14 @@ use protocol::metadata::{ObjectName, ObjectVersion, Source, query};
 use protocol::{Cid, Fault, Kind, Prng};
 
 use super::cluster::{Cluster, Host};
-use super::redundancy;
 use super::requests::{self, Asker, fetch, object_name};
+use super::{garbage, redundancy};
 use crate::sim::SimEnv;
 use crate::sim::history::Condition;
 use crate::sim::oracle::Object;
 use crate::sim::properties::heals::{self, HEAL_WITHIN};
 use crate::sim::properties::readable::{self, Finding};
-use crate::sim::properties::{Violation, kept, synced};
+use crate::sim::properties::{Property, Violation, kept, synced};
 
 /// How long one try may take.
 const TRY_WITHIN: Duration = Duration::from_secs(30);
@@ -79,6 +79,9 @@ pub(super) async fn judge(cluster: &Arc<Cluster>, mut prng: Prng) {
         broken.into_iter().for_each(|violation| report(cluster, violation));
     }
     redundancy::judge(cluster).await.into_iter().for_each(|violation| report(cluster, violation));
+    if let Some(detail) = garbage::find(cluster).await {
+        cluster.oracle.violated(Property::Collected, detail);
+    }
 }
 
 fn nanos(duration: Duration) -> u64 {

@@ -1,0 +1,85 @@
+//! The rules that every change of the metadata must obey.
+
+mod deadlines;
+mod locks;
+mod permissions;
+mod quotas;
+mod removals;
+
+use std::time::Duration;
+
+use protocol::metadata::s3::{S3Op, Version};
+use protocol::metadata::{Command, ObjectName, Op};
+
+use super::view::{Times, VersionTimes, View};
+use crate::sim::properties::Property;
+
+/// Describes a violation, if a change has one.
+type Check = fn(&Change<'_>) -> Result<(), String>;
+
+pub(super) const CHECKS: &[(Property, Check)] = &[
+    (Property::Kept, removals::versions),
+    (Property::Kept, removals::pins),
+    (Property::Kept, removals::uploads),
+    (Property::Deadline, deadlines::grace),
+    (Property::Deadline, deadlines::lifecycle),
+    (Property::Deadline, deadlines::multiparts),
+    (Property::Immutable, locks::check),
+    (Property::Permitted, permissions::check),
+    (Property::Quota, quotas::buckets),
+    (Property::Quota, quotas::users),
+];
+
+/// Events that only the passage of time causes. Without them, the deadline checks are vacuous.
+pub(super) const MILESTONES: [&str; 4] =
+    ["object purged", "upload purged", "version expired", "multipart upload expired"];
+
+/// One command and its effect.
+pub(super) struct Change<'a> {
+    pub(super) command: &'a Command,
+    pub(super) is_accepted: bool,
+    pub(super) before: &'a View,
+    /// The real times that belong to `before`.
+    pub(super) times: &'a Times,
+    pub(super) after: &'a View,
+    /// The real time at which the command took effect.
+    pub(super) now: Duration,
+}
+
+impl Change<'_> {
+    /// Returns the versions that no longer exist under their name and number.
+    fn removed(&self) -> impl Iterator<Item = (&ObjectName, &Version)> {
+        let all = self.before.all_versions();
+        all.filter(|(name, version)| self.after.version(name, version.object.version).is_none())
+    }
+
+    /// Returns the versions of a key that have a new number.
+    fn added<'a>(&'a self, name: &'a ObjectName) -> impl Iterator<Item = &'a Version> {
+        let all = self.after.versions(name).iter();
+        all.filter(move |version| self.before.version(name, version.object.version).is_none())
+    }
+
+    fn times_of(&self, name: &ObjectName, version: &Version) -> VersionTimes {
+        self.times.versions[&(name.clone(), version.object.version)]
+    }
+
+    fn is_purge(&self) -> bool {
+        matches!(self.command.op, Op::Purge { .. })
+    }
+
+    fn is_expiry(&self) -> bool {
+        matches!(self.command.op, Op::S3(S3Op::Expire { .. }))
+    }
+}
+
+/// Returns the [`MILESTONES`] that a change reaches.
+pub(super) fn milestones(change: &Change<'_>) -> Vec<&'static str> {
+    let Change { before, after, .. } = change;
+    let reached = [
+        change.is_purge() && before.objects != after.objects,
+        change.is_purge() && before.uploads != after.uploads,
+        change.is_expiry() && before.objects != after.objects,
+        change.is_expiry() && before.multiparts != after.multiparts,
+    ];
+    MILESTONES.into_iter().zip(reached).filter_map(|(name, is_so)| is_so.then_some(name)).collect()
+}

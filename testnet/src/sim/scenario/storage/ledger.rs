@@ -1,0 +1,233 @@
+//! A replica of the metadata that never fails, and its history.
+//!
+//! The ledger applies each log entry when the first peer does. It therefore knows the outcome of
+//! every request, including those whose clients timed out. It uses the production state machine, so
+//! it proves nothing by itself: the checks judge each change by rules of their own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use node::meta::{Observed, Observer};
+use protocol::metadata::{ClusterClock, Draft, StampedCommand, apply_stamped, query};
+use protocol::raft::{Content, Record, decode};
+use protocol::{Cid, OwnerId, WallTime};
+
+use super::checks::{self, Change};
+use super::view::{Times, View, upload_of};
+use crate::sim::lock::lock;
+use crate::sim::properties::Property;
+use crate::sim::{Oracle, World};
+
+/// How far the clock of a machine is ahead at most, unless an incident sets it.
+const CLOCK_ERROR_MS: u64 = 5_000;
+
+/// The metadata as rows.
+pub(super) type State = BTreeMap<Bytes, Bytes>;
+
+#[derive(Debug, Default)]
+struct Snapshot {
+    /// The log entry that produced it.
+    index: u64,
+    /// The earliest real time at which that entry can have been proposed.
+    proposed: Duration,
+    view: Arc<View>,
+    times: Times,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    state: State,
+    next_index: u64,
+    /// One snapshot per visible change, in the order in which they happened.
+    history: Vec<Snapshot>,
+    /// Cluster time at the last clock reading, and the earliest real time of that reading.
+    clock: Option<(ClusterClock, Duration)>,
+    contents: BTreeMap<Cid, Bytes>,
+    /// Uploads whose blocks were rightly freed before a recovery brought back their metadata.
+    forfeited: BTreeSet<OwnerId>,
+    counts: BTreeMap<&'static str, u64>,
+}
+
+impl Inner {
+    fn latest(&self) -> &Snapshot {
+        self.history.last().expect("the history starts with an empty snapshot")
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Ledger {
+    world: World,
+    oracle: Oracle,
+    inner: Mutex<Inner>,
+}
+
+impl Ledger {
+    pub(super) fn new(world: &World, oracle: &Oracle) -> Arc<Self> {
+        let inner = Mutex::new(Inner { history: vec![Snapshot::default()], ..Inner::default() });
+        Arc::new(Self { world: world.clone(), oracle: oracle.clone(), inner })
+    }
+
+    /// Returns the observer through which peers report their log entries.
+    pub(super) fn observer(self: &Arc<Self>) -> Observer {
+        let ledger = Arc::clone(self);
+        Observer::new(move |observed| {
+            let Observed::Applied { index, bytes, .. } = observed else { return };
+            ledger.oracle.applied(index, bytes);
+            if let Err(error) = ledger.apply(index, bytes) {
+                ledger.violated(Property::Sound, format!("cannot replay entry {index}: {error}"));
+            }
+        })
+    }
+
+    fn apply(&self, index: u64, bytes: &[u8]) -> anyhow::Result<()> {
+        let inner = &mut *lock(&self.inner);
+        if index < inner.next_index {
+            return Ok(());
+        }
+        anyhow::ensure!(index == inner.next_index, "no peer applied entry {}", inner.next_index);
+        inner.next_index += 1;
+        let Record { content: Content::Command(bytes), .. } = decode("log entry", bytes)? else {
+            return Ok(());
+        };
+        let stamped = StampedCommand::decode(&bytes)?;
+        let command = &stamped.command;
+        let mut draft = Draft::new(&inner.state);
+        let result = apply_stamped(&mut draft, index, &stamped)?;
+        for (key, value) in draft.into_changes() {
+            match value {
+                Some(value) => inner.state.insert(key, value),
+                None => inner.state.remove(&key),
+            };
+        }
+        self.check_clock(inner, index)?;
+        let (before, after) = (inner.latest(), View::read(&inner.state)?);
+        if *before.view == after {
+            return Ok(());
+        }
+        self.world.record(format_args!("change {index} {command:?} {result:?}"), &[]);
+        let change = Change {
+            command,
+            is_accepted: result.is_ok(),
+            before: &before.view,
+            times: &before.times,
+            after: &after,
+            now: self.world.elapsed(),
+        };
+        for (property, check) in checks::CHECKS {
+            if let Err(detail) = check(&change) {
+                self.violated(*property, format!("{detail}, by entry {index}: {command:?}"));
+            }
+        }
+        let milestones = checks::milestones(&change);
+        let proposed = self.world.proposed(index);
+        let date = command.at.max(self.world.date().after_millis(CLOCK_ERROR_MS));
+        let times = before.times.advance(&before.view, &after, proposed, date);
+        inner.history.push(Snapshot { index, proposed, view: Arc::new(after), times });
+        for name in milestones {
+            *inner.counts.entry(name).or_default() += 1;
+        }
+        Ok(())
+    }
+
+    /// Cluster time must not outrun real time, whether or not a deadline happens to depend on it.
+    fn check_clock(&self, inner: &mut Inner, index: u64) -> anyhow::Result<()> {
+        let Some(new) = query::cluster_clock(&inner.state)? else { return Ok(()) };
+        if let Some((old, since)) = inner.clock {
+            if old.reading == new.reading {
+                return Ok(());
+            }
+            let (step, elapsed) = (new.now.since(old.now), self.world.elapsed() - since);
+            if new.now < old.now || step > elapsed {
+                let detail =
+                    format!("entry {index} advanced cluster time by {step:?} in {elapsed:?}");
+                self.violated(Property::Sound, detail);
+            }
+        }
+        inner.clock = Some((new, self.world.proposed(index)));
+        Ok(())
+    }
+
+    /// Continues from recovered metadata, whose last entry is `index`. It must equal the history up
+    /// to `base`, unless the survivor `has_tail`: entries that it had not applied.
+    pub(super) fn recovered(&self, state: State, index: u64, base: u64, has_tail: bool) {
+        let inner = &mut *lock(&self.inner);
+        let view = match View::read(&state) {
+            Ok(view) => view,
+            Err(error) => return self.violated(Property::Sound, error.to_string()),
+        };
+        let base = inner.history.iter().rfind(|snapshot| snapshot.index <= base);
+        let base = base.expect("the history starts at index 0");
+        if !has_tail && *base.view != view {
+            let detail = format!("the recovered metadata differs from entry {}", base.index);
+            self.violated(Property::Named, detail);
+        }
+        let forfeited = forfeited(&inner.latest().view, &view, &inner.forfeited);
+        // The clock that timestamped the tail is unknown.
+        let (proposed, date) = (base.proposed, WallTime::from_unix_millis(u64::MAX));
+        let times = base.times.advance(&base.view, &view, proposed, date);
+        inner.history.push(Snapshot { index, proposed, view: Arc::new(view), times });
+        inner.clock = None;
+        (inner.state, inner.next_index, inner.forfeited) = (state, index + 1, forfeited);
+    }
+
+    pub(super) fn is_forfeited(&self, upload: OwnerId) -> bool {
+        lock(&self.inner).forfeited.contains(&upload)
+    }
+
+    /// Returns the current metadata.
+    pub(super) fn view(&self) -> Arc<View> {
+        Arc::clone(&lock(&self.inner).latest().view)
+    }
+
+    /// Returns the number of changes so far.
+    pub(super) fn position(&self) -> usize {
+        lock(&self.inner).history.len() - 1
+    }
+
+    /// Returns whether a condition held at `position` or at any time since.
+    pub(super) fn held_since(&self, position: usize, condition: impl Fn(&View) -> bool) -> bool {
+        lock(&self.inner).history.iter().skip(position).any(|snapshot| condition(&snapshot.view))
+    }
+
+    /// Records the bytes that a client stored under a root.
+    pub(super) fn learn(&self, root: Cid, bytes: Bytes) {
+        lock(&self.inner).contents.insert(root, bytes);
+    }
+
+    pub(super) fn content(&self, root: &Cid) -> Option<Bytes> {
+        lock(&self.inner).contents.get(root).cloned()
+    }
+
+    pub(super) fn count(&self, name: &'static str) {
+        *lock(&self.inner).counts.entry(name).or_default() += 1;
+    }
+
+    pub(super) fn counts(&self) -> BTreeMap<&'static str, u64> {
+        lock(&self.inner).counts.clone()
+    }
+
+    pub(super) fn violated(&self, property: Property, detail: String) {
+        self.oracle.violated(property, detail);
+    }
+}
+
+/// Returns the `restored` uploads whose content the `lost` history no longer kept under any upload.
+fn forfeited(lost: &View, restored: &View, earlier: &BTreeSet<OwnerId>) -> BTreeSet<OwnerId> {
+    let manifest = |view: &View, upload: OwnerId| {
+        let mut versions = view.all_versions().filter(|(_, each)| upload_of(each) == Some(upload));
+        versions.find_map(|(_, version)| Some(version.attributes.assembly?.manifest))
+    };
+    let is_kept = |upload: OwnerId, root: Cid| {
+        let needed = manifest(restored, upload);
+        let mut intact = lost.uploads.iter().filter(|(other, _)| !earlier.contains(other));
+        intact.any(|(other, other_root)| {
+            *other == upload
+                || (*other_root == root && (needed.is_none() || needed == manifest(lost, *other)))
+        })
+    };
+    let gone = restored.uploads.iter().filter(|(upload, root)| !is_kept(**upload, **root));
+    gone.map(|(upload, _)| *upload).collect()
+}

@@ -1,0 +1,177 @@
+//! The `storage` scenario: every operation that changes stored state, under faults, clock jumps,
+//! index rebuilds and disaster recovery.
+//!
+//! Clients run `operations` while `incidents` happen. The `ledger` replays the Raft log and passes
+//! each change to the `checks`. The `audit` reads everything back and looks for garbage.
+
+mod audit;
+mod checks;
+mod client;
+mod incidents;
+mod ledger;
+mod operations;
+mod recovery;
+mod view;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use node::peers::Placements;
+use protocol::fault_injection::{Bug, inject};
+use protocol::topology::{ReplicaCount, Zone};
+use protocol::{Prng, WallTime};
+
+use super::cluster::Cluster;
+use super::plan::Plan;
+use super::{operator, storm};
+use crate::sim::chance::nanos;
+use crate::sim::properties::{Property, Violation};
+use crate::sim::{Oracle, World, world};
+use incidents::Site;
+use ledger::Ledger;
+
+/// Each round ends with an audit, before later writes can hide a loss.
+const ROUNDS: usize = 2;
+
+/// An episode is a few seconds of faults, followed by one incident.
+const EPISODES_PER_ROUND: usize = 3;
+
+const CLIENTS: usize = 3;
+
+/// The grace period of some runs. Only skipped time ends it.
+const LONG_GRACE_MS: u64 = 2 * 3_600_000;
+
+/// Placements kept between runs. Each takes about 400 KiB.
+const PLACEMENTS: usize = 256;
+
+/// The settings that a seed does not determine.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The number of peers.
+    pub peers: Option<usize>,
+    /// A bug to inject.
+    pub bug: Option<Bug>,
+    /// Whether to keep the lines of the trace.
+    pub verbose: bool,
+    /// A cache shared by runs. It does not affect their results.
+    pub placements: Placements,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self { peers: None, bug: None, verbose: false, placements: Placements::keeping(PLACEMENTS) }
+    }
+}
+
+/// The result of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// One line about the run, with its seed and digest.
+    pub summary: String,
+    /// The violations found.
+    pub violations: Vec<Violation>,
+    /// How often each operation succeeded, each incident happened and each deadline was checked.
+    pub counts: BTreeMap<&'static str, u64>,
+    /// The trace, if it was requested.
+    pub lines: Vec<String>,
+}
+
+/// Returns the property that an injected bug violates, or `None` if this scenario does not cover it.
+#[must_use]
+#[expect(clippy::wildcard_enum_match_arm, reason = "other scenarios cover the other bugs")]
+pub const fn violated_by(bug: Bug) -> Option<Property> {
+    match bug {
+        Bug::SkipReferenceRestore | Bug::SkipManifest => Some(Property::Kept),
+        Bug::TrustWallClock => Some(Property::Deadline),
+        _ => None,
+    }
+}
+
+/// Returns the names in [`Outcome::counts`] that a few dozen runs must reach between them.
+#[must_use]
+pub fn expected_counts() -> Vec<&'static str> {
+    let operations = operations::OPERATIONS.iter().map(|operation| operation.name);
+    let incidents = incidents::INCIDENTS.iter().map(|incident| incident.name);
+    operations.chain(incidents).chain(checks::MILESTONES).collect()
+}
+
+/// Runs one seed on this thread.
+///
+/// # Errors
+/// Fails if the operating system cannot create a runtime.
+pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
+    world::run(seed, options.verbose, async |world| Box::pin(play(world, seed, options)).await)
+}
+
+async fn play(world: World, seed: u64, options: &Options) -> Outcome {
+    let _bugs = inject(options.bug);
+    let mut prng = world.prng();
+    let oracle = Oracle::new(&world);
+    let ledger = Ledger::new(&world, &oracle);
+    let plan = Plan { observer: Some(ledger.observer()), ..plan(&mut prng, options.peers) };
+    let shape = format!("peers {} replicas {}", plan.zones.len(), plan.replicas.get());
+    let cluster = Cluster::new(&world, &oracle, plan, options.placements.clone());
+    if prng.chance(1, 8) {
+        cluster.hosts().iter().for_each(|host| host.machine.set_clock(WallTime::default()));
+    }
+    let mut site = Site::new(cluster, Arc::clone(&ledger), prng.fork());
+    if operator::form(&site.cluster).await && client::populate(&site.cluster).await {
+        for _ in 0..ROUNDS {
+            if oracle.violations().is_empty() {
+                round(&mut site).await;
+            }
+        }
+    } else {
+        oracle.violated(Property::Heals, "the cluster did not form".to_owned());
+    }
+    for failure in world.failures() {
+        oracle.violated(Property::Sound, failure);
+    }
+    let (digest, changes, events) = (world.digest(), ledger.position(), world.events());
+    Outcome {
+        summary: format!("seed {seed} digest {digest} {shape} changes {changes} events {events}"),
+        violations: oracle.violations(),
+        counts: ledger.counts(),
+        lines: world.lines(),
+    }
+}
+
+async fn round(site: &mut Site) {
+    let (cluster, ledger) = (Arc::clone(&site.cluster), Arc::clone(&site.ledger));
+    let clients = (0..CLIENTS).map(|_| client::work(&cluster, &ledger, site.prng.fork()));
+    let clients = futures::future::join_all(clients.collect::<Vec<_>>());
+    let episodes = async {
+        for _ in 0..EPISODES_PER_ROUND {
+            site.take_backup().await;
+            let length = Duration::from_millis(1_000 + site.prng.below(4_000));
+            let until = cluster.world.clock().nanos() + nanos(length);
+            storm::rage(Arc::clone(&cluster), site.prng.fork(), until).await;
+            site.end_faults();
+            site.run_for(Duration::from_secs(2)).await;
+            incidents::happen(site).await;
+        }
+    };
+    tokio::select! {
+        biased; // the clients run until they are dropped
+        () = episodes => {}
+        _ = clients => {}
+    }
+    audit::run(site).await;
+}
+
+/// Draws a small cluster whose disks never lose synced data, so that no loss has an excuse.
+fn plan(prng: &mut Prng, peers: Option<usize>) -> Plan {
+    let drawn = [1, 2, 3, 3, 3, 4][prng.index(6).unwrap_or(0)];
+    let peers = peers.unwrap_or(drawn);
+    let replicas = (1 + prng.index(3).unwrap_or(0)).min(peers);
+    let replicas = u8::try_from(replicas).ok().and_then(ReplicaCount::new);
+    Plan {
+        zones: vec![Zone::default(); peers],
+        replicas: replicas.unwrap_or(ReplicaCount::MIN),
+        doomed: Vec::new(),
+        grace_ms: if prng.chance(1, 4) { LONG_GRACE_MS } else { 3_000 + prng.below(3_000) },
+        fault_pause: Duration::from_millis(1_000 + prng.below(3_000)),
+        ..Plan::draw(prng, Some(peers))
+    }
+}

@@ -1,0 +1,65 @@
+//! The requests that clients send. Each follows the steps of its API handler.
+
+mod buckets;
+mod multipart;
+pub(super) mod reads;
+mod versions;
+mod writes;
+
+use futures::future::BoxFuture;
+use protocol::Fault;
+
+use super::client::Client;
+
+/// One kind of request.
+pub(super) struct Operation {
+    pub(super) name: &'static str,
+    /// Its relative frequency.
+    pub(super) weight: u64,
+    pub(super) run: fn(Client) -> BoxFuture<'static, Result<(), Fault>>,
+}
+
+macro_rules! operations {
+    ($($weight:literal $module:ident::$function:ident,)*) => {
+        pub(super) const OPERATIONS: &[Operation] = &[$(Operation {
+            name: stringify!($function),
+            weight: $weight,
+            run: |client| Box::pin($module::$function(client)),
+        }),*];
+    };
+}
+
+operations! {
+    10 writes::native_put,
+    12 writes::s3_put,
+    4 writes::upload_again,
+    2 writes::append,
+    3 writes::native_copy,
+    3 writes::s3_copy,
+    5 writes::rename,
+    2 writes::restore,
+    2 writes::pin,
+    2 writes::unpin,
+    5 multipart::upload_parts,
+    1 multipart::replace_part,
+    5 multipart::complete_multipart,
+    1 multipart::abort_multipart,
+    4 versions::native_delete,
+    4 versions::s3_delete,
+    5 versions::delete_version,
+    3 versions::edit_metadata,
+    3 versions::set_retention,
+    2 versions::set_legal_hold,
+    1 buckets::create_bucket,
+    1 buckets::remove_bucket,
+    2 buckets::set_versioning,
+    1 buckets::set_history_limit,
+    3 buckets::set_lifecycle,
+    1 buckets::set_object_lock,
+    2 buckets::set_quota,
+    1 buckets::set_user_quota,
+    3 buckets::set_grant,
+    1 buckets::set_restricted,
+    8 reads::read_object,
+    2 reads::read_by_cid,
+}

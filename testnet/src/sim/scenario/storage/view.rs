@@ -1,0 +1,240 @@
+//! What users can see of the metadata, and since when in real time.
+//!
+//! Real time is simulated time since the start of the run. Each recorded time is a lower bound, so
+//! a deadline that is derived from it is never later than the true one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use protocol::limits::LIST_ROWS_MAX;
+use protocol::metadata::s3::{
+    self, BucketConfig, LifecycleRule, NewObject, PageQuery, Part, Version, Versioning,
+};
+use protocol::metadata::{
+    Access, Bucket, BucketName, ObjectName, Pin, Principal, Role, Source, SourceError, UserName,
+    UserQuota, query,
+};
+use protocol::{Cid, OwnerId, WallTime};
+
+/// A bucket and its settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct BucketView {
+    pub(super) record: Bucket,
+    pub(super) config: BucketConfig,
+    pub(super) rules: Vec<LifecycleRule>,
+    pub(super) grants: BTreeMap<UserName, Access>,
+}
+
+/// An unfinished multipart upload.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct MultipartView {
+    pub(super) name: ObjectName,
+    pub(super) object: NewObject,
+    pub(super) parts: Vec<Part>,
+}
+
+/// The metadata after one command.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct View {
+    pub(super) grace: Duration,
+    pub(super) users: BTreeMap<UserName, Principal>,
+    pub(super) quotas: BTreeMap<UserName, UserQuota>,
+    pub(super) buckets: BTreeMap<BucketName, BucketView>,
+    /// The versions of each key, newest first.
+    pub(super) objects: BTreeMap<ObjectName, Vec<Version>>,
+    pub(super) pins: Vec<Pin>,
+    pub(super) multiparts: BTreeMap<u64, MultipartView>,
+    /// The root of each upload whose blocks must exist.
+    pub(super) uploads: BTreeMap<OwnerId, Cid>,
+}
+
+/// Returns the upload that holds a version's content, or `None` for a delete marker.
+pub(super) fn upload_of(version: &Version) -> Option<OwnerId> {
+    version.object.content.as_ref().map(|content| content.upload)
+}
+
+impl View {
+    /// Reads a state. No table of a run exceeds one page.
+    pub(super) fn read(state: &dyn Source) -> Result<Self, SourceError> {
+        let grace_ms = query::settings(state)?.map_or(0, |settings| settings.grace_ms);
+        let uploads = query::committed_uploads(state, None, LIST_ROWS_MAX)?;
+        let mut view = Self {
+            grace: Duration::from_millis(grace_ms),
+            pins: query::pins(state, None, LIST_ROWS_MAX)?,
+            uploads: uploads.into_iter().map(|(id, upload)| (id, upload.root)).collect(),
+            ..Self::default()
+        };
+        for user in query::users(state, None, LIST_ROWS_MAX)? {
+            view.quotas.insert(user.name.clone(), query::user_quota(state, &user.name)?);
+            view.users.insert(user.name.clone(), Principal::of(state, user)?);
+        }
+        let all = PageQuery { limit: LIST_ROWS_MAX, ..PageQuery::default() };
+        for record in query::buckets(state, None, LIST_ROWS_MAX)? {
+            let bucket = record.name.clone();
+            let name = |key| ObjectName { bucket: bucket.clone(), key };
+            for (key, (version, _)) in s3::query::versions(state, &bucket, &all, None)?.rows {
+                view.objects.entry(name(key)).or_default().push(version);
+            }
+            for (key, upload) in s3::query::uploads(state, &bucket, &all, None)?.rows {
+                let parts = s3::query::parts(state, upload.id, 0, LIST_ROWS_MAX)?;
+                let pending = MultipartView { name: name(key), object: upload.object, parts };
+                view.multiparts.insert(upload.id, pending);
+            }
+            let grants = query::grants_on(state, &bucket)?.into_iter();
+            let settings = BucketView {
+                record,
+                config: s3::query::config(state, &bucket)?,
+                rules: s3::query::lifecycle(state, &bucket)?,
+                grants: grants.map(|grant| (grant.user, grant.access)).collect(),
+            };
+            view.buckets.insert(bucket, settings);
+        }
+        Ok(view)
+    }
+
+    pub(super) fn versions(&self, name: &ObjectName) -> &[Version] {
+        self.objects.get(name).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn all_versions(&self) -> impl Iterator<Item = (&ObjectName, &Version)> {
+        self.objects.iter().flat_map(|(name, all)| all.iter().map(move |version| (name, version)))
+    }
+
+    pub(super) fn version(&self, name: &ObjectName, number: u64) -> Option<&Version> {
+        self.versions(name).iter().find(|version| version.object.version == number)
+    }
+
+    pub(super) fn mode(&self, bucket: &BucketName) -> Option<Versioning> {
+        self.buckets.get(bucket).map(|bucket| bucket.config.versioning)
+    }
+
+    /// Returns whether an object is deleted and awaits its purge.
+    pub(super) fn is_deleted(&self, name: &ObjectName) -> bool {
+        self.mode(&name.bucket) == Some(Versioning::Native)
+            && self.versions(name).first().is_some_and(|newest| newest.object.is_delete_marker())
+    }
+
+    /// Returns the uploads of all pins and of all versions that await no purge.
+    pub(super) fn uploads_in_use(&self) -> BTreeSet<OwnerId> {
+        let kept = self.all_versions().filter(|(name, _)| !self.is_deleted(name));
+        let pinned = self.pins.iter().map(|pin| pin.upload);
+        kept.filter_map(|(_, version)| upload_of(version)).chain(pinned).collect()
+    }
+
+    pub(super) fn is_admin(&self, user: &UserName) -> bool {
+        self.users.get(user).is_some_and(|principal| principal.user().role == Role::Admin)
+    }
+
+    /// Returns a user's access as administrator, owner or grantee.
+    pub(super) fn granted(&self, user: &UserName, bucket: &BucketName) -> Option<Access> {
+        let bucket = self.buckets.get(bucket)?;
+        if self.is_admin(user) || bucket.record.owner == *user {
+            return Some(Access::Manage);
+        }
+        bucket.grants.get(user).copied()
+    }
+
+    pub(super) fn is_unrestricted(&self, user: &UserName) -> bool {
+        self.users.get(user).is_some_and(|principal| !principal.is_restricted())
+    }
+
+    pub(super) fn may_read(&self, user: &UserName, bucket: &BucketName) -> bool {
+        self.buckets.contains_key(bucket)
+            && (self.is_unrestricted(user) || self.granted(user, bucket).is_some())
+    }
+}
+
+/// The real times of one version.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct VersionTimes {
+    pub(super) written: Duration,
+    /// Since when it is not the newest version of its key.
+    pub(super) replaced: Option<Duration>,
+    /// When its retention period ends.
+    pub(super) retained_until: Duration,
+}
+
+/// The real times that belong to a [`View`].
+#[derive(Clone, Debug, Default)]
+pub(super) struct Times {
+    pub(super) versions: BTreeMap<(ObjectName, u64), VersionTimes>,
+    /// When each object that awaits its purge was deleted.
+    pub(super) deleted: BTreeMap<ObjectName, Duration>,
+    /// When each upload was last in use. Parts of multipart uploads never are.
+    pub(super) used: BTreeMap<OwnerId, Duration>,
+    /// When each multipart upload started, and when it last received a part.
+    pub(super) multiparts: BTreeMap<u64, (Duration, Duration)>,
+}
+
+impl Times {
+    /// Returns the times after a command that was proposed at `now` or later. `date` is the latest
+    /// date that the cluster can have assumed then.
+    pub(super) fn advance(
+        &self,
+        before: &View,
+        after: &View,
+        now: Duration,
+        date: WallTime,
+    ) -> Self {
+        let mut next = Self { used: self.used.clone(), ..Self::default() };
+        next.used.extend(before.uploads_in_use().into_iter().map(|upload| (upload, now)));
+        next.used.retain(|upload, _| after.uploads.contains_key(upload));
+        for (name, versions) in &after.objects {
+            if after.is_deleted(name) {
+                next.deleted.insert(name.clone(), self.deleted.get(name).copied().unwrap_or(now));
+            }
+            for (rank, version) in versions.iter().enumerate() {
+                let origin = origin(before, after, name, version).and_then(|(name, old)| {
+                    Some((old, self.versions.get(&(name.clone(), old.object.version))?))
+                });
+                let retained_until = match origin {
+                    Some((old, times))
+                        if old.attributes.retention == version.attributes.retention =>
+                    {
+                        times.retained_until
+                    }
+                    _ => now + retention_period(after, name, version, date),
+                };
+                let replaced = origin.and_then(|(_, times)| times.replaced).unwrap_or(now);
+                let times = VersionTimes {
+                    written: origin.map_or(now, |(_, times)| times.written),
+                    replaced: (rank > 0).then_some(replaced),
+                    retained_until,
+                };
+                next.versions.insert((name.clone(), version.object.version), times);
+            }
+        }
+        for (id, upload) in &after.multiparts {
+            let (started, active) = self.multiparts.get(id).copied().unwrap_or((now, now));
+            let is_idle = before.multiparts.get(id) == Some(upload);
+            next.multiparts.insert(*id, (started, if is_idle { active } else { now }));
+        }
+        next
+    }
+}
+
+/// Returns what a version was before a command that kept, renumbered or moved it.
+fn origin<'a>(
+    before: &'a View,
+    after: &View,
+    name: &'a ObjectName,
+    version: &Version,
+) -> Option<(&'a ObjectName, &'a Version)> {
+    if let Some(same) = before.version(name, version.object.version) {
+        return Some((name, same));
+    }
+    // Among several candidates, the oldest gives the lower bound.
+    let removed = before.all_versions().filter(|(name, old)| {
+        upload_of(old) == upload_of(version) && after.version(name, old.object.version).is_none()
+    });
+    removed.min_by_key(|(_, old)| old.object.version)
+}
+
+/// Returns how long a retention that was just set must last.
+fn retention_period(view: &View, name: &ObjectName, version: &Version, date: WallTime) -> Duration {
+    let Some(retention) = version.attributes.retention else { return Duration::ZERO };
+    let written = version.object.modified;
+    let default = view.buckets.get(&name.bucket).and_then(|bucket| bucket.config.default_retention);
+    let is_default = default.is_some_and(|default| default.starting(written) == retention);
+    retention.until.since(if is_default { written } else { date })
+}

@@ -1,0 +1,29 @@
+//! The `storage` scenario is deterministic, and its workload reaches everything that it checks.
+
+use std::collections::BTreeSet;
+
+use shoal_testnet::sim::scenario::storage::{Options, expected_counts, run};
+
+#[test]
+fn a_seed_determines_the_run() {
+    let options = Options::default();
+    let first = run(1, &options).unwrap();
+    assert_ne!(run(2, &options).unwrap().summary, first.summary);
+    assert_eq!(run(1, &options).unwrap(), first);
+}
+
+/// A cluster that rejects every request would pass all checks.
+#[test]
+fn every_operation_succeeds_and_every_deadline_passes() {
+    let (options, mut missing) = (Options::default(), BTreeSet::from_iter(expected_counts()));
+    // The `simulation` step of `testnet/test` runs the seeds before these.
+    for seed in 21..=80 {
+        let outcome = run(seed, &options).unwrap();
+        assert_eq!(outcome.violations, [], "{}", outcome.summary);
+        missing.retain(|name| !outcome.counts.contains_key(name));
+        if missing.is_empty() {
+            break;
+        }
+    }
+    assert!(missing.is_empty(), "never reached: {missing:?}");
+}
