@@ -1,7 +1,7 @@
 //! What a quota rejects, and what it still allows.
 
 use protocol::metadata::s3::{Origin, PutObject};
-use protocol::metadata::{Access, Op, Precondition, Refusal, query};
+use protocol::metadata::{Access, Op, Outcome, Precondition, Refusal, query};
 
 use super::{begin, charge, cluster, part, pin, put, raise_level, set_bucket, set_quota, usage_of};
 use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, root};
@@ -27,6 +27,33 @@ fn pending_parts_leave_less_room_in_their_bucket_from_level_3() {
     put(&mut cluster, "bob", "box/b", 10).unwrap();
     let whole = PutObject { origin: Origin::Multipart(id), size: 50, ..cluster.new_put("a", 1) };
     cluster.submit(whole).expect("completion needs no further room");
+}
+
+#[test]
+fn undeleting_an_object_counts_against_the_object_quota() {
+    let mut cluster = cluster();
+    cluster.admin(Op::SetBucket {
+        name: name("docs"),
+        owner: None,
+        keep_versions: None,
+        quota_bytes: None,
+        quota_objects: Some(Some(1)),
+    });
+    let delete = |key| Op::Delete {
+        bucket: name("docs"),
+        key: name(key),
+        precondition: Precondition::default(),
+    };
+    put(&mut cluster, "bob", "docs/a", 1).unwrap();
+    let Ok(Outcome::Deleted { version: Some(version) }) = cluster.run("bob", delete("a")) else {
+        panic!("the object is deleted");
+    };
+    put(&mut cluster, "bob", "docs/b", 1).unwrap();
+
+    let undelete = Op::DeleteVersion { bucket: name("docs"), key: name("a"), version };
+    assert!(matches!(cluster.run("bob", undelete.clone()), Err(Refusal::QuotaExceeded { .. })));
+    cluster.run("bob", delete("b")).unwrap();
+    cluster.run("bob", undelete).unwrap();
 }
 
 #[test]

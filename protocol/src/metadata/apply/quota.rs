@@ -213,15 +213,22 @@ const fn exceeds(limit: u64, before: u64, after: u64) -> bool {
     after > limit && after > before
 }
 
-/// Checks a bucket's byte quota against its versions and unfinished parts together.
+/// Checks a bucket's byte quota against its versions and unfinished parts together, and its object
+/// quota, which removing a delete marker can also exceed.
 fn check_bucket(before: &dyn Source, after: &dyn Source, key: &[u8]) -> Result<(), Stop> {
     let Some((bucket, new)) = bucket_usage(after, key)? else { return Ok(()) };
-    let Some(limit) = bucket.quota_bytes else { return Ok(()) };
-    let old = bucket_usage(before, key)?.map_or(0, |(_, usage)| usage.total());
-    if exceeds(limit, old, new.total()) {
-        return Err(
-            Refusal::QuotaExceeded { bucket: bucket.name, quota: Quota::Bytes, limit }.into()
-        );
+    if bucket.quota_bytes.is_none() && bucket.quota_objects.is_none() {
+        return Ok(());
+    }
+    let old = bucket_usage(before, key)?.map(|(old, usage)| (usage.total(), old.objects));
+    let (old_bytes, old_objects) = old.unwrap_or_default();
+    for (quota, limit, old, new) in [
+        (Quota::Bytes, bucket.quota_bytes, old_bytes, new.total()),
+        (Quota::Objects, bucket.quota_objects, old_objects, bucket.objects),
+    ] {
+        if let Some(limit) = limit.filter(|limit| exceeds(*limit, old, new)) {
+            return Err(Refusal::QuotaExceeded { bucket: bucket.name, quota, limit }.into());
+        }
     }
     Ok(())
 }
