@@ -23,7 +23,7 @@ impl<E: Env> Meta<E> {
         }
         let term = self.raft().metrics().borrow_watched().current_term;
         let millis = self.env().now().as_nanos() / 1_000_000;
-        Some(ClockReading { leader: self.raft_id().0, term, millis })
+        Some(ClockReading { leader: self.clock_id(), term, millis })
     }
 
     /// Enables readings now or as soon as the cluster reaches their feature level.

@@ -78,6 +78,9 @@ struct Inner<E: Env> {
     level_limit: OnceLock<FeatureLevel>,
     /// Whether the cluster is at a level where commands carry clock readings.
     has_cluster_time: AtomicBool,
+    /// Identifies this process's monotonic clock. The Raft id and term cannot: a proposal that is
+    /// stamped just after a restart can still have the previous process's term.
+    clock_id: u64,
 }
 
 impl<E: Env> Clone for Meta<E> {
@@ -152,6 +155,7 @@ impl<E: Env> Meta<E> {
             corruption: OnceLock::new(),
             level_limit: OnceLock::new(),
             has_cluster_time: AtomicBool::new(false),
+            clock_id: env.prng().next_u64(),
             env,
         };
         let meta = Self { inner: Arc::new(inner) };
@@ -405,6 +409,10 @@ impl<E: Env> Meta<E> {
 
     pub(crate) fn supported_level(&self) -> FeatureLevel {
         self.inner.level_limit.get().copied().unwrap_or(FeatureLevel::LATEST)
+    }
+
+    pub(super) fn clock_id(&self) -> u64 {
+        self.inner.clock_id
     }
 
     pub(super) fn has_cluster_time(&self) -> &AtomicBool {

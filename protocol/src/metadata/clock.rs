@@ -37,7 +37,7 @@ pub(super) const PLAUSIBLE_FROM: WallTime = WallTime::from_unix_millis(1_704_067
 /// A reading of the leader's monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
-    /// The leader's Raft id.
+    /// A random number that identifies the leader's process, and so its clock.
     pub leader: u64,
     /// Its Raft term.
     pub term: u64,
