@@ -135,7 +135,9 @@ fn free_space(member: &PeerStatus) -> u64 {
 }
 
 fn total_space(member: &PeerStatus) -> u64 {
-    member.peer.used.saturating_add(free_space(member))
+    // The gossiped usage is seconds older than the reported free space.
+    let reported = member.stats.as_ref().and_then(|stats| stats.store_used_bytes);
+    reported.unwrap_or(member.peer.used).saturating_add(free_space(member))
 }
 
 #[cfg(test)]
@@ -185,6 +187,8 @@ mod tests {
         let capacity = assess(&members);
         assert_eq!((capacity.usable_bytes, capacity.free_bytes), (15 * MIB, 5 * MIB));
         assert_eq!(capacity.limited_by, ["b"]);
+        members[1].stats.as_mut().unwrap().store_used_bytes = Some(20 * MIB);
+        assert_eq!(assess(&members).usable_bytes, 25 * MIB);
     }
 
     #[test]

@@ -96,6 +96,8 @@ pub struct PeerStats {
     pub disk_total_bytes: Option<u64>,
     /// Bytes of blocks that the peer can still accept, within its capacity and its file system.
     pub store_free_bytes: Option<u64>,
+    /// Bytes that the peer's blocks use, measured together with `store_free_bytes`.
+    pub store_used_bytes: Option<u64>,
     /// Open file descriptors.
     pub open_files: Option<u64>,
     /// Soft limit on file descriptors; null if unlimited.

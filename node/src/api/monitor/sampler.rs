@@ -78,6 +78,7 @@ async fn measure(node: &Node<RealEnv>, old: Sample, new: Sample) -> PeerStats {
     let (process, queue) = (process.unwrap_or_default(), queue.unwrap_or_default());
     let space = space.and_then(Result::ok);
     let database_space = database_space.and_then(Result::ok).flatten();
+    let usage = node.usage();
     let window = new.at.since(old.at).max(INTERVAL);
     let rate = |count: u64| count as f64 / window.as_secs_f64();
     let byte_rate = |bytes: u64| {
@@ -105,7 +106,8 @@ async fn measure(node: &Node<RealEnv>, old: Sample, new: Sample) -> PeerStats {
         cache_hit_rate: (hits + misses > 0).then(|| hits as f64 / (hits + misses) as f64),
         disk_free_bytes: space.map(|space| space.free_bytes),
         disk_total_bytes: space.map(|space| space.total_bytes),
-        store_free_bytes: space.map(|space| node.usage().free_bytes(space, database_space)),
+        store_free_bytes: space.map(|space| usage.free_bytes(space, database_space)),
+        store_used_bytes: Some(usage.used_bytes),
         open_files: process.open_files,
         max_open_files: process.max_open_files,
         memory_bytes: process.resident_bytes,
