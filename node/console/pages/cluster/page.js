@@ -40,7 +40,7 @@ export function clusterPage(_params, signal) {
     if (feed.disconnected) return;
     locks.poll();
     invites?.poll();
-    settings.poll();
+    if (hasQuorum()) settings.poll();
   });
 
   /** @param {Status} status */
