@@ -317,6 +317,7 @@ impl Native<'_> {
             ("GET content", _) => send(self.row.operation).shows("{pin}"),
             ("GET content/{cid}" | "GET blocks/{cid}" | "GET /ipfs/{cid}", "") => read("{key.cid}"),
             (_, "published") => read("{published.cid}"),
+            (_, "whether it is public") => with("{key.cid}", "?meta").shows("public_cid"),
             (_, "pinned") => read("{pin}"),
             (_, "naming its object") => {
                 read("{key.cid}").header("x-shoal-object", "{bucket}/{key}")
