@@ -38,6 +38,9 @@ jobs:
         with:
           cache-on-failure: true
       - run: ./testnet/test ${{ inputs.full && '--full' || '' }}
+        env:
+          # The container cannot create network namespaces. The output names each skipped scenario.
+          SHOAL_ALLOW_SKIPS: "true"
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
