@@ -147,7 +147,7 @@ pub(super) fn checkpoint_key(index: u64) -> Vec<u8> {
 
 pub(super) fn times_key(bucket: &BucketName, key: &ObjectKey, version: u64) -> Vec<u8> {
     let table = Key::of(letter::CLOCK).bytes(b"v");
-    table.ended(bucket.as_str()).ended(key.as_str()).number(version).end()
+    table.terminated(bucket.as_str()).terminated(key.as_str()).number(version).end()
 }
 
 /// Returns cluster time, or `None` before the first reading.

@@ -356,14 +356,14 @@ fn keys(golden: &mut Golden) {
     add("version", keys::version(&docs, &object_key, 300));
     add("owned", keys::owned(&ann, &docs, &object_key));
     add("upload", keys::upload(upload));
-    add("tomb", keys::tomb(upload));
+    add("tomb", keys::tombstone(upload));
     add("pin", keys::pin(&root(1), &ann));
     for entry in dues() {
         add("due", keys::due(entry.at, &entry.due));
         add("due_at", keys::due_at(&entry.due));
     }
     add("user", keys::user(&ann));
-    add("making", keys::making(&ann));
+    add("making", keys::user_created(&ann));
     add("token", keys::token(&[1; 32]));
     add("token_id", keys::token_id(300));
     add("user_token", keys::tokens_of(&ann).number(300).end());

@@ -45,12 +45,12 @@ pub(super) mod table {
     pub(crate) const CLOCK: u8 = b'@';
     pub(crate) const MANIFEST: u8 = b'#';
     pub(crate) const UPLOAD: u8 = b'p';
-    pub(crate) const TOMB: u8 = b'z';
+    pub(crate) const TOMBSTONE: u8 = b'z';
     pub(crate) const PIN: u8 = b'k';
     pub(crate) const DUE: u8 = b'd';
     pub(crate) const DUE_AT: u8 = b'D';
     pub(crate) const USER: u8 = b'u';
-    pub(crate) const MAKING: u8 = b'g';
+    pub(crate) const USER_CREATED: u8 = b'g';
     pub(crate) const TOKEN: u8 = b't';
     pub(crate) const TOKEN_ID: u8 = b'T';
     pub(crate) const USER_TOKEN: u8 = b'U';
@@ -107,7 +107,7 @@ impl Key {
     }
 
     /// Appends a string and its NUL terminator.
-    pub(super) fn ended(self, text: &str) -> Self {
+    pub(super) fn terminated(self, text: &str) -> Self {
         self.text(text).bytes(&[0])
     }
 
@@ -118,15 +118,15 @@ impl Key {
 
 /// Returns the exclusive upper bound of the keys that start with `prefix`. The prefix must contain
 /// a byte other than 0xFF.
-pub(super) fn behind(prefix: &[u8]) -> Vec<u8> {
-    let mut behind = prefix.to_vec();
-    while let Some(last) = behind.pop() {
+pub(super) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
+    let mut bound = prefix.to_vec();
+    while let Some(last) = bound.pop() {
         if last < u8::MAX {
-            behind.push(last + 1);
+            bound.push(last + 1);
             break;
         }
     }
-    behind
+    bound
 }
 
 /// Returns the smallest key greater than `key`.
@@ -145,12 +145,12 @@ pub(super) fn object(bucket: &BucketName, key: &ObjectKey) -> Vec<u8> {
 
 /// Current objects of a bucket.
 pub(super) fn objects(bucket: &BucketName) -> Key {
-    Key::of(table::OBJECT).ended(bucket.as_str())
+    Key::of(table::OBJECT).terminated(bucket.as_str())
 }
 
 /// Versions of an object, newest first.
 pub(super) fn versions(bucket: &BucketName, key: &ObjectKey) -> Vec<u8> {
-    Key::of(table::VERSION).ended(bucket.as_str()).ended(key.as_str()).end()
+    Key::of(table::VERSION).terminated(bucket.as_str()).terminated(key.as_str()).end()
 }
 
 pub(super) fn version(bucket: &BucketName, key: &ObjectKey, version: u64) -> Vec<u8> {
@@ -159,11 +159,11 @@ pub(super) fn version(bucket: &BucketName, key: &ObjectKey, version: u64) -> Vec
 
 /// Current objects of a user.
 pub(super) fn owned_by(user: &UserName) -> Key {
-    Key::of(table::OWNED).ended(user.as_str())
+    Key::of(table::OWNED).terminated(user.as_str())
 }
 
 pub(super) fn owned(user: &UserName, bucket: &BucketName, key: &ObjectKey) -> Vec<u8> {
-    owned_by(user).ended(bucket.as_str()).text(key.as_str()).end()
+    owned_by(user).terminated(bucket.as_str()).text(key.as_str()).end()
 }
 
 /// The catalog row of a public object, keyed by its current version.
@@ -188,7 +188,7 @@ pub(super) fn public_pin(root: &Cid, user: &UserName) -> Vec<u8> {
 /// The objects with this root that one public bucket lists. They sort after all other rows of the
 /// root, grouped by bucket, so that a reader can skip a bucket with one seek.
 pub(super) fn bucket_roots(root: &Cid, bucket: &BucketName) -> Key {
-    public_roots(root).number(u64::MAX).ended(bucket.as_str())
+    public_roots(root).number(u64::MAX).terminated(bucket.as_str())
 }
 
 pub(super) fn bucket_root(root: &Cid, bucket: &BucketName, version: u64) -> Vec<u8> {
@@ -215,12 +215,12 @@ pub(super) fn manifest(upload: OwnerId) -> Vec<u8> {
 }
 
 /// The prefix of the tombstones of a session's dead uploads.
-pub(super) fn tombs_of(session: u64) -> Key {
-    Key::of(table::TOMB).number(session)
+pub(super) fn tombstones_of(session: u64) -> Key {
+    Key::of(table::TOMBSTONE).number(session)
 }
 
-pub(super) fn tomb(upload: OwnerId) -> Vec<u8> {
-    Key::of(table::TOMB).bytes(upload.as_bytes()).end()
+pub(super) fn tombstone(upload: OwnerId) -> Vec<u8> {
+    Key::of(table::TOMBSTONE).bytes(upload.as_bytes()).end()
 }
 
 /// Pins of one root.
@@ -236,7 +236,7 @@ fn due_part(key: Key, due: &Due) -> Vec<u8> {
     match due {
         Due::Upload(upload) => key.bytes(&[0]).bytes(upload.as_bytes()),
         Due::Object { bucket, key: object } => {
-            key.bytes(&[1]).ended(bucket.as_str()).text(object.as_str())
+            key.bytes(&[1]).terminated(bucket.as_str()).text(object.as_str())
         }
         Due::Ticket(hash) => key.bytes(&[2]).bytes(hash),
         Due::Session(session) => key.bytes(&[3]).number(*session),
@@ -252,7 +252,7 @@ pub(super) fn due(at: WallTime, due: &Due) -> Vec<u8> {
 
 /// The exclusive upper bound of the entries that are due by `now`.
 pub(super) fn due_until(now: WallTime) -> Vec<u8> {
-    behind(&Key::of(table::DUE).number(now.as_unix_millis()).end())
+    prefix_end(&Key::of(table::DUE).number(now.as_unix_millis()).end())
 }
 
 /// The reverse index of the due list, whose value is the entry's time.
@@ -261,8 +261,8 @@ pub(super) fn due_at(due: &Due) -> Vec<u8> {
 }
 
 /// The log index at which a user was created.
-pub(super) fn making(name: &UserName) -> Vec<u8> {
-    Key::of(table::MAKING).text(name.as_str()).end()
+pub(super) fn user_created(name: &UserName) -> Vec<u8> {
+    Key::of(table::USER_CREATED).text(name.as_str()).end()
 }
 
 pub(super) fn user(name: &UserName) -> Vec<u8> {
@@ -279,7 +279,7 @@ pub(super) fn token_id(id: u64) -> Vec<u8> {
 
 /// Tokens of one user.
 pub(super) fn tokens_of(user: &UserName) -> Key {
-    Key::of(table::USER_TOKEN).ended(user.as_str())
+    Key::of(table::USER_TOKEN).terminated(user.as_str())
 }
 
 pub(super) fn lease(id: &LeaseId) -> Vec<u8> {
@@ -287,8 +287,12 @@ pub(super) fn lease(id: &LeaseId) -> Vec<u8> {
     match id {
         LeaseId::Session(session) => key.bytes(&[0]).number(*session),
         LeaseId::Upload(upload) => key.bytes(&[1]).bytes(upload.as_bytes()),
-        LeaseId::LockHolder { name, fence } => key.bytes(&[2]).ended(name.as_str()).number(*fence),
-        LeaseId::LockWaiter { name, place } => key.bytes(&[3]).ended(name.as_str()).number(*place),
+        LeaseId::LockHolder { name, fence } => {
+            key.bytes(&[2]).terminated(name.as_str()).number(*fence)
+        }
+        LeaseId::LockWaiter { name, place } => {
+            key.bytes(&[3]).terminated(name.as_str()).number(*place)
+        }
     }
     .end()
 }
@@ -312,7 +316,7 @@ pub(super) fn lock(name: &LockName) -> Vec<u8> {
 
 /// The prefix of a lock's waiters, in queue order.
 pub(super) fn waiters(name: &LockName) -> Key {
-    Key::of(table::WAITER).ended(name.as_str())
+    Key::of(table::WAITER).terminated(name.as_str())
 }
 
 pub(super) fn waiter(name: &LockName, place: u64) -> Vec<u8> {
@@ -321,7 +325,7 @@ pub(super) fn waiter(name: &LockName, place: u64) -> Vec<u8> {
 
 /// The reverse index of a lock's queue, whose value is the owner's `place`.
 pub(super) fn waiter_of(name: &LockName, owner: &LockName) -> Vec<u8> {
-    Key::of(table::WAITER_OF).ended(name.as_str()).text(owner.as_str()).end()
+    Key::of(table::WAITER_OF).terminated(name.as_str()).text(owner.as_str()).end()
 }
 
 pub(super) fn member(raft_id: u64) -> Vec<u8> {
@@ -370,7 +374,7 @@ pub(super) fn account_pin(since: u64, root: &Cid) -> Vec<u8> {
 }
 
 pub(super) fn grants_on(bucket: &BucketName) -> Key {
-    Key::of(table::GRANT).ended(bucket.as_str())
+    Key::of(table::GRANT).terminated(bucket.as_str())
 }
 
 pub(super) fn grant(bucket: &BucketName, user: &UserName) -> Vec<u8> {
@@ -378,7 +382,7 @@ pub(super) fn grant(bucket: &BucketName, user: &UserName) -> Vec<u8> {
 }
 
 pub(super) fn grants_of(user: &UserName) -> Key {
-    Key::of(table::USER_GRANT).ended(user.as_str())
+    Key::of(table::USER_GRANT).terminated(user.as_str())
 }
 
 pub(super) fn user_grant(user: &UserName, bucket: &BucketName) -> Vec<u8> {

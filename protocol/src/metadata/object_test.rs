@@ -401,7 +401,7 @@ fn who_gets_the_name_of_a_removed_user_gets_none_of_their_uploads() {
 #[test]
 fn a_user_of_before_makings_were_noted_keeps_their_uploads() {
     let (mut world, session) = World::founded();
-    world.map.remove(&super::keys::making(&user("bob"))[..]);
+    world.map.remove(&super::keys::user_created(&user("bob"))[..]);
     let id = upload(session, 1);
     world.user("bob", Op::BeginUpload { upload: id, ttl_ms: 1000 }).unwrap();
     world.user("bob", Op::RenewUpload { upload: id }).unwrap();

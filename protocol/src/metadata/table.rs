@@ -34,7 +34,7 @@ pub(super) fn rows(
     from: Option<&[u8]>,
     limit: usize,
 ) -> Result<Vec<(Bytes, Bytes)>, ApplyError> {
-    Ok(source.scan(from.unwrap_or(prefix), Some(&keys::behind(prefix)), limit)?)
+    Ok(source.scan(from.unwrap_or(prefix), Some(&keys::prefix_end(prefix)), limit)?)
 }
 
 /// Like [`rows`], but returns the decoded values.

@@ -118,10 +118,10 @@ pub fn is_confirmed(
     voters: &BTreeSet<u64>,
     wanted_for: Duration,
 ) -> bool {
-    let heard: BTreeSet<u64> =
+    let responsive: BTreeSet<u64> =
         members.iter().filter(|view| view.away < wanted_for).map(|view| view.raft_id).collect();
     let has_majority =
-        |voters: &BTreeSet<u64>| voters.intersection(&heard).count() > voters.len() / 2;
+        |voters: &BTreeSet<u64>| voters.intersection(&responsive).count() > voters.len() / 2;
     matches!(change, Change::Promote(_))
         || (has_majority(voters) && has_majority(&change.applied(voters)))
 }
@@ -142,9 +142,9 @@ struct Plan<'a> {
     leader: u64,
 }
 
-/// The order in which voters are demoted, highest first: by status ([`GONE`] to [`KEPT`]), then by
+/// The order in which voters are demoted, highest first: by status ([`REMOVED`] to [`HEALTHY`]), then by
 /// the number of voters in their zone, with the leader last and the Raft id as the tie-breaker.
-type Burden = (u8, usize, bool, u64);
+type DemotionRank = (u8, usize, bool, u64);
 
 impl Plan<'_> {
     /// Returns the target number of voters. Draining members count only if all members are
@@ -171,7 +171,7 @@ impl Plan<'_> {
         } else if best.is_none() {
             // No learner can be promoted, but a removed voter only makes the quorum harder to
             // reach.
-            let gone = worst.filter(|(burden, _)| burden.0 == GONE);
+            let gone = worst.filter(|(rank, _)| rank.0 == REMOVED);
             changes.extend(gone.map(|(_, voter)| Change::Demote(voter)));
         }
         changes
@@ -180,19 +180,18 @@ impl Plan<'_> {
     /// Returns a change that replaces the worst voter with a better learner, or demotes a removed
     /// voter.
     fn replacement(&self) -> Option<Change> {
-        let (burden, demote) = self.worst_voter()?;
+        let (rank, demote) = self.worst_voter()?;
         let promote = self.best_learner();
-        if burden.0 == KEPT {
+        if rank.0 == HEALTHY {
             return self.spread();
         }
         match promote {
             Some(promote) => {
                 let view = self.views.get(&promote)?;
                 // Swapping one draining member for another gains nothing.
-                (burden.0 > DRAINING || !view.draining)
-                    .then_some(Change::Replace { promote, demote })
+                (rank.0 > DRAINING || !view.draining).then_some(Change::Replace { promote, demote })
             }
-            None => (burden.0 == GONE).then_some(Change::Demote(demote)),
+            None => (rank.0 == REMOVED).then_some(Change::Demote(demote)),
         }
     }
 
@@ -220,29 +219,29 @@ impl Plan<'_> {
     fn best_learner(&self) -> Option<u64> {
         let zones = self.votes_by_zone(self.voters);
         let learners = self.views.values().filter(|view| !self.voters.contains(&view.raft_id));
-        let worth = |view: &&&VoterView| {
+        let preference = |view: &&&VoterView| {
             let votes = zones.get(&view.zone).copied().unwrap_or(0);
             (view.draining, votes, view.lag, view.raft_id)
         };
-        learners.filter(|view| view.is_ready()).min_by_key(worth).map(|view| view.raft_id)
+        learners.filter(|view| view.is_ready()).min_by_key(preference).map(|view| view.raft_id)
     }
 
     /// Returns the voter to demote first, and its rank.
-    fn worst_voter(&self) -> Option<(Burden, u64)> {
+    fn worst_voter(&self) -> Option<(DemotionRank, u64)> {
         let zones = self.votes_by_zone(self.voters);
-        let burden = |voter: &u64| match self.views.get(voter) {
-            None => (GONE, 0, true, *voter),
+        let rank = |voter: &u64| match self.views.get(voter) {
+            None => (REMOVED, 0, true, *voter),
             Some(view) => {
                 let votes = zones.get(&view.zone).copied().unwrap_or(0);
-                let why = match (view.is_live(), view.draining) {
-                    (false, _) => AWAY,
+                let status = match (view.is_live(), view.draining) {
+                    (false, _) => OFFLINE,
                     (true, true) => DRAINING,
-                    (true, false) => KEPT,
+                    (true, false) => HEALTHY,
                 };
-                (why, votes, *voter != self.leader, *voter)
+                (status, votes, *voter != self.leader, *voter)
             }
         };
-        self.voters.iter().map(|voter| (burden(voter), *voter)).max()
+        self.voters.iter().map(|voter| (rank(voter), *voter)).max()
     }
 
     /// Returns whether the live voters are a majority both before and after a change. A replacement
@@ -256,10 +255,10 @@ impl Plan<'_> {
 }
 
 /// The voter is no longer a member.
-const GONE: u8 = 3;
+const REMOVED: u8 = 3;
 /// The voter has been unreachable for [`VOTER_AWAY`].
-const AWAY: u8 = 2;
+const OFFLINE: u8 = 2;
 /// The voter is draining or drained.
 const DRAINING: u8 = 1;
 /// The voter is live and active.
-const KEPT: u8 = 0;
+const HEALTHY: u8 = 0;

@@ -1,6 +1,6 @@
 //! Creates and removes users and their tokens.
 
-use super::step::{Rights, Step, Stop, check_room, invalid};
+use super::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::WallTime;
 use crate::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX, USERS_MAX};
 use crate::metadata::access::Account;
@@ -22,21 +22,21 @@ pub fn may_write(bucket: &Bucket, user: &User) -> bool {
 
 impl Step<'_> {
     pub(super) fn create_user(&mut self, name: &UserName, role: Role) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         if self.get::<User>(&keys::user(name))?.is_some() {
             return Err(Refusal::UserExists { user: name.clone() }.into());
         }
         let mut totals = self.totals()?;
-        check_room(Bounded::Users, totals.users, USERS_MAX)?;
+        check_limit(Bounded::Users, totals.users, USERS_MAX)?;
         totals.users += 1;
         totals.admins += u64::from(role == Role::Admin);
         self.set_totals(&totals)?;
         let user = User { name: name.clone(), role, created: self.at, buckets: 0, tokens: 0 };
         self.set(keys::user(name), &user)?;
-        let made = self.index;
-        self.set(keys::making(name), &made)?;
+        let created = self.index;
+        self.set(keys::user_created(name), &created)?;
         if self.level()? >= FeatureLevel::ACCESS_CONTROL {
-            self.set(keys::account(name), &Account { restricted: false, since: Some(made) })?;
+            self.set(keys::account(name), &Account { restricted: false, since: Some(created) })?;
         }
         Ok(Outcome::Done)
     }
@@ -47,7 +47,7 @@ impl Step<'_> {
     }
 
     pub(super) fn remove_user(&mut self, name: &UserName) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let user = self.existing_user(name)?;
         if user.buckets > 0 {
             let buckets = user.buckets;
@@ -66,13 +66,13 @@ impl Step<'_> {
         let limit = USER_TOKENS_MAX as usize;
         let rows = table::rows(&self.draft, &keys::tokens_of(name).end(), None, limit)?;
         for (key, _) in rows {
-            self.forget_token(table::number_in(&key)?)?;
+            self.delete_token(table::number_in(&key)?)?;
         }
         self.delete(keys::user(name));
-        self.delete(keys::making(name));
+        self.delete(keys::user_created(name));
         self.delete(keys::account(name));
         for grant in query::grants_of(&self.draft, name)? {
-            self.forget_grant(&grant.bucket, name);
+            self.delete_grant(&grant.bucket, name);
         }
         self.effect(Effect::TokensChanged);
         Ok(Outcome::Done)
@@ -110,7 +110,7 @@ impl Step<'_> {
         label: &Label,
         expires: Option<WallTime>,
     ) -> Result<Outcome, Stop> {
-        self.need_self(user)?;
+        self.require_self(user)?;
         // Otherwise the holder of a token could escape its expiry.
         if let Some(limit) = self.token_expiry()?
             && expires.is_none_or(|expires| expires > limit)
@@ -118,21 +118,21 @@ impl Step<'_> {
             let left_ms = limit.as_unix_millis().saturating_sub(self.at.as_unix_millis());
             return Err(Refusal::TokenOutlivesCreator { left_ms }.into());
         }
-        let mut of = self.existing_user(user)?;
-        if of.tokens >= USER_TOKENS_MAX {
+        let mut record = self.existing_user(user)?;
+        if record.tokens >= USER_TOKENS_MAX {
             for (id, expires) in self.expiries(user)? {
                 if expires.is_some_and(|expires| self.at >= expires) {
-                    self.forget_token(id)?;
-                    of.tokens -= 1;
+                    self.delete_token(id)?;
+                    record.tokens -= 1;
                 }
             }
         }
         if self.get::<Token>(&keys::token(hash))?.is_some() {
             return Err(Refusal::TokenExists.into());
         }
-        check_room(Bounded::Tokens, of.tokens.into(), USER_TOKENS_MAX.into())?;
-        of.tokens += 1;
-        self.set(keys::user(user), &of)?;
+        check_limit(Bounded::Tokens, record.tokens.into(), USER_TOKENS_MAX.into())?;
+        record.tokens += 1;
+        self.set(keys::user(user), &record)?;
         let id = self.index;
         let (user, label) = (user.clone(), label.clone());
         let token = Token { id, user, hash: *hash, label, created: self.at };
@@ -141,7 +141,7 @@ impl Step<'_> {
         if let Some(expires) = expires {
             self.set(keys::token_expiry(id), &expires)?;
         }
-        self.mark(keys::tokens_of(&token.user).number(id).end());
+        self.set_flag(keys::tokens_of(&token.user).number(id).end());
         self.effect(Effect::TokensChanged);
         Ok(Outcome::TokenCreated { id })
     }
@@ -151,7 +151,7 @@ impl Step<'_> {
         let token: Option<Token> = hash.map_or(Ok(None), |hash| self.get(&keys::token(&hash)))?;
         let token = token.ok_or(Refusal::NoToken { id })?;
         // Do not reveal that another user's token exists.
-        if let Rights::User(name) = &self.rights
+        if let Privilege::User(name) = &self.privilege
             && *name != token.user
         {
             return Err(Refusal::NoToken { id }.into());
@@ -163,7 +163,7 @@ impl Step<'_> {
         {
             return Err(Refusal::LastAdmin { user: token.user }.into());
         }
-        self.forget_token(id)?;
+        self.delete_token(id)?;
         if let Some(mut user) = user {
             user.tokens = user.tokens.saturating_sub(1);
             self.set(keys::user(&token.user), &user)?;
@@ -207,7 +207,7 @@ impl Step<'_> {
         Ok(tokens)
     }
 
-    fn forget_token(&mut self, id: u64) -> Result<(), Stop> {
+    fn delete_token(&mut self, id: u64) -> Result<(), Stop> {
         if let Some(hash) = self.get::<[u8; 32]>(&keys::token_id(id))? {
             if let Some(token) = self.get::<Token>(&keys::token(&hash))? {
                 self.delete(keys::tokens_of(&token.user).number(id).end());

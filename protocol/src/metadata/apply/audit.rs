@@ -1,6 +1,6 @@
 //! Appends to the audit log and drops its oldest entries.
 
-use super::step::{Rights, Step, Stop};
+use super::step::{Privilege, Step, Stop};
 use crate::limits::AUDIT_LOG_ENTRIES;
 use crate::metadata::audit::{AuditClass, AuditEntry};
 use crate::metadata::command::Op;
@@ -13,9 +13,9 @@ impl Step<'_> {
         if self.level()? < FeatureLevel::ACCESS_CONTROL {
             return Ok(());
         }
-        let class = match self.rights {
-            Rights::System | Rights::Admin(_) => AuditClass::Admin,
-            Rights::User(_) => AuditClass::User,
+        let class = match self.privilege {
+            Privilege::System | Privilege::Admin(_) => AuditClass::Admin,
+            Privilege::User(_) => AuditClass::User,
         };
         let count: u64 = self.get(&keys::audit_count(class))?.unwrap_or(0);
         let slot = keys::audit_slot(class, count % AUDIT_LOG_ENTRIES);

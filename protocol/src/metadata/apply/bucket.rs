@@ -1,6 +1,6 @@
 //! Creates, changes and removes buckets.
 
-use super::step::{Rights, Step, Stop, check_room, invalid};
+use super::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::limits::{BUCKETS_MAX, KEEP_VERSIONS_MAX};
 use crate::metadata::access::Access;
 use crate::metadata::command::Op;
@@ -13,7 +13,7 @@ use crate::metadata::{keys, query};
 impl Step<'_> {
     pub(super) fn create_bucket(&mut self, name: &BucketName) -> Result<Outcome, Stop> {
         if let Some(bucket) = self.get::<Bucket>(&keys::bucket(name))? {
-            self.need_not_hidden(&bucket)?;
+            self.require_visible(&bucket)?;
             return Err(Refusal::BucketExists { bucket: name.clone(), owner: bucket.owner }.into());
         }
         self.new_bucket(name)?;
@@ -22,12 +22,12 @@ impl Step<'_> {
 
     /// Creates a bucket that the actor owns.
     pub(super) fn new_bucket(&mut self, name: &BucketName) -> Result<(), Stop> {
-        let owner = match &self.rights {
-            Rights::System => UserName::admin(),
-            Rights::Admin(user) | Rights::User(user) => user.clone(),
+        let owner = match &self.privilege {
+            Privilege::System => UserName::admin(),
+            Privilege::Admin(user) | Privilege::User(user) => user.clone(),
         };
         let mut totals = self.totals()?;
-        check_room(Bounded::Buckets, totals.buckets, BUCKETS_MAX)?;
+        check_limit(Bounded::Buckets, totals.buckets, BUCKETS_MAX)?;
         totals.buckets += 1;
         self.set_totals(&totals)?;
         self.own_bucket(&owner)?;
@@ -71,9 +71,9 @@ impl Step<'_> {
         self.set_totals(&totals)?;
         self.disown_bucket(&bucket.owner)?;
         for grant in query::grants_on(&self.draft, name)? {
-            self.forget_grant(name, &grant.user);
+            self.delete_grant(name, &grant.user);
         }
-        self.forget_s3_bucket(name)?;
+        self.delete_s3_bucket(name)?;
         self.delete(keys::public_bucket(name));
         self.delete(keys::bucket_scan(name));
         self.delete(keys::bucket(name));
@@ -86,7 +86,7 @@ impl Step<'_> {
         };
         let mut bucket = self.bucket_for(name, Access::Manage)?;
         if owner.is_some() || quota_bytes.is_some() || quota_objects.is_some() {
-            self.need_admin()?;
+            self.require_admin()?;
         }
         if let Some(owner) = owner
             && *owner != bucket.owner
@@ -94,7 +94,7 @@ impl Step<'_> {
             self.own_bucket(owner)?;
             self.disown_bucket(&bucket.owner)?;
             bucket.owner = owner.clone();
-            self.forget_grant(name, owner);
+            self.delete_grant(name, owner);
         }
         if let Some(keep) = keep_versions {
             if keep.is_some_and(|keep| !(1..=KEEP_VERSIONS_MAX).contains(&keep)) {

@@ -37,7 +37,7 @@ impl Step<'_> {
                     bucket.entries += 1;
                     self.set(keys::bucket_root(&root, &name.bucket, after.version), &name.bucket)?;
                 }
-                None => self.mark(keys::public_root(&root, after.version)),
+                None => self.set_flag(keys::public_root(&root, after.version)),
             }
             self.effect(Effect::RootPublished { root });
         }

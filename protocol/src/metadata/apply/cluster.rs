@@ -15,7 +15,7 @@ use crate::metadata::value::{Role, Settings};
 use crate::topology::{Epoch, Topology, TopologyPeer};
 
 impl Step<'_> {
-    pub(super) fn found(&mut self, op: &Op) -> Result<Outcome, Stop> {
+    pub(super) fn create_cluster(&mut self, op: &Op) -> Result<Outcome, Stop> {
         let Op::Found { cluster, name, first, admin_token_hash, replicas, grace_ms } = op else {
             return Err(invalid("not the founding of a cluster"));
         };
@@ -49,7 +49,7 @@ impl Step<'_> {
         let Op::SetCluster { name, replicas, grace_ms } = op else {
             return Err(invalid("not a change of the cluster"));
         };
-        self.need_admin()?;
+        self.require_admin()?;
         let mut settings = self.settings()?;
         if let Some(grace_ms) = grace_ms {
             check_grace(*grace_ms)?;
@@ -63,7 +63,7 @@ impl Step<'_> {
     }
 
     pub(super) fn set_catalog_key(&mut self, seed: ClusterSeed) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let cluster = self.settings()?.cluster;
         if ClusterKey::from_seed(seed.0).public().cluster() != cluster {
             return Err(invalid(format!(
@@ -85,7 +85,7 @@ impl Step<'_> {
         base: Epoch,
         topology: &Topology,
     ) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let current = self.epoch()?;
         if base != current {
             return Err(Refusal::EpochMoved { current }.into());
@@ -96,7 +96,7 @@ impl Step<'_> {
                 current.0
             )));
         }
-        if topology.peers().iter().any(|peer| peer.id == NOBODY) {
+        if topology.peers().iter().any(|peer| peer.id == NO_PEER) {
             return Err(invalid("a topology names a peer without a key"));
         }
         self.put_topology(topology)?;
@@ -116,7 +116,7 @@ impl Step<'_> {
     }
 
     pub(super) fn retire_topologies(&mut self, before: Epoch) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let until = self.epoch()?.min(before);
         let rows = table::rows(&self.draft, &[keys::table::TOPOLOGY], None, TOPOLOGIES_KEPT + 1)?;
         for (key, _) in rows {
@@ -130,7 +130,7 @@ impl Step<'_> {
 }
 
 /// The placeholder that placement uses for an empty slot.
-const NOBODY: PeerId = PeerId::from_public_key([0; 32]);
+const NO_PEER: PeerId = PeerId::from_public_key([0; 32]);
 
 fn check_grace(grace_ms: u64) -> Result<(), Stop> {
     if grace_ms <= GRACE_MS_MAX {

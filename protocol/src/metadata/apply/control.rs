@@ -27,10 +27,10 @@ impl Step<'_> {
     }
 
     pub(super) fn control(&mut self, op: &ControlOp) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         match op {
             ControlOp::RaiseLevel { level, members } => self.upgrade(*level, members)?,
-            ControlOp::PauseGc { paused: true } => self.mark(keys::GC_PAUSED.to_vec()),
+            ControlOp::PauseGc { paused: true } => self.set_flag(keys::GC_PAUSED.to_vec()),
             ControlOp::PauseGc { paused: false } => self.delete(keys::GC_PAUSED.to_vec()),
             ControlOp::Recover { survivor, level } => self.recover(survivor, *level)?,
             ControlOp::SetTimeouts { preset } => self.set(keys::TIMEOUTS.to_vec(), preset)?,
@@ -67,13 +67,13 @@ impl Step<'_> {
         self.raise_level(level)?;
         // Removed Raft ids can never return, which fences the old peers.
         for member in self.all_members()? {
-            self.forget_member(&member)?;
+            self.delete_member(&member)?;
         }
         self.add_member(survivor)?;
         self.revoke_open_tickets()?;
 
         // Uploads of the lost history now count as dead. Their blocks stay until the operator decides.
-        self.mark(keys::GC_PAUSED.to_vec());
+        self.set_flag(keys::GC_PAUSED.to_vec());
         let mut totals = self.totals()?;
         totals.session_last = self.index;
         self.set_totals(&totals)?;

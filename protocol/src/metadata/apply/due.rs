@@ -49,7 +49,7 @@ impl Step<'_> {
     }
 
     pub(super) fn purge(&mut self, entries: &[DueEntry]) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         if entries.len() > PURGE_ENTRIES_MAX {
             return Err(invalid(format!("a purge may name {PURGE_ENTRIES_MAX} entries at most")));
         }
@@ -83,7 +83,7 @@ impl Step<'_> {
             Due::Upload(id) => {
                 let upload: Option<Upload> = self.get(&keys::upload(*id))?;
                 if upload.is_some_and(|upload| upload.count == 0) {
-                    self.bury_upload(*id)?;
+                    self.purge_upload(*id)?;
                 }
                 Ok((1, true))
             }
@@ -100,7 +100,7 @@ impl Step<'_> {
                 Ok((1, true))
             }
             Due::Session(session) => {
-                let prefix = keys::tombs_of(*session).end();
+                let prefix = keys::tombstones_of(*session).end();
                 let rows = table::rows(&self.draft, &prefix, None, budget)?;
                 for (key, _) in &rows {
                     self.delete(key.to_vec());

@@ -1,6 +1,6 @@
 //! Applies [`AccessOp`]: restricts users and changes grants.
 
-use super::step::{Step, Stop, check_room, invalid};
+use super::step::{Step, Stop, check_limit, invalid};
 use crate::limits::GRANTS_MAX;
 use crate::metadata::access::{Access, AccessOp, Account, Grant};
 use crate::metadata::level::FeatureLevel;
@@ -31,7 +31,7 @@ impl Step<'_> {
     }
 
     fn set_restricted(&mut self, name: &UserName, restricted: bool) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         if self.existing_user(name)?.role == Role::Admin && restricted {
             return Err(invalid(format!("{name} is an administrator and cannot be restricted")));
         }
@@ -55,7 +55,7 @@ impl Step<'_> {
         if query::grant(&self.draft, bucket, user)?.is_none() {
             let on_bucket = query::grants_on(&self.draft, bucket)?.len();
             let of_user = query::grants_of(&self.draft, user)?.len();
-            check_room(Bounded::Grants, on_bucket.max(of_user) as u64, GRANTS_MAX as u64)?;
+            check_limit(Bounded::Grants, on_bucket.max(of_user) as u64, GRANTS_MAX as u64)?;
         }
         self.set(keys::grant(bucket, user), grant)?;
         self.set(keys::user_grant(user, bucket), grant)?;
@@ -67,11 +67,11 @@ impl Step<'_> {
         if query::grant(&self.draft, bucket, user)?.is_none() {
             return Err(Refusal::NoGrant { bucket: bucket.clone(), user: user.clone() }.into());
         }
-        self.forget_grant(bucket, user);
+        self.delete_grant(bucket, user);
         Ok(Outcome::Done)
     }
 
-    pub(super) fn forget_grant(&mut self, bucket: &BucketName, user: &UserName) {
+    pub(super) fn delete_grant(&mut self, bucket: &BucketName, user: &UserName) {
         self.delete(keys::grant(bucket, user));
         self.delete(keys::user_grant(user, bucket));
     }

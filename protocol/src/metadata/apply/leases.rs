@@ -1,6 +1,6 @@
 //! Creates, renews and expires the leases of sessions, uploads, locks and lock waiters.
 
-use super::step::{Step, Stop, check_room, invalid};
+use super::step::{Step, Stop, check_limit, invalid};
 use crate::limits::{LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX};
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
@@ -17,21 +17,21 @@ impl Step<'_> {
     }
 
     /// Creates a lease for the actor.
-    pub(super) fn begin_lease(&mut self, id: LeaseId, ttl_ms: u64) -> Result<(), Stop> {
+    pub(super) fn create_lease(&mut self, id: LeaseId, ttl_ms: u64) -> Result<(), Stop> {
         check_ttl(ttl_ms)?;
         let user = self.user().cloned();
-        self.begin_lease_of(id, ttl_ms, user)
+        self.create_lease_for(id, ttl_ms, user)
     }
 
     /// Creates a lease for `user`, or for a peer if that is `None`.
-    pub(super) fn begin_lease_of(
+    pub(super) fn create_lease_for(
         &mut self,
         id: LeaseId,
         ttl_ms: u64,
         user: Option<UserName>,
     ) -> Result<(), Stop> {
         let mut totals = self.totals()?;
-        check_room(Bounded::Leases, totals.leases, LEASES_MAX)?;
+        check_limit(Bounded::Leases, totals.leases, LEASES_MAX)?;
         totals.leases += 1;
         self.set_totals(&totals)?;
         let renewals = self.index;
@@ -74,7 +74,7 @@ impl Step<'_> {
 
     /// Ends a lease and releases its resource, unless it was renewed after the leader read it.
     pub(super) fn expire(&mut self, id: &LeaseId, renewals: u64) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let lease: Option<Lease> = self.get(&keys::lease(id))?;
         if lease.is_none_or(|lease| lease.renewals != renewals) {
             return Ok(Outcome::Expired { ended: false });
@@ -82,7 +82,7 @@ impl Step<'_> {
         match id {
             LeaseId::Session(session) => self.close_session(*session)?,
             LeaseId::Upload(upload) => self.end_upload(*upload)?,
-            LeaseId::LockHolder { name, .. } => self.pass_on(name)?,
+            LeaseId::LockHolder { name, .. } => self.grant_to_next(name)?,
             LeaseId::LockWaiter { name, place } => self.remove_waiter(name, *place)?,
         }
         Ok(Outcome::Expired { ended: true })

@@ -3,7 +3,7 @@
 //! A fencing token is the log index of its grant. A command makes at most one grant, so tokens
 //! increase across all locks. A store that remembers the highest token can reject a stale holder.
 
-use super::step::{Step, Stop, check_room};
+use super::step::{Step, Stop, check_limit};
 use crate::limits::LOCK_WAITERS_MAX;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
@@ -22,11 +22,11 @@ impl Step<'_> {
         owner: &LockName,
         ttl_ms: u64,
     ) -> Result<Outcome, Stop> {
-        self.need_lock(name)?;
+        self.require_lock_access(name)?;
         let Some(mut lock) = self.get::<Lock>(&keys::lock(name))? else {
             let fence = self.index;
             let holder = LeaseId::LockHolder { name: name.clone(), fence };
-            self.begin_lease(holder, ttl_ms)?;
+            self.create_lease(holder, ttl_ms)?;
             self.grant(name, owner, 0)?;
             return Ok(Outcome::Granted { fence, ttl_ms });
         };
@@ -41,9 +41,9 @@ impl Step<'_> {
             self.renew_lease(&waiter, Some(ttl_ms))?;
             return Ok(Outcome::Queued { position: self.position(name, place)? });
         }
-        check_room(Bounded::Waiters, lock.waiting.into(), LOCK_WAITERS_MAX.into())?;
+        check_limit(Bounded::Waiters, lock.waiting.into(), LOCK_WAITERS_MAX.into())?;
         let place = self.index;
-        self.begin_lease(LeaseId::LockWaiter { name: name.clone(), place }, ttl_ms)?;
+        self.create_lease(LeaseId::LockWaiter { name: name.clone(), place }, ttl_ms)?;
         self.set(keys::waiter(name, place), &LockWaiter { owner: owner.clone(), place })?;
         self.set(keys::waiter_of(name, owner), &place)?;
         lock.waiting += 1;
@@ -69,8 +69,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn held(&self, name: &LockName, owner: &LockName, fence: u64) -> Result<LeaseId, Stop> {
-        self.need_lock(name)?;
+    fn holder_lease(&self, name: &LockName, owner: &LockName, fence: u64) -> Result<LeaseId, Stop> {
+        self.require_lock_access(name)?;
         let lease = LeaseId::LockHolder { name: name.clone(), fence };
         let lock: Option<Lock> = self.get(&keys::lock(name))?;
         match lock {
@@ -88,7 +88,7 @@ impl Step<'_> {
         fence: u64,
         ttl_ms: u64,
     ) -> Result<Outcome, Stop> {
-        let lease = self.held(name, owner, fence)?;
+        let lease = self.holder_lease(name, owner, fence)?;
         self.renew_lease(&lease, Some(ttl_ms))?;
         Ok(Outcome::Granted { fence, ttl_ms })
     }
@@ -99,13 +99,13 @@ impl Step<'_> {
         owner: &LockName,
         fence: u64,
     ) -> Result<Outcome, Stop> {
-        self.held(name, owner, fence)?;
-        self.pass_on(name)?;
+        self.holder_lease(name, owner, fence)?;
+        self.grant_to_next(name)?;
         Ok(Outcome::Done)
     }
 
     /// Releases a lock and grants it to the first waiter.
-    pub(super) fn pass_on(&mut self, name: &LockName) -> Result<(), Stop> {
+    pub(super) fn grant_to_next(&mut self, name: &LockName) -> Result<(), Stop> {
         let Some(lock) = self.get::<Lock>(&keys::lock(name))? else { return Ok(()) };
         let fence = lock.holder.fence;
         self.end_lease(&LeaseId::LockHolder { name: name.clone(), fence })?;
@@ -115,21 +115,21 @@ impl Step<'_> {
             self.delete(keys::lock(name));
             return Ok(());
         };
-        let waited = LeaseId::LockWaiter { name: name.clone(), place: first.place };
-        let lease: Option<Lease> = self.get(&keys::lease(&waited))?;
-        let lease = lease.ok_or_else(|| missing(&keys::lease(&waited)))?;
-        self.end_lease(&waited)?;
+        let waiter_lease = LeaseId::LockWaiter { name: name.clone(), place: first.place };
+        let lease: Option<Lease> = self.get(&keys::lease(&waiter_lease))?;
+        let lease = lease.ok_or_else(|| missing(&keys::lease(&waiter_lease)))?;
+        self.end_lease(&waiter_lease)?;
         self.delete(keys::waiter(name, first.place));
         self.delete(keys::waiter_of(name, &first.owner));
         // The lease belongs to the waiter's user, not to the actor that released or expired the
         // lock.
         let id = LeaseId::LockHolder { name: name.clone(), fence: self.index };
-        self.begin_lease_of(id, lease.ttl_ms, lease.user)?;
+        self.create_lease_for(id, lease.ttl_ms, lease.user)?;
         self.grant(name, &first.owner, lock.waiting.saturating_sub(1))
     }
 
     pub(super) fn withdraw(&mut self, name: &LockName, owner: &LockName) -> Result<Outcome, Stop> {
-        self.need_lock(name)?;
+        self.require_lock_access(name)?;
         let lock: Option<Lock> = self.get(&keys::lock(name))?;
         // A holder that was told it had left the queue would block all waiters until its lease
         // expired.

@@ -1,6 +1,6 @@
 //! Adds, changes, drains and removes cluster members.
 
-use super::step::{Step, Stop, check_room, invalid};
+use super::step::{Step, Stop, check_limit, invalid};
 use crate::limits::{CLUSTER_PEERS_MAX, PEER_ADDRESSES_MAX};
 use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;
@@ -25,7 +25,7 @@ impl Step<'_> {
             return Err(Refusal::PeerIsMember { peer }.into());
         }
         let mut totals = self.totals()?;
-        check_room(Bounded::Members, totals.members, CLUSTER_PEERS_MAX as u64)?;
+        check_limit(Bounded::Members, totals.members, CLUSTER_PEERS_MAX as u64)?;
         totals.members += 1;
         self.set_totals(&totals)?;
         let member = Member { state: MemberState::Active, joined: self.at, ..member.clone() };
@@ -53,7 +53,7 @@ impl Step<'_> {
         let Op::SetMember { raft_id, name, zone, capacity_bytes } = op else {
             return Err(invalid("not a change of a member"));
         };
-        self.need_admin()?;
+        self.require_admin()?;
         let before = self.member(*raft_id)?;
         let mut after = before.clone();
         after.name = name.clone().unwrap_or(after.name);
@@ -67,7 +67,7 @@ impl Step<'_> {
         raft_id: u64,
         addresses: &[String],
     ) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         check_addresses(addresses)?;
         let before = self.member(raft_id)?;
         let after = Member { addresses: addresses.to_vec(), ..before.clone() };
@@ -75,7 +75,7 @@ impl Step<'_> {
     }
 
     pub(super) fn drain(&mut self, raft_id: u64) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let before = self.member(raft_id)?;
         let mut after = before.clone();
         if before.state == MemberState::Active {
@@ -85,14 +85,14 @@ impl Step<'_> {
     }
 
     pub(super) fn undrain(&mut self, raft_id: u64) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let before = self.member(raft_id)?;
         let after = Member { state: MemberState::Active, ..before.clone() };
         self.change_member(&before, &after)
     }
 
     pub(super) fn drained(&mut self, raft_id: u64) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let before = self.member(raft_id)?;
         if before.state == MemberState::Active {
             // The drain was cancelled in the meantime.
@@ -103,16 +103,16 @@ impl Step<'_> {
     }
 
     pub(super) fn remove_member(&mut self, raft_id: u64) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let member = self.member(raft_id)?;
         if self.totals()?.members <= 1 {
             return Err(Refusal::LastMember.into());
         }
-        self.forget_member(&member)?;
+        self.delete_member(&member)?;
         Ok(Outcome::Done)
     }
 
-    pub(super) fn forget_member(&mut self, member: &Member) -> Result<(), Stop> {
+    pub(super) fn delete_member(&mut self, member: &Member) -> Result<(), Stop> {
         let raft_id = member.raft_id;
         let mut totals = self.totals()?;
         totals.members -= 1;

@@ -129,7 +129,7 @@ fn apply_at<S: Source + ?Sized>(
         Err(Stop::Refused(refusal)) => Err(refusal),
         Err(Stop::Failed(error)) => return Err(error),
     };
-    remember(draft, index, command.request, &answer)?;
+    store_response(draft, index, command.request, &answer)?;
     Ok(answer)
 }
 
@@ -148,7 +148,7 @@ pub fn recall(
 
 /// Stores a response in a ring of [`REQUESTS_REMEMBERED`] slots, and evicts the slot's previous
 /// one.
-fn remember<S: Source + ?Sized>(
+fn store_response<S: Source + ?Sized>(
     draft: &mut Draft<'_, S>,
     index: u64,
     request: RequestId,
@@ -170,9 +170,9 @@ fn remember<S: Source + ?Sized>(
 impl Step<'_> {
     fn run(&mut self, command: &Command) -> Result<Outcome, Stop> {
         if matches!(command.op, Op::Found { .. }) {
-            return self.found(&command.op);
+            return self.create_cluster(&command.op);
         }
-        self.enter(&command.actor)?;
+        self.authenticate(&command.actor)?;
         let outcome = self.dispatch(command)?;
         self.settle_quotas(&command.op)?;
         if is_audited(&command.op) {
@@ -214,10 +214,10 @@ impl Step<'_> {
             Op::Purge { entries } => self.purge(entries),
             Op::OpenSession { raft_id, ttl_ms } => self.open_session(*raft_id, *ttl_ms),
             Op::RenewSession { session } => self.renew_session(*session),
-            Op::CloseSession { session } => self.close_session_asked(*session),
+            Op::CloseSession { session } => self.apply_close_session(*session),
             Op::BeginUpload { upload, ttl_ms } => self.begin_upload(*upload, *ttl_ms),
             Op::RenewUpload { upload } => self.renew_upload(*upload),
-            Op::EndUpload { upload } => self.end_upload_asked(*upload),
+            Op::EndUpload { upload } => self.apply_end_upload(*upload),
             Op::Expire { lease, renewals } => self.expire(lease, *renewals),
             Op::LockAcquire { name, owner, ttl_ms } => self.acquire(name, owner, *ttl_ms),
             Op::LockRenew { name, owner, fence, ttl_ms } => {

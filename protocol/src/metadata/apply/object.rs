@@ -37,7 +37,7 @@ impl Step<'_> {
         };
         if *create_bucket {
             match self.get::<Bucket>(&keys::bucket(bucket))? {
-                Some(record) => self.need_not_hidden(&record)?,
+                Some(record) => self.require_visible(&record)?,
                 None => self.new_bucket(bucket)?,
             }
         }
@@ -195,7 +195,7 @@ impl Step<'_> {
         }
         let Content { root, size, .. } = new.content;
         let version = self.version_of(&record, Some(new));
-        let (version, replaced) = if self.says_as_much(&current, &version)? {
+        let (version, replaced) = if self.is_unchanged(&current, &version)? {
             (current, None)
         } else if (&current.content, &current.tags) == (&version.content, &version.tags)
             && self.is_immutable(bucket, key, current.version)?
@@ -214,7 +214,7 @@ impl Step<'_> {
     }
 
     /// Returns whether replacing `before` with `after` would change nothing.
-    fn says_as_much(&self, before: &ObjectVersion, after: &ObjectVersion) -> Result<bool, Stop> {
+    fn is_unchanged(&self, before: &ObjectVersion, after: &ObjectVersion) -> Result<bool, Stop> {
         let is_same = (&before.content, &before.tags, before.public)
             == (&after.content, &after.tags, after.public);
         // An object that an earlier build published enters the catalog only when it is rewritten.

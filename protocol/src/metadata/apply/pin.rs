@@ -1,6 +1,6 @@
 //! Creates, publishes and removes pins, which keep content for a user by its CID.
 
-use super::step::{Rights, Step, Stop, invalid};
+use super::step::{Privilege, Step, Stop, invalid};
 use super::upload::Release;
 use crate::limits::PURGE_STEP;
 use crate::metadata::effect::Effect;
@@ -14,7 +14,7 @@ use crate::{Cid, OwnerId};
 
 impl Step<'_> {
     pub(super) fn pin(&mut self, root: &Cid, size: u64, upload: OwnerId) -> Result<Outcome, Stop> {
-        let user = self.need_user()?;
+        let user = self.require_user()?;
         self.check_upload(upload)?;
         if let Some(since) = query::account(&self.draft, &user)?.since
             && !query::has_pin(&self.draft, root, &user)?
@@ -25,9 +25,9 @@ impl Step<'_> {
         let key = keys::pin(root, &user);
         let before: Option<Pin> = self.get(&key)?;
         // Add the new reference first, so that the count of a re-pinned upload never drops to zero.
-        self.hold_upload(upload, *root, size)?;
+        self.add_reference(upload, *root, size)?;
         if let Some(before) = before {
-            self.drop_upload(before.upload, Release::AfterGrace)?;
+            self.remove_reference(before.upload, Release::AfterGrace)?;
         }
         self.set(key, &Pin { root: *root, user, size, upload, created: self.at })?;
         Ok(Outcome::Done)
@@ -41,18 +41,18 @@ impl Step<'_> {
         let name = name.map_err(|error| invalid(error.to_string()))?;
         if is_public {
             self.delete(keys::public_pin(root, user));
-            self.mark(keys::public_pin(root, &name));
+            self.set_flag(keys::public_pin(root, &name));
         }
         Ok(self.set(keys::pin(root, &name), &Pin { user: name, ..pin })?)
     }
 
     pub(super) fn set_pin(&mut self, root: &Cid, is_public: bool) -> Result<Outcome, Stop> {
-        let user = self.need_user()?;
+        let user = self.require_user()?;
         if !query::has_pin(&self.draft, root, &user)? {
             return Err(Refusal::NoPin { root: *root }.into());
         }
         if is_public {
-            self.mark(keys::public_pin(root, &user));
+            self.set_flag(keys::public_pin(root, &user));
             self.effect(Effect::RootPublished { root: *root });
         } else {
             self.delete(keys::public_pin(root, &user));
@@ -62,13 +62,13 @@ impl Step<'_> {
 
     pub(super) fn unpin(&mut self, root: &Cid) -> Result<Outcome, Stop> {
         let (mut pins, mut more) = (Vec::new(), false);
-        match &self.rights {
-            Rights::User(user) => {
+        match &self.privilege {
+            Privilege::User(user) => {
                 if query::has_pin(&self.draft, root, user)? {
                     pins.extend(self.get::<Pin>(&keys::pin(root, user))?);
                 }
             }
-            Rights::System | Rights::Admin(_) => {
+            Privilege::System | Privilege::Admin(_) => {
                 let prefix = keys::pins_of(root).end();
                 pins = table::values(&self.draft, &prefix, None, PURGE_STEP + 1)?;
                 more = pins.len() > PURGE_STEP;
@@ -84,7 +84,7 @@ impl Step<'_> {
             }
             self.delete(keys::pin(root, &pin.user));
             self.delete(keys::public_pin(root, &pin.user));
-            self.drop_upload(pin.upload, Release::AfterGrace)?;
+            self.remove_reference(pin.upload, Release::AfterGrace)?;
         }
         Ok(Outcome::Unpinned { pins: pins.len() as u64, more })
     }

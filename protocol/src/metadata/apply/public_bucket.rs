@@ -49,7 +49,7 @@ impl Step<'_> {
     }
 
     pub(super) fn scan_bucket(&mut self, name: &BucketName) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         self.advance_scan(name)?;
         Ok(Outcome::Done)
     }

@@ -29,7 +29,7 @@ impl Step<'_> {
         self.level()?.require(FeatureLevel::DATA_SAFETY).map_err(|fault| invalid(fault.detail))?;
         match op {
             QuotaOp::Set { user, bytes, buckets } => {
-                self.need_admin()?;
+                self.require_admin()?;
                 self.existing_user(user)?;
                 if query::is_counting_usage(&self.draft)? {
                     return Err(invalid("existing data is still being counted; try again shortly"));
@@ -40,7 +40,7 @@ impl Step<'_> {
             }
             QuotaOp::ChargeUpload { upload, bytes, .. } => self.charge_upload(*upload, *bytes)?,
             QuotaOp::Count => {
-                self.need_admin()?;
+                self.require_admin()?;
                 self.count_existing()?;
             }
         }
@@ -48,13 +48,13 @@ impl Step<'_> {
     }
 
     fn charge_upload(&mut self, upload: OwnerId, bytes: u64) -> Result<(), Stop> {
-        let user = self.need_user()?;
+        let user = self.require_user()?;
         if !query::is_upload_of(&self.draft, upload, &self.actor)? {
             return Err(Refusal::UploadExpired { upload }.into());
         }
         let key = quota::charge_key(upload);
         let earlier = self.get::<UploadCharge>(&key)?.map_or(0, |charge| charge.bytes);
-        let created = self.get(&keys::making(&user))?;
+        let created = self.get(&keys::user_created(&user))?;
         Ok(self.set(key, &UploadCharge { user, created, bytes: earlier.saturating_add(bytes) })?)
     }
 
@@ -159,7 +159,7 @@ impl Step<'_> {
         };
         let mut rows = Vec::new();
         for prefix in [vec![keys::table::BUCKET], vec![keys::table::PIN]] {
-            if from < keys::behind(&prefix) {
+            if from < keys::prefix_end(&prefix) {
                 let (start, limit) = ((&prefix).max(&from), USAGE_COUNT_STEP - rows.len());
                 rows.extend(table::rows(&self.draft, &prefix, Some(start), limit)?);
             }
@@ -199,7 +199,8 @@ fn row_cost(source: &dyn Source, key: &[u8]) -> Result<Cost, Stop> {
 fn upload_cost(source: &dyn Source, upload: OwnerId) -> Result<Cost, Stop> {
     let charge = table::get(source, &quota::charge_key(upload))?;
     let Some(UploadCharge { user, created, bytes }) = charge else { return Ok(None) };
-    if query::user(source, &user)?.is_none() || table::get(source, &keys::making(&user))? != created
+    if query::user(source, &user)?.is_none()
+        || table::get(source, &keys::user_created(&user))? != created
     {
         return Ok(None);
     }

@@ -47,7 +47,7 @@ impl From<SourceError> for Stop {
 
 /// The actor and their role.
 #[derive(Clone, Debug)]
-pub(super) enum Rights {
+pub(super) enum Privilege {
     System,
     Admin(UserName),
     User(UserName),
@@ -62,7 +62,7 @@ pub(super) struct Step<'a> {
     pub(super) at: WallTime,
     /// `None` until cluster time has started.
     pub(super) clock: Option<ClusterClock>,
-    pub(super) rights: Rights,
+    pub(super) privilege: Privilege,
     pub(super) actor: Actor,
     /// `None` for a peer itself.
     principal: Option<Principal>,
@@ -75,7 +75,7 @@ impl<'a> Step<'a> {
             index,
             at,
             clock: None,
-            rights: Rights::System,
+            privilege: Privilege::System,
             actor: Actor::System,
             principal: None,
         }
@@ -83,7 +83,7 @@ impl<'a> Step<'a> {
 
     /// Checks that the cluster exists and the actor's token is valid, and loads the actor's
     /// permissions.
-    pub(super) fn enter(&mut self, actor: &Actor) -> Result<(), Stop> {
+    pub(super) fn authenticate(&mut self, actor: &Actor) -> Result<(), Stop> {
         if self.draft.get(keys::SETTINGS)?.is_none() {
             return Err(Refusal::NotFounded.into());
         }
@@ -101,9 +101,9 @@ impl<'a> Step<'a> {
         let Some(name) = actor.user() else { return Ok(()) };
         let principal = Principal::named(&self.draft, name)?;
         let principal = principal.ok_or_else(|| Refusal::UnknownActor { user: name.clone() })?;
-        self.rights = match principal.user().role {
-            Role::Admin => Rights::Admin(name.clone()),
-            Role::User => Rights::User(name.clone()),
+        self.privilege = match principal.user().role {
+            Role::Admin => Privilege::Admin(name.clone()),
+            Role::User => Privilege::User(name.clone()),
         };
         self.principal = Some(principal);
         Ok(())
@@ -128,7 +128,7 @@ impl<'a> Step<'a> {
     }
 
     /// Stores a key with an empty value.
-    pub(super) fn mark(&mut self, key: Vec<u8>) {
+    pub(super) fn set_flag(&mut self, key: Vec<u8>) {
         self.draft.put(key, Vec::new());
     }
 
@@ -165,9 +165,9 @@ impl<'a> Step<'a> {
 
     /// Returns the acting user, or `None` for a peer.
     pub(super) const fn user(&self) -> Option<&UserName> {
-        match &self.rights {
-            Rights::System => None,
-            Rights::Admin(name) | Rights::User(name) => Some(name),
+        match &self.privilege {
+            Privilege::System => None,
+            Privilege::Admin(name) | Privilege::User(name) => Some(name),
         }
     }
 
@@ -177,24 +177,24 @@ impl<'a> Step<'a> {
     }
 
     /// Requires an administrator or a peer.
-    pub(super) fn need_admin(&self) -> Result<(), Stop> {
-        match &self.rights {
-            Rights::System | Rights::Admin(_) => Ok(()),
-            Rights::User(_) => Err(self.denied(Need::Admin)),
+    pub(super) fn require_admin(&self) -> Result<(), Stop> {
+        match &self.privilege {
+            Privilege::System | Privilege::Admin(_) => Ok(()),
+            Privilege::User(_) => Err(self.denied(Need::Admin)),
         }
     }
 
     /// Requires `user`, an administrator or a peer.
-    pub(super) fn need_self(&self, user: &UserName) -> Result<(), Stop> {
-        match &self.rights {
-            Rights::System | Rights::Admin(_) => Ok(()),
-            Rights::User(name) if name == user => Ok(()),
-            Rights::User(_) => Err(self.denied(Need::Owner { user: user.clone() })),
+    pub(super) fn require_self(&self, user: &UserName) -> Result<(), Stop> {
+        match &self.privilege {
+            Privilege::System | Privilege::Admin(_) => Ok(()),
+            Privilege::User(name) if name == user => Ok(()),
+            Privilege::User(_) => Err(self.denied(Need::Owner { user: user.clone() })),
         }
     }
 
     /// Requires a user rather than a peer.
-    pub(super) fn need_user(&self) -> Result<UserName, Stop> {
+    pub(super) fn require_user(&self) -> Result<UserName, Stop> {
         self.user().cloned().ok_or_else(|| self.denied(Need::User))
     }
 
@@ -207,7 +207,7 @@ impl<'a> Step<'a> {
     }
 
     /// Refuses to create a bucket whose name is taken by one that the actor cannot see.
-    pub(super) fn need_not_hidden(&self, bucket: &Bucket) -> Result<(), Stop> {
+    pub(super) fn require_visible(&self, bucket: &Bucket) -> Result<(), Stop> {
         if let Some(principal) = &self.principal
             && principal.access(&self.draft, bucket)?.is_none()
         {
@@ -217,7 +217,7 @@ impl<'a> Step<'a> {
     }
 
     /// Refuses a lock name that the actor may not use.
-    pub(super) fn need_lock(&self, name: &LockName) -> Result<(), Stop> {
+    pub(super) fn require_lock_access(&self, name: &LockName) -> Result<(), Stop> {
         let Some(principal) = &self.principal else { return Ok(()) };
         Ok(principal.authorize_lock(&self.draft, name, Access::Write)??)
     }
@@ -228,7 +228,7 @@ impl<'a> Step<'a> {
 }
 
 /// Rejects an addition once `count` has reached `limit`.
-pub(super) fn check_room(what: Bounded, count: u64, limit: u64) -> Result<(), Refusal> {
+pub(super) fn check_limit(what: Bounded, count: u64, limit: u64) -> Result<(), Refusal> {
     if count < limit { Ok(()) } else { Err(Refusal::TooMany { what, limit }) }
 }
 

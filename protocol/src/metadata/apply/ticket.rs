@@ -3,7 +3,7 @@
 //! Only the hash of the secret is stored. A ticket is kept for a day of cluster time after it ends,
 //! so that an error can give the reason and a peer whose response was lost can retry.
 
-use super::step::{Step, Stop, check_room};
+use super::step::{Step, Stop, check_limit};
 use crate::WallTime;
 use crate::limits::{TICKET_MEMORY_MS, TICKETS_MAX};
 use crate::metadata::keys;
@@ -19,12 +19,12 @@ impl Step<'_> {
         expires: WallTime,
         label: &Label,
     ) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         if self.draft_has(&keys::ticket(secret_hash))? {
             return Err(Refusal::TicketExists.into());
         }
         let mut totals = self.totals()?;
-        check_room(Bounded::Tickets, totals.tickets, TICKETS_MAX)?;
+        check_limit(Bounded::Tickets, totals.tickets, TICKETS_MAX)?;
         totals.tickets += 1;
         self.set_totals(&totals)?;
         let id = self.index;
@@ -46,7 +46,7 @@ impl Step<'_> {
     }
 
     pub(super) fn revoke_ticket(&mut self, id: u64) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let hash: Option<[u8; 32]> = self.get(&keys::ticket_id(id))?;
         let hash = hash.ok_or(Refusal::NoTicket { id })?;
         let ticket: Option<Ticket> = self.get(&keys::ticket(&hash))?;
@@ -69,7 +69,7 @@ impl Step<'_> {
     pub(super) fn join(&mut self, hash: &[u8; 32], member: &Member) -> Result<Outcome, Stop> {
         // The member that the joining peer contacted proposes this. The ticket authorizes the
         // joiner.
-        self.need_admin()?;
+        self.require_admin()?;
         let ticket: Option<Ticket> = self.get(&keys::ticket(hash))?;
         let ticket = ticket.ok_or(Refusal::TicketUnknown)?;
         let raft_id = member.raft_id;

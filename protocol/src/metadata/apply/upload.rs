@@ -33,16 +33,16 @@ impl Step<'_> {
 
     /// Rejects an upload whose blocks may have been freed.
     pub(super) fn check_upload(&self, upload: OwnerId) -> Result<(), Stop> {
-        match query::state(&self.draft, upload)? {
-            query::Known::Referenced | query::Known::Open => Ok(()),
-            query::Known::NotOpened | query::Known::Dead => {
+        match query::liveness(&self.draft, upload)? {
+            query::Liveness::Referenced | query::Liveness::Open => Ok(()),
+            query::Liveness::NotOpened | query::Liveness::Dead => {
                 Err(Refusal::UploadExpired { upload }.into())
             }
         }
     }
 
     /// Adds a reference to an upload.
-    pub(super) fn hold_upload(&mut self, id: OwnerId, root: Cid, size: u64) -> Result<(), Stop> {
+    pub(super) fn add_reference(&mut self, id: OwnerId, root: Cid, size: u64) -> Result<(), Stop> {
         let known: Option<Upload> = self.get(&keys::upload(id))?;
         let mut upload = known.unwrap_or(Upload { root, size, count: 0 });
         if upload.root != root || upload.size != size {
@@ -57,7 +57,7 @@ impl Step<'_> {
     }
 
     /// Removes a reference to an upload.
-    pub(super) fn drop_upload(&mut self, id: OwnerId, release: Release) -> Result<(), Stop> {
+    pub(super) fn remove_reference(&mut self, id: OwnerId, release: Release) -> Result<(), Stop> {
         let Some(mut upload) = self.get::<Upload>(&keys::upload(id))? else { return Ok(()) };
         upload.count = upload.count.saturating_sub(1);
         let due = Due::Upload(id);
@@ -65,7 +65,7 @@ impl Step<'_> {
         let tracks_each = self.level()? >= FeatureLevel::DATA_SAFETY;
         let pending = if tracks_each { self.due_at(&due)? } else { None };
         if upload.count == 0 && release == Release::Now && pending.is_none() {
-            return self.bury_upload(id);
+            return self.purge_upload(id);
         }
         self.set(keys::upload(id), &upload)?;
         if release == Release::AfterGrace && (upload.count == 0 || tracks_each) {
@@ -76,14 +76,14 @@ impl Step<'_> {
     }
 
     /// Removes an unreferenced upload and ensures that it can never be referenced again.
-    pub(super) fn bury_upload(&mut self, id: OwnerId) -> Result<(), Stop> {
+    pub(super) fn purge_upload(&mut self, id: OwnerId) -> Result<(), Stop> {
         self.delete(keys::upload(id));
         if self.draft_has(&keys::manifest(id))? {
             self.delete(keys::manifest(id));
         }
         self.end_lease(&LeaseId::Upload(id))?;
         if self.get::<Session>(&keys::session(session_of(id)))?.is_some() {
-            self.mark(keys::tomb(id));
+            self.set_flag(keys::tombstone(id));
         }
         self.effect(Effect::UploadDead { upload: id });
         Ok(())
@@ -92,7 +92,7 @@ impl Step<'_> {
     // ---- Sessions --------------------------------------------------------------------------
 
     pub(super) fn open_session(&mut self, raft_id: u64, ttl_ms: u64) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         if self.get::<Member>(&keys::member(raft_id))?.is_none() {
             return Err(Refusal::NoMember { raft_id }.into());
         }
@@ -104,7 +104,7 @@ impl Step<'_> {
             self.close_session(oldest)?;
         }
         let session = self.index;
-        self.begin_lease(LeaseId::Session(session), ttl_ms)?;
+        self.create_lease(LeaseId::Session(session), ttl_ms)?;
         self.set(keys::session(session), &Session { raft_id })?;
         sessions.push(session);
         self.set(keys::member_sessions(raft_id), &sessions)?;
@@ -115,12 +115,12 @@ impl Step<'_> {
     }
 
     pub(super) fn renew_session(&mut self, session: u64) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         self.renew_lease(&LeaseId::Session(session), None)
     }
 
-    pub(super) fn close_session_asked(&mut self, session: u64) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+    pub(super) fn apply_close_session(&mut self, session: u64) -> Result<Outcome, Stop> {
+        self.require_admin()?;
         self.close_session(session)?;
         Ok(Outcome::Done)
     }
@@ -138,7 +138,7 @@ impl Step<'_> {
             self.set(keys::member_sessions(raft_id), &sessions)?;
         }
         // A closed session makes its tombstones redundant.
-        if !table::rows(&self.draft, &keys::tombs_of(session).end(), None, 1)?.is_empty() {
+        if !table::rows(&self.draft, &keys::tombstones_of(session).end(), None, 1)?.is_empty() {
             self.add_due(Due::Session(session), self.cluster_time())?;
         }
         self.effect(Effect::SessionClosed { session });
@@ -150,63 +150,63 @@ impl Step<'_> {
     pub(super) fn begin_upload(&mut self, upload: OwnerId, ttl_ms: u64) -> Result<Outcome, Stop> {
         let id = LeaseId::Upload(upload);
         if self.get::<Lease>(&keys::lease(&id))?.is_some() {
-            return self.renew_own(&id, upload);
+            return self.renew_upload_lease(&id, upload);
         }
         let is_open = self.get::<Session>(&keys::session(session_of(upload)))?.is_some();
-        if !is_open || self.draft_has(&keys::tomb(upload))? {
+        if !is_open || self.draft_has(&keys::tombstone(upload))? {
             return Err(Refusal::UploadExpired { upload }.into());
         }
-        self.begin_lease(id, ttl_ms)?;
+        self.create_lease(id, ttl_ms)?;
         Ok(Outcome::Leased { renewals: self.index })
     }
 
     pub(super) fn renew_upload(&mut self, upload: OwnerId) -> Result<Outcome, Stop> {
-        self.renew_own(&LeaseId::Upload(upload), upload)
+        self.renew_upload_lease(&LeaseId::Upload(upload), upload)
     }
 
-    fn renew_own(&mut self, id: &LeaseId, upload: OwnerId) -> Result<Outcome, Stop> {
+    fn renew_upload_lease(&mut self, id: &LeaseId, upload: OwnerId) -> Result<Outcome, Stop> {
         let lease: Option<Lease> = self.get(&keys::lease(id))?;
         let lease = lease.ok_or(Refusal::UploadExpired { upload })?;
         // Not even an administrator may renew it: a renewal implies that the lease's user still
         // exists.
-        if query::is_left_behind(&self.draft, &lease)? {
+        if query::is_orphaned(&self.draft, &lease)? {
             return Err(Refusal::UploadExpired { upload }.into());
         }
         if let Some(user) = &lease.user {
-            self.need_uploader(user, upload)?;
+            self.require_uploader(user, upload)?;
         }
         self.renew_lease(id, None)
     }
 
     /// Refuses another user's upload. A restricted user does not learn whose it is.
-    fn need_uploader(&self, user: &UserName, upload: OwnerId) -> Result<(), Stop> {
+    fn require_uploader(&self, user: &UserName, upload: OwnerId) -> Result<(), Stop> {
         if self.is_restricted() && self.user() != Some(user) {
             return Err(Refusal::UploadExpired { upload }.into());
         }
-        self.need_self(user)
+        self.require_self(user)
     }
 
-    pub(super) fn end_upload_asked(&mut self, upload: OwnerId) -> Result<Outcome, Stop> {
+    pub(super) fn apply_end_upload(&mut self, upload: OwnerId) -> Result<Outcome, Stop> {
         let lease: Option<Lease> = self.get(&keys::lease(&LeaseId::Upload(upload)))?;
         // Only a peer may end an upload that has no lease, because nothing records its user.
         let may_discard = lease.is_some() || self.user().is_none();
         if let Some(user) = lease.and_then(|lease| lease.user) {
-            self.need_uploader(&user, upload)?;
+            self.require_uploader(&user, upload)?;
         }
         self.end_upload(upload)?;
         // Otherwise the session would keep the blocks until its other uploads have finished.
         if may_discard
             && query::level(&self.draft)? >= FeatureLevel::DATA_SAFETY
-            && query::state(&self.draft, upload)? == query::Known::Open
+            && query::liveness(&self.draft, upload)? == query::Liveness::Open
         {
-            self.bury_upload(upload)?;
+            self.purge_upload(upload)?;
         }
         Ok(Outcome::Done)
     }
 
     pub(super) fn end_upload(&mut self, upload: OwnerId) -> Result<(), Stop> {
         let ended = self.end_lease(&LeaseId::Upload(upload))?;
-        if ended && query::state(&self.draft, upload)? == query::Known::Dead {
+        if ended && query::liveness(&self.draft, upload)? == query::Liveness::Dead {
             self.effect(Effect::UploadDead { upload });
         }
         Ok(())

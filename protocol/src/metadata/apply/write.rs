@@ -57,7 +57,7 @@ impl Step<'_> {
         {
             self.trim(&mut record, key, keep as usize)?;
         }
-        self.list_object(bucket, key, after.is_none())?;
+        self.schedule_purge(bucket, key, after.is_none())?;
         Ok(self.set_bucket_value(&record)?)
     }
 
@@ -111,7 +111,7 @@ impl Step<'_> {
         if before.as_ref().map(|v| v.version) != after.as_ref().map(|v| v.version) {
             self.set_current(&mut record, key, before.as_ref(), after.as_ref())?;
         }
-        self.list_object(bucket, key, after.is_none() && !is_empty)?;
+        self.schedule_purge(bucket, key, after.is_none() && !is_empty)?;
         Ok(self.set_bucket_value(&record)?)
     }
 
@@ -123,7 +123,7 @@ impl Step<'_> {
         version: &ObjectVersion,
     ) -> Result<(), Stop> {
         if let Some(content) = &version.content {
-            self.hold_upload(content.upload, content.root, content.size)?;
+            self.add_reference(content.upload, content.root, content.size)?;
         }
         self.set(keys::version(&record.name, key, version.version), version)?;
         record.versions += 1;
@@ -145,7 +145,7 @@ impl Step<'_> {
         record.versions = record.versions.saturating_sub(1);
         record.bytes = record.bytes.saturating_sub(version.size());
         if let Some(content) = &version.content {
-            self.drop_upload(content.upload, release)?;
+            self.remove_reference(content.upload, release)?;
         }
         Ok(())
     }
@@ -163,7 +163,7 @@ impl Step<'_> {
                 self.delete(keys::owned(&before.owner, bucket, key));
             }
             if let Some(after) = after {
-                self.mark(keys::owned(&after.owner, bucket, key));
+                self.set_flag(keys::owned(&after.owner, bucket, key));
             }
         }
         let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
@@ -179,7 +179,7 @@ impl Step<'_> {
 
     /// Schedules the purge of a deleted object unless one is scheduled, or cancels that of a live
     /// one.
-    fn list_object(
+    fn schedule_purge(
         &mut self,
         bucket: &BucketName,
         key: &ObjectKey,

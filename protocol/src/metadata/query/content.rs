@@ -95,14 +95,14 @@ pub fn contents(
     (limit, bytes_max): (usize, u64),
 ) -> Result<ContentPage, SourceError> {
     let prefixes = match bucket {
-        Some(bucket) => vec![Key::of(keys::table::VERSION).ended(bucket.as_str()).end()],
+        Some(bucket) => vec![Key::of(keys::table::VERSION).terminated(bucket.as_str()).end()],
         None => vec![vec![keys::table::PIN], vec![keys::table::VERSION]],
     };
     let limit = page(limit).max(1);
     let after = after.map(|after| keys::next(after.0.clone())).unwrap_or_default();
     let (mut entries, mut rows, mut bytes) = (Vec::new(), 0, 0_u64);
     let mut previous = None;
-    for prefix in prefixes.iter().filter(|prefix| after < keys::behind(prefix)) {
+    for prefix in prefixes.iter().filter(|prefix| after < keys::prefix_end(prefix)) {
         for (key, value) in table::rows(source, prefix, Some(prefix.max(&after)), limit - rows)? {
             let entry = if key.starts_with(&[keys::table::PIN]) {
                 let Pin { root, user, size, upload, .. } = table::value(&key, &value)?;

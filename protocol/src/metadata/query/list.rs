@@ -61,17 +61,17 @@ pub fn list(
     query: &ListQuery,
 ) -> Result<Listing, SourceError> {
     let base = match &query.owner {
-        Some(owner) => keys::owned_by(owner).ended(bucket.as_str()).end(),
+        Some(owner) => keys::owned_by(owner).terminated(bucket.as_str()).end(),
         None => keys::objects(bucket).end(),
     };
     let since = match &query.owner {
         Some(owner) => super::account(source, owner)?.since,
         None => None,
     };
-    Ok(Walk { source, bucket, query, base, since, page: Listing::default(), rows: 0 }.run()?)
+    Ok(Scan { source, bucket, query, base, since, page: Listing::default(), rows: 0 }.run()?)
 }
 
-struct Walk<'a> {
+struct Scan<'a> {
     source: &'a dyn Source,
     bucket: &'a BucketName,
     query: &'a ListQuery,
@@ -83,13 +83,13 @@ struct Walk<'a> {
     rows: usize,
 }
 
-impl Walk<'_> {
-    fn at(&self, text: &str) -> Vec<u8> {
+impl Scan<'_> {
+    fn row_key(&self, text: &str) -> Vec<u8> {
         [&self.base, text.as_bytes()].concat()
     }
 
     /// Returns the common prefix that a key is grouped under.
-    fn folded<'k>(&self, key: &'k str) -> Option<&'k str> {
+    fn common_prefix<'k>(&self, key: &'k str) -> Option<&'k str> {
         let delimiter = self.query.delimiter.as_deref().filter(|text| !text.is_empty())?;
         let rest = key.strip_prefix(&self.query.prefix)?;
         let end = self.query.prefix.len() + rest.find(delimiter)? + delimiter.len();
@@ -98,15 +98,15 @@ impl Walk<'_> {
 
     fn run(mut self) -> Result<Listing, ApplyError> {
         let limit = page(self.query.limit);
-        let until = keys::behind(&self.at(&self.query.prefix));
-        let mut from = self.at(&self.query.prefix);
+        let until = keys::prefix_end(&self.row_key(&self.query.prefix));
+        let mut from = self.row_key(&self.query.prefix);
         if let Some(after) = &self.query.after {
-            let behind = if self.folded(after) == Some(after) {
-                keys::behind(&self.at(after))
+            let start = if self.common_prefix(after) == Some(after) {
+                keys::prefix_end(&self.row_key(after))
             } else {
-                keys::next(self.at(after))
+                keys::next(self.row_key(after))
             };
-            from = from.max(behind);
+            from = from.max(start);
         }
         // With a delimiter, read ahead little at first, because a common prefix discards the rest.
         let mut chunk = if self.query.delimiter.is_some() { 2 } else { limit + 1 };
@@ -127,14 +127,14 @@ impl Walk<'_> {
                     from = keys::next(at.to_vec());
                     continue;
                 }
-                let folded = self.folded(key.as_str()).map(str::to_owned);
+                let common = self.common_prefix(key.as_str()).map(str::to_owned);
                 if self.rows == limit {
                     // Another row exists, so the full page keeps its `next`.
                     return Ok(self.page);
                 }
                 self.rows += 1;
-                if let Some(prefix) = folded {
-                    from = keys::behind(&self.at(&prefix));
+                if let Some(prefix) = common {
+                    from = keys::prefix_end(&self.row_key(&prefix));
                     self.page.prefixes.push(prefix.clone());
                     self.page.next = Some(prefix);
                     (chunk, skipped) = (2, true);

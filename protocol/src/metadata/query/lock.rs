@@ -78,7 +78,7 @@ pub fn uploads_of(source: &dyn Source, user: &UserName) -> Result<Vec<OwnerId>, 
     for lease in table::values::<Lease>(source, &keys::upload_leases(), None, limit)? {
         if let LeaseId::Upload(upload) = lease.id
             && lease.user.as_ref() == Some(user)
-            && !super::is_left_behind(source, &lease)?
+            && !super::is_orphaned(source, &lease)?
         {
             uploads.push(upload);
         }

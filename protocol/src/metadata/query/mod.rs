@@ -50,7 +50,7 @@ pub use user::{is_valid, tokens, user, user_of_token, users};
 pub(super) use access::{account, grant, has_pin, pins_by};
 pub(super) use lock::locks_under;
 pub(super) use object::owned_in;
-pub(super) use upload::{Known, is_left_behind, state};
+pub(super) use upload::{Liveness, is_orphaned, liveness};
 
 /// An object's name and current version.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -106,8 +106,8 @@ pub(in crate::metadata) fn owned_in(
         for (key, _) in rows {
             let named = named(source, &prefix, &key)?;
             if !is_visible(&named.name.bucket)? {
-                let bucket = keys::owned_by(user).ended(named.name.bucket.as_str());
-                from = Some(keys::behind(&bucket.end()));
+                let bucket = keys::owned_by(user).terminated(named.name.bucket.as_str());
+                from = Some(keys::prefix_end(&bucket.end()));
                 break;
             }
             from = Some(keys::next(key.to_vec()));
@@ -194,7 +194,7 @@ pub fn public_roots(
     after: Option<&Cid>,
     limit: usize,
 ) -> Result<(Vec<Cid>, bool), SourceError> {
-    let from = after.map(|after| keys::behind(&keys::public_roots(after).end()));
+    let from = after.map(|after| keys::prefix_end(&keys::public_roots(after).end()));
     let rows = table::rows(source, &[keys::table::PUBLIC_ROOT], from.as_deref(), page(limit))?;
     let root_in = |key: &Bytes| {
         let root = key.get(1..=Cid::BYTES).and_then(|root| Cid::from_bytes(root).ok());
@@ -221,7 +221,7 @@ pub fn is_public(source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
         if super::is_bucket_public(source, &bucket)? {
             return Ok(true);
         }
-        from = Some(keys::behind(&keys::bucket_roots(root, &bucket).end()));
+        from = Some(keys::prefix_end(&keys::bucket_roots(root, &bucket).end()));
     }
     Ok(false)
 }

@@ -22,7 +22,7 @@ pub enum UploadState {
 
 /// [`UploadState`] in more detail, regardless of whether garbage collection is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::metadata) enum Known {
+pub(in crate::metadata) enum Liveness {
     /// It has a row in the upload table.
     Referenced,
     /// Its session is open or it has its own lease.
@@ -47,11 +47,11 @@ pub(in crate::metadata) enum Known {
 /// # Errors
 /// [`SourceError`] if the state cannot be read.
 pub fn upload_state(source: &dyn Source, upload: OwnerId) -> Result<UploadState, SourceError> {
-    Ok(match state(source, upload)? {
-        Known::Referenced => UploadState::Referenced,
-        Known::Open | Known::NotOpened => UploadState::InProgress,
-        Known::Dead if super::gc_paused(source)? => UploadState::InProgress,
-        Known::Dead => UploadState::Dead,
+    Ok(match liveness(source, upload)? {
+        Liveness::Referenced => UploadState::Referenced,
+        Liveness::Open | Liveness::NotOpened => UploadState::InProgress,
+        Liveness::Dead if super::gc_paused(source)? => UploadState::InProgress,
+        Liveness::Dead => UploadState::Dead,
     })
 }
 
@@ -69,14 +69,14 @@ pub fn is_upload_of(
     let Some(lease) = lease.filter(|lease| lease.user.as_ref() == actor.user()) else {
         return Ok(false);
     };
-    Ok(!is_left_behind(source, &lease)?)
+    Ok(!is_orphaned(source, &lease)?)
 }
 
 /// Returns whether a lease's user was removed, even if a new user has the same name.
 ///
 /// An orphaned lease is never renewed, so its last renewal precedes the new user's creation in the
 /// log. A user without a creation index predates that record and owns every lease under the name.
-pub(in crate::metadata) fn is_left_behind(
+pub(in crate::metadata) fn is_orphaned(
     source: &dyn Source,
     lease: &Lease,
 ) -> Result<bool, ApplyError> {
@@ -84,30 +84,30 @@ pub(in crate::metadata) fn is_left_behind(
     if source.get(&keys::user(user))?.is_none() {
         return Ok(true);
     }
-    let made: Option<u64> = table::get(source, &keys::making(user))?;
-    Ok(made.is_some_and(|made| made > lease.renewals))
+    let created: Option<u64> = table::get(source, &keys::user_created(user))?;
+    Ok(created.is_some_and(|created| created > lease.renewals))
 }
 
-pub(in crate::metadata) fn state(
+pub(in crate::metadata) fn liveness(
     source: &dyn Source,
     upload: OwnerId,
-) -> Result<Known, ApplyError> {
+) -> Result<Liveness, ApplyError> {
     let has = |key: Vec<u8>| source.get(&key).map(|value| value.is_some());
     let session = session_of(upload);
     if has(keys::upload(upload))? {
-        return Ok(Known::Referenced);
+        return Ok(Liveness::Referenced);
     }
-    if has(keys::tomb(upload))? {
-        return Ok(Known::Dead);
+    if has(keys::tombstone(upload))? {
+        return Ok(Liveness::Dead);
     }
     if has(keys::lease(&LeaseId::Upload(upload)))? || has(keys::session(session))? {
-        return Ok(Known::Open);
+        return Ok(Liveness::Open);
     }
     let totals: Totals = table::get(source, keys::TOTALS)?.unwrap_or_default();
     // Session 0 never exists. It marks block owners that are not uploads: repairs, and blocks
     // recovered after an index was lost.
     if session == 0 || session > totals.session_last {
-        return Ok(Known::NotOpened);
+        return Ok(Liveness::NotOpened);
     }
-    Ok(Known::Dead)
+    Ok(Liveness::Dead)
 }

@@ -43,24 +43,32 @@ pub(in crate::metadata) fn attributes(
     key: &ObjectKey,
     version: u64,
 ) -> Vec<u8> {
-    Key::of(table::ATTRIBUTES).ended(bucket.as_str()).ended(key.as_str()).number(version).end()
+    Key::of(table::ATTRIBUTES)
+        .terminated(bucket.as_str())
+        .terminated(key.as_str())
+        .number(version)
+        .end()
 }
 
 /// The number of a version whose S3 id differs from it.
 pub(in crate::metadata) fn alias(bucket: &BucketName, key: &ObjectKey, id: VersionId) -> Vec<u8> {
-    Key::of(table::VERSION_ALIAS).ended(bucket.as_str()).ended(key.as_str()).number(id.0).end()
+    Key::of(table::VERSION_ALIAS)
+        .terminated(bucket.as_str())
+        .terminated(key.as_str())
+        .number(id.0)
+        .end()
 }
 
 pub(in crate::metadata) fn versions_in(bucket: &BucketName) -> Vec<u8> {
-    Key::of(table::VERSION).ended(bucket.as_str()).end()
+    Key::of(table::VERSION).terminated(bucket.as_str()).end()
 }
 
 pub(in crate::metadata) fn uploads_in(bucket: &BucketName) -> Key {
-    Key::of(table::MULTIPART).ended(bucket.as_str())
+    Key::of(table::MULTIPART).terminated(bucket.as_str())
 }
 
 pub(in crate::metadata) fn upload(name: &ObjectName, id: u64) -> Vec<u8> {
-    uploads_in(&name.bucket).ended(name.key.as_str()).number(id).end()
+    uploads_in(&name.bucket).terminated(name.key.as_str()).number(id).end()
 }
 
 pub(in crate::metadata) fn parts_of(id: u64) -> Key {

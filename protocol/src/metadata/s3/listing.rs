@@ -66,11 +66,11 @@ pub(super) fn walk<T: DeserializeOwned>(
     let marker = query.key_marker.as_str();
     let start = match resume {
         _ if marker.is_empty() => Vec::new(),
-        _ if query.folded(marker) == Some(marker) => keys::behind(&at(marker)),
+        _ if query.folded(marker) == Some(marker) => keys::prefix_end(&at(marker)),
         Some(number) => [keys::next(at(marker)), number.to_be_bytes().to_vec()].concat(),
-        None => keys::behind(&keys::next(at(marker))),
+        None => keys::prefix_end(&keys::next(at(marker))),
     };
-    let (mut from, until) = (start.max(at(&query.prefix)), keys::behind(&at(&query.prefix)));
+    let (mut from, until) = (start.max(at(&query.prefix)), keys::prefix_end(&at(&query.prefix)));
     let mut page = Page { rows: Vec::new(), prefixes: Vec::new(), next: None };
     // A common prefix discards the rest of a batch, so batches start small.
     let mut batch = 2;
@@ -86,7 +86,7 @@ pub(super) fn walk<T: DeserializeOwned>(
             }
             let key = key_in(base, &row)?;
             if let Some(prefix) = query.folded(key.as_str()) {
-                (from, batch) = (keys::behind(&at(prefix)), 2);
+                (from, batch) = (keys::prefix_end(&at(prefix)), 2);
                 page.next = Some(prefix.to_owned());
                 page.prefixes.push(prefix.to_owned());
                 break;

@@ -130,7 +130,7 @@ impl Step<'_> {
     }
 
     /// Aborts the multipart uploads of a bucket that is being removed, and drops its settings.
-    pub(in crate::metadata::apply) fn forget_s3_bucket(
+    pub(in crate::metadata::apply) fn delete_s3_bucket(
         &mut self,
         bucket: &BucketName,
     ) -> Result<(), Stop> {

@@ -53,11 +53,11 @@ impl Step<'_> {
             return Err(invalid(format!("the part number must be from 1 to {S3_PARTS_MAX}")));
         }
         self.check_upload(part.upload)?;
-        self.hold_upload(part.upload, part.root, part.size)?;
+        self.add_reference(part.upload, part.root, part.size)?;
         let at = keys::part(id, part.number);
         let mut freed = 0;
         if let Some(replaced) = self.get::<Part>(&at)? {
-            self.drop_upload(replaced.upload, Release::Now)?;
+            self.remove_reference(replaced.upload, Release::Now)?;
             freed = replaced.size;
         }
         self.set(at, &Part { modified: self.at, ..part.clone() })?;
@@ -107,7 +107,7 @@ impl Step<'_> {
         let parts = query::parts(&self.draft, id, 0, budget)?;
         for part in &parts {
             self.delete(keys::part(id, part.number));
-            self.drop_upload(part.upload, Release::Now)?;
+            self.remove_reference(part.upload, Release::Now)?;
         }
         Ok((parts.len(), parts.len() < budget))
     }

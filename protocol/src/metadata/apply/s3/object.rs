@@ -201,7 +201,7 @@ impl Step<'_> {
         revision: u64,
         expiry: Expiry,
     ) -> Result<Outcome, Stop> {
-        self.need_admin()?;
+        self.require_admin()?;
         let rules: Option<(BucketName, u64)> =
             self.get(&Section::LifecycleRevision.of(&name.bucket))?;
         if rules.is_some_and(|(_, current)| current == revision) {
