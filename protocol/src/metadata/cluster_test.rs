@@ -29,7 +29,7 @@ fn join(hash: u8, raft_id: u64) -> Op {
 }
 
 #[test]
-fn a_cluster_is_founded_once_and_before_anything_else() {
+fn cluster_creation_comes_first_and_only_once() {
     let mut world = World::default();
     assert_eq!(world.system(Op::CreateBucket { name: bucket("docs") }), Err(Refusal::NotFounded));
     world.system(found()).unwrap();
@@ -45,7 +45,7 @@ fn a_cluster_is_founded_once_and_before_anything_else() {
 }
 
 #[test]
-fn users_make_and_revoke_tokens_of_their_own_only() {
+fn users_manage_only_their_own_tokens() {
     let (mut world, _) = World::founded();
     let Ok(Outcome::TokenCreated { id }) = world.user("ann", token("ann", 1)) else { panic!() };
     assert!(world.effects.contains(&Effect::TokensChanged));
@@ -80,7 +80,7 @@ fn users_make_and_revoke_tokens_of_their_own_only() {
 }
 
 #[test]
-fn users_who_are_needed_stay() {
+fn bucket_owners_and_the_last_admin_cannot_be_removed() {
     let (mut world, _) = World::founded();
     let remove = |name: &str| Op::RemoveUser { name: user(name) };
     let owns = Refusal::UserOwnsBuckets { user: user("ann"), buckets: 1 };
@@ -117,7 +117,7 @@ fn tokens_of_a_user_are_bounded() {
 }
 
 #[test]
-fn a_ticket_lets_one_peer_in_once() {
+fn a_ticket_admits_one_peer() {
     let (mut world, _) = World::founded();
     invite(&mut world, 1, 5000);
     assert_eq!(world.system(join(2, 2)), Err(Refusal::TicketUnknown));
@@ -138,7 +138,7 @@ fn a_ticket_lets_one_peer_in_once() {
 }
 
 #[test]
-fn a_ticket_that_ended_is_refused_with_its_reason() {
+fn expired_and_revoked_tickets_are_rejected_with_the_reason() {
     let (mut world, _) = World::founded();
     let at = world.at;
     invite(&mut world, 1, 5000);
@@ -161,7 +161,7 @@ fn a_ticket_that_ended_is_refused_with_its_reason() {
 }
 
 #[test]
-fn an_id_that_was_removed_never_comes_back() {
+fn a_removed_raft_id_cannot_rejoin() {
     let (mut world, _) = World::founded();
     for hash in 1..5 {
         invite(&mut world, hash, 5000);
@@ -189,7 +189,7 @@ fn an_id_that_was_removed_never_comes_back() {
 }
 
 #[test]
-fn a_member_drains_and_may_be_taken_back() {
+fn a_drain_can_be_cancelled() {
     let (mut world, _) = World::founded();
     let state = |world: &World| query::member(&world.map, 1).unwrap().unwrap().state;
     assert_eq!(world.system(Op::Drained { raft_id: 1 }), Err(Refusal::NotDraining { raft_id: 1 }));
@@ -207,7 +207,7 @@ fn a_member_drains_and_may_be_taken_back() {
 }
 
 #[test]
-fn a_topology_follows_the_one_it_was_made_from() {
+fn set_topology_requires_the_current_epoch() {
     let (mut world, _) = World::founded();
     let set = |base: u64, epoch: u64| Op::SetTopology {
         base: Epoch(base),
@@ -232,7 +232,7 @@ fn a_topology_follows_the_one_it_was_made_from() {
 }
 
 #[test]
-fn every_refusal_says_what_to_do_in_one_line() {
+fn refusal_messages_are_single_lines() {
     for refusal in super::format_test::refusals() {
         let text = refusal.to_string();
         assert!(!text.contains('\n') && !text.ends_with('.') && text.len() > 20, "{text}");
@@ -242,11 +242,11 @@ fn every_refusal_says_what_to_do_in_one_line() {
 }
 
 #[test]
-fn a_cluster_takes_the_key_that_its_id_was_made_from_and_no_other() {
+fn the_catalog_key_must_match_the_cluster_id() {
     let seed = [9; 32];
     let mut world = World::default();
     let Op::Found { name, first, admin_token_hash, replicas, grace_ms, .. } = found() else {
-        panic!("a founding founds")
+        panic!("expected Op::Found")
     };
     let cluster = ClusterKey::from_seed(seed).public().cluster();
     world.system(Op::Found { cluster, name, first, admin_token_hash, replicas, grace_ms }).unwrap();

@@ -44,7 +44,7 @@ fn the_topology_follows_its_members_one_epoch_at_a_time() {
 }
 
 #[test]
-fn another_number_of_replicas_is_another_topology() {
+fn a_new_replica_count_creates_a_new_topology() {
     let members: Vec<Member> = (1..=4).map(member).collect();
     let first = desired_topology(&members, replicas(), None).unwrap();
     let three = ReplicaCount::new(3).unwrap();
@@ -53,7 +53,7 @@ fn another_number_of_replicas_is_another_topology() {
 }
 
 #[test]
-fn many_changes_are_taken_up_in_turns() {
+fn large_membership_changes_are_split_into_epochs() {
     let members: Vec<Member> = (1..=30).map(member).collect();
     let first = desired_topology(&members[..2], replicas(), None).unwrap();
     let second = next(&members, &first).unwrap();

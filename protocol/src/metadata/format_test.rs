@@ -389,7 +389,7 @@ fn keys(golden: &mut Golden) {
 }
 
 #[test]
-fn golden_bytes_are_as_they_were() {
+fn encodings_match_the_golden_vectors() {
     let mut golden = Golden::default();
     for (number, op) in ops().into_iter().enumerate() {
         let name = variant(&op);
@@ -418,7 +418,7 @@ fn golden_bytes_are_as_they_were() {
 }
 
 #[test]
-fn outcomes_and_refusals_travel_alone_too() {
+fn outcomes_and_refusals_round_trip() {
     for outcome in outcomes() {
         assert_eq!(Outcome::decode(&outcome.encode().unwrap()), Ok(outcome));
     }
@@ -428,7 +428,7 @@ fn outcomes_and_refusals_travel_alone_too() {
 }
 
 #[test]
-fn what_another_version_wrote_is_refused() {
+fn unknown_versions_and_malformed_bytes_are_rejected() {
     let bytes = Outcome::Done.encode().unwrap();
     let mut later = bytes.to_vec();
     later[0] = 2;
@@ -442,7 +442,7 @@ fn what_another_version_wrote_is_refused() {
 }
 
 #[test]
-fn the_longest_answer_and_the_longest_purge_fit() {
+fn the_longest_response_and_purge_fit_their_limits() {
     let long = |count: usize| "\u{e9}".repeat(count / 2);
     let (bucket, key) = (bucket(&"b".repeat(63)), key(&long(1024)));
     let refusal =

@@ -29,13 +29,13 @@ fn world(keys: &BTreeSet<String>) -> World {
 }
 
 /// A source that counts calls and scanned rows.
-struct Counted<'a> {
+struct CountingSource<'a> {
     base: &'a BTreeMap<Bytes, Bytes>,
     rows: Cell<usize>,
     calls: Cell<usize>,
 }
 
-impl Source for Counted<'_> {
+impl Source for CountingSource<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, SourceError> {
         self.calls.set(self.calls.get() + 1);
         Source::get(self.base, key)
@@ -55,7 +55,7 @@ impl Source for Counted<'_> {
 }
 
 /// Computes the expected keys and common prefixes of a whole listing.
-fn plain(keys: &BTreeSet<String>, query: &ListQuery) -> (Vec<String>, Vec<String>) {
+fn expected_listing(keys: &BTreeSet<String>, query: &ListQuery) -> (Vec<String>, Vec<String>) {
     let (mut objects, mut prefixes) = (Vec::new(), BTreeSet::new());
     for (number, key) in keys.iter().enumerate() {
         let writer = ["ann", "admin"][number % 2];
@@ -79,7 +79,7 @@ fn key() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn pages_of_a_listing_are_the_filtered_whole(
+    fn paginated_listing_matches_the_model(
         keys in prop::collection::btree_set(key(), 0..60),
         prefix in "[ab/-]{0,3}",
         delimiter in prop::option::of(prop::sample::select(vec!["/", "-", "b/", "", "\u{10FFFF}"])),
@@ -90,10 +90,10 @@ proptest! {
         let delimiter = delimiter.map(str::to_owned);
         let owner = owner.map(user);
         let mut query = ListQuery { prefix, delimiter, after: None, owner, limit };
-        let expected = plain(&keys, &query);
+        let expected = expected_listing(&keys, &query);
         let (mut objects, mut prefixes) = (Vec::new(), Vec::new());
         loop {
-            let source = Counted { base: &world.map, rows: Cell::new(0), calls: Cell::new(0) };
+            let source = CountingSource { base: &world.map, rows: Cell::new(0), calls: Cell::new(0) };
             let page = list(&source, &bucket("docs"), &query).unwrap();
             let rows = page.objects.len() + page.prefixes.len();
             prop_assert!(rows <= limit);
@@ -108,14 +108,14 @@ proptest! {
             }
             let Some(next) = page.next else { break };
             prop_assert_eq!(rows, limit, "only the last page is short");
-            prop_assert!(query.after.as_ref() < Some(&next), "pages go on");
+            prop_assert!(query.after.as_ref() < Some(&next), "the cursor advances");
             query.after = Some(next);
         }
         prop_assert_eq!((objects, prefixes), expected);
     }
 
     #[test]
-    fn a_listing_goes_on_behind_any_text(
+    fn a_listing_resumes_after_any_string(
         keys in prop::collection::btree_set(key(), 0..40), after in "[ab/-]{0,5}",
     ) {
         let world = world(&keys);
@@ -128,11 +128,11 @@ proptest! {
 }
 
 #[test]
-fn a_directory_of_many_keys_costs_a_listing_one_seek() {
+fn a_common_prefix_is_skipped_with_one_seek() {
     let keys: BTreeSet<String> =
         (0..3000).map(|n| format!("dir/{n:05}")).chain(["z".to_owned()]).collect();
     let world = world(&keys);
-    let source = Counted { base: &world.map, rows: Cell::new(0), calls: Cell::new(0) };
+    let source = CountingSource { base: &world.map, rows: Cell::new(0), calls: Cell::new(0) };
     let query = ListQuery { delimiter: Some("/".to_owned()), ..ListQuery::default() };
     let page = list(&source, &bucket("docs"), &query).unwrap();
     assert_eq!((page.prefixes, page.objects.len(), page.next), (vec!["dir/".to_owned()], 1, None));
@@ -140,7 +140,7 @@ fn a_directory_of_many_keys_costs_a_listing_one_seek() {
 }
 
 #[test]
-fn other_pages_go_on_where_they_ended() {
+fn owner_and_bucket_listings_paginate() {
     let keys: BTreeSet<String> = (0..25).map(|n| format!("k{n:02}")).collect();
     let world = world(&keys);
     let mut after = None;

@@ -15,11 +15,11 @@ fn acquire(name: &LockName, owner: &LockName) -> Op {
 }
 
 #[test]
-fn a_lock_goes_to_those_who_wait_in_the_order_of_asking() {
+fn locks_are_granted_in_fifo_order() {
     let (mut world, _) = World::founded();
     let (lock, [a, b, c]) = (lock_name("l"), ["a", "b", "c"].map(lock_name));
     let Ok(Outcome::Granted { fence: first, .. }) = world.user("ann", acquire(&lock, &a)) else {
-        panic!("it is free")
+        panic!("a free lock must be granted")
     };
     assert_eq!(world.user("ann", acquire(&lock, &b)), Ok(Outcome::Queued { position: 1 }));
     assert_eq!(world.user("bob", acquire(&lock, &c)), Ok(Outcome::Queued { position: 2 }));
@@ -90,7 +90,7 @@ fn the_queue_of_a_lock_is_bounded() {
 }
 
 #[test]
-fn the_length_of_a_lease_is_bounded() {
+fn lease_ttl_is_bounded() {
     let (mut world, _) = World::founded();
     for ttl_ms in [0, 99, u64::MAX] {
         let (name, owner) = (lock_name("l"), lock_name("a"));
@@ -101,12 +101,12 @@ fn the_length_of_a_lease_is_bounded() {
 
 /// The model: each lock's holder, fencing token and queue of waiters.
 #[derive(Default)]
-struct Queues {
+struct LockModel {
     locks: BTreeMap<LockName, (LockName, u64, VecDeque<LockName>)>,
 }
 
-impl Queues {
-    fn pass_on(&mut self, name: &LockName, index: u64) {
+impl LockModel {
+    fn grant_to_next(&mut self, name: &LockName, index: u64) {
         let (_, _, mut waiting) = self.locks.remove(name).unwrap();
         if let Some(next) = waiting.pop_front() {
             self.locks.insert(name.clone(), (next, index, waiting));
@@ -116,10 +116,10 @@ impl Queues {
 
 proptest! {
     #[test]
-    fn locks_are_those_of_a_queue_in_a_list(seed: u64) {
+    fn locks_match_the_fifo_model(seed: u64) {
         let (mut world, _) = World::founded();
         let mut prng = Prng::new(seed);
-        let mut queues = Queues::default();
+        let mut queues = LockModel::default();
         let mut fence_last = 0;
         for _ in 0..300 {
             let name = lock_name(["l", "m"][prng.index(2).unwrap()]);
@@ -155,7 +155,7 @@ proptest! {
                     let is_holder = held.is_some_and(|held| held.0 == owner);
                     prop_assert_eq!(answer.is_ok(), is_holder);
                     if is_holder {
-                        queues.pass_on(&name, index);
+                        queues.grant_to_next(&name, index);
                     }
                 }
                 3 => {
@@ -173,7 +173,7 @@ proptest! {
                     let Some(at) = prng.index(leases.len()) else { continue };
                     let lease = leases[at].clone();
                     match &lease.id {
-                        LeaseId::LockHolder { name, .. } => queues.pass_on(name, index),
+                        LeaseId::LockHolder { name, .. } => queues.grant_to_next(name, index),
                         LeaseId::LockWaiter { name, place } => {
                             let waiters = query::lock_waiters(&world.map, name).unwrap();
                             let dead = waiters.iter().find(|w| w.place == *place).unwrap();
@@ -187,7 +187,7 @@ proptest! {
             }
             for effect in &world.effects {
                 if let Effect::LockGranted { fence, .. } = effect {
-                    prop_assert!(*fence > fence_last, "fences rise over all locks");
+                    prop_assert!(*fence > fence_last, "fencing tokens increase across all locks");
                     fence_last = *fence;
                 }
             }

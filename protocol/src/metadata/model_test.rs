@@ -46,7 +46,7 @@ struct Model {
 }
 
 /// A command's outcome, or `None` if it is rejected.
-type Said = Option<Outcome>;
+type Response = Option<Outcome>;
 
 impl Model {
     fn current(&self, name: &ObjectName) -> Option<&ModelVersion> {
@@ -72,7 +72,7 @@ impl Model {
         (objects, versions, bytes)
     }
 
-    fn may(&self, actor: &Actor, bucket: &BucketName) -> bool {
+    fn may_write(&self, actor: &Actor, bucket: &BucketName) -> bool {
         match actor.user() {
             None => true,
             Some(name) => {
@@ -96,18 +96,18 @@ impl Model {
     }
 
     /// Applies a command. After `None`, the model is inconsistent and must be discarded.
-    fn apply(&mut self, index: u64, at: WallTime, actor: &Actor, op: &Op) -> Said {
+    fn apply(&mut self, index: u64, at: WallTime, actor: &Actor, op: &Op) -> Response {
         match actor.user() {
             Some(name) if !["admin", "ann", "bob"].contains(&name.as_str()) => return None,
             Some(_) | None => {}
         }
-        let outcome = self.carry_out(index, at, actor, op)?;
-        self.settle(at);
+        let outcome = self.execute(index, at, actor, op)?;
+        self.update_due_list(at);
         Some(outcome)
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the rest is not of this model")]
-    fn carry_out(&mut self, index: u64, at: WallTime, actor: &Actor, op: &Op) -> Said {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the model covers no other command")]
+    fn execute(&mut self, index: u64, at: WallTime, actor: &Actor, op: &Op) -> Response {
         match op {
             Op::CreateBucket { name } => {
                 if self.buckets.contains_key(name) {
@@ -117,13 +117,13 @@ impl Model {
             }
             Op::RemoveBucket { name } => {
                 self.buckets.get(name)?;
-                if !self.may(actor, name) || self.counts(name).1 > 0 {
+                if !self.may_write(actor, name) || self.counts(name).1 > 0 {
                     return None;
                 }
                 self.buckets.remove(name);
             }
             Op::SetBucket { name, owner, keep_versions, quota_bytes, quota_objects } => {
-                if !self.may(actor, name) {
+                if !self.may_write(actor, name) {
                     return None;
                 }
                 let is_admin = match actor.user() {
@@ -151,7 +151,7 @@ impl Model {
                     create_bucket.then(|| self.create_bucket(actor, bucket))?;
                 }
                 let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
-                if !self.may(actor, bucket)
+                if !self.may_write(actor, bucket)
                     || !Self::holds(precondition, self.current(&name))
                     || !self.can_refer(content.upload)
                 {
@@ -162,20 +162,21 @@ impl Model {
             Op::Delete { bucket, key, precondition } => {
                 let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
                 self.buckets.get(bucket)?;
-                if !self.may(actor, bucket) || !Self::holds(precondition, self.current(&name)) {
+                if !self.may_write(actor, bucket) || !Self::holds(precondition, self.current(&name))
+                {
                     return None;
                 }
                 if self.current(&name).is_none() {
                     return Some(Outcome::Deleted { version: None });
                 }
-                self.mark(index, at, actor, &name);
+                self.add_delete_marker(index, at, actor, &name);
                 return Some(Outcome::Deleted { version: Some(index) });
             }
             Op::DeleteVersion { bucket, key, version }
             | Op::DeleteVersionIf { bucket, key, version, .. } => {
                 let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
                 self.buckets.get(bucket)?;
-                if !self.may(actor, bucket) {
+                if !self.may_write(actor, bucket) {
                     return None;
                 }
                 if let Op::DeleteVersionIf { precondition, .. } = op {
@@ -208,8 +209,8 @@ impl Model {
                 self.buckets.get(&from.bucket)?;
                 self.buckets.get(&to.bucket)?;
                 let source = self.find(from, *version)?;
-                if !self.may(actor, &from.bucket)
-                    || !self.may(actor, &to.bucket)
+                if !self.may_write(actor, &from.bucket)
+                    || !self.may_write(actor, &to.bucket)
                     || !Self::holds(from_precondition, Some(&source))
                     || !Self::holds(to_precondition, self.current(to))
                 {
@@ -225,15 +226,15 @@ impl Model {
                 self.buckets.get(&to.bucket)?;
                 let source = self.find(from, None)?;
                 if from == to
-                    || !self.may(actor, &from.bucket)
-                    || !self.may(actor, &to.bucket)
+                    || !self.may_write(actor, &from.bucket)
+                    || !self.may_write(actor, &to.bucket)
                     || !Self::holds(from_precondition, Some(&source))
                     || !Self::holds(to_precondition, self.current(to))
                 {
                     return None;
                 }
                 let before = self.clone();
-                self.mark(index, at, actor, from);
+                self.add_delete_marker(index, at, actor, from);
                 // Quotas are checked against the bucket as it was before the command.
                 let (content, tags) = (source.content?, &source.tags);
                 return self.write_since(
@@ -251,7 +252,8 @@ impl Model {
                 let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
                 self.buckets.get(bucket)?;
                 let old = self.find(&name, Some(*version))?;
-                if !self.may(actor, bucket) || !Self::holds(precondition, self.current(&name)) {
+                if !self.may_write(actor, bucket) || !Self::holds(precondition, self.current(&name))
+                {
                     return None;
                 }
                 return self.write(index, at, actor, &name, old.content?, &old.tags, false);
@@ -259,7 +261,7 @@ impl Model {
             Op::SetObject { bucket, key, tags, content_type, public, precondition } => {
                 let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
                 let old = self.find(&name, None)?;
-                if !self.may(actor, bucket) || !Self::holds(precondition, Some(&old)) {
+                if !self.may_write(actor, bucket) || !Self::holds(precondition, Some(&old)) {
                     return None;
                 }
                 let mut new = old.clone();
@@ -322,13 +324,13 @@ impl Model {
                 if actor != &Actor::System && actor != &Actor::User(UserName::admin()) {
                     return None;
                 }
-                let tombs =
+                let has_tombstones =
                     self.purged.iter().any(|id| id.as_bytes()[..8] == session.to_be_bytes());
-                if self.open.remove(session) && tombs {
+                if self.open.remove(session) && has_tombstones {
                     self.due.insert(Due::Session(*session), at);
                 }
             }
-            other => panic!("not of the model: {other:?}"),
+            other => panic!("the model does not cover {other:?}"),
         }
         Some(Outcome::Done)
     }
@@ -382,7 +384,7 @@ impl Model {
         list.drain(..first);
     }
 
-    fn mark(&mut self, index: u64, at: WallTime, actor: &Actor, name: &ObjectName) {
+    fn add_delete_marker(&mut self, index: u64, at: WallTime, actor: &Actor, name: &ObjectName) {
         let owner = self.owner(actor, &name.bucket);
         let tags = Tags::default();
         self.add(
@@ -398,7 +400,7 @@ impl Model {
         );
     }
 
-    #[expect(clippy::too_many_arguments, reason = "a model is plain")]
+    #[expect(clippy::too_many_arguments, reason = "the model favors simplicity")]
     fn write(
         &mut self,
         index: u64,
@@ -408,11 +410,11 @@ impl Model {
         content: Content,
         tags: &Tags,
         public: bool,
-    ) -> Said {
+    ) -> Response {
         self.write_since(&self.clone(), index, at, actor, name, content, tags, public)
     }
 
-    #[expect(clippy::too_many_arguments, reason = "a model is plain")]
+    #[expect(clippy::too_many_arguments, reason = "the model favors simplicity")]
     fn write_since(
         &mut self,
         before: &Self,
@@ -423,7 +425,7 @@ impl Model {
         content: Content,
         tags: &Tags,
         public: bool,
-    ) -> Said {
+    ) -> Response {
         let replaced = self.current(name).map(|current| current.version);
         self.refer(content.upload, content.root, content.size)?;
         let Content { root, size, .. } = content;
@@ -456,7 +458,7 @@ impl Model {
         match due {
             Due::Upload(id) => {
                 self.table.remove(id);
-                self.bury(*id);
+                self.add_tombstone(*id);
                 1
             }
             Due::Object { bucket, key } => {
@@ -466,7 +468,7 @@ impl Model {
                     if self.references(content.upload) == 0 {
                         self.table.remove(&content.upload);
                         self.due.remove(&Due::Upload(content.upload));
-                        self.bury(content.upload);
+                        self.add_tombstone(content.upload);
                     }
                 }
                 list.len() as u64
@@ -481,7 +483,7 @@ impl Model {
     }
 
     /// Records a tombstone if the upload's session is still open.
-    fn bury(&mut self, id: OwnerId) {
+    fn add_tombstone(&mut self, id: OwnerId) {
         let session = u64::from_be_bytes(*id.as_bytes().first_chunk().unwrap());
         if self.open.contains(&session) {
             self.purged.insert(id);
@@ -489,7 +491,7 @@ impl Model {
     }
 
     /// Recomputes the due list.
-    fn settle(&mut self, at: WallTime) {
+    fn update_due_list(&mut self, at: WallTime) {
         let grace = at.after_millis(GRACE_MS);
         self.versions.retain(|_, list| !list.is_empty());
         let uploads = self.table.keys().filter(|id| self.references(**id) == 0);
@@ -550,7 +552,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn names_versions_counts_and_uploads_are_those_of_the_model(seed: u64) {
+    fn state_matches_the_model(seed: u64) {
         let (mut world, session) = World::founded();
         let second = world.session();
         let mut chance = Chance::new(seed, session);

@@ -245,7 +245,7 @@ mod tests {
     use super::{BucketName, ContentType, LockName, ObjectKey, Tags, UserName};
 
     #[test]
-    fn names_that_break_the_rules_of_s3_are_refused() {
+    fn bucket_names_follow_the_s3_rules() {
         for good in ["abc", "a.b-c", "0-9", &"x".repeat(63), "1.2.3.4.5"] {
             assert!(BucketName::new(good).is_ok(), "{good}");
         }
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_have_their_alphabets() {
+    fn user_lock_and_content_type_names_are_validated() {
         assert!(UserName::new("A.b_c-9").is_ok() && UserName::new(&"u".repeat(64)).is_ok());
         assert!(UserName::new("").is_err() && UserName::new("a b").is_err());
         assert!(UserName::new(&"u".repeat(65)).is_err());
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_on_the_disk_is_held_against_the_rules_too() {
+    fn deserialization_validates_names() {
         let bytes = postcard::to_stdvec("Not A Bucket").unwrap();
         assert!(postcard::from_bytes::<BucketName>(&bytes).is_err());
     }

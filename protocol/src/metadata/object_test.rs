@@ -17,7 +17,7 @@ fn delete(name: &super::ObjectName) -> Op {
 }
 
 #[test]
-fn of_ten_writers_who_want_the_name_to_be_free_one_wins() {
+fn only_one_conditional_write_succeeds() {
     let (mut world, session) = World::founded();
     let name = object("docs", "a");
     let wins = (0..10)
@@ -52,7 +52,7 @@ fn a_deleted_object_counts_as_absent() {
 }
 
 #[test]
-fn a_user_writes_in_buckets_of_their_own_only() {
+fn users_write_only_to_their_own_buckets() {
     let (mut world, session) = World::founded();
     let name = object("docs", "a");
     let write = put(&name, upload(session, 1), Precondition::default());
@@ -71,7 +71,7 @@ fn a_user_writes_in_buckets_of_their_own_only() {
 }
 
 #[test]
-fn deleted_content_can_be_had_back_until_its_grace_is_over() {
+fn deleted_content_is_restorable_during_the_grace_period() {
     let (mut world, session) = World::founded();
     let name = object("docs", "a");
     let first = upload(session, 1);
@@ -111,7 +111,7 @@ fn deleted_content_can_be_had_back_until_its_grace_is_over() {
 }
 
 #[test]
-fn the_purge_of_a_deleted_object_tells_that_its_upload_is_dead_at_once() {
+fn purging_an_object_reports_its_upload_as_dead() {
     let (mut world, session) = World::founded();
     let name = object("docs", "a");
     let id = upload(session, 1);
@@ -124,7 +124,7 @@ fn the_purge_of_a_deleted_object_tells_that_its_upload_is_dead_at_once() {
 }
 
 #[test]
-fn a_purge_takes_nothing_before_its_time_or_that_was_moved_on_the_list() {
+fn a_purge_skips_early_and_rescheduled_entries() {
     let (mut world, session) = World::founded();
     let name = object("docs", "a");
     world.user("ann", put(&name, upload(session, 1), Precondition::default())).unwrap();
@@ -177,13 +177,13 @@ fn a_copy_keeps_the_blocks_of_a_deleted_original() {
 }
 
 #[test]
-fn a_delete_marker_that_is_removed_brings_the_object_back() {
+fn removing_a_delete_marker_restores_the_object() {
     let (mut world, session) = World::founded();
     let name = object("docs", "a");
     world.user("ann", put(&name, upload(session, 1), Precondition::default())).unwrap();
     let version = world.version(&name);
     let Ok(Outcome::Deleted { version: Some(marker) }) = world.user("ann", delete(&name)) else {
-        panic!("it was there")
+        panic!("the object must exist")
     };
     let (bucket, key) = (name.bucket.clone(), name.key.clone());
     world.user("ann", Op::DeleteVersion { bucket, key, version: marker }).unwrap();
@@ -193,7 +193,7 @@ fn a_delete_marker_that_is_removed_brings_the_object_back() {
 }
 
 #[test]
-fn a_version_is_removed_only_while_it_is_what_its_asker_says() {
+fn version_deletion_checks_its_precondition() {
     let (mut world, session) = World::founded();
     let name = object("docs", "a");
     let versions = [1, 2].map(|number| {
@@ -228,7 +228,7 @@ fn a_version_is_removed_only_while_it_is_what_its_asker_says() {
     assert_eq!(nothing, Ok(Outcome::Deleted { version: None }));
     // A delete marker is a version, without content.
     let Ok(Outcome::Deleted { version: Some(marker) }) = world.user("ann", delete(&name)) else {
-        panic!("it was there")
+        panic!("the object must exist")
     };
     let refused = world.user("ann", remove(marker, Precondition::is(Tag::Root(root(2)))));
     assert_eq!(refused, Err(Refusal::PreconditionFailed { current: None }));
@@ -240,7 +240,7 @@ fn a_version_is_removed_only_while_it_is_what_its_asker_says() {
 }
 
 #[test]
-fn a_move_is_one_step_and_needs_room_for_none() {
+fn a_move_is_atomic_and_fits_a_full_object_quota() {
     let (mut world, session) = World::founded();
     let (from, to) = (object("docs", "a"), object("docs", "b"));
     world.user("ann", put(&from, upload(session, 1), Precondition::default())).unwrap();
@@ -268,7 +268,7 @@ fn a_move_is_one_step_and_needs_room_for_none() {
 }
 
 #[test]
-fn a_purge_of_many_versions_goes_in_steps_and_the_object_stays_deleted() {
+fn a_partial_purge_keeps_the_object_deleted() {
     let (mut world, session) = World::founded();
     let name = object("docs", "a");
     for number in 0..1500 {
@@ -287,7 +287,7 @@ fn a_purge_of_many_versions_goes_in_steps_and_the_object_stays_deleted() {
 }
 
 #[test]
-fn a_bound_on_versions_that_is_lowered_works_with_the_next_write() {
+fn a_lower_version_limit_applies_at_the_next_write() {
     let (mut world, session) = World::founded();
     let name = object("docs", "a");
     for number in 0..9 {
@@ -311,7 +311,7 @@ fn a_bound_on_versions_that_is_lowered_works_with_the_next_write() {
 }
 
 #[test]
-fn an_upload_lives_by_its_session_its_own_lease_or_what_refers_to_it() {
+fn a_session_lease_or_reference_keeps_an_upload_alive() {
     let (mut world, session) = World::founded();
     let (named, begun, left) = (upload(session, 1), upload(session, 2), upload(session, 3));
     let name = object("docs", "a");
@@ -366,7 +366,7 @@ fn from_level_3_an_ended_upload_does_not_wait_for_its_session() {
 }
 
 #[test]
-fn who_gets_the_name_of_a_removed_user_gets_none_of_their_uploads() {
+fn a_recreated_user_inherits_no_uploads() {
     let (mut world, session) = World::founded();
     let [begun, kept] = [1, 2].map(|number| upload(session, number));
     let is_bobs =
@@ -399,7 +399,7 @@ fn who_gets_the_name_of_a_removed_user_gets_none_of_their_uploads() {
 }
 
 #[test]
-fn a_user_of_before_makings_were_noted_keeps_their_uploads() {
+fn a_user_without_a_creation_index_keeps_their_uploads() {
     let (mut world, session) = World::founded();
     world.map.remove(&super::keys::user_created(&user("bob"))[..]);
     let id = upload(session, 1);
@@ -410,17 +410,17 @@ fn a_user_of_before_makings_were_noted_keeps_their_uploads() {
 }
 
 #[test]
-fn a_peer_that_is_behind_calls_no_upload_dead_that_others_may_name() {
+fn a_lagging_replica_does_not_report_new_uploads_as_dead() {
     let (mut world, _) = World::founded();
-    let behind = world.clone();
+    let lagging = world.clone();
     let session = world.session();
-    assert_eq!(state(&behind, upload(session, 1)), UploadState::InProgress);
+    assert_eq!(state(&lagging, upload(session, 1)), UploadState::InProgress);
     // Blocks of owners that are not uploads are never reported as dead.
     assert_eq!(state(&world, crate::OwnerId::REPAIR), UploadState::InProgress);
 }
 
 #[test]
-fn a_session_too_many_closes_the_first_of_its_member() {
+fn exceeding_the_session_limit_closes_the_oldest() {
     let (mut world, first) = World::founded();
     for _ in 1..MEMBER_SESSIONS_MAX {
         world.session();
@@ -441,7 +441,7 @@ fn a_session_too_many_closes_the_first_of_its_member() {
 }
 
 #[test]
-fn content_that_is_pinned_again_moves_to_the_new_upload() {
+fn repinning_switches_to_the_new_upload() {
     let (mut world, session) = World::founded();
     let (old, new) = (upload(session, 1), upload(session, 2));
     let root = content(old).root;
@@ -470,7 +470,7 @@ fn content_that_is_pinned_again_moves_to_the_new_upload() {
 }
 
 #[test]
-fn answers_are_forgotten_when_their_slot_comes_round() {
+fn stored_responses_are_evicted_when_their_slot_is_reused() {
     let (world, _) = World::founded();
     let command = |id: u8, op: Op| super::Command {
         request: super::RequestId([id; 16]),
@@ -493,7 +493,7 @@ fn answers_are_forgotten_when_their_slot_comes_round() {
         ..super::Command { op: Op::Purge { entries: Vec::new() }, ..make.clone() }
     };
     world.apply(&other).unwrap();
-    assert_eq!(world.map.len(), rows, "one answer came, one went");
+    assert_eq!(world.map.len(), rows, "the new response evicts the old one");
     let again = world.apply(&make);
     assert_eq!(again, Err(Refusal::BucketExists { bucket: bucket("once"), owner: user("admin") }));
 }

@@ -18,7 +18,7 @@ fn is_public(world: &World, upload: crate::OwnerId) -> bool {
 }
 
 #[test]
-fn an_older_version_that_is_current_again_is_private_until_it_is_published() {
+fn a_restored_version_is_private() {
     let name = object("docs", "a");
     let remove = |version| {
         let (bucket, key) = (name.bucket.clone(), name.key.clone());
@@ -60,7 +60,7 @@ fn an_older_version_that_is_current_again_is_private_until_it_is_published() {
 }
 
 #[test]
-fn content_without_a_name_is_public_while_its_user_says_so_and_keeps_it() {
+fn a_pin_is_public_until_unpublished_or_removed() {
     let (mut world, session) = World::founded();
     let root = content(upload(session, 1)).root;
     let pin = Op::Pin { root, size: 5, upload: upload(session, 1) };
@@ -69,19 +69,19 @@ fn content_without_a_name_is_public_while_its_user_says_so_and_keeps_it() {
     assert_eq!(world.user("bob", set(true)), Err(Refusal::NoPin { root }));
     for user in ["ann", "bob"] {
         world.user(user, pin.clone()).unwrap();
-        assert!(!is_public(&world), "nothing is public by itself");
+        assert!(!is_public(&world), "a new pin is private");
     }
     world.user("bob", set(true)).unwrap();
     assert!(is_public(&world) && query::catalog(&world.map).unwrap().entries == 0);
     world.user("ann", set(false)).unwrap();
-    assert!(is_public(&world), "it is bob's word that counts for bob's");
+    assert!(is_public(&world), "ann cannot unpublish bob's pin");
     world.user("bob", set(false)).unwrap();
     assert!(!is_public(&world));
     world.user("bob", set(true)).unwrap();
     world.check();
     world.user("bob", Op::Unpin { root }).unwrap();
-    assert!(!is_public(&world), "though another keeps it still");
+    assert!(!is_public(&world), "the remaining pin is private");
     world.user("bob", pin).unwrap();
-    assert!(!is_public(&world), "nor when it is kept again");
+    assert!(!is_public(&world), "pinning again does not publish");
     world.check();
 }

@@ -59,7 +59,7 @@ impl Misfit {
 impl Reference {
     /// Returns the content that `op` commits, if any.
     #[must_use]
-    #[expect(clippy::wildcard_enum_match_arm, reason = "all others bring no content")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other command commits content")]
     pub const fn of(op: &Op) -> Option<Self> {
         Some(match op {
             Op::Put { content, .. } => Self {
@@ -81,7 +81,7 @@ impl Reference {
 
     /// Returns whether `op` declares its content to be a directory through its content type.
     #[must_use]
-    #[expect(clippy::wildcard_enum_match_arm, reason = "all others name no content")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other command has a content type")]
     pub fn names_directory(op: &Op) -> bool {
         let content = match op {
             Op::Put { content, .. } => content,
@@ -114,7 +114,7 @@ mod tests {
     use crate::metadata::testing::{object, put, root, upload};
 
     #[test]
-    fn a_name_needs_a_file_of_its_size_and_a_pin_what_is_below_it() {
+    fn objects_need_a_file_and_sizes_must_match() {
         let name = Reference::of(&put(&object("docs", "a"), upload(3, 1), Default::default()));
         let name = name.unwrap();
         let pin = |size| Op::Pin { root: root(1), size, upload: upload(3, 1) };

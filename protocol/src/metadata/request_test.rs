@@ -14,7 +14,7 @@ const GOLDEN: [&str; 4] = [
 ];
 
 #[test]
-fn an_id_holds_for_one_user_and_one_change() {
+fn request_ids_are_scoped_to_user_and_change() {
     let (one, other) = (object("docs", "a"), object("docs", "b"));
     let (any, new) = (Precondition::default(), Precondition::absent());
     let (plain, text) = (ContentType::default(), ContentType::new("text/plain").unwrap());
@@ -72,7 +72,7 @@ fn an_id_holds_for_one_user_and_one_change() {
 }
 
 #[test]
-fn what_a_client_gives_for_good_belongs_to_its_request() {
+fn the_committed_content_is_part_of_the_request_id() {
     let ann = Actor::User(user("ann"));
     let id = |number| {
         let op =

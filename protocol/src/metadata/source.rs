@@ -221,7 +221,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_draft_reads_as_a_map_that_was_changed(
+        fn nested_drafts_behave_like_a_modified_map(
             base in prop::collection::btree_map(key(), key(), 0..20),
             below in prop::collection::vec((key(), prop::option::of(key())), 0..20),
             above in prop::collection::vec((key(), prop::option::of(key())), 0..20),

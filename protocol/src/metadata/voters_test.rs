@@ -16,7 +16,7 @@ fn view(raft_id: u64, zone: &str) -> VoterView {
     VoterView { raft_id, zone, draining: false, away: Duration::ZERO, lag: 0 }
 }
 
-fn away(view: VoterView) -> VoterView {
+fn offline(view: VoterView) -> VoterView {
     VoterView { away: VOTER_AWAY, ..view }
 }
 
@@ -25,28 +25,28 @@ fn draining(view: VoterView) -> VoterView {
 }
 
 /// Applies changes until none is left. Returns the final voters and the changes.
-fn settled(members: &[VoterView], voters: &[u64], leader: u64) -> (BTreeSet<u64>, Vec<Change>) {
+fn converge(members: &[VoterView], voters: &[u64], leader: u64) -> (BTreeSet<u64>, Vec<Change>) {
     let mut voters: BTreeSet<u64> = voters.iter().copied().collect();
     let mut changes = Vec::new();
     while let Some(change) = next_change(members, &voters, leader) {
         voters = change.applied(&voters);
         changes.push(change);
-        assert!(changes.len() < 100, "it never ends: {changes:?}");
+        assert!(changes.len() < 100, "the voters do not converge: {changes:?}");
     }
     (voters, changes)
 }
 
 #[test]
-fn nobody_leaves_a_cluster_without_a_majority() {
+fn a_voter_may_not_leave_if_that_breaks_the_quorum() {
     let set = |ids: &[u64]| -> BTreeSet<u64> { ids.iter().copied().collect() };
     let may_leave = |id, live: &[u64], voters: &[u64]| may_leave(id, &set(live), &set(voters));
     assert!(may_leave(1, &[1, 2, 3], &[1, 2, 3]), "two of three are left");
     assert!(!may_leave(1, &[1, 2], &[1, 2, 3]), "one of three would be left");
-    assert!(may_leave(3, &[1, 2], &[1, 2, 3]), "who is away already is not missed");
-    assert!(may_leave(9, &[1, 2], &[1, 2, 3]), "who does not vote is not missed either");
+    assert!(may_leave(3, &[1, 2], &[1, 2, 3]), "an offline voter may leave");
+    assert!(may_leave(9, &[1, 2], &[1, 2, 3]), "a learner may leave");
     // Two members were just removed but are still voters.
     assert!(!may_leave(1, &[1, 2, 3], &[1, 2, 3, 4, 5]));
-    assert!(!may_leave(1, &[1, 2], &[1]), "the only vote cannot leave before another one has it");
+    assert!(!may_leave(1, &[1, 2], &[1]), "the only voter must be replaced first");
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a_cluster_grows_to_seven_voters_and_shrinks_again() {
     for (count, expected) in
         [(1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (6, 5), (7, 7), (9, 7), (4, 3), (2, 1)]
     {
-        let (after, _) = settled(&members[..count], &voters, 1);
+        let (after, _) = converge(&members[..count], &voters, 1);
         assert_eq!(after.len(), expected, "{count} members");
         assert!(after.contains(&1), "the leader stays");
         voters = after.into_iter().collect();
@@ -64,60 +64,60 @@ fn a_cluster_grows_to_seven_voters_and_shrinks_again() {
 }
 
 #[test]
-fn a_voter_that_stays_away_is_replaced_by_one_that_is_there() {
+fn an_offline_voter_is_replaced_by_a_live_learner() {
     let mut members: Vec<VoterView> = (1..=4).map(|id| view(id, "z")).collect();
     members[2].away = VOTER_AWAY - Duration::from_millis(1);
-    assert_eq!(settled(&members, &[1, 2, 3], 1).1, []);
+    assert_eq!(converge(&members, &[1, 2, 3], 1).1, []);
     members[2].away = VOTER_AWAY;
-    assert_eq!(settled(&members, &[1, 2, 3], 1).1, [Change::Replace { promote: 4, demote: 3 }]);
+    assert_eq!(converge(&members, &[1, 2, 3], 1).1, [Change::Replace { promote: 4, demote: 3 }]);
     // An offline or lagging learner is not promoted.
     members[3].lag = 1_000_000;
-    assert_eq!(settled(&members, &[1, 2, 3], 1).1, []);
-    members[3] = away(view(4, "z"));
-    assert_eq!(settled(&members, &[1, 2, 3], 1).1, []);
+    assert_eq!(converge(&members, &[1, 2, 3], 1).1, []);
+    members[3] = offline(view(4, "z"));
+    assert_eq!(converge(&members, &[1, 2, 3], 1).1, []);
 }
 
 #[test]
 fn votes_are_spread_over_zones() {
     let members: Vec<VoterView> =
         [(1, "a"), (2, "a"), (3, "a"), (4, "b"), (5, "c")].map(|(id, zone)| view(id, zone)).into();
-    let (voters, _) = settled(&members[..4], &[1], 1);
+    let (voters, _) = converge(&members[..4], &[1], 1);
     assert_eq!(voters, BTreeSet::from([1, 2, 4]));
     // A zone that is added later also gets a voter.
     let later: Vec<VoterView> = members.iter().filter(|m| m.raft_id != 4).cloned().collect();
-    let (voters, changes) = settled(&later, &[1, 2, 3], 1);
+    let (voters, changes) = converge(&later, &[1, 2, 3], 1);
     assert_eq!((voters, changes.len()), (BTreeSet::from([1, 2, 5]), 1));
 }
 
 #[test]
-fn who_drains_votes_only_if_there_is_nobody_else() {
+fn draining_members_vote_only_as_a_last_resort() {
     let mut members: Vec<VoterView> = (1..=4).map(|id| view(id, "z")).collect();
     members[1] = draining(view(2, "z"));
-    assert_eq!(settled(&members, &[1, 2, 3], 1).0, BTreeSet::from([1, 3, 4]));
+    assert_eq!(converge(&members, &[1, 2, 3], 1).0, BTreeSet::from([1, 3, 4]));
     // The two remaining members need one voter, and the draining ones lose their votes.
     members[2] = draining(view(3, "z"));
-    assert_eq!(settled(&members, &[1, 2, 3], 1).0, BTreeSet::from([1]));
+    assert_eq!(converge(&members, &[1, 2, 3], 1).0, BTreeSet::from([1]));
     let all: Vec<VoterView> = (1..=3).map(|id| draining(view(id, "z"))).collect();
-    assert_eq!(settled(&all, &[1, 2, 3], 1).1, []);
+    assert_eq!(converge(&all, &[1, 2, 3], 1).1, []);
 }
 
 #[test]
-fn whoever_was_removed_stops_voting() {
+fn removed_members_are_demoted() {
     let members: Vec<VoterView> = (1..=4).map(|id| view(id, "z")).collect();
-    let (voters, changes) = settled(&members, &[1, 2, 9], 1);
+    let (voters, changes) = converge(&members, &[1, 2, 9], 1);
     assert_eq!(voters.len(), 3);
     assert!(!voters.contains(&9));
     assert_eq!(changes, [Change::Replace { promote: 3, demote: 9 }]);
     // The same holds if no learner can replace it.
-    let (voters, _) = settled(&members[..2], &[1, 2, 9], 1);
+    let (voters, _) = converge(&members[..2], &[1, 2, 9], 1);
     assert_eq!(voters, BTreeSet::from([1]));
 }
 
 #[test]
-fn of_a_cluster_that_lost_its_majority_nothing_is_changed() {
+fn nothing_changes_without_a_quorum() {
     let mut members: Vec<VoterView> = (1..=5).map(|id| view(id, "z")).collect();
-    members[1] = away(view(2, "z"));
-    members[2] = away(view(3, "z"));
+    members[1] = offline(view(2, "z"));
+    members[2] = offline(view(3, "z"));
     assert_eq!(next_change(&members, &BTreeSet::from([1, 2, 3]), 1), None);
 }
 
@@ -125,7 +125,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn a_change_is_safe_ends_and_leaves_the_voters_right(seed: u64) {
+    fn changes_are_safe_and_converge(seed: u64) {
         let mut prng = Prng::new(seed);
         let count = 1 + prng.below(12);
         let mut members = Vec::new();
@@ -156,7 +156,7 @@ proptest! {
             prop_assert!(after.symmetric_difference(&voters).count() <= 2);
             voters = after;
             changes += 1;
-            prop_assert!(changes < 40, "it never ends");
+            prop_assert!(changes < 40, "the voters do not converge");
         }
         if !had_majority {
             prop_assert_eq!(changes, 0);
@@ -184,20 +184,20 @@ proptest! {
                 prop_assert!(most <= zones.get(learner.zone.name()).copied().unwrap_or(0) + 1, "{zones:?}");
             }
         }
-        prop_assert!(voters.contains(&1), "the leader votes to the end");
+        prop_assert!(voters.contains(&1), "the leader remains a voter");
         prop_assert!(voters.len() <= wanted.max(1) || live(&voters) < voters.len());
     }
 }
 
 #[test]
-fn no_vote_is_taken_before_enough_others_were_heard_of_since_it_was_called_for() {
+fn a_demotion_waits_for_fresh_contact_with_a_quorum() {
     let second = Duration::from_secs(1);
     let mut members: Vec<VoterView> = (1..=5).map(|id| view(id, "z")).collect();
     members[2].draining = true;
     let voters: BTreeSet<u64> = (1..=5).collect();
-    let change = next_change(&members, &voters, 1).expect("four need three votes");
+    let change = next_change(&members, &voters, 1).expect("four members need three voters");
     assert_eq!(change, Change::Demote(3));
-    assert!(!is_confirmed(change, &members, &voters, Duration::ZERO), "nobody was heard of since");
+    assert!(!is_confirmed(change, &members, &voters, Duration::ZERO), "no voter has responded yet");
     assert!(is_confirmed(change, &members, &voters, second));
     // Two voters just crashed. The leader has heard from only two of the four.
     for id in [3, 4] {
