@@ -160,6 +160,7 @@ impl Default for ContentType {
 }
 
 impl Default for Label {
+    /// Returns the empty label.
     fn default() -> Self {
         Self(String::new())
     }

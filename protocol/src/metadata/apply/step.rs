@@ -161,7 +161,7 @@ impl<'a> Step<'a> {
         self.set(keys::bucket(&bucket.name), bucket)
     }
 
-    // ---- Rights ----------------------------------------------------------------------------
+    // ---- Permissions -----------------------------------------------------------------------
 
     /// Returns the acting user, or `None` for a peer.
     pub(super) const fn user(&self) -> Option<&UserName> {
