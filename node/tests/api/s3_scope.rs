@@ -45,6 +45,7 @@ async fn a_write_is_refused_if_a_header_would_be_ignored() {
     s3.put("box/a", "old").await;
     s3.put("box/b", "source").await;
     let source = ("x-amz-copy-source", "box/b");
+    let modified = "x-amz-if-match-last-modified-time";
     let (invalid, unsupported) = ((400, "InvalidArgument"), (501, "NotImplemented"));
     for (line, headers, (status, code)) in [
         ("PUT /box/a", &[("if-match", "")][..], invalid),
@@ -57,6 +58,12 @@ async fn a_write_is_refused_if_a_header_would_be_ignored() {
         ("PUT /box/a", &[source, ("x-amz-copy-source-range", "bytes=0-1")], unsupported),
         ("PUT /box/a", &[source, ("x-amz-copy-source-if-match", "")], invalid),
         ("DELETE /box/a", &[("if-match", "")], invalid),
+        ("DELETE /box/a", &[(modified, "yesterday")], invalid),
+        (
+            "DELETE /box/a",
+            &[(modified, "Wed, 01 Jan 2020 00:00:00 +0000")],
+            (412, "PreconditionFailed"),
+        ),
         ("DELETE /box/a", &[("x-amz-if-match-size", "3MB")], invalid),
         ("PUT /new", &[("x-amz-bucket-namespace", "account-regional")], unsupported),
     ] {

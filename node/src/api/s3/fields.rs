@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use protocol::WallTime;
+use protocol::api::s3::parse_date;
 use protocol::metadata::s3::{Algorithm, Condition, EtagMatch, S3Refusal, VersionId, VersionInfo};
 use protocol::metadata::{BucketName, UserName};
 use s3s::dto::{Owner, Timestamp};
@@ -98,9 +99,11 @@ pub(super) fn size(headers: &HeaderMap, name: &str) -> Result<Option<u64>> {
 
 /// Returns the value of a header that holds an HTTP date, in Unix seconds.
 pub(super) fn date_s(headers: &HeaderMap, name: &str) -> Result<Option<u64>> {
-    let time = header(headers, name)?.map(httpdate::parse_http_date).transpose();
-    let time = time.map_err(|_| error!(InvalidArgument, "{name} must be an HTTP date"))?;
-    Ok(time.map(|time| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()))
+    let parse = |text| {
+        parse_date(text).ok_or_else(|| error!(InvalidArgument, "{name} must be an HTTP date"))
+    };
+    let time = header(headers, name)?.map(parse).transpose()?;
+    Ok(time.map(|time| time.as_unix_millis() / 1000))
 }
 
 pub(super) fn bucket_name(text: &str) -> Result<BucketName> {
