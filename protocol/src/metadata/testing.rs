@@ -11,7 +11,7 @@ use super::value::{
     Bucket, Content, DueEntry, Lease, Lock, LockWaiter, Member, MemberState, ObjectVersion, Pin,
     Role, Ticket, Token, Totals, Upload, User,
 };
-use super::{Draft, Effect, Outcome, Refusal, apply, keys, table};
+use super::{Draft, Effect, Outcome, Refusal, apply, keys, s3, table};
 use crate::topology::{ReplicaCount, Zone};
 use crate::{Cid, ClusterId, Codec, OwnerId, PeerId, WallTime};
 
@@ -237,20 +237,31 @@ impl World {
             ));
         }
         assert_eq!(self.keys(keys::table::OWNED), owned, "owners' index");
-        self.check_catalog(&objects);
+        // A public bucket also lists objects that are not public themselves.
+        let tables = [keys::table::PUBLIC_BUCKET, keys::table::BUCKET_SCAN];
+        if tables.iter().all(|letter| self.keys(*letter).is_empty()) {
+            self.check_catalog(&objects);
+        }
         for (at, bucket) in &buckets {
             let count = counts.remove(&at[..]).unwrap_or_default();
             let (versions, bytes, objects) = (bucket.versions, bucket.bytes, bucket.objects);
             assert_eq!((versions, bytes, objects), count, "counts of {}", bucket.name);
         }
         assert!(counts.is_empty(), "versions without a bucket: {counts:?}");
-        // Deleted objects, and they only, are on the due list.
+        // In native buckets, exactly the deleted objects are on the due list.
+        let is_native = |name: &&Bytes| {
+            let name = name.split(|byte| *byte == 0).next().unwrap();
+            let config = s3::query::config(&self.map, &bucket(str::from_utf8(name).unwrap()));
+            config.unwrap().versioning == s3::Versioning::Native
+        };
         let due: BTreeSet<Bytes> = self
             .keys(keys::table::DUE_AT)
             .into_iter()
             .filter(|at| at[1] == 1)
             .map(|at| at.slice(2..))
             .collect();
+        let [due, deleted] =
+            [&due, &deleted].map(|it| it.iter().filter(is_native).collect::<Vec<_>>());
         assert_eq!(due, deleted, "deleted objects are due");
     }
 
@@ -305,6 +316,7 @@ impl World {
             version.content.iter().for_each(|content| count(content.upload));
         }
         self.all::<Pin>(keys::table::PIN).into_values().for_each(|pin| count(pin.upload));
+        self.all::<s3::Part>(keys::table::PART).into_values().for_each(|part| count(part.upload));
         let mut due = BTreeSet::new();
         for (at, upload) in self.all::<Upload>(keys::table::UPLOAD) {
             assert_eq!(upload.count, counts.remove(&at).unwrap_or(0), "references of an upload");
@@ -316,7 +328,10 @@ impl World {
         let listed = self.keys(keys::table::DUE_AT).into_iter();
         let listed: BTreeSet<Bytes> =
             listed.filter(|at| at[1] == 0).map(|at| at.slice(2..)).collect();
-        assert_eq!(listed, due, "uploads without references are due");
+        assert!(listed.is_superset(&due), "uploads without references are due");
+        // From level 3, an upload is also listed while one of several references has just gone.
+        let is_exact = super::query::level(&self.map).unwrap() < super::FeatureLevel::DATA_SAFETY;
+        assert!(!is_exact || listed == due, "referenced uploads are not due");
         // Both sides of the due list say the same.
         let entries: BTreeMap<Bytes, DueEntry> = self.all(keys::table::DUE);
         for (at, entry) in &entries {
