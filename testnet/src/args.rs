@@ -1,5 +1,5 @@
 //! Commands and flags of `testnet`.
-#![expect(clippy::print_stdout, reason = "a command line prints what was asked for")]
+#![expect(clippy::print_stdout, reason = "prints the command's output")]
 
 use std::path::PathBuf;
 use std::process::ExitCode;

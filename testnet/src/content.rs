@@ -45,7 +45,7 @@ impl Content {
 
     /// Returns word number `index`: a counter passed through the hash finaliser of the vectors.
     fn word(&self, index: u64) -> u32 {
-        #[expect(clippy::cast_possible_truncation, reason = "the definition counts modulo 2^32")]
+        #[expect(clippy::cast_possible_truncation, reason = "the counter wraps at 2^32")]
         let count = (index as u32).wrapping_add(1);
         let mut x = self.seed.wrapping_add(count.wrapping_mul(0x9E37_79B9));
         x ^= x >> 16;
@@ -62,7 +62,7 @@ mod tests {
     use protocol::{Cid, Codec};
 
     #[test]
-    fn content_is_that_of_the_vectors() {
+    fn content_matches_the_cid_vectors() {
         let cid = |size: u32| {
             let content = Content { seed: size, size: size.into() };
             Cid::of(Codec::Raw, &content.slice(0, size.into())).to_string()

@@ -132,9 +132,9 @@ impl Http {
 
     async fn text(&self, request: reqwest::RequestBuilder) -> Result<String, HttpError> {
         let broken = |error: reqwest::Error| HttpError::Broken(error.into());
-        let answer = request.send().await.map_err(broken)?;
-        let status = answer.status();
-        let text = answer.text().await.map_err(broken)?;
+        let response = request.send().await.map_err(broken)?;
+        let status = response.status();
+        let text = response.text().await.map_err(broken)?;
         if status.is_success() {
             return Ok(text);
         }
@@ -170,9 +170,9 @@ impl Http {
             }
             None => (0, content.size),
         };
-        let answer = request.send().await.map_err(|error| HttpError::Broken(error.into()))?;
-        if !answer.status().is_success() {
-            let text = answer.text().await.map_err(|error| HttpError::Broken(error.into()))?;
+        let response = request.send().await.map_err(|error| HttpError::Broken(error.into()))?;
+        if !response.status().is_success() {
+            let text = response.text().await.map_err(|error| HttpError::Broken(error.into()))?;
             return Err(match serde_json::from_str(&text) {
                 Ok(problem) => HttpError::Problem(problem),
                 Err(_) => HttpError::Broken(anyhow::anyhow!(
@@ -180,7 +180,7 @@ impl Http {
                 )),
             });
         }
-        compare(answer, content, first, end).await
+        compare(response, content, first, end).await
     }
 
     /// Reads a counter or gauge from the `/metrics` route of the peer at `url`.
@@ -200,13 +200,13 @@ pub(crate) fn metric_in(text: &str, name: &str) -> anyhow::Result<u64> {
 }
 
 async fn compare(
-    answer: reqwest::Response,
+    response: reqwest::Response,
     content: Content,
     first: u64,
     end: u64,
 ) -> Result<(), HttpError> {
     let mut position = first;
-    let mut pieces = answer.bytes_stream();
+    let mut pieces = response.bytes_stream();
     while let Some(piece) = pieces.next().await {
         let piece = piece.map_err(|error| HttpError::Broken(error.into()))?;
         let next = position + piece.len() as u64;

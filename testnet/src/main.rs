@@ -12,16 +12,16 @@ fn main() -> ExitCode {
     let args = args::Args::parse();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(fault) => return fail(&anyhow::Error::from(fault)),
+        Err(error) => return fail(&anyhow::Error::from(error)),
     };
     match args.run(&runtime) {
         Ok(code) => code,
-        Err(fault) => fail(&fault),
+        Err(error) => fail(&error),
     }
 }
 
-#[expect(clippy::print_stderr, reason = "a command line tells its failure there")]
-fn fail(fault: &anyhow::Error) -> ExitCode {
-    eprintln!("testnet: {fault:#}");
+#[expect(clippy::print_stderr, reason = "reports the command's error")]
+fn fail(error: &anyhow::Error) -> ExitCode {
+    eprintln!("testnet: {error:#}");
     ExitCode::FAILURE
 }

@@ -63,7 +63,7 @@ mod tests {
     use super::{bytes_of, cpu_s, cpu_s_of, has_ended, peak_bytes, resident_bytes};
 
     #[test]
-    fn figures_are_found_behind_any_name() {
+    fn parses_counters_after_any_command_name() {
         let stat = "7 (a) b) (c) S 1 7 7 0 -1 4194560 22 0 0 0 150 25 0 0 20 0 1 0 5 6 7";
         assert_eq!(cpu_s_of(stat), Some(1.75));
         let status = "Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n";

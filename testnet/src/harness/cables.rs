@@ -19,7 +19,7 @@ use anyhow::{Context, bail, ensure};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde::{Deserialize, Serialize};
 
-use super::line::Line;
+use super::delay_proxy::DelayProxy;
 
 use super::wan::{Emulator, WanLink};
 pub use sites::{Nat, Site};
@@ -29,11 +29,11 @@ const ENTERED: &str = "TESTNET_OWN_NETWORK";
 
 /// The bridges for peer traffic, for partitioned peers and for client traffic.
 const PEERS: &str = "peers";
-const EXILE: &str = "exile";
+const PARTITIONED: &str = "exile";
 const CLIENTS: &str = "clients";
 
 /// The bridge between a node and its delay proxy.
-const LINED: &str = "lined";
+const DELAYED: &str = "lined";
 
 /// Interface names inside a node's namespace.
 const PEER_END: &str = "peer";
@@ -86,7 +86,7 @@ impl Cable {
 
     /// Builds a command that runs `program` in the node's namespace.
     pub(super) fn command(self, program: &std::path::Path) -> Command {
-        let mut command = enter_of(self.holder);
+        let mut command = nsenter(self.holder);
         command.arg(program);
         command
     }
@@ -101,7 +101,7 @@ pub(super) struct Cables {
     /// Number of initial nodes. The delay proxy reaches only these.
     nodes: u8,
     /// The number of the delayed node, and its proxy once started.
-    lined: Option<(u8, Option<Line>)>,
+    lined: Option<(u8, Option<DelayProxy>)>,
     wan: Option<Emulator>,
 }
 
@@ -110,7 +110,7 @@ impl Cables {
     /// traffic passes through a delay proxy. Fails outside a private network namespace.
     pub(super) fn new(nodes: u8, lined: Option<u8>) -> anyhow::Result<Self> {
         ensure!(has_entered(), "virtual links require a private network namespace");
-        for switch in [PEERS, EXILE, CLIENTS, LINED] {
+        for switch in [PEERS, PARTITIONED, CLIENTS, DELAYED] {
             // Remove the unused bridge that an earlier network may have left.
             drop(ip(&["link", "del", switch]));
             ip(&["link", "add", switch, "type", "bridge"])?;
@@ -122,7 +122,7 @@ impl Cables {
     }
 
     /// Creates the namespace and links of one more node.
-    pub(super) fn lay(&mut self) -> anyhow::Result<Cable> {
+    pub(super) fn add_node(&mut self) -> anyhow::Result<Cable> {
         let number = self.laid.saturating_add(1);
         ensure!(number <= NODES_MAX, "virtual links support at most {NODES_MAX} nodes");
         self.laid = number;
@@ -130,7 +130,7 @@ impl Cables {
         let (own, is_lined) =
             (cable.peer_address(), matches!(&self.lined, Some((lined, _)) if *lined == number));
         let (plug, switch) =
-            if is_lined { (format!("l{number}"), LINED) } else { (format!("p{number}"), PEERS) };
+            if is_lined { (format!("l{number}"), DELAYED) } else { (format!("p{number}"), PEERS) };
         connect((&plug, switch), (cable.holder, PEER_END), std::slice::from_ref(&own))?;
         let client = cable.client_address();
         connect((&format!("c{number}"), CLIENTS), (cable.holder, CLIENT_END), &[client])?;
@@ -140,9 +140,9 @@ impl Cables {
             let others = (1..=self.nodes).filter(|other| *other != number);
             let others: Vec<String> =
                 others.map(|number| Cable { number, ..cable }.peer_address()).collect();
-            connect((&format!("n{number}"), LINED), (near, PEER_END), &others)?;
+            connect((&format!("n{number}"), DELAYED), (near, PEER_END), &others)?;
             connect((&format!("p{number}"), PEERS), (far, PEER_END), &[own])?;
-            self.lined = Some((number, Some(Line::lay(near, far, PEER_PORT)?)));
+            self.lined = Some((number, Some(DelayProxy::start(near, far, PEER_PORT)?)));
         }
         if self.wan.is_some() {
             cable.route_through_wan()?;
@@ -163,7 +163,7 @@ impl Cables {
     }
 
     /// Returns the node's delay proxy, or an error if it has none.
-    pub(super) fn line(&self, cable: Cable) -> anyhow::Result<&Line> {
+    pub(super) fn line(&self, cable: Cable) -> anyhow::Result<&DelayProxy> {
         match &self.lined {
             Some((number, Some(line))) if *number == cable.number => Ok(line),
             Some(_) | None => bail!("node number {} has no emulated link", cable.number),
@@ -227,7 +227,7 @@ pub(super) fn limit(cable: Cable, bytes_per_s: Option<u64>) -> anyhow::Result<()
 
 /// Moves a node to the bridge for partitioned peers, or back to the peer bridge.
 pub(super) fn plug(cable: Cable, is_cut: bool) -> anyhow::Result<()> {
-    let switch = if is_cut { EXILE } else { PEERS };
+    let switch = if is_cut { PARTITIONED } else { PEERS };
     ip(&["link", "set", &format!("p{}", cable.number), "master", switch])
 }
 
@@ -244,12 +244,13 @@ fn echo(holder: &mut Child) -> anyhow::Result<()> {
 }
 
 fn ip(arguments: &[&str]) -> anyhow::Result<()> {
-    ran(Command::new("ip").args(arguments)).with_context(|| format!("ip {}", arguments.join(" ")))
+    run_command(Command::new("ip").args(arguments))
+        .with_context(|| format!("ip {}", arguments.join(" ")))
 }
 
 /// Runs a program in the namespace of process `holder`.
 fn inside(holder: u32, program: &str, arguments: &[&str]) -> anyhow::Result<()> {
-    ran(enter_of(holder).arg(program).args(arguments))
+    run_command(nsenter(holder).arg(program).args(arguments))
         .with_context(|| format!("{program} {}", arguments.join(" ")))
 }
 
@@ -268,13 +269,13 @@ pub(super) fn in_namespace<T: Send>(
     joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-fn enter_of(holder: u32) -> Command {
+fn nsenter(holder: u32) -> Command {
     let mut command = Command::new("nsenter");
     command.arg(format!("--net=/proc/{holder}/ns/net")).arg("--");
     command
 }
 
-fn ran(command: &mut Command) -> anyhow::Result<()> {
+fn run_command(command: &mut Command) -> anyhow::Result<()> {
     let output = command.stdin(Stdio::null()).output()?;
     if !output.status.success() {
         bail!("{}", String::from_utf8_lossy(&output.stderr).trim());

@@ -51,7 +51,7 @@ mod tests {
     use super::{Connection, read};
 
     #[test]
-    fn a_line_is_read_whatever_else_stands_in_it() {
+    fn parsing_ignores_unknown_fields() {
         let line = "0 0 10.47.0.1:4779 10.47.0.2:53206 cubic wscale:7,7 rto:204 bytes_sent:9410 bytes_acked:9411 bytes_received:805 segs_out:7";
         let read_back = Connection {
             ends: "10.47.0.1:4779 10.47.0.2:53206".to_owned(),

@@ -1,5 +1,5 @@
 //! Starts, signals and monitors one `shoald` child process.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
@@ -18,7 +18,7 @@ use super::tokens;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Time between SIGTERM and SIGKILL.
-const END_TIMEOUT: Duration = Duration::from_secs(45);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(45);
 
 const POLL: Duration = Duration::from_millis(20);
 
@@ -110,20 +110,20 @@ pub(super) fn signal(node: &NodeState, signal: Signal) -> anyhow::Result<()> {
 /// Sends SIGKILL and waits for the process to exit.
 pub(super) fn kill(node: &NodeState) -> anyhow::Result<()> {
     signal(node, Signal::KILL)?;
-    wait_for_end(node)
+    wait_for_exit(node)
 }
 
 /// Stops a node gracefully, and kills it after a timeout. Does nothing if it is not running.
 pub(super) fn stop(node: &NodeState) -> anyhow::Result<()> {
-    ask_to_end(node)?;
-    if wait_for_end(node).is_ok() {
+    request_stop(node)?;
+    if wait_for_exit(node).is_ok() {
         return Ok(());
     }
     kill(node)
 }
 
 /// Sends SIGTERM if the node is running. Tolerates the process exiting concurrently.
-pub(super) fn ask_to_end(node: &NodeState) -> anyhow::Result<()> {
+pub(super) fn request_stop(node: &NodeState) -> anyhow::Result<()> {
     // A paused process handles SIGTERM only after SIGCONT.
     for wanted in [Signal::CONT, Signal::TERM] {
         if is_running(node)
@@ -136,11 +136,11 @@ pub(super) fn ask_to_end(node: &NodeState) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(super) fn wait_for_end(node: &NodeState) -> anyhow::Result<()> {
+pub(super) fn wait_for_exit(node: &NodeState) -> anyhow::Result<()> {
     let begin = Instant::now();
     while is_running(node) {
-        if begin.elapsed() > END_TIMEOUT {
-            bail!("node {} did not exit within {} s", node.name, END_TIMEOUT.as_secs());
+        if begin.elapsed() > EXIT_TIMEOUT {
+            bail!("node {} did not exit within {} s", node.name, EXIT_TIMEOUT.as_secs());
         }
         std::thread::sleep(POLL);
     }
@@ -155,7 +155,7 @@ pub(super) async fn wait_until_ready(
 }
 
 /// Waits until the node serves HTTP, whether or not it is ready.
-pub(super) async fn wait_until_answering(
+pub(super) async fn wait_until_serving(
     client: &reqwest::Client,
     node: &NodeState,
 ) -> anyhow::Result<()> {

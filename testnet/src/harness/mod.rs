@@ -6,7 +6,7 @@
 pub mod cables;
 mod connections;
 mod daemon;
-mod line;
+mod delay_proxy;
 mod net;
 mod observe;
 mod ports;

@@ -214,8 +214,8 @@ impl Testnet {
     pub async fn cluster_at(&self, node: &NodeState) -> anyhow::Result<Cluster> {
         let url = format!("{}/api/v1/cluster", node.http);
         let request = tokens::authorised(self.client.get(&url), &url);
-        let answer = request.send().await?.error_for_status()?;
-        let text = answer.text().await?;
+        let response = request.send().await?.error_for_status()?;
+        let text = response.text().await?;
         serde_json::from_str(&text)
             .with_context(|| format!("node {} did not return its cluster status", node.name))
     }
@@ -261,7 +261,7 @@ impl Testnet {
         for name in names {
             daemon::signal(self.state.node(name)?, Signal::KILL)?;
         }
-        names.iter().try_for_each(|name| daemon::wait_for_end(self.state.node(name)?))
+        names.iter().try_for_each(|name| daemon::wait_for_exit(self.state.node(name)?))
     }
 
     /// Stops a node gracefully (SIGTERM) and waits for it to exit.
@@ -426,7 +426,7 @@ impl Testnet {
         daemon::stop(self.state.node(name)?)?;
         self.launch(name).await?;
         self.state.save(&self.dir)?;
-        self.learn(name).await?;
+        self.register(name).await?;
         self.state.save(&self.dir)?;
         self.wait_until_complete().await
     }
@@ -442,7 +442,7 @@ impl Testnet {
         }
         self.state.save(&self.dir)?;
         for name in names {
-            self.learn(name).await?;
+            self.register(name).await?;
         }
         self.wait_until_complete().await
     }
@@ -514,7 +514,7 @@ impl Testnet {
     /// # Errors
     /// As [`Self::add`].
     pub async fn finish_add(&mut self, name: &str) -> anyhow::Result<()> {
-        self.learn(name).await?;
+        self.register(name).await?;
         self.state.save(&self.dir)?;
         self.wait_until_complete().await
     }
@@ -552,7 +552,7 @@ impl Testnet {
 
     fn stop_all(&self) -> anyhow::Result<()> {
         // Signal all nodes first, so that they shut down in parallel.
-        self.nodes().try_for_each(daemon::ask_to_end)?;
+        self.nodes().try_for_each(daemon::request_stop)?;
         let observers = observe::stop(&self.dir);
         self.nodes().try_for_each(daemon::stop).and(observers)
     }

@@ -3,7 +3,7 @@
 //! Nodes route peer traffic to a network namespace in which the kernel forwards nothing. A thread
 //! there reads each IP packet, holds it as the links would, and sends it on. TCP and QUIC run end
 //! to end, so their windows and congestion control see the real delay and the real losses.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};

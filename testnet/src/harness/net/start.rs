@@ -61,17 +61,17 @@ impl Testnet {
         let Some((founder, others)) = names.split_first() else { return Ok(()) };
         self.launch(founder).await?;
         self.state.save(&self.dir)?;
-        self.learn(founder).await?;
+        self.register(founder).await?;
         for name in others {
             self.launch(name).await?;
             self.state.save(&self.dir)?;
             if chain {
                 // The next node gets its ticket from this one.
-                self.learn(name).await?;
+                self.register(name).await?;
             }
         }
         for name in others {
-            self.learn(name).await?;
+            self.register(name).await?;
         }
         self.state.save(&self.dir)
     }
@@ -86,7 +86,7 @@ impl Testnet {
         flags: &[String],
     ) -> anyhow::Result<NodeState> {
         let name = format!("{}{index}", cluster.name);
-        let cable = self.cables.as_mut().map(Cables::lay).transpose()?;
+        let cable = self.cables.as_mut().map(Cables::add_node).transpose()?;
         let (host, peer, http) = match cable {
             Some(cable) => {
                 (cable.peer_address(), PEER_PORT, format!("{}:{HTTP_PORT}", cable.client_address()))
@@ -185,22 +185,23 @@ impl Testnet {
         // A node that has just founded its cluster may not know its own addresses yet.
         daemon::wait_until(host, "invite", || async {
             let request = tokens::authorised(self.client.post(&url), &url);
-            let answer = request.json(&CreateInvite::default()).send().await;
-            let is_too_early = matches!(&answer, Ok(answer) if answer.status().as_u16() == 503);
-            answered.replace(Some(answer));
+            let response = request.json(&CreateInvite::default()).send().await;
+            let is_too_early =
+                matches!(&response, Ok(response) if response.status().as_u16() == 503);
+            answered.replace(Some(response));
             !is_too_early
         })
         .await?;
-        let answer = answered.take().context("no node was available for the request")??;
-        let answer = answer
+        let response = answered.take().context("no node was available for the request")??;
+        let response = response
             .error_for_status()
             .with_context(|| format!("{} did not issue a join ticket", host.name))?;
-        let invited: Invited = serde_json::from_str(&answer.text().await?)?;
+        let invited: Invited = serde_json::from_str(&response.text().await?)?;
         Ok(Some(invited.ticket))
     }
 
     /// Waits until a node is ready, then records its peer ID and cluster ID.
-    pub(super) async fn learn(&mut self, name: &str) -> anyhow::Result<()> {
+    pub(super) async fn register(&mut self, name: &str) -> anyhow::Result<()> {
         let node = self.state.node(name)?;
         let cluster = self.state.cluster_of(name)?;
         let running = cluster.nodes.iter().filter(|node| daemon::is_running(node)).count();
@@ -208,9 +209,9 @@ impl Testnet {
         if 2 * running > cluster.nodes.len() || node.peer_id.is_empty() {
             daemon::wait_until_ready(&self.client, node).await?;
         } else {
-            daemon::wait_until_answering(&self.client, node).await?;
+            daemon::wait_until_serving(&self.client, node).await?;
         }
-        self.learn_token(name)?;
+        self.load_token(name)?;
         let node = self.state.node(name)?;
         let cluster = self.cluster_at(node).await?;
         let own = cluster
@@ -233,7 +234,7 @@ impl Testnet {
     }
 
     /// Records the admin token, which only the founder's data directory contains.
-    fn learn_token(&mut self, name: &str) -> anyhow::Result<()> {
+    fn load_token(&mut self, name: &str) -> anyhow::Result<()> {
         let node = self.state.node(name)?;
         let found = std::fs::read_to_string(node.data_dir.join("admin-token")).ok();
         let cluster = self.state.cluster_of_mut(name)?;

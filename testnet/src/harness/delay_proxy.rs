@@ -4,7 +4,7 @@
 //! addresses and the far end has the node's. When one end accepts a connection, the other dials its
 //! destination. Traffic towards the node is not delayed. Bytes are never lost, reordered or
 //! changed.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -26,19 +26,19 @@ const PIECE_BYTES: usize = 64 << 10;
 /// Pieces in flight per connection: 64 MiB, or about a second of a fast peer's traffic.
 const PIECES_MAX: usize = 1024;
 /// Connections that one end has accepted and the other has not yet dialled.
-const CALLS_MAX: usize = 64;
+const PENDING_MAX: usize = 64;
 const BACKLOG: u32 = 64;
 
 /// A running proxy. Dropping it closes its connections.
 #[derive(Debug)]
-pub(super) struct Line {
+pub(super) struct DelayProxy {
     delay_micros: Arc<AtomicU64>,
     // Dropping this stops both ends.
     _stop: watch::Sender<()>,
 }
 
 /// A connection that one end has accepted and the other must dial.
-struct Call {
+struct PendingConnection {
     from: IpAddr,
     to: SocketAddr,
     stream: std::net::TcpStream,
@@ -49,32 +49,32 @@ struct End {
     port: u16,
     is_near: bool,
     delay_micros: Arc<AtomicU64>,
-    out: mpsc::Sender<Call>,
-    calls: mpsc::Receiver<Call>,
+    out: mpsc::Sender<PendingConnection>,
+    calls: mpsc::Receiver<PendingConnection>,
     stop: watch::Receiver<()>,
 }
 
-impl Line {
+impl DelayProxy {
     /// Starts a proxy between the namespaces of processes `near` and `far`. All peers use `port`.
-    pub(super) fn lay(near: u32, far: u32, port: u16) -> anyhow::Result<Self> {
+    pub(super) fn start(near: u32, far: u32, port: u16) -> anyhow::Result<Self> {
         let delay_micros = Arc::new(AtomicU64::new(0));
         let (stop, stopped) = watch::channel(());
-        let (to_far, of_near) = mpsc::channel(CALLS_MAX);
-        let (to_near, of_far) = mpsc::channel(CALLS_MAX);
+        let (to_far, of_near) = mpsc::channel(PENDING_MAX);
+        let (to_near, of_far) = mpsc::channel(PENDING_MAX);
         for (holder, is_near, out, calls) in
             [(near, true, to_far, of_far), (far, false, to_near, of_near)]
         {
             let (delay_micros, stop) = (Arc::clone(&delay_micros), stopped.clone());
             let end = End { port, is_near, delay_micros, out, calls, stop };
-            let (told, tell) = std::sync::mpsc::channel();
+            let (sender, receiver) = std::sync::mpsc::channel();
             std::thread::spawn(move || match begin(holder, end.port) {
                 Ok((runtime, listener)) => {
-                    drop(told.send(Ok(())));
+                    drop(sender.send(Ok(())));
                     runtime.block_on(end.run(listener));
                 }
-                Err(fault) => drop(told.send(Err(fault))),
+                Err(error) => drop(sender.send(Err(error))),
             });
-            tell.recv().context("the link emulator did not start")??;
+            receiver.recv().context("the link emulator did not start")??;
         }
         Ok(Self { delay_micros, _stop: stop })
     }
@@ -108,7 +108,7 @@ impl End {
                 biased; // stop first, then dial pending connections before accepting more
                 _ = self.stop.changed() => return,
                 Some(call) = self.calls.recv() => {
-                    tokio::spawn(carry(call, self.is_near, Arc::clone(&self.delay_micros)));
+                    tokio::spawn(relay(call, self.is_near, Arc::clone(&self.delay_micros)));
                 }
                 accepted = listener.accept() => {
                     // If the connection is dropped here, the dialler sees it close and retries.
@@ -121,14 +121,18 @@ impl End {
     }
 }
 
-fn call(stream: TcpStream, from: SocketAddr) -> std::io::Result<Call> {
+fn call(stream: TcpStream, from: SocketAddr) -> std::io::Result<PendingConnection> {
     let to = stream.local_addr()?;
-    Ok(Call { from: from.ip(), to, stream: stream.into_std()? })
+    Ok(PendingConnection { from: from.ip(), to, stream: stream.into_std()? })
 }
 
 /// Dials the destination of an accepted connection and relays bytes until it closes. `is_near`
 /// means that the destination is the delayed node.
-async fn carry(call: Call, is_near: bool, delay_micros: Arc<AtomicU64>) -> std::io::Result<()> {
+async fn relay(
+    call: PendingConnection,
+    is_near: bool,
+    delay_micros: Arc<AtomicU64>,
+) -> std::io::Result<()> {
     let accepted = TcpStream::from_std(call.stream)?;
     let socket = TcpSocket::new_v4()?;
     // Preserve the source address, so that the proxy is invisible to both sides.
@@ -140,12 +144,12 @@ async fn carry(call: Call, is_near: bool, delay_micros: Arc<AtomicU64>) -> std::
     let ((of_node, to_node), (of_peer, to_peer)) = (node.into_split(), peer.into_split());
     let at_once = Arc::new(AtomicU64::new(0));
     // A failure in either direction closes both.
-    tokio::try_join!(pass(of_node, to_peer, delay_micros), pass(of_peer, to_node, at_once))?;
+    tokio::try_join!(forward(of_node, to_peer, delay_micros), forward(of_peer, to_node, at_once))?;
     Ok(())
 }
 
 /// Relays one direction. Each piece gets the delay that was in force when it arrived.
-async fn pass(
+async fn forward(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     delay_micros: Arc<AtomicU64>,
