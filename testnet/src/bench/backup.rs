@@ -25,7 +25,7 @@ use tokio::process::Command;
 
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{PATIENCE, pause, until};
+use crate::chaos::wait::{TIMEOUT, pause, until};
 use crate::harness::{free_ports, program};
 use crate::http::Http;
 use crate::process::peak_bytes;
@@ -88,7 +88,7 @@ pub(super) async fn run(scratch: &Scratch, objects: u64) -> anyhow::Result<Backu
         ["--data-dir=data", "--listen=/ip4/127.0.0.1/tcp/0", "--log=error", "--http", &address];
     let mut daemon = command("shoald", &flags)?.spawn()?;
     let (http, url) = (Http::new()?, format!("http://{address}"));
-    until(PATIENCE, async || Ok(http.get(&format!("{url}/readyz")).await.map(drop)?)).await?;
+    until(TIMEOUT, async || Ok(http.get(&format!("{url}/readyz")).await.map(drop)?)).await?;
     let backup = ["cluster", "backup", "saved", "--endpoint", &url, "--token", TOKEN];
     let client = measure(command("shoal", &backup)?).await?;
     let daemon_peak_bytes = daemon.id().and_then(peak_bytes).context("the daemon exited")?;

@@ -1,5 +1,5 @@
 //! Runs the `shoal` CLI as a child process and measures its time, CPU use and peak memory.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;

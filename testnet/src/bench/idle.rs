@@ -7,9 +7,9 @@ use clap::Args;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
 
+use super::dataset;
 use super::report::Table;
 use super::scratch::Scratch;
-use super::stock;
 use crate::chaos::wait::pause;
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
@@ -60,8 +60,8 @@ struct Cost {
 
 impl Cost {
     async fn of(http: &Http, net: &Testnet) -> anyhow::Result<Self> {
-        let urls = stock::urls(net);
-        let sum = |metric| stock::sum(http, &urls, metric);
+        let urls = dataset::urls(net);
+        let sum = |metric| dataset::sum(http, &urls, metric);
         let mut cost = Self {
             cpu_s: 0.0,
             disk_read_bytes: 0,
@@ -174,7 +174,7 @@ async fn measure(small: &Testnet, large: &Testnet, args: IdleArgs) -> anyhow::Re
 
 /// Uploads distinct objects and waits until every peer holds all of them.
 async fn load(http: &Http, net: &Testnet, objects: u32) -> anyhow::Result<()> {
-    let urls = stock::urls(net);
+    let urls = dataset::urls(net);
     // The founder normally leads, which saves forwarding each commit.
     let gateway = urls.first().context("no peer is running")?;
     stream::iter(0..objects)
@@ -186,5 +186,5 @@ async fn load(http: &Http, net: &Testnet, objects: u32) -> anyhow::Result<()> {
         .buffer_unordered(CLIENTS)
         .try_collect::<()>()
         .await?;
-    stock::settled(http, &urls, objects.into(), REPLICATION_TIMEOUT).await
+    dataset::settled(http, &urls, objects.into(), REPLICATION_TIMEOUT).await
 }

@@ -4,7 +4,7 @@
 //! Each write copies an object to a new key, which commits one Raft command and moves no data. Only
 //! acknowledged writes count. The same run measures two baselines: synced 4 KiB appends on the same
 //! file system, and requests that need no consensus, which bound the write rate.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::fs::File;
 use std::io::Write;
@@ -32,7 +32,7 @@ pub(super) const OBJECTS_DEFAULT: u64 = 1_000_000;
 
 const PEERS: usize = 3;
 /// Duration of each rate measurement.
-const SPELL: Duration = Duration::from_secs(5);
+const MEASURE_TIME: Duration = Duration::from_secs(5);
 /// Concurrent clients for the loaded measurement and for filling the bucket.
 const CLIENTS: u64 = 64;
 const APPEND_BYTES: usize = 4 << 10;
@@ -109,11 +109,11 @@ async fn measure(
                 writer.create(client, &format!("{clients}/{repetition}/{client}/{count}")).await
             };
             let (cpu_before, begin) = (cpu_s(net), Instant::now());
-            let writes_per_s = spell(clients, create).await?;
+            let writes_per_s = measure_for(clients, create).await?;
             let writes = writes_per_s * begin.elapsed().as_secs_f64();
             load.cpu_us.push((cpu_s(net) - cpu_before) * 1e6 / writes);
             load.writes_per_s.push(writes_per_s);
-            let answers = spell(clients, async |client, _| writer.ask(client).await).await?;
+            let answers = measure_for(clients, async |client, _| writer.ping(client).await).await?;
             load.answers_per_s.push(answers);
         }
     }
@@ -200,7 +200,7 @@ fn append_to(path: &Path) -> anyhow::Result<f64> {
     let piece = [7; APPEND_BYTES];
     let mut file = File::create(path).context("cannot write a file to measure the disk")?;
     let (begin, mut count) = (Instant::now(), 0_u32);
-    while begin.elapsed() < SPELL {
+    while begin.elapsed() < MEASURE_TIME {
         file.write_all(&piece)?;
         file.sync_data()?;
         count += 1;
@@ -222,8 +222,8 @@ impl Writer {
         let urls: Vec<String> = nodes.iter().map(|node| node.http.clone()).collect();
         let writer = Self { http: Http::new()?, urls };
         let url = format!("{}/api/v1/objects/meta/source", writer.urls[0]);
-        let answer = writer.http.request(Method::PUT, &url).body("content").send().await?;
-        ensure!(answer.status().is_success(), "the source was not stored: {}", answer.status());
+        let response = writer.http.request(Method::PUT, &url).body("content").send().await?;
+        ensure!(response.status().is_success(), "the source was not stored: {}", response.status());
         Ok(writer)
     }
 
@@ -232,19 +232,19 @@ impl Writer {
         let url = format!("{}/api/v1/objects/meta/{key}", self.urls[at]);
         let from = Source { bucket: "meta".into(), key: "source".into(), version: None };
         let op = ObjectOp::Copy { from, tags: None, content_type: None };
-        let answer = self.http.request(Method::POST, &url).json(&op).send().await?;
-        let status = answer.status();
-        let text = answer.text().await?;
+        let response = self.http.request(Method::POST, &url).json(&op).send().await?;
+        let status = response.status();
+        let text = response.text().await?;
         ensure!(status.is_success(), "{key} was not created: {status} {text}");
         Ok(())
     }
 
     /// Requests `/healthz`, the cheapest route.
-    async fn ask(&self, client: u64) -> anyhow::Result<()> {
+    async fn ping(&self, client: u64) -> anyhow::Result<()> {
         let at = usize::try_from(client)? % self.urls.len();
-        let answer =
+        let response =
             self.http.request(Method::GET, &format!("{}/healthz", self.urls[at])).send().await?;
-        ensure!(answer.status().is_success(), "{} is unhealthy", self.urls[at]);
+        ensure!(response.status().is_success(), "{} is unhealthy", self.urls[at]);
         Ok(())
     }
 
@@ -285,14 +285,14 @@ impl Writer {
 }
 
 /// Returns the total request rate of `clients` clients that each keep one request in flight.
-async fn spell(
+async fn measure_for(
     clients: u64,
     request: impl AsyncFn(u64, u64) -> anyhow::Result<()>,
 ) -> anyhow::Result<f64> {
     let begin = Instant::now();
     let client = async |client: u64| {
         let mut count = 0_u64;
-        while begin.elapsed() < SPELL {
+        while begin.elapsed() < MEASURE_TIME {
             request(client, count).await?;
             count += 1;
         }

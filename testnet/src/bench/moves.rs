@@ -2,7 +2,7 @@
 //!
 //! A sixth peer joins five. Another is then drained and immediately killed, while clients read and
 //! write. Moved bytes are all bytes that the peers stored, minus the replicas of client writes.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,10 +15,10 @@ use serde::Serialize;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
-use super::readers::{Latencies, Readers, tell};
+use super::dataset::{self, REPLICAS, StoredObject};
+use super::readers::{Latencies, Readers, print_messages};
 use super::report::Table;
 use super::scratch::Scratch;
-use super::stock::{self, Kept, REPLICAS};
 use crate::chaos::wait::{pause, until};
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
@@ -44,12 +44,12 @@ const WRITER_PAUSE: Duration = Duration::from_millis(100);
 const BEFORE: Duration = Duration::from_secs(10);
 /// How long one drain request blocks before it is repeated.
 const DRAIN_WAIT: Duration = Duration::from_secs(20);
-const PATIENCE: Duration = Duration::from_secs(1_200);
+const TIMEOUT: Duration = Duration::from_secs(1_200);
 
 /// Target ratio of bytes moved to the minimum possible.
-const MOVED_WANTED: f64 = 1.10;
+const MOVED_TARGET: f64 = 1.10;
 /// Target ratio of the fullest peer's blocks to an equal share.
-const FULLEST_WANTED: f64 = 1.10;
+const FULLEST_TARGET: f64 = 1.10;
 
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Moves {
@@ -94,9 +94,9 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Moves> {
 
 async fn measure(net: &mut Testnet, blocks: u32, flags: &[String]) -> anyhow::Result<Moves> {
     let http = Http::new()?;
-    let urls = stock::urls(net);
-    let mut kept = stock::fill(&http, &urls, (1, blocks), BLOCK_BYTES).await?;
-    stock::settled(&http, &urls, u64::from(blocks), PATIENCE).await.context("stored")?;
+    let urls = dataset::urls(net);
+    let mut kept = dataset::fill(&http, &urls, (1, blocks), BLOCK_BYTES).await?;
+    dataset::settled(&http, &urls, u64::from(blocks), TIMEOUT).await.context("stored")?;
 
     let clients = Clients::start(&http, &urls, &kept, blocks + 1);
     let begun = Instant::now();
@@ -113,9 +113,9 @@ async fn measure(net: &mut Testnet, blocks: u32, flags: &[String]) -> anyhow::Re
     net.wipe(DRAINED)?;
     let (reads, written, writes_failed) = clients.end().await?;
     kept.extend(written.iter().cloned());
-    let unreadable = stock::unreadable(&http, &stock::urls(net), &kept).await;
+    let unreadable = dataset::unreadable(&http, &dataset::urls(net), &kept).await;
     let (reads_failed, failures) = reads.failed();
-    tell(failures.iter().chain(unreadable.first()));
+    print_messages(failures.iter().chain(unreadable.first()));
     Ok(Moves {
         size_bytes: u64::from(blocks) * BLOCK_BYTES,
         blocks,
@@ -141,12 +141,12 @@ async fn join(
     let begun = Instant::now();
     let name = net.add(None, flags).await?;
     clients.include(net.state().node(&name)?.http.clone()).await;
-    let urls = stock::urls(net);
+    let urls = dataset::urls(net);
     // Replicas of new writes are always in flight, so wait for an approximate count first. Then
     // pause the writer and wait for the exact one.
-    until(PATIENCE, async || {
-        let (held, objects) = (stock::copies(http, &urls).await?, clients.objects());
-        let newcomer = stock::copies(http, urls.get(PEERS..).unwrap_or_default()).await?;
+    until(TIMEOUT, async || {
+        let (held, objects) = (dataset::copies(http, &urls).await?, clients.objects());
+        let newcomer = dataset::copies(http, urls.get(PEERS..).unwrap_or_default()).await?;
         let wanted = objects * u64::from(REPLICAS);
         ensure!(
             newcomer * 10 > wanted / urls.len() as u64 * 8,
@@ -157,9 +157,9 @@ async fn join(
     })
     .await?;
     let resting = clients.rest().await;
-    stock::settled(http, &urls, clients.objects(), PATIENCE).await?;
+    dataset::settled(http, &urls, clients.objects(), TIMEOUT).await?;
     let took_s = begun.elapsed().as_secs_f64();
-    let held = stock::each(http, &urls, "shoal_store_blocks").await?;
+    let held = dataset::each(http, &urls, "shoal_store_blocks").await?;
     let moved = made(http, net).await? - before;
     let own = (clients.written() - written) * u64::from(REPLICAS) * BLOCK_BYTES;
     drop(resting);
@@ -169,7 +169,7 @@ async fn join(
 
 /// Drains a peer, and waits until the cluster reports it as drained.
 async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<Move> {
-    let urls = stock::urls(net);
+    let urls = dataset::urls(net);
     let own = net.state().node(DRAINED)?;
     let others: Vec<String> = urls.iter().filter(|url| **url != own.http).cloned().collect();
     let asked = others.first().context("no other peer is running")?;
@@ -178,9 +178,9 @@ async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<
     let (before, written) = (made(http, net).await?, clients.written());
     let least = http.metric(&own.http, "shoal_store_blocks").await? * BLOCK_BYTES;
     let begun = Instant::now();
-    until(PATIENCE, async || {
-        let answer = http.request(Method::POST, &path).send().await?.error_for_status()?;
-        let seen: Peer = serde_json::from_str(&answer.text().await?)?;
+    until(TIMEOUT, async || {
+        let response = http.request(Method::POST, &path).send().await?.error_for_status()?;
+        let seen: Peer = serde_json::from_str(&response.text().await?)?;
         ensure!(seen.drained, "the peer is not drained yet");
         Ok(())
     })
@@ -191,14 +191,14 @@ async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<
     // Count replicas, because reads would succeed even with some missing. One replica of the last
     // write may still be in flight.
     let wanted = clients.objects() * u64::from(REPLICAS) - 1;
-    let held = stock::each(http, &others, "shoal_store_blocks").await?;
+    let held = dataset::each(http, &others, "shoal_store_blocks").await?;
     ensure!(held.iter().sum::<u64>() >= wanted, "drained, and others hold {held:?} of {wanted}");
     Ok(Move::of(moved.saturating_sub(own), least, &held, took_s))
 }
 
 /// Returns the block bytes that the running peers have ever stored.
 async fn made(http: &Http, net: &Testnet) -> anyhow::Result<u64> {
-    stock::sum(http, &stock::urls(net), "shoal_store_block_bytes_total").await
+    dataset::sum(http, &dataset::urls(net), "shoal_store_block_bytes_total").await
 }
 
 impl Move {
@@ -229,23 +229,23 @@ struct Writer {
     http: Http,
     /// Locked during each write, so holding this lock pauses the writer.
     urls: Mutex<Vec<String>>,
-    written: std::sync::Mutex<Vec<Kept>>,
+    written: std::sync::Mutex<Vec<StoredObject>>,
     failed: AtomicU64,
-    is_over: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
 impl Clients {
-    fn start(http: &Http, urls: &[String], kept: &[Kept], seed: u32) -> Self {
+    fn start(http: &Http, urls: &[String], kept: &[StoredObject], seed: u32) -> Self {
         let writer = Arc::new(Writer {
             http: http.clone(),
             urls: Mutex::new(urls.to_vec()),
             written: std::sync::Mutex::default(),
             failed: AtomicU64::new(0),
-            is_over: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
         });
         Self {
             readers: Readers::start(http, urls.to_vec(), kept.to_vec(), READERS),
-            task: tokio::spawn(Arc::clone(&writer).go_on(seed)),
+            task: tokio::spawn(Arc::clone(&writer).run(seed)),
             writer,
             stored: kept.len() as u64,
         }
@@ -275,8 +275,8 @@ impl Clients {
         self.writer.urls.lock().await
     }
 
-    async fn end(self) -> anyhow::Result<(super::readers::Reads, Vec<Kept>, u64)> {
-        self.writer.is_over.store(true, Ordering::Relaxed);
+    async fn end(self) -> anyhow::Result<(super::readers::Reads, Vec<StoredObject>, u64)> {
+        self.writer.is_stopped.store(true, Ordering::Relaxed);
         self.task.await.context("the writer panicked")?;
         let reads = self.readers.end().await?;
         let written = std::mem::take(&mut *self.writer.lock());
@@ -285,22 +285,22 @@ impl Clients {
 }
 
 impl Writer {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Kept>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<StoredObject>> {
         // The data stays valid even if another thread panicked.
         self.written.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
-    async fn go_on(self: Arc<Self>, mut seed: u32) {
-        while !self.is_over.load(Ordering::Relaxed) {
+    async fn run(self: Arc<Self>, mut seed: u32) {
+        while !self.is_stopped.load(Ordering::Relaxed) {
             let urls = self.urls.lock().await;
             let content = Content { seed, size: BLOCK_BYTES };
             let at = seed as usize % urls.len().max(1);
             if let Some(url) = urls.get(at) {
                 match self.http.upload(url, content).await {
                     Ok(stored) => self.lock().push((stored.cid, content)),
-                    Err(fault) => {
+                    Err(error) => {
                         self.failed.fetch_add(1, Ordering::Relaxed);
-                        tell([format!("a write through {url}: {fault}")].iter());
+                        print_messages([format!("a write through {url}: {error}")].iter());
                     }
                 }
             }
@@ -316,7 +316,7 @@ impl Moves {
     /// Ignores timing.
     pub(super) fn holds(&self) -> bool {
         let is_fair =
-            |one: &Move| one.ratio <= MOVED_WANTED && one.fullest_over_share <= FULLEST_WANTED;
+            |one: &Move| one.ratio <= MOVED_TARGET && one.fullest_over_share <= FULLEST_TARGET;
         let is_whole = self.unreadable == 0 && self.reads_failed == 0 && self.writes_failed == 0;
         is_whole && is_fair(&self.join) && is_fair(&self.drain)
     }
@@ -346,9 +346,9 @@ impl Moves {
                 (one.bytes_moved >> 20).to_string(),
                 (one.bytes_least >> 20).to_string(),
                 format!("{:.3}", one.ratio),
-                format!("{MOVED_WANTED:.2}"),
+                format!("{MOVED_TARGET:.2}"),
                 format!("{:.3}", one.fullest_over_share),
-                format!("{FULLEST_WANTED:.2}"),
+                format!("{FULLEST_TARGET:.2}"),
                 format!("{:.1}", one.took_s),
                 format!("{:.1}", one.reads.p50_ms),
                 format!("{:.1}", one.reads.p99_ms),

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::report::{Table, median};
 use super::scratch::Scratch;
-use crate::chaos::wait::Watch;
+use crate::chaos::wait::Stopwatch;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 
@@ -98,7 +98,7 @@ async fn reads_per_s(http: &Http, api: &str, token: &str) -> anyhow::Result<f64>
         }
         Ok(())
     };
-    let watch = Watch::start();
+    let watch = Stopwatch::start();
     try_join_all((0..CLIENTS).map(client)).await?;
     Ok(f64::from(CLIENTS * READS_PER_CLIENT) / watch.elapsed().as_secs_f64())
 }

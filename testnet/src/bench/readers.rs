@@ -2,7 +2,7 @@
 //!
 //! Each reader verifies random objects through random peers, one at a time. Failed reads are
 //! counted and not retried.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,11 +14,11 @@ use serde::Serialize;
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;
 
-use super::stock::Kept;
+use super::dataset::StoredObject;
 use crate::http::Http;
 
 /// Failure messages to keep. All failures are counted.
-const FAILURES_TOLD_MAX: usize = 5;
+const FAILURES_KEPT_MAX: usize = 5;
 
 /// One successful read.
 #[derive(Clone, Copy, Debug)]
@@ -37,12 +37,12 @@ struct Record {
 #[derive(Debug)]
 struct Shared {
     http: Http,
-    kept: Vec<Kept>,
+    kept: Vec<StoredObject>,
     /// Each read holds the read lock, so removing a peer waits for requests to it.
     urls: RwLock<Vec<String>>,
     pause: Duration,
     record: Mutex<Record>,
-    is_over: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
 /// The running readers. Dropping this stops them.
@@ -73,7 +73,7 @@ impl Readers {
     pub(super) fn start(
         http: &Http,
         urls: Vec<String>,
-        kept: Vec<Kept>,
+        kept: Vec<StoredObject>,
         (count, pause): (u64, Duration),
     ) -> Self {
         let shared = Arc::new(Shared {
@@ -82,11 +82,11 @@ impl Readers {
             urls: RwLock::new(urls),
             pause,
             record: Mutex::default(),
-            is_over: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
         });
         let mut tasks = JoinSet::new();
         for number in 0..count {
-            tasks.spawn(Arc::clone(&shared).go_on(number));
+            tasks.spawn(Arc::clone(&shared).run(number));
         }
         Self { shared, tasks }
     }
@@ -103,7 +103,7 @@ impl Readers {
 
     /// Stops the readers after their current reads, and returns the results.
     pub(super) async fn end(mut self) -> anyhow::Result<Reads> {
-        self.shared.is_over.store(true, Ordering::Relaxed);
+        self.shared.is_stopped.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
             ended.context("a reader panicked")?;
         }
@@ -117,9 +117,9 @@ impl Shared {
         self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn go_on(self: Arc<Self>, number: u64) {
+    async fn run(self: Arc<Self>, number: u64) {
         let mut prng = Prng::new(number);
-        while !self.is_over.load(Ordering::Relaxed) {
+        while !self.is_stopped.load(Ordering::Relaxed) {
             self.read(&mut prng).await;
             tokio::time::sleep(self.pause).await;
         }
@@ -136,10 +136,10 @@ impl Shared {
         let mut record = self.record();
         match outcome {
             Ok(()) => record.samples.push(Sample { begun, took }),
-            Err(fault) => {
+            Err(error) => {
                 record.failed += 1;
-                if record.failures.len() < FAILURES_TOLD_MAX {
-                    record.failures.push(format!("{cid} through {url}: {fault}"));
+                if record.failures.len() < FAILURES_KEPT_MAX {
+                    record.failures.push(format!("{cid} through {url}: {error}"));
                 }
             }
         }
@@ -147,8 +147,8 @@ impl Shared {
 }
 
 /// Prints messages to standard error.
-#[expect(clippy::print_stderr, reason = "why something failed is told beside the results")]
-pub(super) fn tell<'a>(failures: impl IntoIterator<Item = &'a String>) {
+#[expect(clippy::print_stderr, reason = "standard output is reserved for the results")]
+pub(super) fn print_messages<'a>(failures: impl IntoIterator<Item = &'a String>) {
     for failure in failures {
         eprintln!("testnet: {failure}");
     }

@@ -3,18 +3,18 @@
 //! There are four cases, each on a new five-peer network: one peer lost without readers, one lost
 //! with readers, a second lost during repair, and two lost at once. Copy speed is compared with
 //! loopback TCP, and read latency with that before the loss. Every object is verified at the end.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use serde::Serialize;
 
+use super::dataset::{self, REPLICAS};
 use super::raw;
-use super::readers::{Latencies, Readers, tell};
+use super::readers::{Latencies, Readers, print_messages};
 use super::report::Table;
 use super::scratch::Scratch;
-use super::stock::{self, REPLICAS};
 use crate::chaos::wait::{pause, until};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
@@ -30,7 +30,7 @@ const RAW_BYTES: u64 = 1 << 30;
 const PEERS: usize = 5;
 
 /// The offline timeout. Repair starts after the same delay again.
-const AWAY: Duration = Duration::from_secs(2);
+const OFFLINE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of readers, and the delay between each one's reads.
 const READERS: (u64, Duration) = (4, Duration::from_millis(50));
 /// Delay before measuring reads. Right after the upload, tail latency is two to three times higher.
@@ -38,20 +38,20 @@ const SETTLE: Duration = Duration::from_secs(15);
 /// Duration of the baseline read measurement.
 const BEFORE: Duration = Duration::from_secs(15);
 /// Interval between progress checks.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long peers may take to report full replication after reaching it.
-const SAY_PATIENCE: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_secs(1_800);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(1_800);
 
 /// Target ratio of copy time to the time that loopback TCP needs for the same bytes.
-const COPYING_WANTED: f64 = 2.0;
+const COPYING_TARGET: f64 = 2.0;
 /// Target ratio of p99 read latency during repair to that before.
-const P99_WANTED: f64 = 2.0;
+const P99_TARGET: f64 = 2.0;
 
 /// Which peers are lost, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Lost {
+enum LossCase {
     /// One peer, with no readers.
     Alone,
     One,
@@ -75,16 +75,16 @@ pub(super) struct Repair {
 /// The results of one case. Times are measured from the last loss.
 #[derive(Clone, Debug, Serialize)]
 struct Loss {
-    lost: Lost,
+    lost: LossCase,
     /// Replicas missing after the last loss.
     copies_lacking: u64,
     /// Time until the first new replica.
     first_copy_s: f64,
     /// Time until full replication.
     complete_s: f64,
-    /// Time until all peers reported that repair was finished, or `None` after [`SAY_PATIENCE`].
+    /// Time until all peers reported that repair was finished, or `None` after [`REPORT_TIMEOUT`].
     said_s: Option<f64>,
-    /// The target for `complete_s`: `first_copy_s` plus [`COPYING_WANTED`] times the loopback time.
+    /// The target for `complete_s`: `first_copy_s` plus [`COPYING_TARGET`] times the loopback time.
     /// `None` if repair was already running at the last loss.
     wanted_s: Option<f64>,
     /// Measured from the first new replica to the last.
@@ -109,15 +109,15 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Repair> 
     let blocks = u32::try_from(size.div_ceil(BLOCK_BYTES))?;
     let raw = raw::measure(scratch.path(), RAW_BYTES).await?;
     let mut losses = Vec::new();
-    for lost in [Lost::Alone, Lost::One, Lost::SecondMidway, Lost::TwoAtOnce] {
-        let flags = ["--away".to_owned(), format!("{}s", AWAY.as_secs())].to_vec();
+    for lost in [LossCase::Alone, LossCase::One, LossCase::SecondMidway, LossCase::TwoAtOnce] {
+        let flags = ["--away".to_owned(), format!("{}s", OFFLINE_TIMEOUT.as_secs())].to_vec();
         let options =
             UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
         let net = Testnet::up(&scratch.path().join("net"), &options).await?;
         let measured = lose(&net, lost, blocks, raw.loopback).await;
         // Stop the daemons even if the measurement failed.
         net.down()?;
-        losses.push(measured.with_context(|| format!("lost: {}", lost.words()))?);
+        losses.push(measured.with_context(|| format!("lost: {}", lost.label()))?);
     }
     Ok(Repair {
         size_bytes: u64::from(blocks) * BLOCK_BYTES,
@@ -125,13 +125,13 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Repair> 
         block_bytes: BLOCK_BYTES,
         loopback_mb_per_s: raw.loopback / 1e6,
         disk_mb_per_s: raw.disk / 1e6,
-        away_s: AWAY.as_secs(),
+        away_s: OFFLINE_TIMEOUT.as_secs(),
         losses,
     })
 }
 
-impl Lost {
-    const fn words(self) -> &'static str {
+impl LossCase {
+    const fn label(self) -> &'static str {
         match self {
             Self::Alone => "one, no readers",
             Self::One => "one",
@@ -162,54 +162,54 @@ struct Progress {
     copies_until_none_single: u64,
 }
 
-async fn lose(net: &Testnet, lost: Lost, blocks: u32, loopback: f64) -> anyhow::Result<Loss> {
+async fn lose(net: &Testnet, lost: LossCase, blocks: u32, loopback: f64) -> anyhow::Result<Loss> {
     let http = Http::new()?;
-    let all = stock::urls(net);
+    let all = dataset::urls(net);
     let wanted = u64::from(REPLICAS) * u64::from(blocks);
-    let kept = stock::fill(&http, &all, (1, blocks), BLOCK_BYTES).await?;
-    until(PATIENCE, async || stock::ensure_whole(&http, &all, wanted).await).await?;
-    say(format!("{wanted} replicas stored; losing peers: {}", lost.words()));
+    let kept = dataset::fill(&http, &all, (1, blocks), BLOCK_BYTES).await?;
+    until(TIMEOUT, async || dataset::ensure_replicated(&http, &all, wanted).await).await?;
+    print_progress(format!("{wanted} replicas stored; losing peers: {}", lost.label()));
     let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
     let nodes = nodes.filter(|node| !lost.names().contains(&node.name.as_str()));
     let (left, pids): (Vec<String>, Vec<u32>) =
         nodes.map(|node| (node.http.clone(), node.pid)).unzip();
 
     let (count, between) = READERS;
-    let count = if lost == Lost::Alone { 0 } else { count };
+    let count = if lost == LossCase::Alone { 0 } else { count };
     let readers = Readers::start(&http, left.clone(), kept.clone(), (count, between));
     pause(SETTLE).await;
     let before = Instant::now();
     while before.elapsed() < BEFORE {
         // Poll as often as during repair, because polling delays reads.
-        stock::status(&http, &left).await?;
-        stock::copies(&http, &left).await?;
-        pause(LOOK).await;
+        dataset::status(&http, &left).await?;
+        dataset::copies(&http, &left).await?;
+        pause(POLL_INTERVAL).await;
     }
     let begun = Instant::now();
     let (last, held) = lose_all(&http, net, lost, (&all, &left, wanted)).await?;
     let progress = watch(&http, (&left, &pids), held, wanted).await?;
     let reads = readers.end().await?;
-    let unreadable = stock::unreadable(&http, &left, &kept).await;
+    let unreadable = dataset::unreadable(&http, &left, &kept).await;
 
-    let (complete, cpu_until) = progress.complete.context("repair ended")?;
+    let (complete, cpu_until) = progress.complete.context("repair did not finish")?;
     let (first, cpu_from) = progress.first.unwrap_or((complete, cpu_until));
     let copied_s = complete.duration_since(first).as_secs_f64();
     let since = |at: Instant| at.duration_since(last).as_secs_f64();
-    say(format!("fully replicated after {:.1} s", since(complete)));
+    print_progress(format!("fully replicated after {:.1} s", since(complete)));
     let copies_lacking = wanted - held;
     let bytes = (copies_lacking * BLOCK_BYTES) as f64;
     let before = reads.between(before, begun);
     let while_copying = reads.between(first, complete);
     let (reads_failed, failures) = reads.failed();
-    tell(failures.iter().chain(unreadable.first()));
+    print_messages(failures.iter().chain(unreadable.first()));
     Ok(Loss {
         lost,
         copies_lacking,
         first_copy_s: since(first),
         complete_s: since(complete),
         said_s: progress.said.map(since),
-        wanted_s: (lost != Lost::SecondMidway)
-            .then(|| since(first) + COPYING_WANTED * bytes / loopback),
+        wanted_s: (lost != LossCase::SecondMidway)
+            .then(|| since(first) + COPYING_TARGET * bytes / loopback),
         copied_mb_per_s: bytes / 1e6 / copied_s,
         cores_busy: (cpu_until - cpu_from) / copied_s,
         before,
@@ -228,32 +228,32 @@ async fn lose(net: &Testnet, lost: Lost, blocks: u32, loopback: f64) -> anyhow::
 async fn lose_all(
     http: &Http,
     net: &Testnet,
-    lost: Lost,
+    lost: LossCase,
     (all, survivors, wanted): (&[String], &[String], u64),
 ) -> anyhow::Result<(Instant, u64)> {
     let (first, others) = lost.names().split_first().context("no peer was lost")?;
     let address = net.state().node(first)?.http.clone();
     let left: Vec<String> = all.iter().filter(|url| **url != address).cloned().collect();
-    if lost == Lost::TwoAtOnce {
+    if lost == LossCase::TwoAtOnce {
         net.kill_all(lost.names())?;
     } else {
         net.kill(first)?;
     }
     let mut last = Instant::now();
     net.wipe(first)?;
-    if lost == Lost::SecondMidway {
-        let held = stock::copies(http, &left).await?;
+    if lost == LossCase::SecondMidway {
+        let held = dataset::copies(http, &left).await?;
         let half = held + (wanted - held) / 2;
         let is_half = async || {
-            let now = stock::copies(http, &left).await?;
+            let now = dataset::copies(http, &left).await?;
             ensure!(now >= half, "{now} replicas; waiting for the halfway mark of {half}");
             Ok(())
         };
-        until(PATIENCE, is_half).await?;
+        until(TIMEOUT, is_half).await?;
         others.iter().try_for_each(|name| net.kill(name))?;
         last = Instant::now();
     }
-    let held = stock::copies(http, survivors).await?;
+    let held = dataset::copies(http, survivors).await?;
     others.iter().try_for_each(|name| net.wipe(name))?;
     Ok((last, held))
 }
@@ -268,8 +268,8 @@ async fn watch(
     let (begin, mut progress) = (Instant::now(), Progress::default());
     let mut is_single = false;
     loop {
-        let status = stock::status(http, left).await?;
-        let now = stock::copies(http, left).await?;
+        let status = dataset::status(http, left).await?;
+        let now = dataset::copies(http, left).await?;
         let at = (Instant::now(), pids.iter().filter_map(|pid| process::cpu_s(*pid)).sum());
         if now > held {
             progress.first.get_or_insert(at);
@@ -286,18 +286,19 @@ async fn watch(
         if now >= wanted && status.blocks_missing_copies == 0 && !status.is_more {
             progress.said = Some(at.0);
         }
-        let is_told = progress.complete.is_some_and(|(complete, _)| at.0 > complete + SAY_PATIENCE);
+        let is_told =
+            progress.complete.is_some_and(|(complete, _)| at.0 > complete + REPORT_TIMEOUT);
         if progress.said.is_some() || is_told {
             return Ok(progress);
         }
-        ensure!(begin.elapsed() < PATIENCE, "{now} copies instead of {wanted}: {status:?}");
-        pause(LOOK).await;
+        ensure!(begin.elapsed() < TIMEOUT, "{now} copies instead of {wanted}: {status:?}");
+        pause(POLL_INTERVAL).await;
     }
 }
 
 /// Prints progress to standard error, because a run takes minutes.
-fn say(what: String) {
-    tell([what].iter());
+fn print_progress(what: String) {
+    print_messages([what].iter());
 }
 
 fn or_dash(seconds: Option<f64>) -> String {
@@ -314,7 +315,7 @@ impl Repair {
             let is_ordered = loss.copies_until_none_single < 2 * loss.single_blocks;
             loss.unreadable == 0
                 && loss.reads_failed == 0
-                && (is_ordered || loss.lost != Lost::TwoAtOnce)
+                && (is_ordered || loss.lost != LossCase::TwoAtOnce)
         })
     }
 
@@ -362,7 +363,7 @@ impl Repair {
         let mut reads = Table::new(title, &headings);
         for loss in &self.losses {
             times.row([
-                loss.lost.words().to_owned(),
+                loss.lost.label().to_owned(),
                 loss.copies_lacking.to_string(),
                 format!("{:.1}", loss.first_copy_s),
                 format!("{:.1}", loss.complete_s),
@@ -372,12 +373,12 @@ impl Repair {
                 format!("{:.1}", loss.cores_busy),
                 loss.unreadable.to_string(),
             ]);
-            if loss.lost == Lost::Alone {
+            if loss.lost == LossCase::Alone {
                 continue;
             }
             let (before, copying) = (loss.before, loss.while_copying);
             reads.row([
-                loss.lost.words().to_owned(),
+                loss.lost.label().to_owned(),
                 format!("{:.1}", before.p50_ms),
                 format!("{:.1}", before.p99_ms),
                 before.reads.to_string(),
@@ -385,19 +386,19 @@ impl Repair {
                 format!("{:.1}", copying.p99_ms),
                 copying.reads.to_string(),
                 format!("{:.2}", loss.p99_ratio),
-                format!("{P99_WANTED:.2}"),
+                format!("{P99_TARGET:.2}"),
                 loss.reads_failed.to_string(),
             ]);
             if loss.single_blocks > 0 {
                 order.row([
-                    loss.lost.words().to_owned(),
+                    loss.lost.label().to_owned(),
                     loss.single_blocks.to_string(),
                     loss.copies_until_none_single.to_string(),
                 ]);
             }
         }
         times.remark(format!(
-            "target: {COPYING_WANTED:.0} times the loopback transfer time, from the first copy; an offline peer is replaced after {} s, and repair starts after the same delay again",
+            "target: {COPYING_TARGET:.0} times the loopback transfer time, from the first copy; an offline peer is replaced after {} s, and repair starts after the same delay again",
             self.away_s
         ));
         vec![times, reads, order]

@@ -8,11 +8,11 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use serde::Serialize;
 
+use super::dataset::{self, REPLICAS};
 use super::raw;
 use super::report::Table;
 use super::scratch::Scratch;
-use super::stock::{self, REPLICAS};
-use crate::chaos::wait::{Watch, pause, until};
+use crate::chaos::wait::{Stopwatch, pause, until};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 use crate::process;
@@ -81,10 +81,10 @@ pub(super) async fn run(
 
 async fn measure(net: &Testnet, blocks: u32, block_bytes: u64) -> anyhow::Result<RepairRun> {
     let http = Http::new()?;
-    let all = stock::urls(net);
+    let all = dataset::urls(net);
     let wanted = u64::from(REPLICAS) * u64::from(blocks);
-    let objects = stock::fill(&http, &all, (1, blocks), block_bytes).await?;
-    until(TIMEOUT, async || stock::ensure_whole(&http, &all, wanted).await).await?;
+    let objects = dataset::fill(&http, &all, (1, blocks), block_bytes).await?;
+    until(TIMEOUT, async || dataset::ensure_replicated(&http, &all, wanted).await).await?;
     let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
     let survivors = nodes.filter(|node| node.name != LOST_PEER);
     let (urls, pids): (Vec<String>, Vec<u32>) =
@@ -92,7 +92,7 @@ async fn measure(net: &Testnet, blocks: u32, block_bytes: u64) -> anyhow::Result
     net.kill(LOST_PEER)?;
     net.wipe(LOST_PEER)?;
 
-    let watch = Watch::start();
+    let watch = Stopwatch::start();
     // The last sample before any replica was copied.
     let mut first = sample(&http, &urls, &pids, &watch).await?;
     ensure!(first.replicas < wanted, "the destroyed peer held no replica; store more blocks");
@@ -107,7 +107,7 @@ async fn measure(net: &Testnet, blocks: u32, block_bytes: u64) -> anyhow::Result
         }
         ensure!(now.at < TIMEOUT, "repair stalled at {} of {wanted} replicas", now.replicas);
     };
-    let unreadable = stock::unreadable(&http, &urls, &objects).await;
+    let unreadable = dataset::unreadable(&http, &urls, &objects).await;
     ensure!(
         unreadable.is_empty(),
         "{} objects are unreadable, such as {:?}",
@@ -134,9 +134,9 @@ async fn sample(
     http: &Http,
     urls: &[String],
     pids: &[u32],
-    watch: &Watch,
+    watch: &Stopwatch,
 ) -> anyhow::Result<Sample> {
-    let replicas = stock::copies(http, urls).await?;
+    let replicas = dataset::copies(http, urls).await?;
     let cpu_s = pids.iter().filter_map(|pid| process::cpu_s(*pid)).sum();
     Ok(Sample { at: watch.elapsed(), replicas, cpu_s })
 }

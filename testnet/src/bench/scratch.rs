@@ -74,7 +74,7 @@ mod tests {
     use crate::content::Content;
 
     #[test]
-    fn a_file_that_differs_in_one_byte_or_in_length_is_found() {
+    fn detects_a_wrong_byte_or_length() {
         let scratch = Scratch::make(None).unwrap();
         let content = Content { seed: 1, size: (3 << 20) + 5 };
         let path = scratch.write("file", content).unwrap();

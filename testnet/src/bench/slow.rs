@@ -4,17 +4,17 @@
 //! must fetch the blocks, some of them from the slow peer. That peer has either a tenth of the
 //! bandwidth or a one-second delay, first as a follower and then as the leader. Each case is
 //! compared with a healthy period just before it.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use serde::Serialize;
 
-use super::readers::{Latencies, Readers, tell};
+use super::dataset::{self, REPLICAS, StoredObject};
+use super::readers::{Latencies, Readers, print_messages};
 use super::report::Table;
 use super::scratch::Scratch;
-use super::stock::{self, Kept, REPLICAS};
 use crate::chaos::wait::{pause, until};
 use crate::harness::{Testnet, UpOptions, cables};
 use crate::http::Http;
@@ -30,23 +30,23 @@ const LONG_BLOCKS: u64 = (LONG_BYTES >> 20) + 1;
 
 const PEERS: usize = 5;
 /// The peer that clients read through.
-const ASKED: &str = "a0";
+const GATEWAY: &str = "a0";
 const SLOW: &str = "a4";
 
 /// Each peer's outgoing bandwidth, in bytes per second.
-const WIDTH: u64 = 40_000_000;
+const BANDWIDTH: u64 = 40_000_000;
 const DELAY: Duration = Duration::from_secs(1);
 /// Number of readers, and the delay between each one's reads.
 const READERS: (u64, Duration) = (2, Duration::from_millis(20));
 /// Duration of each measurement.
-const SPELL: Duration = Duration::from_secs(15);
+const MEASURE_TIME: Duration = Duration::from_secs(15);
 /// Longer than an election and the announcement of its result.
 const ELECTION: Duration = Duration::from_secs(3);
 /// Time limit for replication, and for electing the required leader.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Target for redundant block reads, as a fraction of the blocks that clients requested.
-const EXTRA_WANTED: f64 = 0.05;
+const EXTRA_TARGET: f64 = 0.05;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -61,12 +61,12 @@ pub(super) struct Slow {
     short_objects: usize,
     long_objects: usize,
     bytes_per_s_each: u64,
-    spells: Vec<Spell>,
+    spells: Vec<Case>,
 }
 
 /// The results for one fault and object size.
 #[derive(Clone, Debug, Serialize)]
-struct Spell {
+struct Case {
     fault: Fault,
     /// Whether the slow peer was the leader when the fault began.
     leads: bool,
@@ -106,33 +106,34 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Slow> {
 
 async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
     let http = Http::new()?;
-    let urls = stock::urls(net);
+    let urls = dataset::urls(net);
     let count = |bytes: u64| u32::try_from((size / 2).div_ceil(bytes));
     let (short, long) = (count(SHORT_BYTES)?, count(LONG_BYTES)?);
-    let short = stock::fill(&http, &urls, (1, short), SHORT_BYTES).await?;
-    let long = stock::fill(&http, &urls, (1_000_001, long), LONG_BYTES).await?;
+    let short = dataset::fill(&http, &urls, (1, short), SHORT_BYTES).await?;
+    let long = dataset::fill(&http, &urls, (1_000_001, long), LONG_BYTES).await?;
     let blocks = short.len() as u64 + long.len() as u64 * LONG_BLOCKS;
-    let is_stored = async || stock::ensure_whole(&http, &urls, u64::from(REPLICAS) * blocks).await;
-    until(PATIENCE, is_stored).await.context("stored")?;
+    let is_stored =
+        async || dataset::ensure_replicated(&http, &urls, u64::from(REPLICAS) * blocks).await;
+    until(TIMEOUT, is_stored).await.context("stored")?;
 
-    let asked = net.state().node(ASKED)?.clone();
+    let asked = net.state().node(GATEWAY)?.clone();
     let slow = net.state().node(SLOW)?.clone();
     let short = held_by_one(&http, &short, (&slow.http, &asked.http)).await?;
-    ensure!(!short.is_empty(), "no small object is held by {SLOW} and not by {ASKED}");
+    ensure!(!short.is_empty(), "no small object is held by {SLOW} and not by {GATEWAY}");
 
     for node in &net.state().clusters.first().context("no cluster")?.nodes {
-        net.limit(&node.name, Some(WIDTH))?;
+        net.limit(&node.name, Some(BANDWIDTH))?;
     }
     let mut spells = Vec::new();
     for fault in [Fault::TenTimesSlower, Fault::OneSecondLate] {
         let (short, long) = ((&short, SHORT_BYTES, 1), (&long, LONG_BYTES, LONG_BLOCKS));
         for ((kept, bytes, blocks), leads) in [(short, false), (long, false), (short, true)] {
             elect(net, leads).await?;
-            let healthy = spell(&http, (&asked.http, &urls), kept, blocks).await?;
+            let healthy = measure_for(&http, (&asked.http, &urls), kept, blocks).await?;
             fault.begin(net)?;
-            let slow = spell(&http, (&asked.http, &urls), kept, blocks).await?;
+            let slow = measure_for(&http, (&asked.http, &urls), kept, blocks).await?;
             fault.end(net)?;
-            spells.push(Spell {
+            spells.push(Case {
                 fault,
                 leads,
                 object_bytes: bytes,
@@ -151,7 +152,7 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
     Ok(Slow {
         short_objects: short.len(),
         long_objects: long.len(),
-        bytes_per_s_each: WIDTH,
+        bytes_per_s_each: BANDWIDTH,
         spells,
     })
 }
@@ -159,8 +160,8 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
 /// Forces elections by pausing the leader, until the slow peer's role matches `leads`.
 async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
     let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
-    until(PATIENCE, async || {
-        let id = net.cluster_at(net.state().node(ASKED)?).await?.leader;
+    until(TIMEOUT, async || {
+        let id = net.cluster_at(net.state().node(GATEWAY)?).await?.leader;
         let leader = nodes.iter().find(|node| Some(&node.peer_id) == id.as_ref());
         let leader = &leader.context("the cluster has no leader")?.name;
         if (leader == SLOW) == leads {
@@ -182,9 +183,9 @@ async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
 /// meanwhile.
 async fn held_by_one(
     http: &Http,
-    kept: &[Kept],
+    kept: &[StoredObject],
     (holder, other): (&str, &str),
-) -> anyhow::Result<Vec<Kept>> {
+) -> anyhow::Result<Vec<StoredObject>> {
     let mut found = Vec::new();
     let metric = "shoal_store_read_bytes_total";
     for (cid, content) in kept {
@@ -202,7 +203,7 @@ async fn held_by_one(
 }
 
 /// The results of one measurement.
-struct Seen {
+struct Measurement {
     latencies: Latencies,
     extra: f64,
     questions: f64,
@@ -211,18 +212,18 @@ struct Seen {
 
 /// Measures reads through `url`. `urls` lists all peers, and `blocks` is the block count per
 /// object.
-async fn spell(
+async fn measure_for(
     http: &Http,
     (url, urls): (&str, &[String]),
-    kept: &[Kept],
+    kept: &[StoredObject],
     blocks: u64,
-) -> anyhow::Result<Seen> {
+) -> anyhow::Result<Measurement> {
     let questions = "shoal_download_block_requests_total";
-    let read_bytes = async || stock::sum(http, urls, "shoal_store_read_bytes_total").await;
+    let read_bytes = async || dataset::sum(http, urls, "shoal_store_read_bytes_total").await;
     let before = (http.metric(url, questions).await?, read_bytes().await?);
     let begun = Instant::now();
     let readers = Readers::start(http, vec![url.to_owned()], kept.to_vec(), READERS);
-    pause(SPELL).await;
+    pause(MEASURE_TIME).await;
     let reads = readers.end().await?;
     let asked = http.metric(url, questions).await? - before.0;
     let read_bytes = read_bytes().await? - before.1;
@@ -232,21 +233,26 @@ async fn spell(
     // Ignore the root of a large object, which is only a few hundred bytes.
     let extra = read_bytes as f64 / (objects * object_bytes as f64) - 1.0;
     let (failed, failures) = reads.failed();
-    tell(failures);
-    Ok(Seen { latencies, extra, questions: asked as f64 / (objects * blocks as f64), failed })
+    print_messages(failures);
+    Ok(Measurement {
+        latencies,
+        extra,
+        questions: asked as f64 / (objects * blocks as f64),
+        failed,
+    })
 }
 
 impl Fault {
     fn begin(self, net: &Testnet) -> anyhow::Result<()> {
         match self {
-            Self::TenTimesSlower => net.limit(SLOW, Some(WIDTH / 10)),
+            Self::TenTimesSlower => net.limit(SLOW, Some(BANDWIDTH / 10)),
             Self::OneSecondLate => net.delay(SLOW, DELAY),
         }
     }
 
     fn end(self, net: &Testnet) -> anyhow::Result<()> {
         match self {
-            Self::TenTimesSlower => net.limit(SLOW, Some(WIDTH)),
+            Self::TenTimesSlower => net.limit(SLOW, Some(BANDWIDTH)),
             Self::OneSecondLate => net.delay(SLOW, Duration::ZERO),
         }
     }
@@ -259,7 +265,7 @@ impl Fault {
         }
     }
 
-    const fn words(self) -> &'static str {
+    const fn label(self) -> &'static str {
         match self {
             Self::TenTimesSlower => "ten times slower",
             Self::OneSecondLate => "one second delay",
@@ -270,12 +276,12 @@ impl Fault {
 impl Slow {
     /// Returns whether no read failed and redundant reads met their target. Ignores timing.
     pub(super) fn holds(&self) -> bool {
-        self.spells.iter().all(|spell| spell.failed == 0 && spell.extra_slow <= EXTRA_WANTED)
+        self.spells.iter().all(|spell| spell.failed == 0 && spell.extra_slow <= EXTRA_TARGET)
     }
 
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
-            "slow: reads through {ASKED} with a slow {SLOW}; {PEERS} peers that send {} MB/s each, {REPLICAS} replicas",
+            "slow: reads through {GATEWAY} with a slow {SLOW}; {PEERS} peers that send {} MB/s each, {REPLICAS} replicas",
             self.bytes_per_s_each / 1_000_000
         );
         let headings = [
@@ -302,7 +308,7 @@ impl Slow {
             let (healthy, slow) = (spell.healthy, spell.slow);
             let role = if spell.leads { "leader " } else { "" };
             table.row([
-                format!("{role}{}, {} KiB", spell.fault.words(), spell.object_bytes >> 10),
+                format!("{role}{}, {} KiB", spell.fault.label(), spell.object_bytes >> 10),
                 format!("{:.1}", healthy.p50_ms),
                 format!("{:.1}", healthy.p99_ms),
                 healthy.reads.to_string(),
@@ -315,14 +321,14 @@ impl Slow {
                 format!("{:.2}", spell.p99_wanted),
                 format!("{:.1} %", 100.0 * spell.extra_slow),
                 format!("{:.1} %", 100.0 * spell.extra_healthy),
-                format!("{:.0} %", 100.0 * EXTRA_WANTED),
+                format!("{:.0} %", 100.0 * EXTRA_TARGET),
                 format!("{:.2}", spell.questions_slow),
                 format!("{:.2}", spell.questions_healthy),
                 spell.failed.to_string(),
             ]);
         }
         table.remark(format!(
-            "{} small objects stored on {SLOW} but not on {ASKED}; {} large objects with blocks on any peer",
+            "{} small objects stored on {SLOW} but not on {GATEWAY}; {} large objects with blocks on any peer",
             self.short_objects, self.long_objects
         ));
         vec![table]

@@ -4,7 +4,7 @@
 //! forward to each other, and as small files, which the gateway sends to every replica. Traffic
 //! comes from the gateway's metrics. Speed is not checked, because on one machine the CPUs limit
 //! it.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::time::{Duration, Instant};
 
@@ -24,11 +24,11 @@ const REPLICAS: u8 = 3;
 /// Small enough that the gateway sends every replica itself.
 const SHORT_BYTES: u64 = 8 << 20;
 /// Concurrent uploads of small files.
-const AT_A_TIME: usize = 2;
+const CONCURRENCY: usize = 2;
 /// Limit on the bytes that the gateway sends per byte of a large file.
 const SENT_MAX: f64 = 1.3;
 /// Time limit for the replicas that finish after the acknowledgement.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Polling interval.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -72,13 +72,13 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<(Sent, Sent)> {
 /// Uploads `size` bytes in files of `piece` bytes each through the first peer.
 async fn sent_for(urls: &[String], seed: u32, size: u64, piece: u64) -> anyhow::Result<Sent> {
     let (http, gateway) = (Http::new()?, &urls[0]);
-    let (before, begin) = (told(&http, urls).await?, Instant::now());
+    let (before, begin) = (counters(&http, urls).await?, Instant::now());
     let pieces = u32::try_from(size.div_ceil(piece))?;
     let cids = (0..pieces).map(async |number| {
         let content = Content { seed: seed + number, size: piece };
         anyhow::Ok(http.upload(gateway, content).await?.cid)
     });
-    let cids: Vec<String> = stream::iter(cids).buffer_unordered(AT_A_TIME).try_collect().await?;
+    let cids: Vec<String> = stream::iter(cids).buffer_unordered(CONCURRENCY).try_collect().await?;
     let took = begin.elapsed();
     ensure!(cids.len() == pieces as usize, "{} of {pieces} files were stored", cids.len());
     let after = settled(&http, urls).await?;
@@ -92,32 +92,32 @@ async fn sent_for(urls: &[String], seed: u32, size: u64, piece: u64) -> anyhow::
 
 /// A sample of the peers' counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Told {
+struct Counters {
     /// Bytes of blocks and block requests that the gateway has sent.
     sent: u64,
     /// Stolen jobs, summed over all peers.
     stolen: u64,
 }
 
-async fn told(http: &Http, urls: &[String]) -> anyhow::Result<Told> {
+async fn counters(http: &Http, urls: &[String]) -> anyhow::Result<Counters> {
     let sent = http.metric(&urls[0], "shoal_net_bytes_sent_total{class=\"bulk\"}").await?;
     let mut stolen = 0;
     for url in urls {
         stolen += http.metric(url, "shoal_work_stolen_total").await?;
     }
-    Ok(Told { sent, stolen })
+    Ok(Counters { sent, stolen })
 }
 
 /// Returns the counters once they stop changing, which means that replication has finished.
-async fn settled(http: &Http, urls: &[String]) -> anyhow::Result<Told> {
-    let (begin, mut before) = (Instant::now(), told(http, urls).await?);
+async fn settled(http: &Http, urls: &[String]) -> anyhow::Result<Counters> {
+    let (begin, mut before) = (Instant::now(), counters(http, urls).await?);
     loop {
         tokio::time::sleep(PAUSE).await;
-        let now = told(http, urls).await?;
+        let now = counters(http, urls).await?;
         if now == before {
             return Ok(now);
         }
-        ensure!(begin.elapsed() < PATIENCE, "replication is still in progress");
+        ensure!(begin.elapsed() < TIMEOUT, "replication is still in progress");
         before = now;
     }
 }

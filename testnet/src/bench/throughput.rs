@@ -183,7 +183,7 @@ async fn timed<T>(
     Ok((result, sample))
 }
 
-#[expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#[expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 async fn settle() {
     tokio::time::sleep(SETTLE).await;
 }

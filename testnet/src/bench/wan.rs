@@ -2,7 +2,7 @@
 //!
 //! The client talks to a local gateway that stores nothing. The only storage peer, which is also
 //! the Raft leader, is at the far end, so every block and every metadata request crosses the link.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -12,10 +12,10 @@ use protocol::Prng;
 use protocol::api::Object;
 use reqwest::Method;
 
-use super::ask::{Answer, Reply, ask, send};
+use super::context::{Ctx, TestCluster};
+use super::outcome::{Outcome, Response, call, send};
 use super::requests::{get, object_url, put};
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, Watch, pause, until};
+use super::wait::{Stopwatch, TIMEOUT, pause, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::Http;
@@ -28,46 +28,46 @@ const WRITERS: usize = 10;
 const CHANGES: usize = 24;
 
 /// Size of each writer's slot at the start of the object.
-const PLACE_BYTES: usize = 16;
+const SLOT_BYTES: usize = 16;
 
 /// Iterations of the checks that run without faults.
 const ROUNDS: usize = 20;
 
 /// How long a killed peer stays down.
-const DEAD: std::time::Duration = std::time::Duration::from_millis(700);
+const DOWNTIME: std::time::Duration = std::time::Duration::from_millis(700);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions::default()).await?;
-    let urls = stage.urls();
-    let head = vec![b'.'; WRITERS * PLACE_BYTES];
+    let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    let urls = cluster.urls();
+    let head = vec![b'.'; WRITERS * SLOT_BYTES];
     let first = ctx.http.request(Method::PUT, &object_url(&urls[0], NAME)).body(head);
     send(first).await?.expect(201)?;
-    let watch = Watch::start();
+    let watch = Stopwatch::start();
     let writers = (0..WRITERS).map(|writer| write(&ctx.http, &urls, writer));
-    let (asked, ()) = try_join(try_join_all(writers), kill_some(&mut stage)).await?;
+    let (sent, ()) = try_join(try_join_all(writers), kill_some(&mut cluster)).await?;
     let took = watch.elapsed();
     for url in &urls {
-        until(PATIENCE, async || see(&ctx.http, url).await).await.context(url.clone())?;
+        until(TIMEOUT, async || verify(&ctx.http, url).await).await.context(url.clone())?;
     }
-    repeated(&ctx.http, &urls).await.context("a retried change")?;
-    at_once(&ctx.http, &urls).await.context("two changes under one request id")?;
+    retried(&ctx.http, &urls).await.context("a retried change")?;
+    concurrent_duplicates(&ctx.http, &urls).await.context("two changes under one request id")?;
     few_versions(&ctx.http, &urls).await.context("a bucket that keeps one version")?;
     ctx.note(format!(
         "{} changes in {:.1} s from {} requests; each applied once",
         WRITERS * CHANGES,
         took.as_secs_f64(),
-        asked.iter().sum::<usize>(),
+        sent.iter().sum::<usize>(),
     ));
     Ok(())
 }
 
 /// Kills and restarts three peers, one at a time.
-async fn kill_some(stage: &mut Stage) -> anyhow::Result<()> {
+async fn kill_some(cluster: &mut TestCluster) -> anyhow::Result<()> {
     for name in ["a0", "a3", "a1"] {
-        pause(DEAD).await;
-        stage.net().kill(name)?;
-        pause(DEAD).await;
-        stage.net().restart(name).await?;
+        pause(DOWNTIME).await;
+        cluster.net().kill(name)?;
+        pause(DOWNTIME).await;
+        cluster.net().restart(name).await?;
     }
     Ok(())
 }
@@ -83,15 +83,15 @@ impl Change {
         let request = format!("{:016x}{number:016x}", writer + 1);
         match number % 2 {
             0 => Self { offset: None, bytes: line(writer, number), request },
-            _ => Self { offset: Some(writer * PLACE_BYTES), bytes: place(writer, number), request },
+            _ => Self { offset: Some(writer * SLOT_BYTES), bytes: slot(writer, number), request },
         }
     }
 
-    async fn ask(&self, http: &Http, url: &str) -> Reply {
+    async fn call(&self, http: &Http, url: &str) -> Outcome {
         let at = self.offset.map_or_else(|| "append".to_owned(), |at| format!("offset={at}"));
         let url = format!("{}?{at}", object_url(url, NAME));
         let request = http.request(Method::PATCH, &url).header("x-shoal-request", &self.request);
-        ask(request.body(self.bytes.clone())).await
+        call(request.body(self.bytes.clone())).await
     }
 }
 
@@ -104,71 +104,67 @@ fn line(writer: usize, number: usize) -> Vec<u8> {
     line
 }
 
-fn place(writer: usize, number: usize) -> Vec<u8> {
-    let mut place = format!("{writer:02} {number:04}").into_bytes();
-    place.resize(PLACE_BYTES, b'+');
-    place
+fn slot(writer: usize, number: usize) -> Vec<u8> {
+    let mut slot = format!("{writer:02} {number:04}").into_bytes();
+    slot.resize(SLOT_BYTES, b'+');
+    slot
 }
 
 /// Applies all changes of one writer, and returns the number of requests sent.
 async fn write(http: &Http, urls: &[String], writer: usize) -> anyhow::Result<usize> {
     let mut prng = Prng::new(writer as u64);
-    let mut asked = 0;
+    let mut sent = 0;
     for number in 0..CHANGES {
         let change = Change::of(writer, number);
         let mut at = prng.index(urls.len()).unwrap_or(0);
-        let told = || format!("change {number} of writer {writer}");
-        let watch = Watch::start();
+        let label = || format!("change {number} of writer {writer}");
+        let watch = Stopwatch::start();
         let versions = loop {
             let twice = prng.chance(1, 3);
             let next = (at + 1) % urls.len();
-            asked += 1 + usize::from(twice);
+            sent += 1 + usize::from(twice);
             let replies = match twice {
                 true => {
                     let (one, other) = futures::future::join(
-                        change.ask(http, &urls[at]),
-                        change.ask(http, &urls[next]),
+                        change.call(http, &urls[at]),
+                        change.call(http, &urls[next]),
                     )
                     .await;
                     vec![one, other]
                 }
-                false => vec![change.ask(http, &urls[at]).await],
+                false => vec![change.call(http, &urls[at]).await],
             };
             let versions: Vec<_> = replies
                 .into_iter()
                 .filter_map(|reply| match reply {
-                    Reply::Answered(answer) => Some(version_of(answer)),
-                    Reply::NotSent | Reply::Unknown(_) => None,
+                    Outcome::Answered(response) => Some(version_of(response)),
+                    Outcome::NotSent | Outcome::Unknown(_) => None,
                 })
                 .collect::<Result<_, _>>()
-                .with_context(told)?;
+                .with_context(label)?;
             if !versions.is_empty() {
                 break versions;
             }
-            ensure!(watch.elapsed() < PATIENCE, "{} got no response", told());
+            ensure!(watch.elapsed() < TIMEOUT, "{} got no response", label());
             at = next;
         };
         let is_one = versions.iter().all(|version| *version == versions[0]);
-        ensure!(is_one, "{} made versions {versions:?}", told());
+        ensure!(is_one, "{} made versions {versions:?}", label());
     }
-    Ok(asked)
+    Ok(sent)
 }
 
-fn version_of(answer: Answer) -> anyhow::Result<String> {
-    answer.expect(200)?.document::<Object>()?.version.context("the object has no version")
+fn version_of(response: Response) -> anyhow::Result<String> {
+    response.expect(200)?.document::<Object>()?.version.context("the object has no version")
 }
 
 /// Checks that each writer's lines appear once and in order, and that its slot has its last write.
-async fn see(http: &Http, url: &str) -> anyhow::Result<()> {
+async fn verify(http: &Http, url: &str) -> anyhow::Result<()> {
     let body = get(http, url, NAME).await?.expect(200)?.body;
-    let (head, lines) = body.split_at(WRITERS * PLACE_BYTES);
-    for (writer, at) in head.chunks(PLACE_BYTES).enumerate() {
+    let (head, lines) = body.split_at(WRITERS * SLOT_BYTES);
+    for (writer, at) in head.chunks(SLOT_BYTES).enumerate() {
         let last = (0..CHANGES).rev().find(|number| number % 2 == 1).unwrap_or(0);
-        ensure!(
-            at == place(writer, last),
-            "writer {writer} left {:?}",
-            String::from_utf8_lossy(at)
-        );
+        ensure!(at == slot(writer, last), "writer {writer} left {:?}", String::from_utf8_lossy(at));
     }
     let mut next: BTreeMap<usize, usize> = BTreeMap::new();
     for found in lines.split_inclusive(|byte| *byte == b'\n') {
@@ -187,29 +183,29 @@ async fn see(http: &Http, url: &str) -> anyhow::Result<()> {
 
 /// A retried append returns the same version. Reusing its request ID with other bytes is rejected
 /// and changes nothing.
-async fn repeated(http: &Http, urls: &[String]) -> anyhow::Result<()> {
+async fn retried(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     let same = Change::of(0, 0);
     let other = Change { bytes: b"something else\n".to_vec(), ..Change::of(0, 0) };
     let longer = Change { bytes: [line(0, 0), b"and more".to_vec()].concat(), ..Change::of(0, 0) };
     let shorter = Change { bytes: line(0, 0)[..10].to_vec(), ..Change::of(0, 0) };
     for url in urls {
-        let Reply::Answered(answer) = same.ask(http, url).await else {
+        let Outcome::Answered(response) = same.call(http, url).await else {
             anyhow::bail!("no response through {url}");
         };
-        version_of(answer)?;
+        version_of(response)?;
         for other in [&other, &longer, &shorter] {
-            let Reply::Answered(answer) = other.ask(http, url).await else {
+            let Outcome::Answered(response) = other.call(http, url).await else {
                 anyhow::bail!("no response through {url}");
             };
-            answer.expect_problem(409, "conflict")?;
+            response.expect_problem(409, "conflict")?;
         }
-        see(http, url).await?;
+        verify(http, url).await?;
     }
     Ok(())
 }
 
 /// Of two concurrent changes with the same request ID and different bytes, exactly one applies.
-async fn at_once(http: &Http, urls: &[String]) -> anyhow::Result<()> {
+async fn concurrent_duplicates(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     for number in 0..ROUNDS {
         let offset = (number % 2 == 1).then_some(0);
         let name = format!("edits/at-once-{number}");
@@ -222,8 +218,8 @@ async fn at_once(http: &Http, urls: &[String]) -> anyhow::Result<()> {
             anyhow::Ok(send(patch.body(bytes)).await?)
         };
         let (one, other) = try_join(change(&urls[0], "AAAA"), change(&urls[1], "BB")).await?;
-        let told = [one.status, other.status];
-        ensure!(told == [200, 409] || told == [409, 200], "round {number}: {told:?}");
+        let statuses = [one.status, other.status];
+        ensure!(statuses == [200, 409] || statuses == [409, 200], "round {number}: {statuses:?}");
         let made = if one.status == 200 { "AAAA" } else { "BB" };
         let body = get(http, &urls[2], &name).await?.expect(200)?.body;
         let there = match offset {
@@ -258,8 +254,9 @@ async fn few_versions(http: &Http, urls: &[String]) -> anyhow::Result<()> {
                     http.request(Method::POST, &url).json(&tags)
                 }
             };
-            let told = || format!("change {number} of writer {writer}");
-            let object: Object = send(request).await?.expect(200).with_context(told)?.document()?;
+            let label = || format!("change {number} of writer {writer}");
+            let object: Object =
+                send(request).await?.expect(200).with_context(label)?.document()?;
             ensure!(object.version.is_some() && object.cid.is_some(), "{object:?}");
         }
         anyhow::Ok(())

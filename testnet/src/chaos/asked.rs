@@ -10,10 +10,10 @@ use anyhow::{Context, ensure};
 use protocol::api::{Found, SearchState};
 use reqwest::Method;
 
-use super::ask::ask;
-use super::catalogs::{cluster, put, search};
-use super::stage::Ctx;
-use super::wait::{PATIENCE, Watch, until};
+use super::catalogs::{known_cluster, put, search};
+use super::context::Ctx;
+use super::outcome::call;
+use super::wait::{Stopwatch, TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -21,32 +21,32 @@ use crate::harness::UpOptions;
 const QUOTA: u32 = 5;
 
 /// Objects to publish.
-const MANY: u32 = 40;
+const OBJECTS: u32 = 40;
 
 /// Hits per page.
 const PAGE: usize = 9;
 
 /// Time limit for a search with an unresponsive cluster: its 1 s timeout, plus slack for a busy
 /// machine.
-const LATE: Duration = Duration::from_secs(3);
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = vec!["--catalog-quota".to_owned(), QUOTA.to_string()];
     let nodes = vec![2, 1];
     let options = UpOptions { clusters: 2, nodes, flags, replicas: 1, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
-    let (a0, b0) = (stage.url("a0")?, stage.url("b0")?);
+    let mut cluster = ctx.start_cluster(&options).await?;
+    let (a0, b0) = (cluster.url("a0")?, cluster.url("b0")?);
     let small = |seed: u32| Content { seed, size: 100 };
     put(ctx, &b0, "ours/buoy here", small(1), "").await?;
     put(ctx, &a0, "closed/buoy secret", small(2), "").await?;
-    for number in 0..MANY {
+    for number in 0..OBJECTS {
         put(ctx, &a0, &format!("open/buoy {number:03}"), small(100 + number), "?public=true")
             .await?;
     }
     let content = Content { seed: 3, size: 3 << 20 };
     let root = put(ctx, &a0, "open/Lighthouse Kullen.tif", content, "?public=true").await?;
 
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let found = search(ctx, &b0, "lighthuose").await?;
         ensure!(found.total == 1 && found.hits[0].cid == root.to_string(), "{found:?}");
         ensure!(state(&found, "a")? == SearchState::Asked, "{found:?}");
@@ -55,19 +55,19 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .await
     .context("searching the remote cluster")?;
     // The catalog head may arrive after the summary.
-    until(PATIENCE, async || {
-        let known = cluster(ctx, &b0, "a").await?;
+    until(TIMEOUT, async || {
+        let known = known_cluster(ctx, &b0, "a").await?;
         ensure!(known.held == 0, "the catalog was copied: {known:?}");
-        ensure!(known.entries == u64::from(MANY) + 1, "{known:?}");
+        ensure!(known.entries == u64::from(OBJECTS) + 1, "{known:?}");
         Ok(())
     })
     .await?;
     ctx.http.check(&b0, &root.to_string(), content).await.context("downloading the search hit")?;
 
     // Results merge both clusters and exclude private objects.
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let found = search(ctx, &b0, "buoy").await?;
-        ensure!(found.total == u64::from(MANY) + 1, "{} buoys", found.total);
+        ensure!(found.total == u64::from(OBJECTS) + 1, "{} buoys", found.total);
         ensure!(found.hits.iter().any(|hit| hit.cluster == "b"), "{found:?}");
         Ok(())
     })
@@ -79,26 +79,26 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     // times out after a second and returns the local hits.
     let mut keys = page(ctx, &b0, 0).await?;
     for name in ["a0", "a1"] {
-        stage.net().pause(name)?;
+        cluster.net().pause(name)?;
     }
-    for after in (PAGE..=MANY as usize).step_by(PAGE) {
+    for after in (PAGE..=OBJECTS as usize).step_by(PAGE) {
         keys.extend(page(ctx, &b0, after).await?);
     }
     let distinct: BTreeSet<&String> = keys.iter().collect();
     ensure!(keys.len() == distinct.len(), "duplicate hits across pages: {keys:?}");
-    ensure!(keys.len() == MANY as usize + 1, "pages show {} buoys", keys.len());
+    ensure!(keys.len() == OBJECTS as usize + 1, "pages show {} buoys", keys.len());
     let mut took = Duration::ZERO;
-    until(PATIENCE, async || {
-        let watch = Watch::start();
+    until(TIMEOUT, async || {
+        let watch = Stopwatch::start();
         let found = search(ctx, &b0, "buoy").await?;
         took = watch.elapsed();
         ensure!(found.total == 1 && state(&found, "a")? == SearchState::Unanswered, "{found:?}");
-        ensure!(took < LATE, "local hits waited {took:?} for an unresponsive cluster");
+        ensure!(took < SEARCH_TIME_MAX, "local hits waited {took:?} for an unresponsive cluster");
         Ok(())
     })
     .await?;
     // The next search does not wait for that cluster again.
-    let watch = Watch::start();
+    let watch = Stopwatch::start();
     let found = search(ctx, &b0, "buoy").await?;
     ensure!(found.total == 1 && state(&found, "a")? == SearchState::Unanswered, "{found:?}");
     let [first, next] = [took, watch.elapsed()].map(|took| took.as_secs_f64());
@@ -106,11 +106,11 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         "with the other cluster unresponsive, a search took {first:.1} s, and the next one {next:.3} s"
     ));
     for name in ["a0", "a1"] {
-        stage.net().resume(name)?;
+        cluster.net().resume(name)?;
     }
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let found = search(ctx, &b0, "buoy").await?;
-        ensure!(found.total == u64::from(MANY) + 1, "{} buoys", found.total);
+        ensure!(found.total == u64::from(OBJECTS) + 1, "{} buoys", found.total);
         Ok(())
     })
     .await
@@ -122,7 +122,7 @@ async fn page(ctx: &Ctx, url: &str, after: usize) -> anyhow::Result<Vec<String>>
     let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/search"));
     let (after, limit) = (after.to_string(), PAGE.to_string());
     let request = request.query(&[("q", "buoy"), ("after", &after), ("limit", &limit)]);
-    let found: Found = ask(request).await.done()?.document()?;
+    let found: Found = call(request).await.done()?.document()?;
     Ok(found.hits.into_iter().map(|hit| hit.key).collect())
 }
 

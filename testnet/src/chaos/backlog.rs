@@ -11,12 +11,12 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol::Cid;
 use protocol::api::RepairStatus;
 
-use super::ask::queue;
 use super::client::shoal;
+use super::context::{Ctx, TestCluster};
+use super::outcome::queue;
 use super::scale::{is_full, scaled};
 use super::segments::{Damage, Record, records};
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, Watch, until};
+use super::wait::{Stopwatch, TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -38,7 +38,7 @@ const SLOWER: u64 = 10;
 const VICTIM: &str = "a1";
 const SLOW: &str = "a3";
 
-const AT_A_TIME: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// The conditions under which the queue is drained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,12 +57,12 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--log", "info,node::store=debug"].map(ToOwned::to_owned).to_vec();
     let replicas = u8::try_from(PEERS)?;
     let options = UpOptions { nodes: vec![PEERS], replicas, flags, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
+    let mut cluster = ctx.start_cluster(&options).await?;
     let jobs = scaled(JOBS[0], JOBS[1]);
-    store(ctx, &stage, jobs).await?;
+    store(ctx, &cluster, jobs).await?;
     if !is_full() {
         // A quick run checks only correctness.
-        work_off(ctx, &mut stage, Run::Killed).await?;
+        drain_queue(ctx, &mut cluster, Run::Killed).await?;
         return Ok(());
     }
     let bytes = f64::from(jobs) * BYTES as f64;
@@ -70,7 +70,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut alone = Duration::ZERO;
     // Repeat the crash, because the state that it loses depends on timing.
     for run in [Run::Alone, Run::Together, Run::Killed, Run::Killed, Run::Killed, Run::OneSlow] {
-        let took = work_off(ctx, &mut stage, run).await.with_context(|| format!("{run:?}"))?;
+        let took = drain_queue(ctx, &mut cluster, run).await.with_context(|| format!("{run:?}"))?;
         if run == Run::Alone {
             alone = took;
         }
@@ -88,8 +88,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// Corrupts all of the victim's replicas, starts a scrub, and returns the time until all are
 /// repaired.
-async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Duration> {
-    let names = stage.names();
+async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::Result<Duration> {
+    let names = cluster.names();
     for name in &names {
         let rate = match run {
             // Otherwise anti-entropy would let the other peers repair blocks without stealing.
@@ -97,17 +97,17 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
             Run::OneSlow if name == SLOW => scaled(RATE[0], RATE[1]) / SLOWER,
             Run::Alone | Run::Together | Run::Killed | Run::OneSlow => scaled(RATE[0], RATE[1]),
         };
-        stage.net().set_flag(name, "--repair-rate", &rate.to_string())?;
-        stage.net().set_flag(name, "--steal", &(run != Run::Alone).to_string())?;
-        stage.net().stop(name)?;
+        cluster.net().set_flag(name, "--repair-rate", &rate.to_string())?;
+        cluster.net().set_flag(name, "--steal", &(run != Run::Alone).to_string())?;
+        cluster.net().stop(name)?;
     }
-    let log = stage.node(VICTIM)?.log.clone();
+    let log = cluster.node(VICTIM)?.log.clone();
     let logged = std::fs::metadata(&log)?.len();
-    stage.net().restart_all(&names.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+    cluster.net().restart_all(&names.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     // Let the startup anti-entropy round finish, or it would repair blocks outside the victim's
     // queue.
-    for url in stage.urls() {
-        until(PATIENCE, async || {
+    for url in cluster.urls() {
+        until(TIMEOUT, async || {
             let status = ctx.http.get(&format!("{url}/api/v1/repair?own=true")).await?;
             let status: RepairStatus = serde_json::from_str(&status)?;
             let rounds = ctx.http.metric(&url, "shoal_repair_rounds_total").await?;
@@ -118,14 +118,14 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
         .await?;
     }
     // The daemon is running and has these files open.
-    let damaged = damage_all(stage)?;
+    let damaged = damage_all(cluster)?;
 
-    let url = stage.url(VICTIM)?;
+    let url = cluster.url(VICTIM)?;
     // The time that the victim would need without help.
     let alone = Duration::from_secs(damaged.len() as u64 * BYTES / scaled(RATE[0], RATE[1]));
-    let watch = Watch::start();
-    shoal(&stage.files()?, &[&url], &["scrub", "start"]).await?.expect(0)?;
-    until(alone + PATIENCE, async || {
+    let watch = Stopwatch::start();
+    shoal(&cluster.files()?, &[&url], &["scrub", "start"]).await?.expect(0)?;
+    until(alone + TIMEOUT, async || {
         // Either the scrub or segment compaction detects the corruption.
         let found = ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
         // The count is higher if some blocks were repaired before all had been corrupted.
@@ -134,9 +134,9 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
     })
     .await?;
     if run == Run::Killed {
-        kill_both(ctx, stage).await?;
+        kill_both(ctx, cluster).await?;
     }
-    until(alone + PATIENCE, async || {
+    until(alone + TIMEOUT, async || {
         let queue = queue(&ctx.http, &url).await?;
         ensure!(queue.dead == 0, "failed permanently: {:?}", queue.dead_letters);
         ensure!(queue.by_kind.values().all(|count| *count == 0), "{:?} are left", queue.by_kind);
@@ -145,12 +145,12 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
     .await?;
     let took = watch.elapsed();
 
-    let now = records(&stage.node(VICTIM)?.data_dir)?;
+    let now = records(&cluster.node(VICTIM)?.data_dir)?;
     for cid in damaged.keys() {
         let record = now.get(cid).with_context(|| format!("{VICTIM} has no {cid}"))?;
-        ensure!(record.is_whole(cid)?, "{cid} is damaged");
+        ensure!(record.is_intact(cid)?, "{cid} is damaged");
     }
-    once_each(&std::fs::read(&log)?[usize::try_from(logged)?..])?;
+    ensure_rewritten_once(&std::fs::read(&log)?[usize::try_from(logged)?..])?;
     let given = queue(&ctx.http, &url).await?.given;
     let is_alone = given.iter().all(|moved| moved.jobs == 0);
     ensure!(is_alone == (run == Run::Alone), "{run:?}, but the peer handed out {given:?}");
@@ -158,12 +158,12 @@ async fn work_off(ctx: &Ctx, stage: &mut Stage, run: Run) -> anyhow::Result<Dura
 }
 
 /// Kills a thief and then the victim while jobs remain, and restarts both.
-async fn kill_both(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
-    let victim = stage.url(VICTIM)?;
+async fn kill_both(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let victim = cluster.url(VICTIM)?;
     let mut thief = String::new();
-    until(PATIENCE, async || {
-        for name in stage.names() {
-            if queue(&ctx.http, &stage.url(&name)?).await?.taken > 0 {
+    until(TIMEOUT, async || {
+        for name in cluster.names() {
+            if queue(&ctx.http, &cluster.url(&name)?).await?.taken > 0 {
                 thief = name;
                 return Ok(());
             }
@@ -171,13 +171,13 @@ async fn kill_both(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         bail!("no peer has stolen a job")
     })
     .await?;
-    stage.net().kill(&thief)?;
+    cluster.net().kill(&thief)?;
     let left = queue(&ctx.http, &victim).await?.by_kind.values().sum::<u64>();
     ensure!(left > 0, "the work was done before any peer was killed");
-    stage.net().kill(VICTIM)?;
-    stage.net().restart(VICTIM).await?;
-    stage.net().restart(&thief).await?;
-    let url = stage.url(VICTIM)?;
+    cluster.net().kill(VICTIM)?;
+    cluster.net().restart(VICTIM).await?;
+    cluster.net().restart(&thief).await?;
+    let url = cluster.url(VICTIM)?;
     let left = queue(&ctx.http, &url).await?.by_kind.values().sum::<u64>();
     ensure!(left > 0, "no jobs were left when both peers restarted");
     ctx.note(format!("{left} jobs were left when the thief and the victim were back"));
@@ -185,18 +185,18 @@ async fn kill_both(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
 }
 
 /// Stores one object per job and waits until every peer holds all of them.
-async fn store(ctx: &Ctx, stage: &Stage, jobs: u32) -> anyhow::Result<()> {
-    let urls = stage.urls();
+async fn store(ctx: &Ctx, cluster: &TestCluster, jobs: u32) -> anyhow::Result<()> {
+    let urls = cluster.urls();
     stream::iter((0..jobs).zip(urls.iter().cycle()))
         .map(async |(seed, url)| {
             ctx.http.upload(url, Content { seed, size: BYTES }).await?;
             anyhow::Ok(())
         })
-        .buffer_unordered(AT_A_TIME)
+        .buffer_unordered(CONCURRENCY)
         .try_collect::<()>()
         .await?;
     // Some replicas finish after the acknowledgement.
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         for url in &urls {
             let held = ctx.http.metric(url, "shoal_store_blocks").await?;
             ensure!(held == u64::from(jobs), "{held} of {jobs} blocks at {url}");
@@ -209,19 +209,19 @@ async fn store(ctx: &Ctx, stage: &Stage, jobs: u32) -> anyhow::Result<()> {
 
 /// Corrupts the victim's blocks and returns those that are still corrupt. Compaction may have moved
 /// an intact copy of some in the meantime.
-fn damage_all(stage: &Stage) -> anyhow::Result<BTreeMap<Cid, Record>> {
-    let data_dir = &stage.node(VICTIM)?.data_dir;
+fn damage_all(cluster: &TestCluster) -> anyhow::Result<BTreeMap<Cid, Record>> {
+    let data_dir = &cluster.node(VICTIM)?.data_dir;
     for (number, record) in records(data_dir)?.values().enumerate() {
         record.damage(Damage::Flip, 7919 * number as u64)?;
     }
     let mut damaged = records(data_dir)?;
-    damaged.retain(|cid, record| record.is_whole(cid).is_ok_and(|is_whole| !is_whole));
+    damaged.retain(|cid, record| record.is_intact(cid).is_ok_and(|is_intact| !is_intact));
     Ok(damaged)
 }
 
 /// Fails if the log shows a replica being rewritten twice. A replica may be missing from the log,
 /// because anti-entropy can restore it first.
-fn once_each(log: &[u8]) -> anyhow::Result<()> {
+fn ensure_rewritten_once(log: &[u8]) -> anyhow::Result<()> {
     let log = String::from_utf8_lossy(log);
     let mut written: BTreeMap<&str, usize> = BTreeMap::new();
     for line in log.lines().filter(|line| line.contains("corrupt replica repaired")) {

@@ -2,8 +2,8 @@
 
 use anyhow::{Context, ensure};
 
-use super::stage::Ctx;
-use super::wait::{PATIENCE, until};
+use super::context::Ctx;
+use super::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -21,8 +21,8 @@ const LARGE_BLOCKS: u64 = 65;
 
 /// A peer's read counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Told {
-    asked: u64,
+struct ReadCounters {
+    requests: u64,
     read_bytes: u64,
     hits: u64,
     misses: u64,
@@ -30,13 +30,14 @@ struct Told {
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--cache", CACHE].map(str::to_owned).to_vec();
-    let stage = ctx.stage(&UpOptions { nodes: vec![3], flags, ..UpOptions::default() }).await?;
-    let (gateway, url) = (stage.url("a0")?, stage.url("a1")?);
+    let cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![3], flags, ..UpOptions::default() }).await?;
+    let (gateway, url) = (cluster.url("a0")?, cluster.url("a1")?);
     let cid = ctx.http.upload(&gateway, OBJECT).await?.cid;
     let large = ctx.http.upload(&gateway, LARGE).await?.cid;
     // Wait for the replicas that finish after the acknowledgement. A read by CID needs the root to
     // be stored.
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let held = ctx.http.metric(&url, "shoal_store_blocks").await?;
         ensure!(held == OBJECT_BLOCKS + LARGE_BLOCKS, "a1 holds {held} blocks");
         Ok(())
@@ -48,17 +49,17 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
 
     ctx.http.check(&url, &cid, OBJECT).await.context("the first time")?;
-    let first = told(ctx, &url).await?;
-    ensure!(first.asked >= OBJECT_BLOCKS, "{first:?}");
+    let first = read_counters(ctx, &url).await?;
+    ensure!(first.requests >= OBJECT_BLOCKS, "{first:?}");
     ctx.http.check(&url, &cid, OBJECT).await.context("the second time")?;
-    let second = told(ctx, &url).await?;
-    let from_memory = Told { hits: first.hits + OBJECT_BLOCKS, ..first };
+    let second = read_counters(ctx, &url).await?;
+    let from_memory = ReadCounters { hits: first.hits + OBJECT_BLOCKS, ..first };
     ensure!(second == from_memory, "the second download took {second:?} after {first:?}");
 
     ctx.http.check(&url, &large, LARGE).await.context("a large object")?;
-    let before = told(ctx, &url).await?;
+    let before = read_counters(ctx, &url).await?;
     ctx.http.check(&url, &cid, OBJECT).await.context("after a large object")?;
-    let after = told(ctx, &url).await?;
+    let after = read_counters(ctx, &url).await?;
     let left = after.hits - before.hits;
     ensure!(left > OBJECT_BLOCKS / 2, "{left} of {OBJECT_BLOCKS} blocks were left");
     ctx.note(format!("{left} of {OBJECT_BLOCKS} blocks stayed cached after a 64 MiB download"));
@@ -66,13 +67,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 /// Reads a peer's counters, and checks that its cache is within the limit.
-async fn told(ctx: &Ctx, url: &str) -> anyhow::Result<Told> {
+async fn read_counters(ctx: &Ctx, url: &str) -> anyhow::Result<ReadCounters> {
     let metric = async |name: &str| ctx.http.metric(url, &format!("shoal_{name}")).await;
     let held = metric("cache_held_bytes").await?;
     ensure!((1..=CACHE_BYTES).contains(&held), "{held} bytes are held");
     ensure!(metric("cache_capacity_bytes").await? == CACHE_BYTES, "{CACHE} are not {CACHE_BYTES}");
-    Ok(Told {
-        asked: metric("download_block_requests_total").await?,
+    Ok(ReadCounters {
+        requests: metric("download_block_requests_total").await?,
         read_bytes: metric("store_read_bytes_total").await?,
         hits: metric("cache_hits_total").await?,
         misses: metric("cache_misses_total").await?,

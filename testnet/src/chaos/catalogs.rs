@@ -7,10 +7,10 @@ use protocol::Cid;
 use protocol::api::{Clusters, Found, Hit, KnownCluster, Object, SearchState};
 use reqwest::Method;
 
-use super::ask::ask;
 use super::client::shoal;
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, Watch, until};
+use super::context::{Ctx, TestCluster};
+use super::outcome::call;
+use super::wait::{Stopwatch, TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -18,29 +18,29 @@ use crate::harness::UpOptions;
 const SIZE: u64 = (24 << 20) + 7;
 
 /// Objects published in bulk.
-const MANY: u32 = 200;
+const BULK_OBJECTS: u32 = 200;
 
 /// How many of those stay public.
-const STAY: u32 = 100;
+const STILL_PUBLIC: u32 = 100;
 
 /// Target, in seconds, for a published object to become searchable everywhere.
-const SOON: u32 = 10;
+const TARGET_SECONDS: u32 = 10;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { clusters: 2, nodes: vec![5, 3], ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
+    let mut cluster = ctx.start_cluster(&options).await?;
     let others = ["b0", "b1", "b2"]
-        .map(|name| stage.url(name))
+        .map(|name| cluster.url(name))
         .into_iter()
         .collect::<Result<Vec<_>, _>>()?;
-    let a0 = stage.url("a0")?;
+    let a0 = cluster.url("a0")?;
     let content = Content { seed: 81, size: SIZE };
     let secret = Content { seed: 82, size: SIZE };
     let public =
         put(ctx, &a0, "open/Lighthouse Kullen.tif", content, "?public=true&tag=sea=kattegat")
             .await?;
     let private = put(ctx, &a0, "closed/Lighthouse keys.txt", secret, "?tag=sea=secretsea").await?;
-    let watch = Watch::start();
+    let watch = Stopwatch::start();
     for url in &others {
         let hit = found_one(ctx, url, "lighthuose", "Lighthouse Kullen.tif").await?;
         ensure!(
@@ -50,49 +50,50 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
     let took = watch.elapsed();
     ctx.note(format!(
-        "found through every peer of the other cluster after {:.1} s (target: {SOON})",
+        "found through every peer of the other cluster after {:.1} s (target: {TARGET_SECONDS})",
         took.as_secs_f64()
     ));
-    unseen(ctx, &stage, private).await.context("private content")?;
+    ensure_private_hidden(ctx, &cluster, private).await.context("private content")?;
 
     // With the gateway killed, the other peers of its cluster serve the content.
-    stage.net().kill("a0")?;
+    cluster.net().kill("a0")?;
     ctx.http.check(&others[1], &public.to_string(), content).await?;
     let range = ctx.http.request(Method::GET, &content_url(&others[2], public));
-    let part = ask(range.header("range", "bytes=1048570-1048590")).await.answered()?.expect(206)?;
-    ensure!(part.body == content.slice(1_048_570, 1_048_591), "another range");
-    by_command(ctx, &stage, &others[0], public, content).await.context("the command line")?;
+    let part =
+        call(range.header("range", "bytes=1048570-1048590")).await.answered()?.expect(206)?;
+    ensure!(part.body == content.slice(1_048_570, 1_048_591), "the range has wrong bytes");
+    through_cli(ctx, &cluster, &others[0], public, content).await.context("the command line")?;
 
     // Publish and unpublish many objects while a peer of the other cluster is offline.
-    let a1 = stage.url("a1")?;
-    stage.net().kill("b2")?;
-    for number in 0..MANY {
+    let a1 = cluster.url("a1")?;
+    cluster.net().kill("b2")?;
+    for number in 0..BULK_OBJECTS {
         let small = Content { seed: 1_000 + number, size: 100 };
         // Unpublishing `west` must not affect `west coast`.
-        let folder = if number < STAY { "west coast" } else { "west" };
+        let folder = if number < STILL_PUBLIC { "west coast" } else { "west" };
         put(ctx, &a1, &format!("many/{folder}/buoy {number:03}"), small, "?public=true").await?;
     }
-    counts(ctx, &others[0], "buoy", u64::from(MANY)).await?;
+    counts(ctx, &others[0], "buoy", u64::from(BULK_OBJECTS)).await?;
     let withdraw = ["unpublish", "--recursive", "many/west", "open"];
-    shoal(&stage.files()?, &[&a1], &withdraw).await?.expect(0)?;
-    stage.net().restart("b2").await?;
+    shoal(&cluster.files()?, &[&a1], &withdraw).await?.expect(0)?;
+    cluster.net().restart("b2").await?;
     for name in ["b0", "b1", "b2"] {
-        let url = stage.url(name)?;
-        counts(ctx, &url, "buoy", STAY.into()).await?;
+        let url = cluster.url(name)?;
+        counts(ctx, &url, "buoy", STILL_PUBLIC.into()).await?;
         counts(ctx, &url, "lighthouse", 0).await?;
         let gone = ctx.http.request(Method::GET, &content_url(&url, public));
-        ask(gone).await.answered()?.expect_problem(404, "not_found")?;
+        call(gone).await.answered()?.expect_problem(404, "not_found")?;
     }
 
     // The catalog of a permanently lost cluster stays searchable, even after a restart.
     for name in ["a1", "a2", "a3", "a4"] {
-        stage.net().kill(name)?;
+        cluster.net().kill(name)?;
     }
-    stage.net().kill("b1")?;
-    stage.net().restart("b1").await?;
-    let url = stage.url("b1")?;
-    counts(ctx, &url, "buoy", STAY.into()).await?;
-    let known = cluster(ctx, &url, "a").await?;
+    cluster.net().kill("b1")?;
+    cluster.net().restart("b1").await?;
+    let url = cluster.url("b1")?;
+    counts(ctx, &url, "buoy", STILL_PUBLIC.into()).await?;
+    let known = known_cluster(ctx, &url, "a").await?;
     ensure!(known.age_ms.is_some(), "{known:?}");
     Ok(())
 }
@@ -106,7 +107,7 @@ pub(super) async fn put(
 ) -> anyhow::Result<Cid> {
     let url = format!("{url}/api/v1/objects/{name}{query}");
     let bytes = content.slice(0, content.size);
-    let stored = ask(ctx.http.request(Method::PUT, &url).body(bytes)).await.done()?;
+    let stored = call(ctx.http.request(Method::PUT, &url).body(bytes)).await.done()?;
     let stored: Object = stored.document()?;
     Ok(stored.cid.context("the object has no root CID")?.parse()?)
 }
@@ -117,13 +118,13 @@ fn content_url(url: &str, cid: Cid) -> String {
 
 pub(super) async fn search(ctx: &Ctx, url: &str, query: &str) -> anyhow::Result<Found> {
     let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/search"));
-    ask(request.query(&[("q", query)])).await.done()?.document()
+    call(request.query(&[("q", query)])).await.done()?.document()
 }
 
 /// Waits until a query has exactly one hit, with this key.
 pub(super) async fn found_one(ctx: &Ctx, url: &str, query: &str, key: &str) -> anyhow::Result<Hit> {
     let mut one = None;
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let mut found = search(ctx, url, query).await?;
         ensure!(found.total == 1, "{query:?} finds {found:?}");
         one = found.hits.pop().filter(|hit| hit.key == key);
@@ -136,7 +137,7 @@ pub(super) async fn found_one(ctx: &Ctx, url: &str, query: &str, key: &str) -> a
 
 /// Waits until a query has exactly `wanted` hits.
 pub(super) async fn counts(ctx: &Ctx, url: &str, query: &str, wanted: u64) -> anyhow::Result<()> {
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let found = search(ctx, url, query).await?;
         ensure!(found.total == wanted, "{query:?} finds {} at {url}, not {wanted}", found.total);
         Ok(())
@@ -145,9 +146,13 @@ pub(super) async fn counts(ctx: &Ctx, url: &str, query: &str, wanted: u64) -> an
     .map(drop)
 }
 
-pub(super) async fn cluster(ctx: &Ctx, url: &str, name: &str) -> anyhow::Result<KnownCluster> {
+pub(super) async fn known_cluster(
+    ctx: &Ctx,
+    url: &str,
+    name: &str,
+) -> anyhow::Result<KnownCluster> {
     let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/catalog/clusters"));
-    let known: Clusters = ask(request).await.done()?.document()?;
+    let known: Clusters = call(request).await.done()?.document()?;
     known
         .clusters
         .into_iter()
@@ -156,16 +161,20 @@ pub(super) async fn cluster(ctx: &Ctx, url: &str, name: &str) -> anyhow::Result<
 }
 
 /// Checks that no peer of the other cluster can find, count or read the private object.
-async fn unseen(ctx: &Ctx, stage: &Stage, private: Cid) -> anyhow::Result<()> {
+async fn ensure_private_hidden(
+    ctx: &Ctx,
+    cluster: &TestCluster,
+    private: Cid,
+) -> anyhow::Result<()> {
     for name in ["b0", "b1", "b2"] {
-        let url = stage.url(name)?;
+        let url = cluster.url(name)?;
         for query in ["keys", "secretsea", "bucket:closed", "tag:sea=secretsea"] {
             let found = search(ctx, &url, query).await?;
             ensure!(found.total == 0, "{query:?} finds {found:?}");
         }
         let read = ctx.http.request(Method::GET, &content_url(&url, private));
-        ask(read).await.answered()?.expect_problem(404, "not_found")?;
-        let known = cluster(ctx, &url, "a").await?;
+        call(read).await.answered()?.expect_problem(404, "not_found")?;
+        let known = known_cluster(ctx, &url, "a").await?;
         ensure!(
             known.entries == 1 && known.held == 1,
             "the count includes private objects: {known:?}"
@@ -176,14 +185,14 @@ async fn unseen(ctx: &Ctx, stage: &Stage, private: Cid) -> anyhow::Result<()> {
 }
 
 /// Searches and downloads through the CLI.
-async fn by_command(
+async fn through_cli(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     url: &str,
     public: Cid,
     content: Content,
 ) -> anyhow::Result<()> {
-    let files = stage.files()?;
+    let files = cluster.files()?;
     let found = shoal(&files, &[url], &["search", "kullen", "--cluster", "a"]).await?.expect(0)?;
     ensure!(
         found.out.contains("open/Lighthouse Kullen.tif") && found.out.contains("sea=kattegat"),

@@ -11,18 +11,18 @@ use super::wait::within;
 use crate::harness::{program, tokens};
 
 /// Long enough to upload the largest test vector on a slow disk.
-const COMMAND_PATIENCE: Duration = Duration::from_secs(300);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The result of a finished command.
 #[derive(Clone, Debug)]
-pub(super) struct Ended {
+pub(super) struct CommandOutput {
     /// `None` if a signal ended the process.
     pub(super) status: Option<i32>,
     pub(super) out: String,
     pub(super) err: String,
 }
 
-impl Ended {
+impl CommandOutput {
     /// Fails unless the command exited with this status.
     pub(super) fn expect(self, status: i32) -> anyhow::Result<Self> {
         let found = self.status;
@@ -80,14 +80,22 @@ pub(super) fn start(name: &str, dir: &Path, arguments: &[&str]) -> anyhow::Resul
 }
 
 /// Closes a program's standard input and waits for it to exit.
-pub(super) async fn end(child: Child) -> anyhow::Result<Ended> {
-    let output = within(COMMAND_PATIENCE, "a command", child.wait_with_output()).await??;
+pub(super) async fn end(child: Child) -> anyhow::Result<CommandOutput> {
+    let output = within(COMMAND_TIMEOUT, "a command", child.wait_with_output()).await??;
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    Ok(Ended { status: output.status.code(), out: text(output.stdout), err: text(output.stderr) })
+    Ok(CommandOutput {
+        status: output.status.code(),
+        out: text(output.stdout),
+        err: text(output.stderr),
+    })
 }
 
 /// Runs `shoal` in `dir` against the peers at `urls`.
-pub(super) async fn shoal(dir: &Path, urls: &[&str], arguments: &[&str]) -> anyhow::Result<Ended> {
+pub(super) async fn shoal(
+    dir: &Path,
+    urls: &[&str],
+    arguments: &[&str],
+) -> anyhow::Result<CommandOutput> {
     let mut all = Vec::new();
     for url in urls {
         all.extend(["--endpoint", url]);
@@ -97,6 +105,6 @@ pub(super) async fn shoal(dir: &Path, urls: &[&str], arguments: &[&str]) -> anyh
 }
 
 /// Runs `shoald` until it exits on its own.
-pub(super) async fn shoald(dir: &Path, arguments: &[&str]) -> anyhow::Result<Ended> {
+pub(super) async fn shoald(dir: &Path, arguments: &[&str]) -> anyhow::Result<CommandOutput> {
     end(start("shoald", dir, arguments)?).await
 }

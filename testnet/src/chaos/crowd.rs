@@ -9,7 +9,7 @@ use protocol::limits::CHUNK_BYTES;
 use reqwest::{Body, Method};
 use tokio::sync::Barrier;
 
-use super::stage::Ctx;
+use super::context::Ctx;
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -19,8 +19,8 @@ const UPLOADS: usize = 110;
 const OBJECT_BYTES: u64 = 3 * CHUNK_BYTES as u64 + 7;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let stage = ctx.stage(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
-    let url = stage.url("a0")?;
+    let cluster = ctx.start_cluster(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
+    let url = cluster.url("a0")?;
     let content = |number: usize| Content {
         seed: u32::try_from(number).unwrap_or_default(),
         size: OBJECT_BYTES,
@@ -37,12 +37,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
             }
         });
         let request = ctx.http.request(Method::POST, &format!("{url}/api/v1/content"));
-        let answer = request.body(Body::wrap_stream(pieces)).send().await?;
-        answer.error_for_status().context("an upload was refused").map(drop)
+        let response = request.body(Body::wrap_stream(pieces)).send().await?;
+        response.error_for_status().context("an upload was refused").map(drop)
     };
     try_join_all((0..UPLOADS).map(upload)).await.context("concurrent uploads")?;
     let after = content(UPLOADS);
-    let stored = ctx.http.upload(&url, after).await.context("an upload after them")?;
+    let stored =
+        ctx.http.upload(&url, after).await.context("an upload after the concurrent ones")?;
     ctx.http.check(&url, &stored.cid, after).await?;
     Ok(())
 }

@@ -14,31 +14,32 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Child;
 use tokio::sync::watch;
 
-use super::client::{Ended, end, shoal, start};
+use super::client::{CommandOutput, end, shoal, start};
+use super::context::{Ctx, TestCluster};
 use super::scale::scaled;
-use super::stage::{Ctx, Stage};
 use super::vectors::write;
 use crate::content::Content;
 use crate::harness::{UpOptions, tokens};
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
-    round_trip(&mut stage).await.context("round trip")?;
-    resume(ctx, &stage).await.context("resumed upload")?;
-    failed_writes(ctx, &stage).await.context("failed writes")
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    round_trip(&mut cluster).await.context("round trip")?;
+    resume(ctx, &cluster).await.context("resumed upload")?;
+    failed_writes(ctx, &cluster).await.context("failed writes")
 }
 
 /// Runs a command against all peers and returns its JSON output.
-async fn json(stage: &Stage, line: &str) -> anyhow::Result<Value> {
-    let urls = stage.urls();
+async fn json(cluster: &TestCluster, line: &str) -> anyhow::Result<Value> {
+    let urls = cluster.urls();
     let urls: Vec<_> = urls.iter().map(String::as_str).collect();
     let arguments: Vec<_> = line.split(' ').chain(["--json"]).collect();
-    let ended = shoal(&stage.files()?, &urls, &arguments).await?;
+    let ended = shoal(&cluster.files()?, &urls, &arguments).await?;
     Ok(serde_json::from_str(&ended.expect(0).context(line.to_owned())?.out)?)
 }
 
-async fn round_trip(stage: &mut Stage) -> anyhow::Result<()> {
-    let files = stage.files()?;
+async fn round_trip(cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let files = cluster.files()?;
     let long = "n".repeat(255);
     let odd = [".hidden/x", "a b/c%2F?#+&", "ünï/日本", "line\nbreak", "back\\slash", "-rf", &long];
     let plain = (0..scaled(120, 5000)).map(|i| format!("d{}/f{i}", i % 7));
@@ -52,39 +53,39 @@ async fn round_trip(stage: &mut Stage) -> anyhow::Result<()> {
     }
     symlink(".", files.join("tree/loop"))?;
     symlink("nothing", files.join("tree/dangling"))?;
-    json(stage, "upload tree/-rf --to backup/tree-sibling").await?;
+    json(cluster, "upload tree/-rf --to backup/tree-sibling").await?;
 
     let (up, down) = ("sync tree shoal://backup/tree --delete", "sync shoal://backup/tree out");
     for (line, after) in [(up, 1 << 20), (down, 4 << 10)] {
         let line =
-            format!("{line} --endpoint {} --endpoint {}", stage.url("a1")?, stage.url("a2")?);
-        let proxy = Proxy::bind(stage).await?;
-        proxy.run(&files, &line, after, |_| stage.net().kill("a0")).await?.0.expect(0)?;
-        stage.net().restart("a0").await?;
+            format!("{line} --endpoint {} --endpoint {}", cluster.url("a1")?, cluster.url("a2")?);
+        let proxy = Proxy::bind(cluster).await?;
+        proxy.run(&files, &line, after, |_| cluster.net().kill("a0")).await?.0.expect(0)?;
+        cluster.net().restart("a0").await?;
     }
-    json(stage, "cp -r backup/tree backup/copy").await?;
-    json(stage, "mv -r backup/copy backup/moved").await?;
-    json(stage, "download -r backup/moved").await?;
+    json(cluster, "cp -r backup/tree backup/copy").await?;
+    json(cluster, "mv -r backup/copy backup/moved").await?;
+    json(cluster, "download -r backup/moved").await?;
     for (name, content) in &tree {
         for top in ["out", "moved"] {
             let restored = fs::read(files.join(top).join(name))?;
             ensure!(restored == content.slice(0, content.size), "{top}/{name} differs");
         }
     }
-    let before = json(stage, "ls -r backup").await?;
+    let before = json(cluster, "ls -r backup").await?;
     let objects = before["objects"].as_array().map(Vec::len);
     ensure!(objects == Some(2 * tree.len() + 1), "{objects:?} objects are stored");
     for line in [up, down] {
-        let summary = json(stage, line).await?;
+        let summary = json(cluster, line).await?;
         ensure!(summary["transferred"] == 0 && summary["unchanged"] == tree.len(), "{summary}");
     }
-    ensure!(json(stage, "ls -r backup").await? == before, "the second sync created versions");
+    ensure!(json(cluster, "ls -r backup").await? == before, "the second sync created versions");
 
     // New content with the same size and mtime is found, and the object keeps its labels.
-    json(stage, "upload tree/d0/f0 --to backup/tree/d0/f0 --tag a=1 --public").await?;
+    json(cluster, "upload tree/d0/f0 --to backup/tree/d0/f0 --tag a=1 --public").await?;
     overwrite(&files.join("tree/d0/f0"), 0)?;
-    ensure!(json(stage, up).await?["transferred"] == 1, "the edit was not uploaded");
-    let object = json(stage, "stat backup/tree/d0/f0").await?;
+    ensure!(json(cluster, up).await?["transferred"] == 1, "the edit was not uploaded");
+    let object = json(cluster, "stat backup/tree/d0/f0").await?;
     ensure!(object["tags"]["a"] == "1" && object["public"] == true, "labels were lost: {object}");
     Ok(())
 }
@@ -97,13 +98,13 @@ fn overwrite(path: &Path, offset: u64) -> anyhow::Result<()> {
     Ok(file.set_modified(modified)?)
 }
 
-async fn resume(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
-    let (files, size) = (stage.files()?, scaled(128 << 20, 1 << 30));
+async fn resume(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
+    let (files, size) = (cluster.files()?, scaled(128 << 20, 1 << 30));
     fs::create_dir(files.join("large"))?;
     let (path, content) = (files.join("large/disk"), Content { seed: 7777, size });
     write(&path, content)?;
     overwrite(&path, size / 2)?;
-    let proxy = Proxy::bind(stage).await?;
+    let proxy = Proxy::bind(cluster).await?;
     let line = "sync large shoal://backup/large";
     let (killed, _) =
         proxy.run(&files, line, size / 10 * 8, |child| Ok(child.start_kill()?)).await?;
@@ -112,17 +113,17 @@ async fn resume(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     write(&path, content)?;
     let line = "upload large/disk --to backup/large/disk";
     let (resumed, sent) = proxy.run(&files, line, 0, |_| Ok(())).await?;
-    ctx.http.check(&stage.url("a1")?, resumed.expect(0)?.cid()?, content).await?;
+    ctx.http.check(&cluster.url("a1")?, resumed.expect(0)?.cid()?, content).await?;
     ctx.note(format!("the resumed upload sent {sent} of {size} bytes"));
     ensure!(sent <= size / 10 * 3, "the resumed upload sent {sent} of {size} bytes");
     Ok(())
 }
 
-async fn failed_writes(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
-    let files = stage.files()?;
-    json(stage, "upload tree/-rf --to backup/good").await?;
-    let before = json(stage, "versions backup/good").await?;
-    let proxy = Proxy::bind(stage).await?;
+async fn failed_writes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
+    let files = cluster.files()?;
+    json(cluster, "upload tree/-rf --to backup/good").await?;
+    let before = json(cluster, "versions backup/good").await?;
+    let proxy = Proxy::bind(cluster).await?;
     for line in [
         "upload large/disk --to backup/good",
         "upload large/disk --to backup/good --replicas 3",
@@ -134,14 +135,14 @@ async fn failed_writes(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
         let (ended, _) = proxy.run(&files, line, 1 << 20, rewrite).await?;
         ended.expect(4).context(line)?.expect_one_line(&["changed while it was read"])?;
     }
-    let url = format!("{}/api/v1/objects/backup/good", stage.url("a0")?);
+    let url = format!("{}/api/v1/objects/backup/good", cluster.url("a0")?);
     for (method, url) in [(Method::PATCH, format!("{url}?append")), (Method::PUT, url)] {
         let of_hello = "sha-256=:LPJNul+wow4m6DsqxbninhsWHlwfp0JecwQzYpOLmCQ=:";
         let request = ctx.http.request(method, &url).header("content-digest", of_hello);
         let status = request.body("jello").send().await?.status();
         ensure!(status == 400, "a wrong digest got {status}");
     }
-    ensure!(json(stage, "versions backup/good").await? == before, "the object changed");
+    ensure!(json(cluster, "versions backup/good").await? == before, "the object changed");
     Ok(())
 }
 
@@ -152,8 +153,8 @@ struct Proxy {
 }
 
 impl Proxy {
-    async fn bind(stage: &Stage) -> anyhow::Result<Self> {
-        Ok(Self { listener: TcpListener::bind("127.0.0.1:0").await?, peer_url: stage.url("a0")? })
+    async fn bind(cluster: &TestCluster) -> anyhow::Result<Self> {
+        Ok(Self { listener: TcpListener::bind("127.0.0.1:0").await?, peer_url: cluster.url("a0")? })
     }
 
     /// Runs a command through the proxy and calls `fault` once it has sent `after` bytes.
@@ -164,7 +165,7 @@ impl Proxy {
         line: &str,
         after: u64,
         fault: impl FnOnce(&mut Child) -> anyhow::Result<()>,
-    ) -> anyhow::Result<(Ended, u64)> {
+    ) -> anyhow::Result<(CommandOutput, u64)> {
         let url = format!("http://{}", self.listener.local_addr()?);
         let token = tokens::of(&self.peer_url).context("no token")?;
         let mut arguments: Vec<_> = line.split(' ').collect();

@@ -8,12 +8,12 @@ use protocol::{Cid, Codec};
 use reqwest::Method;
 use serde::Deserialize;
 
-use super::ask::ask;
 use super::client::shoal;
-use super::heal::HEAL_PATIENCE;
+use super::context::{Ctx, TestCluster};
+use super::heal::REPAIR_TIMEOUT;
+use super::outcome::call;
 use super::segments::{Damage, records};
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, until};
+use super::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -32,8 +32,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 type Stored = (String, Content);
 
 async fn lost_peers(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions { replicas: 2, ..UpOptions::default() }).await?;
-    let (url, other, folder) = (stage.url("a0")?, stage.url("a1")?, stage.files()?);
+    let mut cluster = ctx.start_cluster(&UpOptions { replicas: 2, ..UpOptions::default() }).await?;
+    let (url, other, folder) = (cluster.url("a0")?, cluster.url("a1")?, cluster.files()?);
     let mut stored = Vec::new();
     for number in 0..EACH_KIND {
         let [old, new, pin] = [0, 1, 2].map(|kind| Content { seed: 3 * number + kind, size: 500 });
@@ -42,12 +42,12 @@ async fn lost_peers(ctx: &Ctx) -> anyhow::Result<()> {
         stored.push((format!("content/{}", ctx.http.upload(&url, pin).await?.cid), pin));
     }
     wait_for_health(ctx, &url, |status| status.health.voters_online == 5).await?;
-    until(HEAL_PATIENCE, async || all_replicated(&stage, &url).await).await?;
+    until(REPAIR_TIMEOUT, async || all_replicated(&cluster, &url).await).await?;
 
-    stage.net().kill_all(&["a3", "a4"])?;
+    cluster.net().kill_all(&["a3", "a4"])?;
     wait_for_health(ctx, &url, |status| status.health.quorum && status.health.peers_online == 3)
         .await?;
-    let problems = fsck(&stage, &url, 6).await?;
+    let problems = fsck(&cluster, &url, 6).await?;
     let unavailable = paths(&problems, FsckState::Unavailable);
     ensure!(
         !paths(&problems, FsckState::UnderReplicated).is_empty(),
@@ -58,26 +58,26 @@ async fn lost_peers(ctx: &Ctx) -> anyhow::Result<()> {
     wait_for_health(ctx, &url, |status| status.health.lost_objects == 0).await?;
 
     for name in ["a3", "a4"] {
-        until(PATIENCE, async || {
+        until(TIMEOUT, async || {
             shoal(&folder, &[&url], &["cluster", "remove", name]).await?.expect(0).map(drop)
         })
         .await?;
     }
-    let problems = fsck(&stage, &url, 7).await?;
+    let problems = fsck(&cluster, &url, 7).await?;
     let lost = paths(&problems, FsckState::Lost);
     ensure!(lost == unavailable, "lost: {lost:?}, but unavailable before: {unavailable:?}");
     let is_lost = |problem: &&FsckProblem| problem.state == FsckState::Lost;
     let kinds = problems.iter().filter(is_lost).map(|one| (one.pinned_by.is_some(), one.current));
     ensure!(kinds.collect::<BTreeSet<_>>().len() == 3, "a kind is missing from {lost:?}");
-    expect_loss_reported(ctx, &stage, &other).await?;
+    expect_loss_reported(ctx, &cluster, &other).await?;
 
     for (path, content) in &stored {
         if lost.contains(path) {
             expect_error(ctx, &other, path, None, "corrupt").await?;
             let by_cid = format!("blocks/{}", Cid::of(Codec::Raw, &content.slice(0, content.size)));
-            expect_error(ctx, &stage.url("a2")?, &by_cid, None, "corrupt").await?;
+            expect_error(ctx, &cluster.url("a2")?, &by_cid, None, "corrupt").await?;
         } else {
-            let read = ask(ctx.http.request(Method::GET, &format!("{other}/api/v1/{path}"))).await;
+            let read = call(ctx.http.request(Method::GET, &format!("{other}/api/v1/{path}"))).await;
             ensure!(read.done()?.body == content.slice(0, content.size), "{path} has wrong bytes");
         }
     }
@@ -88,77 +88,77 @@ async fn lost_peers(ctx: &Ctx) -> anyhow::Result<()> {
         if number % 2 == 0 {
             ctx.http.upload(&url, *content).await?;
         } else {
-            ask(ctx.http.request(Method::DELETE, &format!("{url}/api/v1/{path}"))).await.done()?;
+            call(ctx.http.request(Method::DELETE, &format!("{url}/api/v1/{path}"))).await.done()?;
         }
     }
     wait_for_health(ctx, &other, |status| status.health.lost_objects == 0).await?;
-    until(HEAL_PATIENCE, async || all_replicated(&stage, &url).await).await?;
+    until(REPAIR_TIMEOUT, async || all_replicated(&cluster, &url).await).await?;
     ctx.note(format!("{} of {} versions and pins were lost", lost.len(), stored.len()));
     Ok(())
 }
 
 async fn lost_leaf(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
-    let (url, folder) = (stage.url("a0")?, stage.files()?);
+    let mut cluster = ctx.start_cluster(&options).await?;
+    let (url, folder) = (cluster.url("a0")?, cluster.files()?);
     let [read, scrubbed] = [1, 2].map(|seed| Content { seed, size: 4 * MIB });
     let (path, _) = put(ctx, &url, "box/read", read).await?;
     put(ctx, &url, "box/scrubbed", scrubbed).await?;
-    let corrupt_third_leaf = |stage: &Stage, content: Content| {
+    let corrupt_third_leaf = |cluster: &TestCluster, content: Content| {
         let leaf = Cid::of(Codec::Raw, &content.slice(2 * MIB, 3 * MIB));
-        let record = records(&stage.node("a0")?.data_dir)?.remove(&leaf);
+        let record = records(&cluster.node("a0")?.data_dir)?.remove(&leaf);
         record.context("the leaf is in no segment")?.damage(Damage::Flip, 1)
     };
 
-    corrupt_third_leaf(&stage, read)?;
+    corrupt_third_leaf(&cluster, read)?;
     expect_error(ctx, &url, &path, Some("bytes=2097152-2097160"), "corrupt").await?;
-    expect_loss_reported(ctx, &stage, &url).await?;
+    expect_loss_reported(ctx, &cluster, &url).await?;
     expect_error(ctx, &url, &path, None, "corrupt").await?;
     let object = format!("{url}/api/v1/{path}");
     let head = ctx.http.request(Method::HEAD, &object).send().await?.status();
     ensure!(head == 502, "HEAD returned {head}");
-    let intact = ask(ctx.http.request(Method::GET, &object).header("range", "bytes=0-99")).await;
+    let intact = call(ctx.http.request(Method::GET, &object).header("range", "bytes=0-99")).await;
     ensure!(intact.done()?.body == read.slice(0, 100), "an intact range has wrong bytes");
     let download = shoal(&folder, &[&url], &["download", "box/read", "-o", "copy"]).await?;
     download.expect(7)?.expect_one_line(&["data loss"])?;
-    stage.net().restart("a0").await?;
-    expect_loss_reported(ctx, &stage, &url).await.context("after a restart")?;
+    cluster.net().restart("a0").await?;
+    expect_loss_reported(ctx, &cluster, &url).await.context("after a restart")?;
 
     std::fs::write(folder.join("original"), read.slice(0, read.size))?;
     shoal(&folder, &[&url], &["upload", "original", "--to", "box/read"]).await?.expect(0)?;
-    ask(ctx.http.request(Method::GET, &object)).await.done()?;
+    call(ctx.http.request(Method::GET, &object)).await.done()?;
     wait_for_health(ctx, &url, |status| status.health.lost_objects == 0).await?;
 
-    corrupt_third_leaf(&stage, scrubbed)?;
+    corrupt_third_leaf(&cluster, scrubbed)?;
     shoal(&folder, &[&url], &["scrub", "start"]).await?.expect(0)?;
-    expect_loss_reported(ctx, &stage, &url).await.context("after a scrub")?;
+    expect_loss_reported(ctx, &cluster, &url).await.context("after a scrub")?;
     let listed = shoal(&folder, &[&url], &["fsck", "box"]).await?.expect(7)?.out;
     ensure!(listed.contains("box/scrubbed") && !listed.contains("box/read"), "{listed}");
     shoal(&folder, &[&url], &["rm", "box/scrubbed"]).await?.expect(0)?;
     wait_for_health(ctx, &url, |status| status.health.lost_objects == 0).await?;
-    all_replicated(&stage, &url).await
+    all_replicated(&cluster, &url).await
 }
 
 async fn put(ctx: &Ctx, url: &str, name: &str, content: Content) -> anyhow::Result<Stored> {
     let request = ctx.http.request(Method::PUT, &format!("{url}/api/v1/objects/{name}"));
     let object: Object =
-        ask(request.body(content.slice(0, content.size))).await.done()?.document()?;
+        call(request.body(content.slice(0, content.size))).await.done()?.document()?;
     Ok((format!("objects/{name}?version={}", object.version.context("no version")?), content))
 }
 
 /// Runs `shoal fsck --json`, checks its exit status and returns the problems.
-async fn fsck(stage: &Stage, url: &str, status: i32) -> anyhow::Result<Vec<FsckProblem>> {
+async fn fsck(cluster: &TestCluster, url: &str, status: i32) -> anyhow::Result<Vec<FsckProblem>> {
     #[derive(Deserialize)]
     struct Report {
         problems: Vec<FsckProblem>,
     }
-    let ended = shoal(&stage.files()?, &[url], &["fsck", "--json"]).await?.expect(status)?;
+    let ended = shoal(&cluster.files()?, &[url], &["fsck", "--json"]).await?.expect(status)?;
     Ok(serde_json::from_str::<Report>(&ended.out)?.problems)
 }
 
 /// Fails unless `shoal fsck` finds no problem.
-pub(super) async fn all_replicated(stage: &Stage, url: &str) -> anyhow::Result<()> {
-    let problems = fsck(stage, url, 0).await?;
+pub(super) async fn all_replicated(cluster: &TestCluster, url: &str) -> anyhow::Result<()> {
+    let problems = fsck(cluster, url, 0).await?;
     ensure!(problems.is_empty(), "{} problems, such as {:?}", problems.len(), problems.first());
     Ok(())
 }
@@ -193,7 +193,7 @@ async fn expect_error(
 }
 
 async fn wait_for_health(ctx: &Ctx, url: &str, holds: fn(&Status) -> bool) -> anyhow::Result<()> {
-    until(HEAL_PATIENCE, async || {
+    until(REPAIR_TIMEOUT, async || {
         let status: Status =
             serde_json::from_str(&ctx.http.get(&format!("{url}/api/v1/status")).await?)?;
         ensure!(holds(&status), "{:?}", status.health);
@@ -203,15 +203,18 @@ async fn wait_for_health(ctx: &Ctx, url: &str, holds: fn(&Status) -> bool) -> an
     .map(drop)
 }
 
-async fn expect_loss_reported(ctx: &Ctx, stage: &Stage, url: &str) -> anyhow::Result<()> {
+async fn expect_loss_reported(ctx: &Ctx, cluster: &TestCluster, url: &str) -> anyhow::Result<()> {
     let has_loss = |status: &Status| {
         status.health.lost_objects > 0 && status.health.state == HealthState::Degraded
     };
     wait_for_health(ctx, url, has_loss).await?;
     for (command, status) in [(&["repair", "status"][..], 0), (&["doctor"], 8)] {
-        let out = shoal(&stage.files()?, &[url], command).await?.expect(status)?.out;
+        let out = shoal(&cluster.files()?, &[url], command).await?.expect(status)?.out;
         ensure!(out.contains("objects with lost blocks"), "{command:?} printed {out}");
     }
-    ensure!(ctx.http.metric(&stage.url("a0")?, "shoal_lost_objects").await? > 0, "the metric is 0");
+    ensure!(
+        ctx.http.metric(&cluster.url("a0")?, "shoal_lost_objects").await? > 0,
+        "the metric is 0"
+    );
     Ok(())
 }

@@ -3,10 +3,10 @@
 use anyhow::{Context, bail, ensure};
 
 use super::client::shoal;
-use super::stage::{Ctx, Stage};
+use super::context::{Ctx, TestCluster};
 use super::tmpfs::Tmpfs;
 use super::vectors::write;
-use super::wait::{PATIENCE, until};
+use super::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::{Http, HttpError};
@@ -22,9 +22,9 @@ const ROUNDS: u32 = 6;
 const DEVICE_BYTES: u64 = 320 << 20;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    by_capacity(ctx).await.context("by its capacity")?;
+    by_capacity(ctx).await.context("at the capacity limit")?;
     match Tmpfs::mount(ctx.folder()?, DEVICE_BYTES) {
-        Some(device) => by_device(ctx, &device).await.context("by its device"),
+        Some(device) => by_device(ctx, &device).await.context("on a full file system"),
         None => {
             ctx.skip("the full-device case must mount a small file system, which requires root");
             Ok(())
@@ -53,8 +53,12 @@ async fn must_be_refused(http: &Http, url: &str, content: Content) -> anyhow::Re
 }
 
 /// Checks that the CLI reports the same error for a file upload.
-async fn client_must_be_told(stage: &Stage, url: &str, content: Content) -> anyhow::Result<()> {
-    let folder = stage.files()?;
+async fn cli_must_be_refused(
+    cluster: &TestCluster,
+    url: &str,
+    content: Content,
+) -> anyhow::Result<()> {
+    let folder = cluster.files()?;
     write(&folder.join("large"), content)?;
     let ended = shoal(&folder, &[url], &["upload", "large"]).await?;
     ended.expect(5)?.expect_one_line(&["large", "full"])?;
@@ -63,7 +67,7 @@ async fn client_must_be_told(stage: &Stage, url: &str, content: Content) -> anyh
 
 /// Waits until the peer holds exactly `blocks` blocks.
 async fn holds(http: &Http, url: &str, blocks: u64) -> anyhow::Result<()> {
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let found = http.metric(url, "shoal_store_blocks").await?;
         ensure!(found == blocks, "{found} blocks are held instead of {blocks}");
         Ok(())
@@ -73,8 +77,8 @@ async fn holds(http: &Http, url: &str, blocks: u64) -> anyhow::Result<()> {
 }
 
 async fn by_capacity(ctx: &Ctx) -> anyhow::Result<()> {
-    let stage = ctx.stage(&options(&["--capacity", &CAPACITY_BYTES.to_string()])).await?;
-    let (http, url) = (&ctx.http, stage.url("a0")?);
+    let cluster = ctx.start_cluster(&options(&["--capacity", &CAPACITY_BYTES.to_string()])).await?;
+    let (http, url) = (&ctx.http, cluster.url("a0")?);
     let first = Content { seed: 1, size: HALF_BYTES };
     let mut kept = (http.upload(&url, first).await?.cid, first);
     let blocks = http.metric(&url, "shoal_store_blocks").await?;
@@ -94,7 +98,7 @@ async fn by_capacity(ctx: &Ctx) -> anyhow::Result<()> {
         turn.await.with_context(|| format!("round {round}"))?;
     }
     // Far more than the peer reads before it responds.
-    client_must_be_told(&stage, &url, Content { seed: 2, size: 5 * CAPACITY_BYTES }).await?;
+    cli_must_be_refused(&cluster, &url, Content { seed: 2, size: 5 * CAPACITY_BYTES }).await?;
     holds(http, &url, blocks).await?;
     let used = http.metric(&url, "shoal_store_used_bytes").await?;
     ensure!(used <= CAPACITY_BYTES, "{used} bytes are used of {CAPACITY_BYTES}");
@@ -102,8 +106,8 @@ async fn by_capacity(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 async fn by_device(ctx: &Ctx, device: &Tmpfs) -> anyhow::Result<()> {
-    let stage = ctx.stage_in(device.path(), &options(&[])).await?;
-    let (http, url) = (&ctx.http, stage.url("a0")?);
+    let cluster = ctx.start_cluster_in(device.path(), &options(&[])).await?;
+    let (http, url) = (&ctx.http, cluster.url("a0")?);
     let before = Content { seed: 1, size: HALF_BYTES };
     let kept = http.upload(&url, before).await?.cid;
     for (turn, bytes_left) in (0..).zip([20 << 20, 1 << 20, 0]) {
@@ -111,11 +115,11 @@ async fn by_device(ctx: &Ctx, device: &Tmpfs) -> anyhow::Result<()> {
             device.fill(bytes_left)?;
             let next = Content { seed: 20 + turn, size: HALF_BYTES };
             must_be_refused(http, &url, next).await?;
-            client_must_be_told(&stage, &url, next).await?;
+            cli_must_be_refused(&cluster, &url, next).await?;
             http.check(&url, &kept, before).await.context("a read from the full device")?;
-            stage.ensure_running("a0")?;
-            device.relieve()?;
-            let stored = until_taken(http, &url, next).await.context("into freed space")?;
+            cluster.ensure_running("a0")?;
+            device.free()?;
+            let stored = upload_with_retry(http, &url, next).await.context("into freed space")?;
             http.check(&url, &stored, next).await?;
             http.delete(&url, &stored).await?;
             anyhow::Ok(())
@@ -126,9 +130,9 @@ async fn by_device(ctx: &Ctx, device: &Tmpfs) -> anyhow::Result<()> {
 }
 
 /// Retries an upload until it succeeds, because a peer checks free disk space only periodically.
-async fn until_taken(http: &Http, url: &str, content: Content) -> anyhow::Result<String> {
+async fn upload_with_retry(http: &Http, url: &str, content: Content) -> anyhow::Result<String> {
     let mut taken = None;
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         taken = Some(http.upload(url, content).await?.cid);
         Ok(())
     })

@@ -5,15 +5,16 @@ use std::fs;
 use anyhow::{Context, ensure};
 
 use super::client::shoal;
-use super::stage::Ctx;
+use super::context::Ctx;
 use crate::content::Content;
 use crate::harness::{UpOptions, tokens};
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.tls_stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
-    let (files, a0, a1) = (stage.files()?, stage.url("a0")?, stage.url("a1")?);
+    let mut cluster =
+        ctx.start_tls_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let (files, a0, a1) = (cluster.files()?, cluster.url("a0")?, cluster.url("a1")?);
     ensure!(a0.starts_with("https://"), "{a0} is not an HTTPS URL");
-    let log = stage.node("a0")?.log.clone();
+    let log = cluster.node("a0")?.log.clone();
     let state: serde_json::Value =
         serde_json::from_slice(&fs::read(log.with_file_name("testnet.json"))?)?;
     let ca = state["ca_cert"].as_str().context("testnet.json has no ca_cert")?;
@@ -23,7 +24,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     shoal(&files, &[&a0], &["--ca-cert", ca, "upload", "sent", "--to", "box/file"])
         .await?
         .expect(0)?;
-    stage.net().restart("a1").await?;
+    cluster.net().restart("a1").await?;
     shoal(&files, &[&a1], &["--ca-cert", ca, "download", "box/file", "-o", "received"])
         .await?
         .expect(0)?;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use reqwest::Method;
 
-use super::ask::ask;
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, pause, until};
+use super::context::{Ctx, TestCluster};
+use super::outcome::call;
+use super::wait::{TIMEOUT, pause, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -28,36 +28,37 @@ const PAUSE: Duration = Duration::from_millis(10);
 const REPLICAS: u64 = 3;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
-    let before = blocks(ctx, &stage).await?;
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let before = blocks(ctx, &cluster).await?;
     let mut stored: Vec<(String, Content)> = Vec::new();
     let mut refused = 0;
     for _ in 0..JOINS {
-        let name = stage.net().begin_add(None, &[]).await?;
-        let url = stage.url(&name)?;
+        let name = cluster.net().begin_add(None, &[]).await?;
+        let url = cluster.url(&name)?;
         for _ in 0..UPLOADS {
             let seed = u32::try_from(stored.len())?;
             let content = Content { seed, size: OBJECT_BYTES };
             let mut tries = 0;
-            let answer = loop {
+            let response = loop {
                 match ctx.http.upload(&url, content).await {
-                    Ok(answer) => break answer,
-                    Err(fault) if tries == TRIES_MAX => {
-                        return Err(fault).context(format!("through {name}"));
+                    Ok(response) => break response,
+                    Err(error) if tries == TRIES_MAX => {
+                        return Err(error).context(format!("through {name}"));
                     }
                     Err(_) => refused += 1,
                 }
                 tries += 1;
                 pause(PAUSE).await;
             };
-            stored.push((answer.cid, content));
+            stored.push((response.cid, content));
         }
-        stage.net().finish_add(&name).await?;
+        cluster.net().finish_add(&name).await?;
     }
     let wanted = before + REPLICAS * stored.len() as u64;
     // Some replicas finish after the acknowledgement.
-    until(PATIENCE, async || {
-        let held = blocks(ctx, &stage).await?;
+    until(TIMEOUT, async || {
+        let held = blocks(ctx, &cluster).await?;
         // There are more if early blocks were also copied to peers that joined later.
         ensure!(held >= wanted, "{held} copies instead of {wanted}");
         Ok(())
@@ -68,34 +69,37 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         "{} uploads through {JOINS} peers while they joined: {REPLICAS} replicas each ({refused} attempts refused)",
         stored.len()
     ));
-    came_back_empty(ctx, &mut stage, &stored).await.context("a peer with an empty disk")
+    rejoin_after_wipe(ctx, &mut cluster, &stored).await.context("a peer with an empty disk")
 }
 
 /// A wiped peer rejoins with a new ID and can read everything. Its old member can be removed.
-async fn came_back_empty(
+async fn rejoin_after_wipe(
     ctx: &Ctx,
-    stage: &mut Stage,
+    cluster: &mut TestCluster,
     stored: &[(String, Content)],
 ) -> anyhow::Result<()> {
-    let (name, other) = ("a1", stage.url("a0")?);
-    let former = stage.node(name)?.peer_id.clone();
-    stage.net().wipe(name)?;
-    stage.net().restart(name).await?;
-    ensure!(stage.node(name)?.peer_id != former, "the wiped peer kept its ID");
-    let url = stage.url(name)?;
+    let (name, other) = ("a1", cluster.url("a0")?);
+    let former = cluster.node(name)?.peer_id.clone();
+    cluster.net().wipe(name)?;
+    cluster.net().restart(name).await?;
+    ensure!(cluster.node(name)?.peer_id != former, "the wiped peer kept its ID");
+    let url = cluster.url(name)?;
     for (cid, content) in stored {
         ctx.http.check(&url, cid, *content).await.context("through the wiped peer")?;
     }
     let path = format!("{other}/api/v1/cluster/peers/{former}");
-    ask(ctx.http.request(Method::DELETE, &path)).await.done().context("removing the old member")?;
+    call(ctx.http.request(Method::DELETE, &path))
+        .await
+        .done()
+        .context("removing the old member")?;
     ctx.note("a wiped peer rejoined with a new ID, and its old member was removed");
     Ok(())
 }
 
 /// Returns the total block count of all peers.
-async fn blocks(ctx: &Ctx, stage: &Stage) -> anyhow::Result<u64> {
+async fn blocks(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<u64> {
     let mut held = 0;
-    for url in stage.urls() {
+    for url in cluster.urls() {
         held += ctx.http.metric(&url, "shoal_store_blocks").await?;
     }
     Ok(held)

@@ -8,12 +8,12 @@ use anyhow::{Context, ensure};
 use futures::future::try_join_all;
 use reqwest::Method;
 
-use super::ask::{Answer, send};
+use super::context::{Ctx, TestCluster};
+use super::outcome::{Response, send};
 use super::scale::scaled;
-use super::stage::{Ctx, Stage};
-use super::steady::Clients;
 use super::views::leader;
-use super::wait::{PATIENCE, Watch, until};
+use super::wait::{Stopwatch, TIMEOUT, until};
+use super::workload::Clients;
 use crate::harness::UpOptions;
 
 /// Leader kills in a quick run and in a full run.
@@ -22,72 +22,72 @@ const KILLS: (usize, usize) = (6, 20);
 const CLIENTS: u64 = 4;
 
 /// The documented p99 target for writes to resume after the leader is killed.
-const BOUND: Duration = Duration::from_secs(3);
+const FAILOVER_TARGET: Duration = Duration::from_secs(3);
 
 /// Time limit for a readiness check on a busy machine.
-const AT_ONCE: Duration = Duration::from_secs(10);
+const READY_TIME_MAX: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions::default()).await?;
-    let names = stage.names();
-    let urls: Vec<String> = names.iter().map(|name| stage.url(name)).collect::<Result<_, _>>()?;
+    let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    let names = cluster.names();
+    let urls: Vec<String> = names.iter().map(|name| cluster.url(name)).collect::<Result<_, _>>()?;
     let clients = Clients::start(&ctx.http, urls.clone(), CLIENTS);
 
     let (mut soonest, mut all_times) = (Vec::new(), Vec::new());
     let kills = scaled(KILLS.0, KILLS.1);
     for kill in 0..kills {
-        let killed = leader(stage.net()).await?;
-        let watch = Watch::start();
-        stage.net().kill(&killed)?;
+        let killed = leader(cluster.net()).await?;
+        let watch = Stopwatch::start();
+        cluster.net().kill(&killed)?;
         let survivors = names.iter().filter(|name| **name != killed);
         let acknowledged = survivors.map(async |name| {
-            let url = stage.url(name)?;
-            until(PATIENCE, async || clients.steady.write(&url).await).await?;
+            let url = cluster.url(name)?;
+            until(TIMEOUT, async || clients.workload.write(&url).await).await?;
             anyhow::Ok(watch.elapsed())
         });
         let times = try_join_all(acknowledged).await.with_context(|| format!("kill {kill}"))?;
         // Use the fastest survivor, because a client fails over when a peer is slow.
         soonest.extend(times.iter().min());
         all_times.extend(times);
-        stage.net().restart(&killed).await?;
+        cluster.net().restart(&killed).await?;
     }
     ctx.note(format!("{kills} leaders killed; writes resumed after {}", figures(&mut soonest)));
     ctx.note(format!("through each of the others after {}", figures(&mut all_times)));
-    let steady = clients.end().await?;
-    ctx.note(steady.summary());
-    steady.ensure_none_wrong()?;
-    steady.check_all(&urls).await.context("after the last kill")?;
+    let workload = clients.end().await?;
+    ctx.note(workload.summary());
+    workload.ensure_none_wrong()?;
+    workload.check_all(&urls).await.context("after the last kill")?;
     let high = percentile(&soonest, 99);
     // Report a miss without failing, because the time also depends on machine load.
-    if high > BOUND {
-        ctx.note(format!("this exceeds the target of {} s", BOUND.as_secs()));
+    if high > FAILOVER_TARGET {
+        ctx.note(format!("this exceeds the target of {} s", FAILOVER_TARGET.as_secs()));
     }
 
     let all: Vec<&str> = names.iter().map(String::as_str).collect();
-    stage.net().kill_all(&all)?;
-    stage.net().restart_all(&all).await?;
-    steady.check_all(&urls).await.context("after all were killed at once")?;
-    without_a_majority(ctx, &mut stage).await.context("peers without a majority")
+    cluster.net().kill_all(&all)?;
+    cluster.net().restart_all(&all).await?;
+    workload.check_all(&urls).await.context("after all were killed at once")?;
+    without_a_majority(ctx, &mut cluster).await.context("peers without a majority")
 }
 
 /// Peers promptly report that they are not ready without a quorum, whether or not the leader
 /// survived. They become ready again when the quorum returns.
-async fn without_a_majority(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
-    let leads = leader(stage.net()).await?;
-    let names = stage.names();
+async fn without_a_majority(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let leads = leader(cluster.net()).await?;
+    let names = cluster.names();
     let others: Vec<&str> =
         names.iter().map(String::as_str).filter(|name| **name != leads).collect();
     for gone in [&others[..3], &[leads.as_str(), others[0], others[1]]] {
         let left: Vec<String> =
             names.iter().filter(|name| !gone.contains(&name.as_str())).cloned().collect();
         let urls: Vec<String> =
-            left.iter().map(|name| stage.url(name)).collect::<Result<_, _>>()?;
+            left.iter().map(|name| cluster.url(name)).collect::<Result<_, _>>()?;
         for url in &urls {
             ready(ctx, url).await?.expect(200).context("before they are killed")?;
         }
-        stage.net().kill_all(gone)?;
+        cluster.net().kill_all(gone)?;
         for url in &urls {
-            until(PATIENCE, async || ready(ctx, url).await?.expect_problem(503, "unavailable"))
+            until(TIMEOUT, async || ready(ctx, url).await?.expect_problem(503, "unavailable"))
                 .await
                 .with_context(|| format!("without {gone:?}"))?;
             send(ctx.http.request(Method::GET, &format!("{url}/healthz"))).await?.expect(200)?;
@@ -95,16 +95,16 @@ async fn without_a_majority(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
         // A peer that starts without a quorum never hears from a leader. `restart` waits only until
         // it serves HTTP.
         let (first, rest) = gone.split_first().context("no peer was killed")?;
-        stage.net().kill_all(&left.iter().map(String::as_str).collect::<Vec<_>>())?;
-        stage.net().restart(first).await.context("the first peer to restart")?;
-        let url = stage.url(first)?;
+        cluster.net().kill_all(&left.iter().map(String::as_str).collect::<Vec<_>>())?;
+        cluster.net().restart(first).await.context("the first peer to restart")?;
+        let url = cluster.url(first)?;
         ready(ctx, &url).await?.expect_problem(503, "unavailable").context("alone")?;
         for name in left.iter().map(String::as_str).chain(rest.iter().copied()) {
-            stage.net().restart(name).await.with_context(|| format!("{name} is back"))?;
+            cluster.net().restart(name).await.with_context(|| format!("{name} is back"))?;
         }
         for name in &names {
-            let url = stage.url(name)?;
-            until(PATIENCE, async || ready(ctx, &url).await?.expect(200).map(drop))
+            let url = cluster.url(name)?;
+            until(TIMEOUT, async || ready(ctx, &url).await?.expect(200).map(drop))
                 .await
                 .with_context(|| format!("{name} after all are back"))?;
         }
@@ -113,12 +113,12 @@ async fn without_a_majority(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
 }
 
 /// Requests `/readyz`, and fails if the response is slow.
-async fn ready(ctx: &Ctx, url: &str) -> anyhow::Result<Answer> {
-    let watch = Watch::start();
-    let answer = send(ctx.http.request(Method::GET, &format!("{url}/readyz"))).await?;
+async fn ready(ctx: &Ctx, url: &str) -> anyhow::Result<Response> {
+    let watch = Stopwatch::start();
+    let response = send(ctx.http.request(Method::GET, &format!("{url}/readyz"))).await?;
     let elapsed = watch.elapsed();
-    ensure!(elapsed < AT_ONCE, "the readiness check took {} ms", elapsed.as_millis());
-    Ok(answer)
+    ensure!(elapsed < READY_TIME_MAX, "the readiness check took {} ms", elapsed.as_millis());
+    Ok(response)
 }
 
 /// Sorts `times` and formats their percentiles.
@@ -141,7 +141,7 @@ mod tests {
     use core::time::Duration;
 
     #[test]
-    fn a_percentile_is_one_of_the_times() {
+    fn percentiles_use_the_nearest_rank() {
         let times: Vec<Duration> = (1..=80).map(Duration::from_secs).collect();
         assert_eq!(percentile(&times, 50), Duration::from_secs(40));
         assert_eq!(percentile(&times, 99), Duration::from_secs(80));

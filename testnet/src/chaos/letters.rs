@@ -6,11 +6,11 @@ use anyhow::{Context, ensure};
 use protocol::api::DeadLetter;
 use protocol::{Cid, Codec};
 
-use super::ask::queue;
 use super::client::shoal;
+use super::context::{Ctx, TestCluster};
+use super::outcome::queue;
 use super::segments::{Damage, Record, records};
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, until};
+use super::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -20,25 +20,25 @@ const OBJECTS: [Content; 2] =
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let stage = ctx.stage(&options).await?;
-    let (url, folder) = (stage.url("a0")?, stage.files()?);
+    let cluster = ctx.start_cluster(&options).await?;
+    let (url, folder) = (cluster.url("a0")?, cluster.files()?);
     for content in OBJECTS {
         ctx.http.upload(&url, content).await?;
     }
-    damage_all(&stage).await?;
+    damage_all(&cluster).await?;
     shoal(&folder, &[&url], &["scrub", "start"]).await?.expect(0)?;
-    let given_up = letters(ctx, &url, OBJECTS.len()).await?;
-    let told = shoal(&folder, &[&url], &["queue"]).await?.expect(0)?.out;
-    for letter in &given_up {
+    let failed = letters(ctx, &url, OBJECTS.len()).await?;
+    let output = shoal(&folder, &[&url], &["queue"]).await?.expect(0)?.out;
+    for letter in &failed {
         let line = format!("failed: job {}  scrub  {}", letter.number, letter.subject);
         ensure!(
-            told.contains(&line) && told.contains("no replica of block"),
-            "no {line:?} in {told}"
+            output.contains(&line) && output.contains("no replica of block"),
+            "no {line:?} in {output}"
         );
     }
 
-    let told = shoal(&folder, &[&url], &["repair", "status"]).await?.expect(0)?.out;
-    ensure!(told.contains("failed repairs 2"), "the output omits the failed jobs: {told}");
+    let output = shoal(&folder, &[&url], &["repair", "status"]).await?.expect(0)?.out;
+    ensure!(output.contains("failed repairs 2"), "the output omits the failed jobs: {output}");
 
     // Uploading the file again restores its block, so the retried job succeeds.
     let [stored, lost] = OBJECTS.map(|content| cid(content).to_string());
@@ -63,10 +63,10 @@ fn cid(content: Content) -> Cid {
     Cid::of(Codec::Raw, &content.slice(0, content.size))
 }
 
-async fn damage_all(stage: &Stage) -> anyhow::Result<()> {
-    let data_dir = stage.node("a0")?.data_dir.clone();
+async fn damage_all(cluster: &TestCluster) -> anyhow::Result<()> {
+    let data_dir = cluster.node("a0")?.data_dir.clone();
     let mut found: BTreeMap<Cid, Record> = BTreeMap::new();
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         found = records(&data_dir)?;
         found.retain(|held, _| OBJECTS.into_iter().any(|content| cid(content) == *held));
         ensure!(found.len() == OBJECTS.len(), "{} blocks are in segments", found.len());
@@ -79,7 +79,7 @@ async fn damage_all(stage: &Stage) -> anyhow::Result<()> {
 /// Waits until exactly `count` jobs have failed permanently and none is pending, and returns them.
 async fn letters(ctx: &Ctx, url: &str, count: usize) -> anyhow::Result<Vec<DeadLetter>> {
     let mut letters = Vec::new();
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let queue = queue(&ctx.http, url).await?;
         let waiting = queue.ready + queue.pausing + queue.running;
         ensure!(waiting == 0, "{waiting} jobs are pending");

@@ -8,13 +8,13 @@ use protocol::api::Peer;
 use protocol::limits::VOTER_AWAY;
 use reqwest::Method;
 
-use super::ask::{Reply, ask};
+use super::context::{Ctx, TestCluster};
+use super::outcome::{Outcome, call};
 use super::restored;
 use super::scale::scaled;
-use super::stage::{Ctx, Stage};
-use super::steady::Clients;
 use super::views::{ensure_voters, leader, running_names};
-use super::wait::{PATIENCE, until};
+use super::wait::{TIMEOUT, until};
+use super::workload::Clients;
 use crate::harness::UpOptions;
 
 const CLIENTS: u64 = 4;
@@ -24,7 +24,7 @@ const MOST: (usize, usize) = (5, 7);
 const LEFT: usize = 3;
 
 /// How long one drain request blocks.
-const DRAIN_PATIENCE: Duration = Duration::from_secs(20);
+const DRAIN_WAIT: Duration = Duration::from_secs(20);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     lost_voter(ctx).await.context("a permanently lost voter")?;
@@ -36,33 +36,33 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// With two of five voters lost, a live voter can be removed only after the lost ones.
 async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions::default()).await?;
-    until(PATIENCE, async || ensure_voters(stage.net(), 5).await).await?;
-    let names = stage.names();
+    let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    until(TIMEOUT, async || ensure_voters(cluster.net(), 5).await).await?;
+    let names = cluster.names();
     let [asked, wanted, lost @ ..] = names.as_slice() else { bail!("five peers were started") };
     let lost: Vec<&str> = lost.iter().take(2).map(String::as_str).collect();
-    stage.net().kill_all(&lost)?;
-    let (asked, wanted) = (stage.node(asked)?.clone(), stage.node(wanted)?.peer_id.clone());
+    cluster.net().kill_all(&lost)?;
+    let (asked, wanted) = (cluster.node(asked)?.clone(), cluster.node(wanted)?.peer_id.clone());
     let path = |id: &str| format!("{}/api/v1/cluster/peers/{id}?force=true", asked.http);
     // The removal is only known to be unsafe once the lost peers are detected as offline.
-    until(PATIENCE, async || {
-        let seen = stage.net().cluster_at(&asked).await?;
+    until(TIMEOUT, async || {
+        let seen = cluster.net().cluster_at(&asked).await?;
         let alive = seen.peers.iter().filter(|peer| peer.state == "alive").count();
         ensure!(alive == names.len() - lost.len(), "{alive} seem to be alive");
         Ok(())
     })
     .await?;
-    match ask(ctx.http.request(Method::DELETE, &path(&wanted))).await {
-        Reply::Answered(answer) => ensure!(answer.status == 409, "{}", answer.problem()),
-        other @ (Reply::NotSent | Reply::Unknown(_)) => {
+    match call(ctx.http.request(Method::DELETE, &path(&wanted))).await {
+        Outcome::Answered(response) => ensure!(response.status == 409, "{}", response.problem()),
+        other @ (Outcome::NotSent | Outcome::Unknown(_)) => {
             bail!("the unsafe removal: {other:?}")
         }
     }
     for name in lost {
-        let id = stage.node(name)?.peer_id.clone();
-        ask(ctx.http.request(Method::DELETE, &path(&id))).await.done()?;
+        let id = cluster.node(name)?.peer_id.clone();
+        call(ctx.http.request(Method::DELETE, &path(&id))).await.done()?;
     }
-    ask(ctx.http.request(Method::DELETE, &path(&wanted))).await.done()?;
+    call(ctx.http.request(Method::DELETE, &path(&wanted))).await.done()?;
     ctx.note(
         "an unsafe removal was refused, then succeeded once the lost peers were removed".to_owned(),
     );
@@ -72,29 +72,29 @@ async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
 /// Drains a voter just after two of five were lost. It must keep voting until the lost voters are
 /// demoted, and can then be shut down.
 async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions::default()).await?;
-    until(PATIENCE, async || ensure_voters(stage.net(), 5).await).await?;
-    let names = stage.names();
-    let leads = leader(stage.net()).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    until(TIMEOUT, async || ensure_voters(cluster.net(), 5).await).await?;
+    let names = cluster.names();
+    let leads = leader(cluster.net()).await?;
     let mut others = names.iter().filter(|name| **name != leads);
     let drained = others.next().context("fewer than five peers")?.clone();
     let lost: Vec<&str> = others.take(2).map(String::as_str).collect();
-    stage.net().kill_all(&lost)?;
-    let asked = stage.url(&leads)?;
-    let id = stage.node(&drained)?.peer_id.clone();
+    cluster.net().kill_all(&lost)?;
+    let asked = cluster.url(&leads)?;
+    let id = cluster.node(&drained)?.peer_id.clone();
     let path = format!("{asked}/api/v1/cluster/peers/{id}/drain?wait_ms=0");
-    ask(ctx.http.request(Method::POST, &path)).await.done()?;
-    until(PATIENCE + VOTER_AWAY, async || {
-        ensure_voters(stage.net(), 3).await?;
-        let seen = ask(ctx.http.request(Method::POST, &path)).await.done()?;
+    call(ctx.http.request(Method::POST, &path)).await.done()?;
+    until(TIMEOUT + VOTER_AWAY, async || {
+        ensure_voters(cluster.net(), 3).await?;
+        let seen = call(ctx.http.request(Method::POST, &path)).await.done()?;
         ensure!(seen.status == 200, "the peer is not drained yet");
         Ok(())
     })
     .await?;
-    stage.net().kill(&drained)?;
+    cluster.net().kill(&drained)?;
     let bucket = format!("{asked}/api/v1/buckets/after");
-    until(PATIENCE, async || {
-        ask(ctx.http.request(Method::PUT, &bucket).json(&serde_json::json!({}))).await.done()?;
+    until(TIMEOUT, async || {
+        call(ctx.http.request(Method::PUT, &bucket).json(&serde_json::json!({}))).await.done()?;
         Ok(())
     })
     .await?;
@@ -104,98 +104,109 @@ async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// With five voters among six peers, the leader is lost and the sixth peer is promoted.
 async fn lost_voter(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![6], ..UpOptions::default() }).await?;
-    until(PATIENCE, async || ensure_voters(stage.net(), 5).await).await?;
-    let lost = leader(stage.net()).await?;
-    let clients = Clients::start(&ctx.http, urls(&mut stage)?, CLIENTS);
-    let url = stage.url(&lost)?;
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![6], ..UpOptions::default() }).await?;
+    until(TIMEOUT, async || ensure_voters(cluster.net(), 5).await).await?;
+    let lost = leader(cluster.net()).await?;
+    let clients = Clients::start(&ctx.http, urls(&mut cluster)?, CLIENTS);
+    let url = cluster.url(&lost)?;
     // Keep clients off the peer. Other scenarios cover requests to a dying peer.
-    clients.steady.exclude(&url).await;
+    clients.workload.exclude(&url).await;
 
-    stage.net().kill(&lost)?;
-    let patience = PATIENCE + VOTER_AWAY;
-    let took = until(patience, async || ensure_voters(stage.net(), 5).await).await?;
+    cluster.net().kill(&lost)?;
+    let timeout = TIMEOUT + VOTER_AWAY;
+    let took = until(timeout, async || ensure_voters(cluster.net(), 5).await).await?;
     ctx.note(format!("five voters again {:.1} s after one was lost", took.as_secs_f64()));
 
     // The cluster again tolerates the loss of two more voters.
     let mut away = Vec::new();
     for _ in 0..2 {
-        let name = leader(stage.net()).await?;
-        let url = stage.url(&name)?;
-        clients.steady.exclude(&url).await;
-        stage.net().kill(&name)?;
-        leader(stage.net()).await.with_context(|| format!("without {name}"))?;
+        let name = leader(cluster.net()).await?;
+        let url = cluster.url(&name)?;
+        clients.workload.exclude(&url).await;
+        cluster.net().kill(&name)?;
+        leader(cluster.net()).await.with_context(|| format!("without {name}"))?;
         away.push(name);
     }
-    let steady = clients.end().await?;
-    ctx.note(steady.summary());
-    steady.ensure_none_wrong()?;
+    let workload = clients.end().await?;
+    ctx.note(workload.summary());
+    workload.ensure_none_wrong()?;
     // The three lost peers may hold all replicas of a block, so bring two of them back.
     let away: Vec<&str> = away.iter().map(String::as_str).collect();
-    stage.net().restart_all(&away).await?;
-    let urls = urls(&mut stage)?;
-    steady.check_all(&urls).await.context("with one peer permanently lost")
+    cluster.net().restart_all(&away).await?;
+    let urls = urls(&mut cluster)?;
+    workload.check_all(&urls).await.context("with one peer permanently lost")
 }
 
 async fn grow_and_shrink(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
-    let clients = Clients::start(&ctx.http, urls(&mut stage)?, CLIENTS);
-    let steady = &clients.steady;
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
+    let clients = Clients::start(&ctx.http, urls(&mut cluster)?, CLIENTS);
+    let workload = &clients.workload;
     let most = scaled(MOST.0, MOST.1);
     for _ in 1..most {
-        let name = stage.net().add(None, &[]).await?;
-        steady.include(stage.url(&name)?).await;
+        let name = cluster.net().add(None, &[]).await?;
+        workload.include(cluster.url(&name)?).await;
     }
-    until(PATIENCE, async || ensure_voters(stage.net(), most).await).await?;
+    until(TIMEOUT, async || ensure_voters(cluster.net(), most).await).await?;
 
     // The founder and the leader can be removed like any other peer.
-    while running_names(stage.net()).len() > LEFT {
-        let names = running_names(stage.net());
+    while running_names(cluster.net()).len() > LEFT {
+        let names = running_names(cluster.net());
         let name = match names.len() % 2 {
-            0 => leader(stage.net()).await?,
+            0 => leader(cluster.net()).await?,
             _ => names.first().context("no peer is running")?.clone(),
         };
-        remove(ctx, &mut stage, &name, &clients)
+        remove(ctx, &mut cluster, &name, &clients)
             .await
             .with_context(|| format!("without {name}"))?;
     }
-    until(PATIENCE, async || ensure_voters(stage.net(), LEFT).await).await?;
+    until(TIMEOUT, async || ensure_voters(cluster.net(), LEFT).await).await?;
 
-    let urls = urls(&mut stage)?;
-    let steady = clients.end().await?;
-    ctx.note(format!("1 to {most} to {LEFT} peers: {}", steady.summary()));
-    steady.ensure_none_wrong()?;
-    steady.ensure_all_answered()?;
-    steady.check_all(&urls).await.context("in the end")
+    let urls = urls(&mut cluster)?;
+    let workload = clients.end().await?;
+    ctx.note(format!("1 to {most} to {LEFT} peers: {}", workload.summary()));
+    workload.ensure_none_wrong()?;
+    workload.ensure_all_answered()?;
+    workload.check_all(&urls).await.context("in the end")
 }
 
 /// Returns the URLs of the running nodes.
-fn urls(stage: &mut Stage) -> anyhow::Result<Vec<String>> {
-    let names = running_names(stage.net());
-    names.iter().map(|name| stage.url(name)).collect()
+fn urls(cluster: &mut TestCluster) -> anyhow::Result<Vec<String>> {
+    let names = running_names(cluster.net());
+    names.iter().map(|name| cluster.url(name)).collect()
 }
 
 /// Drains a peer while it still serves clients, then removes and stops it.
-async fn remove(ctx: &Ctx, stage: &mut Stage, name: &str, clients: &Clients) -> anyhow::Result<()> {
-    let own = stage.url(name)?;
-    let path = drain(ctx, stage, name).await?;
-    clients.steady.exclude(&own).await;
-    ask(ctx.http.request(Method::DELETE, &path)).await.done().context("removing it")?;
-    stage.net().stop(name)
+async fn remove(
+    ctx: &Ctx,
+    cluster: &mut TestCluster,
+    name: &str,
+    clients: &Clients,
+) -> anyhow::Result<()> {
+    let own = cluster.url(name)?;
+    let path = drain(ctx, cluster, name).await?;
+    clients.workload.exclude(&own).await;
+    call(ctx.http.request(Method::DELETE, &path)).await.done().context("removing it")?;
+    cluster.net().stop(name)
 }
 
 /// Drains a peer, and returns the URL of its member resource on another peer.
-pub(super) async fn drain(ctx: &Ctx, stage: &mut Stage, name: &str) -> anyhow::Result<String> {
-    let peer = stage.node(name)?.peer_id.clone();
-    let names = running_names(stage.net());
+pub(super) async fn drain(
+    ctx: &Ctx,
+    cluster: &mut TestCluster,
+    name: &str,
+) -> anyhow::Result<String> {
+    let peer = cluster.node(name)?.peer_id.clone();
+    let names = running_names(cluster.net());
     let other = names.iter().find(|other| *other != name).context("no other peer is running")?;
-    let path = format!("{}/api/v1/cluster/peers/{peer}", stage.url(other)?);
-    until(PATIENCE, async || {
-        let wait_ms = DRAIN_PATIENCE.as_millis();
+    let path = format!("{}/api/v1/cluster/peers/{peer}", cluster.url(other)?);
+    until(TIMEOUT, async || {
+        let wait_ms = DRAIN_WAIT.as_millis();
         let request = ctx.http.request(Method::POST, &format!("{path}/drain?wait_ms={wait_ms}"));
-        let answer = ask(request).await.done()?;
-        let seen: Peer = serde_json::from_slice(&answer.body)?;
-        ensure!(answer.status == 200 && seen.drained, "the peer is not drained yet");
+        let response = call(request).await.done()?;
+        let seen: Peer = serde_json::from_slice(&response.body)?;
+        ensure!(response.status == 200 && seen.drained, "the peer is not drained yet");
         Ok(())
     })
     .await?;

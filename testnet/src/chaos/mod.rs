@@ -4,15 +4,15 @@
 //! deadline instead of sleeping, and observes a daemon only through its ports, files and log.
 
 mod appends;
-mod ask;
 mod asked;
 mod backlog;
 mod cached;
 mod catalogs;
 mod client;
+mod context;
 mod crash;
 mod crowd;
-mod cut;
+mod dag_sizes;
 mod drills;
 mod drops;
 mod edit;
@@ -31,6 +31,7 @@ mod locks;
 mod members;
 mod monitoring;
 mod nat;
+mod outcome;
 mod outsider;
 mod paused;
 mod permissions;
@@ -49,8 +50,6 @@ mod segments;
 mod settings;
 mod silent;
 mod space;
-mod stage;
-mod steady;
 mod steal;
 mod stress;
 mod tickets;
@@ -64,5 +63,6 @@ mod views;
 pub(crate) mod wait;
 mod wan;
 mod winners;
+mod workload;
 
 pub use runner::{Share, list, run, run_with};

@@ -6,8 +6,8 @@ use anyhow::{Context, ensure};
 use reqwest::Url;
 use serde_json::Value;
 
-use super::stage::Ctx;
-use super::wait::{PATIENCE, pause, until};
+use super::context::Ctx;
+use super::wait::{TIMEOUT, pause, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -17,14 +17,15 @@ const DASHBOARD: &str = include_str!("../../../node/deploy/grafana/dashboard.jso
 const ROUND: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
-    let prometheus = Prometheus { ctx, url: stage.net().start_prometheus().await? };
-    let added = stage.net().add(None, &[]).await?;
-    let urls = stage.urls();
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let prometheus = Prometheus { ctx, url: cluster.net().start_prometheus().await? };
+    let added = cluster.net().add(None, &[]).await?;
+    let urls = cluster.urls();
 
     let queries = dashboard_queries()?;
     let mut seed = 0;
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         pause(ROUND).await;
         for url in &urls {
             seed += 1;
@@ -55,13 +56,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
 
     // A pending alert shows that its condition holds. The rule tests cover the delay until it fires.
-    stage.net().kill(&added)?;
+    cluster.net().kill(&added)?;
     prometheus.wait_for_alert(&format!(r#"alertname="ShoalPeerDown", instance="{added}""#)).await?;
     prometheus.wait_for_alert(r#"alertname="ShoalPeerDead""#).await?;
-    stage.net().kill_all(&["a1", "a2"])?;
+    cluster.net().kill_all(&["a1", "a2"])?;
     prometheus.wait_for_alert(r#"alertname="ShoalQuorumLost""#).await?;
 
-    drop(stage);
+    drop(cluster);
     ensure!(prometheus.get("rules", &[]).await.is_err(), "Prometheus outlived its network");
     Ok(())
 }
@@ -122,6 +123,6 @@ impl Prometheus<'_> {
 
     async fn wait_for_alert(&self, labels: &str) -> anyhow::Result<()> {
         let query = format!("ALERTS{{{labels}}}");
-        until(PATIENCE, async || self.expect_data(&query).await).await.map(drop)
+        until(TIMEOUT, async || self.expect_data(&query).await).await.map(drop)
     }
 }

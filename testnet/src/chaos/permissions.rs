@@ -5,8 +5,8 @@ use std::fs;
 use anyhow::{Context, ensure};
 use serde_json::Value;
 
-use super::client::{Ended, shoal};
-use super::stage::{Ctx, Stage};
+use super::client::{CommandOutput, shoal};
+use super::context::{Ctx, TestCluster};
 use super::vectors::write;
 use crate::content::Content;
 use crate::harness::UpOptions;
@@ -20,17 +20,17 @@ const DENIED: i32 = 5;
 
 /// Runs commands as the administrator, or with a token.
 struct Client<'a> {
-    stage: &'a Stage,
+    cluster: &'a TestCluster,
     token: Option<&'a str>,
 }
 
 impl Client<'_> {
-    async fn exits(&self, status: i32, line: &str) -> anyhow::Result<Ended> {
-        let urls = self.stage.urls();
+    async fn exits(&self, status: i32, line: &str) -> anyhow::Result<CommandOutput> {
+        let urls = self.cluster.urls();
         let urls: Vec<_> = urls.iter().map(String::as_str).collect();
         let mut arguments: Vec<_> = line.split(' ').collect();
         arguments.splice(1..1, self.token.iter().flat_map(|token| ["--token", token]));
-        let ended = shoal(&self.stage.files()?, &urls, &arguments).await?;
+        let ended = shoal(&self.cluster.files()?, &urls, &arguments).await?;
         ended.expect(status).context(line.to_owned())
     }
 
@@ -44,9 +44,10 @@ impl Client<'_> {
 }
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let stage =
-        ctx.stage(&UpOptions { nodes: vec![3], replicas: 2, ..UpOptions::default() }).await?;
-    let files = stage.files()?;
+    let cluster = ctx
+        .start_cluster(&UpOptions { nodes: vec![3], replicas: 2, ..UpOptions::default() })
+        .await?;
+    let files = cluster.files()?;
     fs::create_dir(files.join("tree"))?;
     write(&files.join("tree/large"), LARGE)?;
     write(&files.join("tree/ü?%+#"), SMALL)?;
@@ -56,13 +57,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         Ok(())
     };
 
-    let admin = Client { stage: &stage, token: None };
+    let admin = Client { cluster: &cluster, token: None };
     let secret = admin.exits(0, "upload note --to vault/note").await?.cid()?.to_owned();
     admin.run("bucket create team").await?;
     admin.run("user create ann --restricted").await?;
     admin.run("grant team --user ann --write").await?;
     let token = admin.run("key create --user ann --expires 30d").await?;
-    let ann = Client { stage: &stage, token: Some(token.trim()) };
+    let ann = Client { cluster: &cluster, token: Some(token.trim()) };
 
     ann.run("sync tree shoal://team/tree").await?;
     let listed = ann.json("ls team/tree/").await?;

@@ -11,12 +11,12 @@ use protocol::limits::{BUCKET_SCAN_STEP, WAY_BLOCKS_MAX};
 use protocol::{Cid, Codec};
 use reqwest::Method;
 
-use super::ask::ask;
 use super::catalogs::{counts, found_one};
-use super::client::{Ended, shoal};
-use super::stage::{Ctx, Stage};
+use super::client::{CommandOutput, shoal};
+use super::context::{Ctx, TestCluster};
+use super::outcome::call;
 use super::vectors::write;
-use super::wait::{PATIENCE, until};
+use super::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -28,20 +28,25 @@ const NOT_FOUND: i32 = 3;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { clusters: 2, nodes: vec![3, 2], ..UpOptions::default() };
-    let mut stage = ctx.ready_stage(&options).await?;
-    bucket(ctx, &mut stage).await.context("public bucket")?;
-    directory(ctx, &mut stage).await.context("public directory")
+    let mut cluster = ctx.start_ready_cluster(&options).await?;
+    bucket(ctx, &mut cluster).await.context("public bucket")?;
+    directory(ctx, &mut cluster).await.context("public directory")
 }
 
 /// Runs a command against one peer and checks its exit status.
-async fn exits(stage: &Stage, peer: &str, status: i32, line: &str) -> anyhow::Result<Ended> {
+async fn exits(
+    cluster: &TestCluster,
+    peer: &str,
+    status: i32,
+    line: &str,
+) -> anyhow::Result<CommandOutput> {
     let arguments: Vec<&str> = line.split(' ').collect();
-    let ended = shoal(&stage.files()?, &[&stage.url(peer)?], &arguments).await?;
+    let ended = shoal(&cluster.files()?, &[&cluster.url(peer)?], &arguments).await?;
     ended.expect(status).with_context(|| format!("shoal {line}"))
 }
 
-async fn command(stage: &Stage, peer: &str, line: &str) -> anyhow::Result<Ended> {
-    exits(stage, peer, 0, line).await
+async fn command(cluster: &TestCluster, peer: &str, line: &str) -> anyhow::Result<CommandOutput> {
+    exits(cluster, peer, 0, line).await
 }
 
 async fn get<T: serde::de::DeserializeOwned>(
@@ -49,50 +54,55 @@ async fn get<T: serde::de::DeserializeOwned>(
     url: &str,
     path: &str,
 ) -> anyhow::Result<T> {
-    ask(ctx.http.request(Method::GET, &format!("{url}/api/v1/{path}"))).await.done()?.document()
+    call(ctx.http.request(Method::GET, &format!("{url}/api/v1/{path}"))).await.done()?.document()
 }
 
-async fn bucket(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
-    let (files, a0, b0) = (stage.files()?, stage.url("a0")?, stage.url("b0")?);
+async fn bucket(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let (files, a0, b0) = (cluster.files()?, cluster.url("a0")?, cluster.url("b0")?);
     fs::create_dir(files.join("charts"))?;
     for number in 0..OBJECTS {
         fs::write(files.join(format!("charts/chart-{number:04}")), format!("chart {number}"))?;
     }
     let last = Cid::of(Codec::Raw, format!("chart {}", OBJECTS - 1).as_bytes());
-    command(stage, "a0", "sync charts shoal://atlas").await?;
-    command(stage, "a0", "publish atlas/chart-0000").await?;
+    command(cluster, "a0", "sync charts shoal://atlas").await?;
+    command(cluster, "a0", "publish atlas/chart-0000").await?;
 
-    let cluster: Cluster = get(ctx, &a0, "cluster").await?;
-    let leader = cluster.peers.iter().find(|peer| Some(&peer.peer_id) == cluster.leader.as_ref());
+    let view: Cluster = get(ctx, &a0, "cluster").await?;
+    let leader = view.peers.iter().find(|peer| Some(&peer.peer_id) == view.leader.as_ref());
     let leader = leader.context("there is no leader")?.name.clone();
     let survivor = if leader == "a0" { "a1" } else { "a0" };
-    command(stage, survivor, "publish --bucket atlas").await?;
-    stage.net().kill(&leader)?;
+    command(cluster, survivor, "publish --bucket atlas").await?;
+    cluster.net().kill(&leader)?;
     counts(ctx, &b0, "bucket:atlas", OBJECTS).await?;
-    let details: BucketDetails = get(ctx, &stage.url(survivor)?, "buckets/atlas").await?;
+    let details: BucketDetails = get(ctx, &cluster.url(survivor)?, "buckets/atlas").await?;
     ensure!(details.public && !details.scanning, "{details:?}");
-    stage.net().restart(&leader).await?;
-    let listed = command(stage, survivor, "bucket ls").await?.out;
+    cluster.net().restart(&leader).await?;
+    let listed = command(cluster, survivor, "bucket ls").await?.out;
     ensure!(listed.contains("PUBLIC") && listed.contains("yes"), "{listed}");
-    let shown = command(stage, survivor, "stat atlas/chart-0001").await?.out;
+    let shown = command(cluster, survivor, "stat atlas/chart-0001").await?.out;
     ensure!(shown.contains("public bucket"), "{shown}");
-    command(stage, "b0", &format!("cat {last}")).await?;
+    command(cluster, "b0", &format!("cat {last}")).await?;
 
     // A sync adds, replaces and deletes. None of its writes may outlive the bucket's visibility.
     fs::write(files.join("charts/lighthouse"), "new")?;
     fs::write(files.join("charts/chart-0001"), "changed")?;
     fs::remove_file(files.join("charts/chart-0002"))?;
-    command(stage, survivor, "sync charts shoal://atlas --delete").await?;
+    command(cluster, survivor, "sync charts shoal://atlas --delete").await?;
     let hit = found_one(ctx, &b0, "lighthouse", "lighthouse").await?;
-    ensure!(command(stage, "b1", &format!("cat {}", hit.cid)).await?.out == "new", "wrong content");
+    ensure!(
+        command(cluster, "b1", &format!("cat {}", hit.cid)).await?.out == "new",
+        "wrong content"
+    );
     counts(ctx, &b0, "bucket:atlas", OBJECTS).await?;
 
-    command(stage, survivor, "unpublish --bucket atlas").await?;
-    until(PATIENCE, async || exits(stage, "b0", NOT_FOUND, &format!("cat {last}")).await.map(drop))
-        .await?;
+    command(cluster, survivor, "unpublish --bucket atlas").await?;
+    until(TIMEOUT, async || {
+        exits(cluster, "b0", NOT_FOUND, &format!("cat {last}")).await.map(drop)
+    })
+    .await?;
     counts(ctx, &b0, "bucket:atlas", 1).await?;
     found_one(ctx, &b0, "bucket:atlas", "chart-0000").await?;
-    command(stage, survivor, "publish --bucket atlas").await?;
+    command(cluster, survivor, "publish --bucket atlas").await?;
     counts(ctx, &b0, "bucket:atlas", OBJECTS).await
 }
 
@@ -109,27 +119,27 @@ fn create_tree(root: &Path) -> anyhow::Result<()> {
     Ok(symlink("/nowhere", root.join("nested/dangling"))?)
 }
 
-async fn directory(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
-    let (files, b0) = (stage.files()?, stage.url("b0")?);
+async fn directory(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let (files, b0) = (cluster.files()?, cluster.url("b0")?);
     create_tree(&files.join("survey"))?;
     let deep = files.join("abyss").join("d/".repeat(WAY_BLOCKS_MAX + 1));
     fs::create_dir_all(deep)?;
     fs::write(files.join("secret"), "secret")?;
-    let secret = command(stage, "a0", "upload secret --to trees/secret").await?;
+    let secret = command(cluster, "a0", "upload secret --to trees/secret").await?;
     let upload = "upload survey --to trees/survey --tree --tag sea=kattegat";
-    let root = command(stage, "a0", upload).await?.cid()?.to_owned();
-    exits(stage, "b0", NOT_FOUND, &format!("download {root} --import kept/survey")).await?;
-    command(stage, "a0", "publish trees/survey").await?;
-    command(stage, "a0", "upload abyss --to trees/abyss --tree --public").await?;
+    let root = command(cluster, "a0", upload).await?.cid()?.to_owned();
+    exits(cluster, "b0", NOT_FOUND, &format!("download {root} --import kept/survey")).await?;
+    command(cluster, "a0", "publish trees/survey").await?;
+    command(cluster, "a0", "upload abyss --to trees/abyss --tree --public").await?;
 
     // This import fails after it has stored blocks.
     let abyss = found_one(ctx, &b0, "abyss", "abyss").await?.cid;
     let import = format!("download {abyss} --import kept/abyss");
-    exits(stage, "b0", INVALID, &import).await?.expect_one_line(&["blocks deep"])?;
-    exits(stage, "b0", NOT_FOUND, "ls kept").await?;
+    exits(cluster, "b0", INVALID, &import).await?.expect_one_line(&["blocks deep"])?;
+    exits(cluster, "b0", NOT_FOUND, "ls kept").await?;
     for peer in ["b0", "b1"] {
-        let url = stage.url(peer)?;
-        until(PATIENCE, async || {
+        let url = cluster.url(peer)?;
+        until(TIMEOUT, async || {
             let blocks = ctx.http.metric(&url, "shoal_store_blocks").await?;
             ensure!(blocks == 0, "{peer} keeps {blocks} blocks of a failed import");
             Ok(())
@@ -140,25 +150,25 @@ async fn directory(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let hit = found_one(ctx, &b0, "survey type:inode/directory", "survey").await?;
     ensure!(hit.cid == root, "{hit:?}");
     let below = format!("{b0}/api/v1/blocks/{}?below={root}", secret.cid()?);
-    ask(ctx.http.request(Method::GET, &below))
+    call(ctx.http.request(Method::GET, &below))
         .await
         .answered()?
         .expect_problem(404, "not_found")?;
-    command(stage, "b0", &format!("download {root} --import kept/survey")).await?;
-    stage.net().kill_all(&["a0", "a1", "a2"])?;
+    command(cluster, "b0", &format!("download {root} --import kept/survey")).await?;
+    cluster.net().kill_all(&["a0", "a1", "a2"])?;
 
-    let shown = command(stage, "b1", "stat kept/survey").await?.out;
+    let shown = command(cluster, "b1", "stat kept/survey").await?.out;
     ensure!(shown.contains("sea=kattegat") && !shown.contains("public"), "{shown}");
-    command(stage, "b1", "download kept/survey -o copy").await?;
+    command(cluster, "b1", "download kept/survey -o copy").await?;
     // Equal CIDs mean equal names, contents, symlinks and empty directories.
-    let copy = command(stage, "b1", "upload copy").await?;
+    let copy = command(cluster, "b1", "upload copy").await?;
     ensure!(copy.cid()? == root, "the downloaded tree differs");
     ensure!(
         fs::read_link(files.join("copy/link"))? == Path::new("nested/deeper/large"),
         "bad link"
     );
 
-    command(stage, "b1", "user create ann").await?;
-    let granted = command(stage, "b1", "grant kept --user ann --read").await?;
+    command(cluster, "b1", "user create ann").await?;
+    let granted = command(cluster, "b1", "grant kept --user ann --read").await?;
     granted.expect_one_line(&["ann is unrestricted"]).map(drop)
 }

@@ -5,12 +5,12 @@ use std::fs;
 use anyhow::{Context, ensure};
 use reqwest::Method;
 
-use super::ask::ask;
 use super::catalogs::put;
+use super::context::{Ctx, TestCluster};
 use super::fsck::all_replicated;
-use super::heal::HEAL_PATIENCE;
+use super::heal::REPAIR_TIMEOUT;
 use super::members::drain;
-use super::stage::{Ctx, Stage};
+use super::outcome::call;
 use super::wait::until;
 use crate::content::Content;
 use crate::harness::UpOptions;
@@ -33,48 +33,48 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 async fn rebuild(ctx: &Ctx, replicas: u8) -> anyhow::Result<()> {
     let flags = ["--grace", "1s"].map(ToOwned::to_owned).to_vec();
     let options = UpOptions { nodes: vec![3], replicas, flags, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
-    let url = stage.url("a1")?;
+    let mut cluster = ctx.start_cluster(&options).await?;
+    let url = cluster.url("a1")?;
     let [shared, garbage] = [1, 2].map(|seed| Content { seed, size: LEAVES << 20 });
     // The segments name only the first owner of a block, which is deleted below.
     put(ctx, &url, "box/first", shared, "").await?;
     put(ctx, &url, "box/garbage", garbage, "").await?;
-    let mut kept = Vec::new();
+    let mut objects = Vec::new();
     for content in (0..SMALL).map(|seed| Content { seed, size: 2000 }).chain([shared]) {
-        let name = format!("box/{}", kept.len());
-        kept.push((put(ctx, &url, &name, content, "").await?.to_string(), content));
+        let name = format!("box/{}", objects.len());
+        objects.push((put(ctx, &url, &name, content, "").await?.to_string(), content));
     }
-    until(HEAL_PATIENCE, async || all_replicated(&stage, &url).await).await?;
+    until(REPAIR_TIMEOUT, async || all_replicated(&cluster, &url).await).await?;
 
-    stage.net().stop(VICTIM)?;
-    let index = stage.node(VICTIM)?.data_dir.join("index");
+    cluster.net().stop(VICTIM)?;
+    let index = cluster.node(VICTIM)?.data_dir.join("index");
     fs::write(index.join(fs::read_to_string(index.join("CURRENT"))?.trim()), [0x55; 4096])?;
     for key in ["first", "garbage"] {
         delete(ctx, &url, key).await?;
     }
-    stage.net().forget_bootstrap(VICTIM)?;
-    stage.net().move_peer_port(VICTIM)?;
-    stage.net().restart(VICTIM).await?;
-    let log = fs::read_to_string(&stage.node(VICTIM)?.log)?;
+    cluster.net().forget_bootstrap(VICTIM)?;
+    cluster.net().move_peer_port(VICTIM)?;
+    cluster.net().restart(VICTIM).await?;
+    let log = fs::read_to_string(&cluster.node(VICTIM)?.log)?;
     ensure!(log.contains("the block index is corrupt; rebuilding it"), "no rebuild was logged");
 
     let live = (LEAVES + 1 + u64::from(SMALL)) * u64::from(replicas);
-    wait_for_blocks(ctx, &stage, &["a0", "a1", "a2"], live).await?;
-    all_replicated(&stage, &url).await?;
+    wait_for_blocks(ctx, &cluster, &["a0", "a1", "a2"], live).await?;
+    all_replicated(&cluster, &url).await?;
 
-    drain(ctx, &mut stage, VICTIM).await?;
-    stage.net().stop(VICTIM)?;
-    for (number, (cid, content)) in kept.iter().enumerate() {
-        until(HEAL_PATIENCE, async || Ok(ctx.http.check(&url, cid, *content).await?)).await?;
+    drain(ctx, &mut cluster, VICTIM).await?;
+    cluster.net().stop(VICTIM)?;
+    for (number, (cid, content)) in objects.iter().enumerate() {
+        until(REPAIR_TIMEOUT, async || Ok(ctx.http.check(&url, cid, *content).await?)).await?;
         delete(ctx, &url, &number.to_string()).await?;
     }
-    wait_for_blocks(ctx, &stage, &["a1", "a2"], 0).await
+    wait_for_blocks(ctx, &cluster, &["a1", "a2"], 0).await
 }
 
 async fn delete(ctx: &Ctx, url: &str, key: &str) -> anyhow::Result<()> {
     let object = format!("{url}/api/v1/objects/box/{key}");
-    until(HEAL_PATIENCE, async || {
-        let status = ask(ctx.http.request(Method::DELETE, &object)).await;
+    until(REPAIR_TIMEOUT, async || {
+        let status = call(ctx.http.request(Method::DELETE, &object)).await;
         status.done().map(drop)
     })
     .await
@@ -83,14 +83,14 @@ async fn delete(ctx: &Ctx, url: &str, key: &str) -> anyhow::Result<()> {
 
 async fn wait_for_blocks(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     names: &[&str],
     expected: u64,
 ) -> anyhow::Result<()> {
-    until(HEAL_PATIENCE, async || {
+    until(REPAIR_TIMEOUT, async || {
         let mut total = 0;
         for name in names {
-            total += ctx.http.metric(&stage.url(name)?, "shoal_store_blocks").await?;
+            total += ctx.http.metric(&cluster.url(name)?, "shoal_store_blocks").await?;
         }
         ensure!(total == expected, "{names:?} store {total} blocks instead of {expected}");
         Ok(())

@@ -7,20 +7,20 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 
 use super::catalogs::{put, search};
-use super::stage::Ctx;
-use super::wait::{PATIENCE, until};
+use super::context::Ctx;
+use super::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { clusters: 2, nodes: vec![1, 1], replicas: 1, ..UpOptions::default() };
-    let stage = ctx.stage(&options).await?;
-    let urls = [stage.url("a0")?, stage.url("b0")?];
+    let cluster = ctx.start_cluster(&options).await?;
+    let urls = [cluster.url("a0")?, cluster.url("b0")?];
     publish_and_find(ctx, &urls, 1).await?;
     // Terms are rebuilt from the stored documents. Lost documents must come from their source.
     for (count, extension) in [(2, "term"), (3, "store")] {
-        zero_files(&stage.node("a0")?.data_dir.join("names"), extension)?;
-        zero_files(&stage.node("b0")?.data_dir.join("catalogs"), extension)?;
+        zero_files(&cluster.node("a0")?.data_dir.join("names"), extension)?;
+        zero_files(&cluster.node("b0")?.data_dir.join("catalogs"), extension)?;
         let found = publish_and_find(ctx, &urls, count).await;
         found.with_context(|| format!("after corrupting the .{extension} files"))?;
     }
@@ -32,7 +32,7 @@ async fn publish_and_find(ctx: &Ctx, urls: &[String; 2], count: u32) -> anyhow::
     let content = Content { seed: count, size: 100 };
     put(ctx, &urls[0], &format!("open/invoice203{count}.pdf"), content, "?public=true").await?;
     for url in urls {
-        until(PATIENCE, async || {
+        until(TIMEOUT, async || {
             let found = search(ctx, url, "invoice").await?;
             ensure!(found.total == u64::from(count), "expected {count} hits at {url}: {found:?}");
             Ok(())

@@ -3,7 +3,7 @@
 use protocol::api::Object;
 use reqwest::{Method, RequestBuilder};
 
-use super::ask::{Answer, send};
+use super::outcome::{Response, send};
 use crate::content::Content;
 use crate::http::Http;
 
@@ -22,7 +22,7 @@ pub(super) async fn put(
     name: &str,
     content: Content,
     conditions: &[(&str, &str)],
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<Response> {
     let mut request = http
         .request(Method::PUT, &object_url(url, name))
         .header("content-length", content.size)
@@ -33,7 +33,7 @@ pub(super) async fn put(
     Ok(send(request).await?)
 }
 
-pub(super) async fn get(http: &Http, url: &str, name: &str) -> anyhow::Result<Answer> {
+pub(super) async fn get(http: &Http, url: &str, name: &str) -> anyhow::Result<Response> {
     Ok(send(object(http, Method::GET, url, name)).await?)
 }
 

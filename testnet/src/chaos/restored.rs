@@ -8,12 +8,12 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use reqwest::Method;
 
-use super::ask::ask;
 use super::client::shoald;
+use super::context::Ctx;
+use super::outcome::call;
 use super::requests::put;
-use super::stage::Ctx;
 use super::views::ensure_voters;
-use super::wait::{PATIENCE, Watch, until, within};
+use super::wait::{Stopwatch, TIMEOUT, until, within};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -25,14 +25,15 @@ const RESTORED: &str = "a1";
 const OTHER: &str = "a0";
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
-    until(PATIENCE, async || ensure_voters(stage.net(), 3).await).await?;
-    let node = stage.node(RESTORED)?.clone();
-    let files = stage.files()?;
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    until(TIMEOUT, async || ensure_voters(cluster.net(), 3).await).await?;
+    let node = cluster.node(RESTORED)?.clone();
+    let files = cluster.files()?;
     let copy = files.join("copy");
-    stage.net().stop(RESTORED)?;
-    put_over(&node.data_dir, &copy).context("copying the directory")?;
-    stage.net().restart(RESTORED).await?;
+    cluster.net().stop(RESTORED)?;
+    mirror(&node.data_dir, &copy).context("copying the directory")?;
+    cluster.net().restart(RESTORED).await?;
     let content = |seed| Content { seed, size: 100_000 };
     for seed in 0..OBJECTS {
         put(&ctx.http, &node.http, &format!("kept/{seed}"), content(seed), &[])
@@ -40,12 +41,12 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
             .expect(201)?;
     }
 
-    stage.net().stop(RESTORED)?;
-    put_over(&copy, &node.data_dir).context("restoring the copy")?;
+    cluster.net().stop(RESTORED)?;
+    mirror(&copy, &node.data_dir).context("restoring the copy")?;
     let flags: Vec<&str> = node.flags.iter().map(String::as_str).collect();
     for start in 1..=2 {
-        let watch = Watch::start();
-        let ended = within(PATIENCE, "shutdown of the rolled-back peer", shoald(&files, &flags));
+        let watch = Stopwatch::start();
+        let ended = within(TIMEOUT, "shutdown of the rolled-back peer", shoald(&files, &flags));
         let ended = ended.await??.expect(1)?;
         let told = ended.err.lines().filter(|line| line.starts_with("shoald: "));
         let told: Vec<&str> = told.collect();
@@ -61,26 +62,26 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         ));
     }
 
-    let url = stage.url(OTHER)?;
+    let url = cluster.url(OTHER)?;
     put(&ctx.http, &url, "kept/meanwhile", content(OBJECTS), &[]).await?.expect(201)?;
     let path = format!("{url}/api/v1/cluster/peers/{}?force=true", node.peer_id);
-    ask(ctx.http.request(Method::DELETE, &path)).await.done().context("removing it")?;
-    stage.net().wipe(RESTORED)?;
-    stage.net().restart(RESTORED).await.context("an empty directory in its place")?;
-    for name in stage.names() {
-        let at = stage.url(&name)?;
+    call(ctx.http.request(Method::DELETE, &path)).await.done().context("removing it")?;
+    cluster.net().wipe(RESTORED)?;
+    cluster.net().restart(RESTORED).await.context("an empty directory in its place")?;
+    for name in cluster.names() {
+        let at = cluster.url(&name)?;
         for seed in 0..OBJECTS {
             let read = super::requests::get(&ctx.http, &at, &format!("kept/{seed}")).await;
             let read = read?.expect(200).with_context(|| format!("kept/{seed} at {name}"))?;
             ensure!(read.body == content(seed).slice(0, 100_000), "kept/{seed} at {name}");
         }
     }
-    until(PATIENCE, async || ensure_voters(stage.net(), 3).await).await?;
+    until(TIMEOUT, async || ensure_voters(cluster.net(), 3).await).await?;
     Ok(())
 }
 
 /// Mirrors `from` into `to`. Existing files keep their inodes, as with `rsync --inplace` or `cp`.
-fn put_over(from: &Path, to: &Path) -> io::Result<()> {
+fn mirror(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     let names = |of: &Path| -> io::Result<Vec<OsString>> {
         fs::read_dir(of)?.map(|entry| Ok(entry?.file_name())).collect()
@@ -94,7 +95,7 @@ fn put_over(from: &Path, to: &Path) -> io::Result<()> {
     for name in names(from)? {
         let (from, to) = (from.join(&name), to.join(&name));
         if from.is_dir() {
-            put_over(&from, &to)?;
+            mirror(&from, &to)?;
         } else {
             io::copy(&mut File::open(from)?, &mut File::create(to)?)?;
         }

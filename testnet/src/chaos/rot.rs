@@ -8,10 +8,10 @@ use anyhow::{Context, bail, ensure};
 use protocol::Cid;
 
 use super::client::shoal;
-use super::heal::HEAL_PATIENCE;
+use super::context::{Ctx, TestCluster};
+use super::heal::REPAIR_TIMEOUT;
 use super::members::drain;
 use super::segments::{Damage, Record, records};
-use super::stage::{Ctx, Stage};
 use super::wait::until;
 use crate::content::Content;
 use crate::harness::UpOptions;
@@ -53,57 +53,59 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 async fn several_holders(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![4], ..UpOptions::default() }).await?;
-    let cid = ctx.http.upload(&stage.url("a0")?, OBJECT).await?.cid;
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![4], ..UpOptions::default() }).await?;
+    let cid = ctx.http.upload(&cluster.url("a0")?, OBJECT).await?.cid;
 
     // The daemon is running and has the files open.
-    let damaged = damage_some(&stage, "a1", OBJECT).await?;
-    let found = downloads_find_it(ctx, &stage, "a1", &cid, &damaged).await;
+    let damaged = damage_some(&cluster, "a1", OBJECT).await?;
+    let found = downloads_find_it(ctx, &cluster, "a1", &cid, &damaged).await;
     found.context("corrupted while running")?;
 
     // Corruption that is present at startup must not keep the daemon from starting.
-    stage.net().stop("a2")?;
-    let damaged = damage_some(&stage, "a2", OBJECT).await?;
-    stage.net().restart("a2").await?;
-    let found = downloads_find_it(ctx, &stage, "a2", &cid, &damaged).await;
+    cluster.net().stop("a2")?;
+    let damaged = damage_some(&cluster, "a2", OBJECT).await?;
+    cluster.net().restart("a2").await?;
+    let found = downloads_find_it(ctx, &cluster, "a2", &cid, &damaged).await;
     found.context("corrupted while stopped")?;
 
     // Without an index, startup rescans the segments and keeps the intact blocks.
-    let other = ctx.http.upload(&stage.url("a0")?, OTHER).await?.cid;
-    stage.net().kill("a3")?;
-    let damaged = damage_some(&stage, "a3", OTHER).await?.len() as u64;
-    let data_dir = stage.node("a3")?.data_dir.clone();
+    let other = ctx.http.upload(&cluster.url("a0")?, OTHER).await?.cid;
+    cluster.net().kill("a3")?;
+    let damaged = damage_some(&cluster, "a3", OTHER).await?.len() as u64;
+    let data_dir = cluster.node("a3")?.data_dir.clone();
     let written = records(&data_dir)?.len() as u64;
     std::fs::remove_dir_all(data_dir.join("index")).context("the index directory is missing")?;
-    stage.net().restart("a3").await?;
-    let held = ctx.http.metric(&stage.url("a3")?, "shoal_store_blocks").await?;
+    cluster.net().restart("a3").await?;
+    let held = ctx.http.metric(&cluster.url("a3")?, "shoal_store_blocks").await?;
     ensure!(
         (written - damaged..written - damaged / 2).contains(&held),
         "a3 holds {held} of {written} blocks, of which {damaged} were damaged"
     );
-    read_everywhere(ctx, &stage, &other, OTHER).await.context("its index lost")?;
-    read_everywhere(ctx, &stage, &cid, OBJECT).await.context("its index lost")
+    read_everywhere(ctx, &cluster, &other, OTHER).await.context("its index lost")?;
+    read_everywhere(ctx, &cluster, &cid, OBJECT).await.context("its index lost")
 }
 
 /// A peer that lost its index does not know the owners of all its blocks. It can still be drained,
 /// and does not pass on deleted blocks.
 async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--grace", "1s"].map(ToOwned::to_owned).to_vec();
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![4], flags, ..UpOptions::default() }).await?;
-    let (url, victim) = (stage.url("a0")?, "a3");
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![4], flags, ..UpOptions::default() }).await?;
+    let (url, victim) = (cluster.url("a0")?, "a3");
     let [deleted, kept] = [11, 12].map(|seed| Content { seed, size: 8 << 20 });
     let gone = ctx.http.upload(&url, deleted).await?.cid;
     let there = ctx.http.upload(&url, kept).await?.cid;
-    lose_index(&mut stage, victim).await?;
+    lose_index(&mut cluster, victim).await?;
     ctx.http.delete(&url, &gone).await?;
 
-    drain(ctx, &mut stage, victim).await?;
-    stage.net().stop(victim)?;
-    read_everywhere_but(ctx, &stage, victim, &there, kept).await?;
+    drain(ctx, &mut cluster, victim).await?;
+    cluster.net().stop(victim)?;
+    read_everywhere_but(ctx, &cluster, victim, &there, kept).await?;
     ctx.http.delete(&url, &there).await?;
-    until(HEAL_PATIENCE, async || {
-        for name in stage.names().iter().filter(|name| *name != victim) {
-            let held = ctx.http.metric(&stage.url(name)?, "shoal_store_blocks").await?;
+    until(REPAIR_TIMEOUT, async || {
+        for name in cluster.names().iter().filter(|name| *name != victim) {
+            let held = ctx.http.metric(&cluster.url(name)?, "shoal_store_blocks").await?;
             ensure!(held == 0, "{name} holds {held} blocks of deleted objects");
         }
         Ok(())
@@ -113,27 +115,27 @@ async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 /// Restarts a peer without its index.
-async fn lose_index(stage: &mut Stage, name: &str) -> anyhow::Result<()> {
-    stage.net().stop(name)?;
-    let index = stage.node(name)?.data_dir.join("index");
+async fn lose_index(cluster: &mut TestCluster, name: &str) -> anyhow::Result<()> {
+    cluster.net().stop(name)?;
+    let index = cluster.node(name)?.data_dir.join("index");
     std::fs::remove_dir_all(index).context("the index directory is missing")?;
-    stage.net().restart(name).await
+    cluster.net().restart(name).await
 }
 
 /// A peer whose only replica of a block is corrupt can still be drained, and hands over its other
 /// blocks.
 async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![3], replicas: 1, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
-    let (url, victim) = (stage.url("a0")?, "a1");
+    let mut cluster = ctx.start_cluster(&options).await?;
+    let (url, victim) = (cluster.url("a0")?, "a1");
     let object = Content { seed: 14, size: 32 << 20 };
     let cid = ctx.http.upload(&url, object).await?.cid;
-    let held = records(&stage.node(victim)?.data_dir)?;
+    let held = records(&cluster.node(victim)?.data_dir)?;
     let (lost, record) = held.first_key_value().with_context(|| format!("{victim} has none"))?;
     record.damage(Damage::Flip, 12_345)?;
     must_fail(ctx.http.check(&url, &cid, object).await)?;
-    drain(ctx, &mut stage, victim).await?;
-    stage.net().stop(victim)?;
+    drain(ctx, &mut cluster, victim).await?;
+    cluster.net().stop(victim)?;
     for start in (0..object.size).step_by(usize::try_from(CHUNK_BYTES)?) {
         let chunk = Cid::of(protocol::Codec::Raw, &object.slice(start, start + CHUNK_BYTES));
         if chunk != *lost {
@@ -147,34 +149,39 @@ async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
 /// A peer that lost its segment files gets their blocks back, without any read to trigger repair.
 async fn without_segments(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--away", "3s"].map(ToOwned::to_owned).to_vec();
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![3], flags, ..UpOptions::default() }).await?;
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![3], flags, ..UpOptions::default() }).await?;
     let (victim, object) = ("a1", Content { seed: 13, size: 24 << 20 });
-    ctx.http.upload(&stage.url("a0")?, object).await?;
-    let data_dir = stage.node(victim)?.data_dir.clone();
-    let is_whole = async || {
+    ctx.http.upload(&cluster.url("a0")?, object).await?;
+    let data_dir = cluster.node(victim)?.data_dir.clone();
+    let is_intact = async || {
         let written = records(&data_dir)?.len() as u64;
         ensure!(written >= object.size / CHUNK_BYTES, "{victim} has {written} blocks in segments");
         Ok(())
     };
-    until(HEAL_PATIENCE, is_whole).await?;
-    stage.net().stop(victim)?;
+    until(REPAIR_TIMEOUT, is_intact).await?;
+    cluster.net().stop(victim)?;
     for file in std::fs::read_dir(data_dir.join("segments"))? {
         std::fs::remove_file(file?.path())?;
     }
-    stage.net().restart(victim).await?;
-    until(HEAL_PATIENCE, is_whole).await.map(drop)
+    cluster.net().restart(victim).await?;
+    until(REPAIR_TIMEOUT, is_intact).await.map(drop)
 }
 
 /// Corrupts [`DAMAGED`] blocks of an object on one peer, and returns their CIDs.
-async fn damage_some(stage: &Stage, name: &str, object: Content) -> anyhow::Result<BTreeSet<Cid>> {
-    let data_dir = stage.node(name)?.data_dir.clone();
+async fn damage_some(
+    cluster: &TestCluster,
+    name: &str,
+    object: Content,
+) -> anyhow::Result<BTreeSet<Cid>> {
+    let data_dir = cluster.node(name)?.data_dir.clone();
     let starts = (0..object.size).step_by(usize::try_from(CHUNK_BYTES)?);
     let chunks: BTreeSet<Cid> = starts
         .map(|start| Cid::of(protocol::Codec::Raw, &object.slice(start, start + CHUNK_BYTES)))
         .collect();
     let mut blocks = BTreeMap::new();
     // Some replicas may still be in flight.
-    until(HEAL_PATIENCE, async || {
+    until(REPAIR_TIMEOUT, async || {
         blocks = records(&data_dir)?;
         blocks.retain(|cid, _| chunks.contains(cid));
         ensure!(blocks.len() >= DAMAGED, "{name} holds {} blocks in segments", blocks.len());
@@ -191,22 +198,22 @@ async fn damage_some(stage: &Stage, name: &str, object: Content) -> anyhow::Resu
 
 async fn read_everywhere(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     cid: &str,
     object: Content,
 ) -> anyhow::Result<()> {
-    read_everywhere_but(ctx, stage, "", cid, object).await
+    read_everywhere_but(ctx, cluster, "", cid, object).await
 }
 
 async fn read_everywhere_but(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     gone: &str,
     cid: &str,
     object: Content,
 ) -> anyhow::Result<()> {
-    for name in stage.names().into_iter().filter(|name| name != gone) {
-        let checked = ctx.http.check(&stage.url(&name)?, cid, object).await;
+    for name in cluster.names().into_iter().filter(|name| name != gone) {
+        let checked = ctx.http.check(&cluster.url(&name)?, cid, object).await;
         checked.with_context(|| format!("through {name}"))?;
     }
     Ok(())
@@ -214,14 +221,14 @@ async fn read_everywhere_but(
 
 async fn downloads_find_it(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     victim: &str,
     cid: &str,
     damaged: &BTreeSet<Cid>,
 ) -> anyhow::Result<()> {
-    read_everywhere(ctx, stage, cid, OBJECT).await?;
-    let (url, data_dir) = (stage.url(victim)?, &stage.node(victim)?.data_dir);
-    until(HEAL_PATIENCE, async || {
+    read_everywhere(ctx, cluster, cid, OBJECT).await?;
+    let (url, data_dir) = (cluster.url(victim)?, &cluster.node(victim)?.data_dir);
+    until(REPAIR_TIMEOUT, async || {
         ctx.http.check(&url, cid, OBJECT).await?;
         let counted = ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
         ensure!(counted >= damaged.len() as u64, "{victim} counts {counted} corrupt blocks");
@@ -230,7 +237,7 @@ async fn downloads_find_it(
         // one.
         for cid in damaged {
             if let Some(record) = now.get(cid)
-                && record.is_whole(cid)?
+                && record.is_intact(cid)?
             {
                 return Ok(());
             }
@@ -243,20 +250,21 @@ async fn downloads_find_it(
 
 /// Corruption in small blocks loses only those blocks, even when their tables are compacted.
 async fn in_the_index(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
-    let (victim, gateway) = ("a1", stage.url("a0")?);
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let (victim, gateway) = ("a1", cluster.url("a0")?);
     let mut kept = store(ctx, &gateway, 0..SMALL).await?;
     // A restart flushes the write-ahead log to a table.
-    stage.net().kill(victim)?;
-    stage.net().restart(victim).await?;
-    stage.net().stop(victim)?;
-    let index = stage.node(victim)?.data_dir.join("index");
+    cluster.net().kill(victim)?;
+    cluster.net().restart(victim).await?;
+    cluster.net().stop(victim)?;
+    let index = cluster.node(victim)?.data_dir.join("index");
     let damaged = flip(&index, "sst", &kept)?;
     ensure!(damaged >= DAMAGED, "only {damaged} small blocks are in tables");
-    stage.net().restart(victim).await?;
+    cluster.net().restart(victim).await?;
 
     for round in 0..MERGES {
-        let url = stage.url(victim)?;
+        let url = cluster.url(victim)?;
         for (cid, content) in &kept {
             ctx.http.check(&url, cid, *content).await.with_context(|| format!("round {round}"))?;
         }
@@ -266,10 +274,10 @@ async fn in_the_index(ctx: &Ctx) -> anyhow::Result<()> {
         }
         let from = SMALL + 10 * round;
         kept.extend(store(ctx, &gateway, from..from + 10).await?);
-        stage.net().kill(victim)?;
-        stage.net().restart(victim).await.with_context(|| format!("start {round}"))?;
+        cluster.net().kill(victim)?;
+        cluster.net().restart(victim).await.with_context(|| format!("start {round}"))?;
     }
-    stage.ensure_running(victim)
+    cluster.ensure_running(victim)
 }
 
 /// A peer reports small blocks that are corrupt in its write-ahead log, and gets them back from
@@ -277,42 +285,42 @@ async fn in_the_index(ctx: &Ctx) -> anyhow::Result<()> {
 async fn in_the_log(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--away", "3s"].map(ToOwned::to_owned).to_vec();
     let options = UpOptions { nodes: vec![3], flags, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
+    let mut cluster = ctx.start_cluster(&options).await?;
     let victim = "a1";
-    let kept = store(ctx, &stage.url("a0")?, 0..SMALL).await?;
-    let held = async |stage: &Stage| {
-        let held = ctx.http.metric(&stage.url(victim)?, "shoal_store_blocks").await?;
+    let kept = store(ctx, &cluster.url("a0")?, 0..SMALL).await?;
+    let held = async |cluster: &TestCluster| {
+        let held = ctx.http.metric(&cluster.url(victim)?, "shoal_store_blocks").await?;
         ensure!(held >= u64::from(SMALL), "{victim} holds {held} blocks");
         Ok(())
     };
-    until(HEAL_PATIENCE, async || held(&stage).await).await?;
-    stage.net().kill(victim)?;
-    let index = stage.node(victim)?.data_dir.join("index");
+    until(REPAIR_TIMEOUT, async || held(&cluster).await).await?;
+    cluster.net().kill(victim)?;
+    let index = cluster.node(victim)?.data_dir.join("index");
     let damaged = flip(&index, "log", &kept)?;
     ensure!(damaged >= DAMAGED, "only {damaged} small blocks are in the log");
-    stage.net().restart(victim).await?;
+    cluster.net().restart(victim).await?;
 
-    let url = stage.url(victim)?;
+    let url = cluster.url(victim)?;
     let counted = ctx.http.metric(&url, "shoal_disk_cut_records_total").await?;
     ensure!(counted > 0, "{victim} did not report the lost blocks");
     for (cid, content) in &kept {
         ctx.http.check(&url, cid, *content).await?;
     }
-    until(HEAL_PATIENCE, async || held(&stage).await).await.context("after the damage")?;
-    stage.ensure_running(victim)?;
+    until(REPAIR_TIMEOUT, async || held(&cluster).await).await.context("after the damage")?;
+    cluster.ensure_running(victim)?;
 
-    without_metadata(&mut stage, victim).await?;
+    without_metadata(&mut cluster, victim).await?;
     // The same applies to a peer that stores no blocks.
-    let empty = stage.net().add(None, &["--capacity=0".to_owned()]).await?;
-    without_metadata(&mut stage, &empty).await.context("a peer without blocks")
+    let empty = cluster.net().add(None, &["--capacity=0".to_owned()]).await?;
+    without_metadata(&mut cluster, &empty).await.context("a peer without blocks")
 }
 
 /// A member that lost its metadata must not found a new cluster with its old identity.
-async fn without_metadata(stage: &mut Stage, victim: &str) -> anyhow::Result<()> {
-    stage.net().stop(victim)?;
-    let metadata = stage.node(victim)?.data_dir.join("metadata");
+async fn without_metadata(cluster: &mut TestCluster, victim: &str) -> anyhow::Result<()> {
+    cluster.net().stop(victim)?;
+    let metadata = cluster.node(victim)?.data_dir.join("metadata");
     std::fs::remove_dir_all(metadata).context("the metadata directory is missing")?;
-    let Err(error) = stage.net().restart(victim).await else {
+    let Err(error) = cluster.net().restart(victim).await else {
         bail!("{victim} started without its metadata");
     };
     let error = format!("{error:#}");
@@ -359,12 +367,13 @@ fn flip(index: &Path, ending: &str, kept: &[(String, Content)]) -> anyhow::Resul
 
 async fn only_holder(ctx: &Ctx, damage: Damage) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let stage = ctx.stage(&options).await?;
+    let cluster = ctx.start_cluster(&options).await?;
     let content = Content { seed: 4, size: 8 << 20 };
-    let (url, folder) = (stage.url("a0")?, stage.files()?);
+    let (url, folder) = (cluster.url("a0")?, cluster.files()?);
     let cid = ctx.http.upload(&url, content).await?.cid;
     let third = Cid::of(protocol::Codec::Raw, &content.slice(2 << 20, 3 << 20));
-    let record = records(&stage.node("a0")?.data_dir)?.remove(&third).context("no third chunk")?;
+    let record =
+        records(&cluster.node("a0")?.data_dir)?.remove(&third).context("no third chunk")?;
     record.damage(damage, 12_345)?;
 
     // Check twice, because the second read finds the block already marked as corrupt.

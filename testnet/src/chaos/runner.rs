@@ -1,5 +1,5 @@
 //! The list of scenarios, and the runner that executes them in sequence and prints their results.
-#![expect(clippy::print_stdout, reason = "a command line prints what was asked for")]
+#![expect(clippy::print_stdout, reason = "prints the command's output")]
 
 use std::panic::AssertUnwindSafe;
 
@@ -8,8 +8,8 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::stage::Ctx;
-use super::wait::Watch;
+use super::context::Ctx;
+use super::wait::Stopwatch;
 use super::{
     appends, asked, backlog, cached, catalogs, crash, crowd, drops, edit, folders, full, heal,
     histories, hostile, joins, leader, letters, liars, locks, members, paused, permissions,
@@ -346,7 +346,7 @@ pub async fn run_with(
     let chosen =
         |scenario: &&Scenario| only.is_empty() || only.iter().any(|name| name == scenario.name);
     for scenario in SCENARIOS.iter().filter(chosen).skip(share.first).step_by(share.every) {
-        let watch = Watch::start();
+        let watch = Stopwatch::start();
         let ctx = Ctx::new(operations)?;
         let outcome = tokio::select! {
             biased; // signals take priority
@@ -368,12 +368,12 @@ pub async fn run_with(
                 passed += 1;
                 println!("ok {} ({seconds:.1} s)", scenario.name);
             }
-            Err(fault) => {
+            Err(error) => {
                 failed += 1;
                 for tail in ctx.log_tails() {
                     println!("{tail}");
                 }
-                println!("FAILED {}: {fault:#} ({seconds:.1} s)", scenario.name);
+                println!("FAILED {}: {error:#} ({seconds:.1} s)", scenario.name);
             }
         }
     }

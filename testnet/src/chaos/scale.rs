@@ -6,6 +6,6 @@ pub(super) fn is_full() -> bool {
     std::env::var_os(VARIABLE).is_some_and(|value| value == "1")
 }
 
-pub(super) fn scaled<T>(everyday: T, full: T) -> T {
-    if is_full() { full } else { everyday }
+pub(super) fn scaled<T>(quick: T, full: T) -> T {
+    if is_full() { full } else { quick }
 }

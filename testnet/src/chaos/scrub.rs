@@ -8,10 +8,10 @@ use protocol::Cid;
 use protocol::api::RepairStatus;
 
 use super::client::shoal;
+use super::context::{Ctx, TestCluster};
 use super::scale::scaled;
 use super::segments::{Damage, Record, records};
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, until};
+use super::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -28,13 +28,13 @@ const WITHIN: &str = "3s";
 /// One in this many corrupt blocks also gets matching checksums.
 const FORGED_EVERY: usize = 4;
 
-const AT_A_TIME: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// A root CID and its content.
-type Kept = (String, Content);
+type StoredObject = (String, Content);
 
 /// A replica, identified by node name and CID.
-type Place = (String, Cid);
+type Replica = (String, Cid);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     one_pass(ctx).await.context("many copies on one peer")?;
@@ -44,24 +44,24 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// One manually started pass finds the corruption in half of a peer's blocks.
 async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
-    let stage = ctx.stage(&UpOptions::default()).await?;
-    let kept = store(ctx, &stage).await?;
-    let (victim, url) = ("a1", stage.url("a1")?);
-    let copies = copies(&stage, &kept).await?;
+    let cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    let objects = store(ctx, &cluster).await?;
+    let (victim, url) = ("a1", cluster.url("a1")?);
+    let copies = copies(&cluster, &objects).await?;
     let held = copies.iter().filter(|((name, _), _)| name == victim);
-    let damaged: Vec<(&Place, &Record)> = held.step_by(2).collect();
+    let damaged: Vec<(&Replica, &Record)> = held.step_by(2).collect();
     damage(&damaged)?;
-    let damaged: Vec<Place> = damaged.into_iter().map(|(place, _)| place.clone()).collect();
+    let damaged: Vec<Replica> = damaged.into_iter().map(|(replica, _)| replica.clone()).collect();
     let before = progress(ctx, &url).await?.scrub;
     ensure!(
         before.blocks_corrupt == 0,
         "corruption was reported before any read or scrub: {before:?}"
     );
 
-    let folder = stage.files()?;
+    let folder = cluster.files()?;
     shoal(&folder, &[&url], &["scrub", "start"]).await?.expect(0)?;
     let mut after = before.clone();
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         after = progress(ctx, &url).await?.scrub;
         ensure!(after.passes > before.passes, "no scrub pass finished: {after:?}");
         Ok(())
@@ -76,13 +76,13 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
         "{} were damaged: {counted}, {after:?}",
         damaged.len()
     );
-    let took = whole(ctx, &stage, &damaged).await?;
+    let took = wait_until_repaired(ctx, &cluster, &damaged).await?;
     // Any peer reports the cluster-wide status.
-    let elsewhere = stage.url("a0")?;
+    let elsewhere = cluster.url("a0")?;
     let told = shoal(&folder, &[&elsewhere], &["repair", "status"]).await?.expect(0)?.out;
     let counted = format!("repaired {}", damaged.len());
     ensure!(told.contains(&counted), "no {counted:?} in {told}");
-    read(ctx, &stage, &kept).await?;
+    read(ctx, &cluster, &objects).await?;
     ctx.note(format!(
         "{} corrupt replicas found by one pass over {} blocks, and repaired {:.1} s later",
         damaged.len(),
@@ -96,16 +96,16 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
 /// block.
 async fn all_but_one(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--scrub-within", WITHIN].map(ToOwned::to_owned).to_vec();
-    let mut stage = ctx.stage(&UpOptions { flags, ..UpOptions::default() }).await?;
-    let kept = store(ctx, &stage).await?;
-    let damaged = damage_all_but_one(&mut stage, &kept).await?;
-    let took = whole(ctx, &stage, &damaged).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions { flags, ..UpOptions::default() }).await?;
+    let objects = store(ctx, &cluster).await?;
+    let damaged = damage_all_but_one(&mut cluster, &objects).await?;
+    let took = wait_until_repaired(ctx, &cluster, &damaged).await?;
     let mut found = 0;
-    for url in stage.urls() {
+    for url in cluster.urls() {
         found += ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
     }
     ensure!(found == damaged.len() as u64, "{found} found of {}", damaged.len());
-    read(ctx, &stage, &kept).await?;
+    read(ctx, &cluster, &objects).await?;
     ctx.note(format!(
         "{found} corrupt replicas (all but one per block) repaired within {:.1} s, with a scrub period of {WITHIN}",
         took.as_secs_f64()
@@ -115,12 +115,12 @@ async fn all_but_one(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// With one intact replica per block and no scrub, reads still return no wrong byte.
 async fn read_first(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions::default()).await?;
-    let kept = store(ctx, &stage).await?;
-    let damaged = damage_all_but_one(&mut stage, &kept).await?.len();
-    read(ctx, &stage, &kept).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    let objects = store(ctx, &cluster).await?;
+    let damaged = damage_all_but_one(&mut cluster, &objects).await?.len();
+    read(ctx, &cluster, &objects).await?;
     let mut met = 0;
-    for url in stage.urls() {
+    for url in cluster.urls() {
         met += ctx.http.metric(&url, "shoal_download_corrupt_blocks_total").await?;
     }
     ensure!(met > 0, "no read hit any of {damaged} corrupt replicas");
@@ -131,31 +131,34 @@ async fn read_first(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 /// Corrupts all but one replica of every block, and returns the corrupt replicas.
-async fn damage_all_but_one(stage: &mut Stage, kept: &[Kept]) -> anyhow::Result<Vec<Place>> {
-    let copies = copies(stage, kept).await?;
+async fn damage_all_but_one(
+    cluster: &mut TestCluster,
+    objects: &[StoredObject],
+) -> anyhow::Result<Vec<Replica>> {
+    let copies = copies(cluster, objects).await?;
     // Stop the daemons, so that no replica is repaired before all have been corrupted.
-    let names = stage.names();
+    let names = cluster.names();
     for name in &names {
-        stage.net().stop(name)?;
+        cluster.net().stop(name)?;
     }
     let mut seen: BTreeMap<Cid, usize> = BTreeMap::new();
     let mut damaged = Vec::new();
-    for (place, record) in &copies {
-        let (cid, number) = (place.1, seen.entry(place.1).or_default());
+    for (replica, record) in &copies {
+        let (cid, number) = (replica.1, seen.entry(replica.1).or_default());
         let is_spared = *number == usize::from(cid.digest()[0]) % REPLICAS;
         *number += 1;
         if !is_spared {
-            damaged.push((place, record));
+            damaged.push((replica, record));
         }
     }
     damage(&damaged)?;
-    let damaged: Vec<Place> = damaged.into_iter().map(|(place, _)| place.clone()).collect();
-    stage.net().restart_all(&names.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+    let damaged: Vec<Replica> = damaged.into_iter().map(|(replica, _)| replica.clone()).collect();
+    cluster.net().restart_all(&names.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     Ok(damaged)
 }
 
-async fn store(ctx: &Ctx, stage: &Stage) -> anyhow::Result<Vec<Kept>> {
-    let urls = stage.urls();
+async fn store(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<Vec<StoredObject>> {
+    let urls = cluster.urls();
     let uploads =
         (0..scaled(OBJECTS[0], OBJECTS[1])).zip(urls.iter().cycle()).zip(SIZES.iter().cycle());
     stream::iter(uploads)
@@ -163,30 +166,33 @@ async fn store(ctx: &Ctx, stage: &Stage) -> anyhow::Result<Vec<Kept>> {
             let content = Content { seed, size: *size };
             anyhow::Ok((ctx.http.upload(url, content).await?.cid, content))
         })
-        .buffer_unordered(AT_A_TIME)
+        .buffer_unordered(CONCURRENCY)
         .try_collect()
         .await
 }
 
 /// Returns the block of each object.
-fn blocks(kept: &[Kept]) -> BTreeMap<Cid, Content> {
-    let block = |(_, content): &Kept| {
+fn blocks(objects: &[StoredObject]) -> BTreeMap<Cid, Content> {
+    let block = |(_, content): &StoredObject| {
         (Cid::of(protocol::Codec::Raw, &content.slice(0, content.size)), *content)
     };
-    kept.iter().map(block).collect()
+    objects.iter().map(block).collect()
 }
 
 /// Waits for full replication, and returns the replicas of the blocks that have exactly
 /// [`REPLICAS`]. Blocks written just after the cluster formed may have a surplus replica that is
 /// deleted later.
-async fn copies(stage: &Stage, kept: &[Kept]) -> anyhow::Result<BTreeMap<Place, Record>> {
-    let blocks = blocks(kept);
+async fn copies(
+    cluster: &TestCluster,
+    objects: &[StoredObject],
+) -> anyhow::Result<BTreeMap<Replica, Record>> {
+    let blocks = blocks(objects);
     let mut found = BTreeMap::new();
     // Some replicas finish after the acknowledgement.
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         found.clear();
-        for name in stage.names() {
-            let held = records(&stage.node(&name)?.data_dir)?.into_iter();
+        for name in cluster.names() {
+            let held = records(&cluster.node(&name)?.data_dir)?.into_iter();
             let held = held.filter(|(cid, _)| blocks.contains_key(cid));
             found.extend(held.map(|(cid, record)| ((name.clone(), cid), record)));
         }
@@ -201,11 +207,11 @@ async fn copies(stage: &Stage, kept: &[Kept]) -> anyhow::Result<BTreeMap<Place, 
     Ok(found)
 }
 
-fn holders(copies: &BTreeMap<Place, Record>, cid: &Cid) -> usize {
+fn holders(copies: &BTreeMap<Replica, Record>, cid: &Cid) -> usize {
     copies.keys().filter(|(_, held)| held == cid).count()
 }
 
-fn damage(copies: &[(&Place, &Record)]) -> anyhow::Result<()> {
+fn damage(copies: &[(&Replica, &Record)]) -> anyhow::Result<()> {
     for (number, (_, record)) in copies.iter().enumerate() {
         let is_forged = number % FORGED_EVERY == 0;
         let damage = if is_forged { Damage::Forge } else { Damage::Flip };
@@ -215,12 +221,16 @@ fn damage(copies: &[(&Place, &Record)]) -> anyhow::Result<()> {
 }
 
 /// Waits until these replicas are intact again and counted as repaired.
-async fn whole(ctx: &Ctx, stage: &Stage, damaged: &[Place]) -> anyhow::Result<std::time::Duration> {
+async fn wait_until_repaired(
+    ctx: &Ctx,
+    cluster: &TestCluster,
+    damaged: &[Replica],
+) -> anyhow::Result<std::time::Duration> {
     let names: BTreeSet<&String> = damaged.iter().map(|(name, _)| name).collect();
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let (mut rewritten, mut repaired) = (0, 0);
         for name in &names {
-            let url = stage.url(name)?;
+            let url = cluster.url(name)?;
             rewritten += ctx.http.metric(&url, "shoal_scrub_repaired_blocks_total").await?;
             repaired += ctx.http.metric(&url, "shoal_repair_blocks_total").await?;
         }
@@ -228,10 +238,10 @@ async fn whole(ctx: &Ctx, stage: &Stage, damaged: &[Place]) -> anyhow::Result<st
         let wanted = damaged.len() as u64;
         ensure!(counted >= wanted, "{rewritten} rewritten, {repaired} copied, of {wanted}");
         for name in &names {
-            let now = records(&stage.node(name)?.data_dir)?;
+            let now = records(&cluster.node(name)?.data_dir)?;
             for (_, cid) in damaged.iter().filter(|(holder, _)| holder == *name) {
                 let record = now.get(cid).with_context(|| format!("{name} has no {cid}"))?;
-                ensure!(record.is_whole(cid)?, "{cid} is damaged at {name}");
+                ensure!(record.is_intact(cid)?, "{cid} is damaged at {name}");
             }
         }
         Ok(())
@@ -240,12 +250,12 @@ async fn whole(ctx: &Ctx, stage: &Stage, damaged: &[Place]) -> anyhow::Result<st
 }
 
 /// Verifies all objects through every peer.
-async fn read(ctx: &Ctx, stage: &Stage, kept: &[Kept]) -> anyhow::Result<()> {
-    for name in stage.names() {
-        let url = stage.url(&name)?;
-        let checked: anyhow::Result<()> = stream::iter(kept)
+async fn read(ctx: &Ctx, cluster: &TestCluster, objects: &[StoredObject]) -> anyhow::Result<()> {
+    for name in cluster.names() {
+        let url = cluster.url(&name)?;
+        let checked: anyhow::Result<()> = stream::iter(objects)
             .map(async |(cid, content)| Ok(ctx.http.check(&url, cid, *content).await?))
-            .buffer_unordered(AT_A_TIME)
+            .buffer_unordered(CONCURRENCY)
             .try_collect()
             .await;
         checked.with_context(|| format!("through {name}"))?;

@@ -55,7 +55,7 @@ pub(super) fn records(data_dir: &Path) -> anyhow::Result<BTreeMap<Cid, Record>> 
 
 impl Record {
     /// Returns whether the payload matches `cid`.
-    pub(super) fn is_whole(&self, cid: &Cid) -> anyhow::Result<bool> {
+    pub(super) fn is_intact(&self, cid: &Cid) -> anyhow::Result<bool> {
         let mut payload = vec![0; self.header.payload_bytes as usize];
         let file = File::open(&self.path)?;
         file.read_exact_at(&mut payload, self.offset + RECORD_HEADER_BYTES as u64)?;

@@ -8,8 +8,8 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Child;
 
 use super::client::{end, shoald, start};
-use super::stage::Ctx;
-use super::wait::{PATIENCE, until, within};
+use super::context::Ctx;
+use super::wait::{TIMEOUT, until, within};
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = ctx.folder()?;
@@ -81,7 +81,7 @@ async fn one_daemon_a_directory(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> 
     let arguments = ["--data-dir", "data", "--http", &address, "--listen", "/ip4/127.0.0.1/tcp/0"];
     for stop in [Signal::TERM, Signal::INT] {
         let mut first = start("shoald", folder, &arguments)?;
-        until(PATIENCE, async || {
+        until(TIMEOUT, async || {
             ensure!(first.try_wait()?.is_none(), "the daemon ended");
             Ok(ctx.http.get(&url).await.map(|_| ())?)
         })
@@ -113,7 +113,7 @@ async fn any_port(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
     let mut daemon = start("shoald", folder, &arguments)?;
     let log = daemon.stderr.take().context("standard error is not captured")?;
     let mut lines = BufReader::new(log).lines();
-    let address = within(PATIENCE, "the daemon", async {
+    let address = within(TIMEOUT, "the daemon", async {
         while let Some(line) = lines.next_line().await? {
             let said = line.split_once("http=").map(|(_, rest)| rest.split_whitespace().next());
             if let Some(Some(address)) = said {

@@ -4,8 +4,8 @@ use anyhow::{Context, ensure};
 
 use super::catalogs::{put, search};
 use super::client::shoal;
-use super::stage::Ctx;
-use super::wait::{PATIENCE, Watch, until};
+use super::context::Ctx;
+use super::wait::{Stopwatch, TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -18,32 +18,33 @@ const CONTENTS: u32 = 4;
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let clusters = LISTERS.len() + 1;
     let options = UpOptions { clusters, nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
-    let a0 = stage.url("a0")?;
+    let mut cluster = ctx.start_cluster(&options).await?;
+    let a0 = cluster.url("a0")?;
     let content = |number: u32| Content { seed: 200 + number, size: 2 << 20 };
     let mut roots = Vec::new();
     for number in 0..CONTENTS {
         let mut root = None;
         for name in LISTERS {
             let key = format!("open/buoy {number}");
-            let stored = put(ctx, &stage.url(name)?, &key, content(number), "?public=true").await?;
+            let stored =
+                put(ctx, &cluster.url(name)?, &key, content(number), "?public=true").await?;
             root = Some(stored);
         }
         roots.push(root.context("no cluster stored the content")?);
     }
     let listed = u64::from(CONTENTS) * LISTERS.len() as u64;
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let found = search(ctx, &a0, "buoy").await?;
         ensure!(found.total == listed, "{} of {listed} are known", found.total);
         Ok(())
     })
     .await?;
-    let (_, silent) = LISTERS.split_last().context("there are some")?;
+    let (_, silent) = LISTERS.split_last().context("the list is empty")?;
     for name in silent {
-        stage.net().pause(name)?;
+        cluster.net().pause(name)?;
     }
-    let files = stage.files()?;
-    let watch = Watch::start();
+    let files = cluster.files()?;
+    let watch = Stopwatch::start();
     for (number, root) in (0..).zip(&roots) {
         let root = root.to_string();
         let download = ["download", &root, "-o", "copy", "--force"];
@@ -59,7 +60,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         LISTERS.len()
     ));
     for name in silent {
-        stage.net().resume(name)?;
+        cluster.net().resume(name)?;
     }
     Ok(())
 }

@@ -8,12 +8,12 @@ use anyhow::{Context, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use reqwest::Method;
 
-use super::ask::send;
 use super::client::shoal;
+use super::context::{Ctx, TestCluster};
+use super::outcome::send;
 use super::requests::{get, object_url, put};
 use super::scale::scaled;
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, until};
+use super::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -27,38 +27,38 @@ const LARGE_BYTES: u64 = (9 << 20) + 12_345;
 const SMALL: [u32; 2] = [600, 5_000];
 const SMALL_BYTES: u64 = 60_000;
 
-const AT_A_TIME: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// At most 1/20 of the used space may remain after deletion.
-const REST_PART: u64 = 20;
+const REMAINDER_DIVISOR: u64 = 20;
 
 /// Covers the grace period, a few GC rounds and an idle moment for compaction.
-const BACK_WITHIN: Duration = PATIENCE;
+const RECLAIM_TIMEOUT: Duration = TIMEOUT;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     on_request(ctx).await.context("on request")?;
     let flags = ["--grace", GRACE].map(str::to_owned).to_vec();
-    let stage = ctx.stage(&UpOptions { flags, ..UpOptions::default() }).await?;
-    let large = Lot {
+    let cluster = ctx.start_cluster(&UpOptions { flags, ..UpOptions::default() }).await?;
+    let large = ObjectSet {
         seed: 0x10000,
         objects: scaled(LARGE[0], LARGE[1]),
         bytes: LARGE_BYTES,
         name: "large",
     };
-    let small = Lot {
+    let small = ObjectSet {
         seed: 0x20000,
         objects: scaled(SMALL[0], SMALL[1]),
         bytes: SMALL_BYTES,
         name: "small",
     };
-    give_and_take(ctx, &stage, large).await.context("large objects")?;
-    give_and_take(ctx, &stage, small).await.context("small objects")?;
+    store_and_delete(ctx, &cluster, large).await.context("large objects")?;
+    store_and_delete(ctx, &cluster, small).await.context("small objects")?;
     // With live objects present, less than half of each segment becomes garbage.
-    let kept = Lot { seed: 0x30000, objects: 3 * large.objects / 2, name: "kept", ..large };
-    fill(ctx, &stage, kept).await?;
-    give_and_take(ctx, &stage, large).await.context("large objects beside others")?;
+    let kept = ObjectSet { seed: 0x30000, objects: 3 * large.objects / 2, name: "kept", ..large };
+    fill(ctx, &cluster, kept).await?;
+    store_and_delete(ctx, &cluster, large).await.context("large objects beside others")?;
     for number in 0..kept.objects {
-        let read = get(&ctx.http, &stage.url("a1")?, &kept.name_of(number)).await?.expect(200)?;
+        let read = get(&ctx.http, &cluster.url("a1")?, &kept.name_of(number)).await?.expect(200)?;
         let content = kept.content_of(number);
         ensure!(read.body == content.slice(0, content.size), "{} changed", kept.name_of(number));
     }
@@ -67,14 +67,14 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// Requests a sweep, and checks that every peer runs one job for it.
 async fn on_request(ctx: &Ctx) -> anyhow::Result<()> {
-    let stage = ctx.stage(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
-    let url = stage.url("a0")?;
-    shoal(&stage.files()?, &[&url], &["gc"]).await?.expect(0)?;
-    until(PATIENCE, async || {
+    let cluster = ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let url = cluster.url("a0")?;
+    shoal(&cluster.files()?, &[&url], &["gc"]).await?.expect(0)?;
+    until(TIMEOUT, async || {
         let done = ctx.http.metric(&url, "shoal_work_done_total").await?;
         ensure!(done == 3, "{done} of 3 jobs are done");
-        for name in stage.names() {
-            let begun = ctx.http.metric(&stage.url(&name)?, "shoal_work_begun_total").await?;
+        for name in cluster.names() {
+            let begun = ctx.http.metric(&cluster.url(&name)?, "shoal_work_begun_total").await?;
             ensure!(begun == 1, "{name} began {begun} jobs");
         }
         Ok(())
@@ -85,7 +85,7 @@ async fn on_request(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// A set of objects of one size.
 #[derive(Clone, Copy)]
-struct Lot {
+struct ObjectSet {
     /// Differs between sets, so that they share no block.
     seed: u32,
     objects: u32,
@@ -93,7 +93,7 @@ struct Lot {
     name: &'static str,
 }
 
-impl Lot {
+impl ObjectSet {
     fn name_of(&self, number: u32) -> String {
         format!("space/{}/{number}", self.name)
     }
@@ -105,7 +105,7 @@ impl Lot {
 
 /// A peer's disk usage, in bytes.
 #[derive(Clone, Copy, Debug)]
-struct Taken {
+struct DiskUsage {
     /// As reported in its metrics.
     used: u64,
     /// The size of its files, excluding the metadata. The Raft log is truncated by size, regardless
@@ -113,14 +113,14 @@ struct Taken {
     files: u64,
 }
 
-async fn taken(ctx: &Ctx, stage: &Stage) -> anyhow::Result<Vec<Taken>> {
+async fn disk_usage(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<Vec<DiskUsage>> {
     let mut all = Vec::new();
-    for name in stage.names() {
-        let node = stage.node(&name)?;
+    for name in cluster.names() {
+        let node = cluster.node(&name)?;
         let used = ctx.http.metric(&node.http, "shoal_store_used_bytes").await?;
         let names = files_bytes(&node.data_dir.join("metadata"))?;
         let files = files_bytes(&node.data_dir)?.saturating_sub(names);
-        all.push(Taken { used, files });
+        all.push(DiskUsage { used, files });
     }
     Ok(all)
 }
@@ -137,43 +137,43 @@ fn files_bytes(folder: &Path) -> anyhow::Result<u64> {
     Ok(sum)
 }
 
-async fn fill(ctx: &Ctx, stage: &Stage, lot: Lot) -> anyhow::Result<()> {
-    let urls = &stage.urls();
-    let puts = (0..lot.objects).map(|number| async move {
+async fn fill(ctx: &Ctx, cluster: &TestCluster, set: ObjectSet) -> anyhow::Result<()> {
+    let urls = &cluster.urls();
+    let puts = (0..set.objects).map(|number| async move {
         let url = &urls[number as usize % urls.len()];
-        put(&ctx.http, url, &lot.name_of(number), lot.content_of(number), &[]).await?.expect(201)
+        put(&ctx.http, url, &set.name_of(number), set.content_of(number), &[]).await?.expect(201)
     });
-    stream::iter(puts).buffer_unordered(AT_A_TIME).try_collect::<Vec<_>>().await.map(drop)
+    stream::iter(puts).buffer_unordered(CONCURRENCY).try_collect::<Vec<_>>().await.map(drop)
 }
 
-async fn empty(ctx: &Ctx, stage: &Stage, lot: Lot) -> anyhow::Result<()> {
-    let urls = &stage.urls();
-    let deletions = (0..lot.objects).map(|number| async move {
-        let url = object_url(&urls[number as usize % urls.len()], &lot.name_of(number));
+async fn empty(ctx: &Ctx, cluster: &TestCluster, set: ObjectSet) -> anyhow::Result<()> {
+    let urls = &cluster.urls();
+    let deletions = (0..set.objects).map(|number| async move {
+        let url = object_url(&urls[number as usize % urls.len()], &set.name_of(number));
         send(ctx.http.request(Method::DELETE, &url)).await?.expect(200)
     });
-    stream::iter(deletions).buffer_unordered(AT_A_TIME).try_collect::<Vec<_>>().await.map(drop)
+    stream::iter(deletions).buffer_unordered(CONCURRENCY).try_collect::<Vec<_>>().await.map(drop)
 }
 
 /// Stores and deletes objects, and checks that every peer's usage returns almost to its starting
 /// value.
-async fn give_and_take(ctx: &Ctx, stage: &Stage, lot: Lot) -> anyhow::Result<()> {
-    let before = taken(ctx, stage).await?;
-    fill(ctx, stage, lot).await?;
-    let expected = 2 * u64::from(lot.objects) * lot.bytes;
-    until(PATIENCE, async || {
-        let now = taken(ctx, stage).await?;
+async fn store_and_delete(ctx: &Ctx, cluster: &TestCluster, set: ObjectSet) -> anyhow::Result<()> {
+    let before = disk_usage(ctx, cluster).await?;
+    fill(ctx, cluster, set).await?;
+    let expected = 2 * u64::from(set.objects) * set.bytes;
+    until(TIMEOUT, async || {
+        let now = disk_usage(ctx, cluster).await?;
         let grown: u64 = now.iter().zip(&before).map(|(now, then)| now.used - then.used).sum();
         ensure!(grown >= expected, "peers report only {grown} bytes stored");
         Ok(())
     })
     .await?;
-    let full = taken(ctx, stage).await?;
-    empty(ctx, stage, lot).await?;
-    let took = until(BACK_WITHIN, async || {
-        let now = taken(ctx, stage).await?;
+    let full = disk_usage(ctx, cluster).await?;
+    empty(ctx, cluster, set).await?;
+    let took = until(RECLAIM_TIMEOUT, async || {
+        let now = disk_usage(ctx, cluster).await?;
         for ((name, now), (full, before)) in
-            stage.names().iter().zip(&now).zip(full.iter().zip(&before))
+            cluster.names().iter().zip(&now).zip(full.iter().zip(&before))
         {
             let rest = |now: u64, full: u64, before: u64| {
                 (now.saturating_sub(before), full.saturating_sub(before))
@@ -182,21 +182,24 @@ async fn give_and_take(ctx: &Ctx, stage: &Stage, lot: Lot) -> anyhow::Result<()>
                 ("as reported", rest(now.used, full.used, before.used)),
                 ("on disk", rest(now.files, full.files, before.files)),
             ] {
-                ensure!(rest <= was / REST_PART, "{name} keeps {rest} of {was} bytes {what}");
+                ensure!(
+                    rest <= was / REMAINDER_DIVISOR,
+                    "{name} keeps {rest} of {was} bytes {what}"
+                );
             }
         }
         Ok(())
     })
     .await?;
-    let sum = |all: &[Taken]| {
+    let sum = |all: &[DiskUsage]| {
         let (used, files) = all.iter().fold((0, 0), |(u, f), one| (u + one.used, f + one.files));
         format!("{} MiB used, {} MiB of files", used >> 20, files >> 20)
     };
-    let after = taken(ctx, stage).await?;
+    let after = disk_usage(ctx, cluster).await?;
     ctx.note(format!(
         "{} of {} bytes: {}; {}; {} {:.1} s after the last deletion",
-        lot.objects,
-        lot.bytes,
+        set.objects,
+        set.bytes,
         sum(&before),
         sum(&full),
         sum(&after),

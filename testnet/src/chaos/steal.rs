@@ -10,10 +10,10 @@ use anyhow::{Context, anyhow, ensure};
 use futures::StreamExt as _;
 use protocol::api::Stored;
 
-use super::ask::queue;
-use super::stage::{Ctx, Stage};
+use super::context::{Ctx, TestCluster};
+use super::outcome::queue;
 use super::views::running_names;
-use super::wait::{PATIENCE, pause, until};
+use super::wait::{TIMEOUT, pause, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::HttpError;
@@ -35,17 +35,17 @@ const PACE: Duration = Duration::from_millis(15);
 const UPLOADS_MAX: u32 = 20;
 
 /// Longer than the lease on a dead thief's jobs.
-const QUEUE_PATIENCE: Duration = Duration::from_secs(60);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut stage = ctx.stage(&UpOptions::default()).await?;
-    sent_once(ctx, &stage).await.context("an upload without faults")?;
-    thief_killed(ctx, &mut stage).await.context("a thief is killed")?;
-    gateway_killed(ctx, &mut stage).await.context("the gateway is killed")
+    let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    sent_once(ctx, &cluster).await.context("an upload without faults")?;
+    thief_killed(ctx, &mut cluster).await.context("a thief is killed")?;
+    gateway_killed(ctx, &mut cluster).await.context("the gateway is killed")
 }
 
-async fn sent_once(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
-    let url = stage.url("a0")?;
+async fn sent_once(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
+    let url = cluster.url("a0")?;
     let before = sent(ctx, &url).await?;
     let content = Content { seed: 71, size: SIZE };
     let pieces = content.stream().then(|piece| async move {
@@ -54,9 +54,9 @@ async fn sent_once(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
     });
     let body = reqwest::Body::wrap_stream(pieces);
     let cid = ctx.http.upload_as(&url, SIZE, body).await?.cid;
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let mut held = 0;
-        for url in stage.urls() {
+        for url in cluster.urls() {
             held += ctx.http.metric(&url, "shoal_store_blocks").await?;
         }
         ensure!(held == REPLICAS * BLOCKS, "{held} copies of {BLOCKS} blocks");
@@ -68,16 +68,16 @@ async fn sent_once(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
         (40..=SENT_MAX_PERCENT).contains(&percent),
         "the gateway sent {percent} % of the object"
     );
-    ctx.http.check(&stage.url("a3")?, &cid, content).await?;
+    ctx.http.check(&cluster.url("a3")?, &cid, content).await?;
 
     // Both sides report the stolen jobs. Filter by peer, because thieves also steal repair jobs
     // from each other.
-    let gateway = &stage.node("a0")?.peer_id;
+    let gateway = &cluster.node("a0")?.peer_id;
     let given = queue(&ctx.http, &url).await?.given;
     let took: u64 = given.iter().map(|moved| moved.jobs).sum();
     ensure!(took >= BLOCKS / 2, "{took} jobs were stolen for {BLOCKS} blocks");
     for name in ["a1", "a2", "a3", "a4"] {
-        let thief = stage.node(name)?;
+        let thief = cluster.node(name)?;
         let got = queue(&ctx.http, &thief.http).await?.got;
         let [given, got] = [(&given, &thief.peer_id), (&got, gateway)].map(|(moved, with)| {
             moved.iter().filter(|moved| moved.peer == *with).map(|moved| moved.jobs).sum::<u64>()
@@ -103,7 +103,7 @@ async fn act_during_upload(
     for seed in first_seed..first_seed + UPLOADS_MAX {
         let content = Content { seed, size: SIZE };
         let mut upload = pin!(ctx.http.upload(url, content));
-        let due = until(PATIENCE, async || is_due().await);
+        let due = until(TIMEOUT, async || is_due().await);
         tokio::select! {
             biased; // prefer the fault if the upload finishes at the same time
             due = due => {
@@ -115,7 +115,7 @@ async fn act_during_upload(
                 uploaded?;
                 ended_before = match is_due().await {
                     Ok(()) => anyhow!("an upload ended too soon"),
-                    Err(fault) => fault,
+                    Err(error) => error,
                 };
             }
         }
@@ -123,50 +123,50 @@ async fn act_during_upload(
     Err(ended_before.context(format!("{UPLOADS_MAX} uploads ended before")))
 }
 
-async fn thief_killed(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
-    let (url, victim) = (stage.url("a0")?, "a2");
-    let of_victim = stage.url(victim)?;
+async fn thief_killed(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let (url, victim) = (cluster.url("a0")?, "a2");
+    let of_victim = cluster.url(victim)?;
     let stolen = ctx.http.metric(&of_victim, "shoal_work_stolen_total").await?;
     let is_due = async || {
         let now = ctx.http.metric(&of_victim, "shoal_work_stolen_total").await?;
         ensure!(now > stolen, "{victim} has stolen no job yet");
         Ok(())
     };
-    let kill = || stage.net().kill(victim);
+    let kill = || cluster.net().kill(victim);
     let (content, uploaded) = act_during_upload(ctx, &url, 100, is_due, kill).await?;
     let cid = uploaded?.cid;
-    for name in running_names(stage.net()) {
-        let url = stage.url(&name)?;
+    for name in running_names(cluster.net()) {
+        let url = cluster.url(&name)?;
         ctx.http.check(&url, &cid, content).await.with_context(|| format!("through {name}"))?;
     }
     empty(ctx, &url).await?;
-    stage.net().restart(victim).await?;
+    cluster.net().restart(victim).await?;
     Ok(())
 }
 
-async fn gateway_killed(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
-    let url = stage.url("a0")?;
+async fn gateway_killed(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let url = cluster.url("a0")?;
     let begun = ctx.http.metric(&url, "shoal_work_enqueued_total").await?;
     let is_due = async || {
         let now = ctx.http.metric(&url, "shoal_work_enqueued_total").await?;
         ensure!(now > begun + 4, "no job of the upload yet");
         Ok(())
     };
-    let kill = || stage.net().kill("a0");
+    let kill = || cluster.net().kill("a0");
     let (_, uploaded) = act_during_upload(ctx, &url, 200, is_due, kill).await?;
     ensure!(uploaded.is_err(), "an upload was acknowledged by a peer that was killed during it");
-    stage.net().restart("a0").await?;
-    let url = stage.url("a0")?;
+    cluster.net().restart("a0").await?;
+    let url = cluster.url("a0")?;
     empty(ctx, &url).await?;
     let content = Content { seed: 74, size: SIZE };
     let cid = ctx.http.upload(&url, content).await.context("after it came back")?.cid;
-    ctx.http.check(&stage.url("a4")?, &cid, content).await?;
+    ctx.http.check(&cluster.url("a4")?, &cid, content).await?;
     Ok(())
 }
 
 /// Waits until a peer's queue is empty and has no permanently failed job.
 async fn empty(ctx: &Ctx, url: &str) -> anyhow::Result<()> {
-    until(QUEUE_PATIENCE, async || {
+    until(QUEUE_TIMEOUT, async || {
         let queue = queue(&ctx.http, url).await?;
         ensure!(queue.dead == 0, "failed permanently: {:?}", queue.dead_letters);
         ensure!(queue.by_kind.values().all(|count| *count == 0), "{queue:?}");

@@ -56,7 +56,7 @@ impl Tmpfs {
     }
 
     /// Frees the space that [`Self::fill`] took.
-    pub(super) fn relieve(&self) -> anyhow::Result<()> {
+    pub(super) fn free(&self) -> anyhow::Result<()> {
         std::fs::remove_file(self.ballast()).context("cannot empty the device")
     }
 }

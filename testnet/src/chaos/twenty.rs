@@ -4,8 +4,8 @@
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
 
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, until};
+use super::context::{Ctx, TestCluster};
+use super::wait::{TIMEOUT, until};
 use crate::harness::UpOptions;
 
 const PEERS: usize = 20;
@@ -13,9 +13,9 @@ const PEERS: usize = 20;
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     // Each peer is given only the address of the previous one.
     let options = UpOptions { nodes: vec![PEERS], chain: true, ..UpOptions::default() };
-    let mut stage = ctx.ready_stage(&options).await?;
-    let names = stage.names();
-    let took = until(PATIENCE, async || all_alive(&mut stage, &names).await).await?;
+    let mut cluster = ctx.start_ready_cluster(&options).await?;
+    let names = cluster.names();
+    let took = until(TIMEOUT, async || all_alive(&mut cluster, &names).await).await?;
     ctx.note(format!(
         "discovery finished {:.1} s after the last peer was ready",
         took.as_secs_f64()
@@ -23,24 +23,24 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
     // Kill the founder. Restart two peers on new ports and without bootstrap addresses, so that
     // they must dial the addresses that they stored.
-    stage.net().kill("a0")?;
+    cluster.net().kill("a0")?;
     let rest: Vec<String> = names.into_iter().filter(|name| name != "a0").collect();
-    stage.net().stop("a7")?;
-    stage.net().kill("a12")?;
+    cluster.net().stop("a7")?;
+    cluster.net().kill("a12")?;
     for name in ["a7", "a12"] {
-        stage.net().forget_bootstrap(name)?;
-        stage.net().move_peer_port(name)?;
-        stage.net().restart(name).await.with_context(|| format!("{name} at another port"))?;
+        cluster.net().forget_bootstrap(name)?;
+        cluster.net().move_peer_port(name)?;
+        cluster.net().restart(name).await.with_context(|| format!("{name} at another port"))?;
     }
 
     // All survivors find each other again.
-    until(PATIENCE, async || all_alive(&mut stage, &rest).await).await?;
+    until(TIMEOUT, async || all_alive(&mut cluster, &rest).await).await?;
     Ok(())
 }
 
 /// Fails unless all of these nodes see each other as alive.
-async fn all_alive(stage: &mut Stage, names: &[String]) -> anyhow::Result<()> {
-    let net = stage.net();
+async fn all_alive(cluster: &mut TestCluster, names: &[String]) -> anyhow::Result<()> {
+    let net = cluster.net();
     let mut nodes = Vec::new();
     for name in names {
         nodes.push(net.state().node(name)?);
@@ -50,7 +50,12 @@ async fn all_alive(stage: &mut Stage, names: &[String]) -> anyhow::Result<()> {
         let is_alive =
             |id: &str| view.peers.iter().any(|peer| peer.peer_id == id && peer.state == "alive");
         let alive = nodes.iter().filter(|other| is_alive(&other.peer_id)).count();
-        ensure!(alive == nodes.len(), "{} knows {alive} of {} as alive", node.name, nodes.len());
+        ensure!(
+            alive == nodes.len(),
+            "{} sees {alive} of {} peers as alive",
+            node.name,
+            nodes.len()
+        );
     }
     Ok(())
 }

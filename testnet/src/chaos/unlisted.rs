@@ -6,11 +6,11 @@ use anyhow::{Context, ensure};
 use protocol::api::SearchState;
 use reqwest::Method;
 
-use super::ask::ask;
 use super::catalogs::{put, search};
 use super::client::shoal;
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, Watch, until};
+use super::context::{Ctx, TestCluster};
+use super::outcome::call;
+use super::wait::{Stopwatch, TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -20,16 +20,16 @@ const SIZE: u64 = (5 << 20) + 3;
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--catalog-quota", "0"].map(ToOwned::to_owned).to_vec();
     let options = UpOptions { clusters: 2, nodes: vec![4, 2], flags, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
-    let (a0, b0, b1) = (stage.url("a0")?, stage.url("b0")?, stage.url("b1")?);
+    let mut cluster = ctx.start_cluster(&options).await?;
+    let (a0, b0, b1) = (cluster.url("a0")?, cluster.url("b0")?, cluster.url("b1")?);
     let content = Content { seed: 91, size: SIZE };
     let secret = Content { seed: 92, size: SIZE };
     let public = put(ctx, &a0, "open/film", content, "?public=true").await?;
     let private = put(ctx, &a0, "closed/film", secret, "").await?;
-    let (folder, hidden) = directories(&stage, &a0).await.context("directories")?;
+    let (folder, hidden) = directories(&cluster, &a0).await.context("directories")?;
 
-    let watch = Watch::start();
-    until(PATIENCE, async || Ok(ctx.http.check(&b0, &public.to_string(), content).await?)).await?;
+    let watch = Stopwatch::start();
+    until(TIMEOUT, async || Ok(ctx.http.check(&b0, &public.to_string(), content).await?)).await?;
     ctx.note(format!("read by its bare CID after {:.1} s", watch.elapsed().as_secs_f64()));
     let found = search(ctx, &b0, "film").await?;
     let states: Vec<_> = found.clusters.iter().map(|cluster| cluster.state).collect();
@@ -37,8 +37,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ensure!(!states[1..].contains(&SearchState::Searched), "a catalog is kept: {found:?}");
 
     // Download a directory tree through the CLI.
-    let files = stage.files()?;
-    until(PATIENCE, async || {
+    let files = cluster.files()?;
+    until(TIMEOUT, async || {
         shoal(&files, &[&b1], &["download", &folder, "-o", "copy"]).await?.expect(0).map(drop)
     })
     .await?;
@@ -52,7 +52,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         for cid in [&private.to_string(), &hidden] {
             for path in [format!("content/{cid}"), format!("blocks/{cid}?below={public}")] {
                 let read = ctx.http.request(Method::GET, &format!("{url}/api/v1/{path}"));
-                ask(read).await.answered()?.expect_problem(404, "not_found")?;
+                call(read).await.answered()?.expect_problem(404, "not_found")?;
             }
         }
     }
@@ -67,14 +67,14 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     shoal(&files, &[&b0], &refused).await?.expect(3)?;
 
     shoal(&files, &[&a0], &["unpublish", &folder]).await?.expect(0)?;
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let read = ctx.http.request(Method::GET, &format!("{b0}/api/v1/blocks/{folder}"));
-        ask(read).await.answered()?.expect_problem(404, "not_found").map(drop)
+        call(read).await.answered()?.expect_problem(404, "not_found").map(drop)
     })
     .await
     .context("an unpublished directory")?;
     for name in ["a0", "a1", "a2", "a3"] {
-        stage.net().kill(name)?;
+        cluster.net().kill(name)?;
     }
     ctx.http
         .check(&b1, &cid, content)
@@ -83,8 +83,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 /// Pins two directories, publishes the first, and returns both CIDs.
-async fn directories(stage: &Stage, url: &str) -> anyhow::Result<(String, String)> {
-    let files = stage.files()?;
+async fn directories(cluster: &TestCluster, url: &str) -> anyhow::Result<(String, String)> {
+    let files = cluster.files()?;
     for (name, text) in [
         ("tree/one.txt", "one"),
         ("tree/below/two", "two"),

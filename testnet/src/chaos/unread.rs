@@ -6,7 +6,7 @@ use futures::future::try_join_all;
 use protocol::limits::{CHUNK_BYTES, TRANSFER_BYTES_MAX};
 use reqwest::Method;
 
-use super::stage::Ctx;
+use super::context::Ctx;
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::process::resident_bytes;
@@ -21,10 +21,10 @@ const CONTENT: Content = Content { seed: 91, size: 48 << 20 };
 const GROWTH_BYTES_MAX: u64 = TRANSFER_BYTES_MAX as u64 + READERS as u64 * 3 * CHUNK_BYTES as u64;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let stage = ctx.stage(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
-    let (url, pid) = (stage.url("a0")?, stage.node("a0")?.pid);
+    let cluster = ctx.start_cluster(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
+    let (url, pid) = (cluster.url("a0")?, cluster.node("a0")?.pid);
     let cid = ctx.http.upload(&url, CONTENT).await?.cid;
-    ctx.http.check(&url, &cid, CONTENT).await.context("a reader before them")?;
+    ctx.http.check(&url, &cid, CONTENT).await.context("a download before the stalled ones")?;
     let memory = || resident_bytes(pid).context("the daemon has no resident memory");
 
     let before = memory()?;
@@ -35,7 +35,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let unread = try_join_all((0..READERS).map(|_| begin())).await?;
     // Other downloads still work. Meanwhile the stalled ones fill their buffers.
     for _ in 0..3 {
-        ctx.http.check(&url, &cid, CONTENT).await.context("a reader among them")?;
+        ctx.http
+            .check(&url, &cid, CONTENT)
+            .await
+            .context("a download alongside the stalled ones")?;
     }
     let grown = memory()?.saturating_sub(before);
     ensure!(

@@ -16,79 +16,79 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 use tokio::process::Child;
 
-use super::ask::{Answer, send};
 use super::client::{shoal, start};
-use super::cut;
+use super::context::{Ctx, TestCluster};
+use super::dag_sizes;
 use super::edit::stored_bytes;
+use super::outcome::{Response, send};
 use super::requests::object_url;
 use super::settings::free_port;
-use super::stage::{Ctx, Stage};
 use super::views::leader;
-use super::wait::{PATIENCE, pause, until};
+use super::wait::{TIMEOUT, pause, until};
 use crate::harness::UpOptions;
 
 /// Monitoring routes, which need no token by default.
-const WATCHED: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
+const MONITORING: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 
 /// Sign-in, public links and the gateway, which need no bearer token. The daemon's `api` tests cover them.
 const ANONYMOUS: [&str; 4] =
     ["/api/v1/session", "/public/{bucket}/{key}", "/ipfs/{cid}", "/ipfs/{cid}/{path}"];
 
 /// How long a stale peer handles requests alone, before the peers that could update it resume.
-const UNDER_WAY: Duration = Duration::from_millis(500);
+const STALE_WINDOW: Duration = Duration::from_millis(500);
 
 /// Guards against pagination that never ends.
 const PAGES_MAX: usize = 100;
 
 /// Upper bound on the cleanup of a failed upload in a healthy cluster.
-const SETTLES: Duration = Duration::from_secs(1);
+const CLEANUP_TIME: Duration = Duration::from_secs(1);
 
 /// Size of a body that will be rejected: several chunks.
-const VAIN_BYTES: usize = 3 << 20;
+const REJECTED_BYTES: usize = 3 << 20;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = vec!["--grace".to_owned(), "1s".to_owned()];
     let options = UpOptions { nodes: vec![3], flags, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
-    without_a_token(ctx, &stage).await.context("without a token")?;
-    two_users(ctx, &mut stage).await.context("two users")?;
-    revoked_while_away(ctx, &mut stage)
+    let mut cluster = ctx.start_cluster(&options).await?;
+    without_a_token(ctx, &cluster).await.context("without a token")?;
+    two_users(ctx, &mut cluster).await.context("two users")?;
+    revoked_while_paused(ctx, &mut cluster)
         .await
         .context("a revoked token that a peer still has cached")?;
-    pages(ctx, &stage).await.context("pagination of users and tokens")?;
-    the_administrators_file(&stage).context("the file of the administrator's token")?;
-    drop(stage);
-    watched_by_nobody(ctx).await.context("with private metrics")
+    pages(ctx, &cluster).await.context("pagination of users and tokens")?;
+    admin_token_file(&cluster).context("the admin token file")?;
+    drop(cluster);
+    private_metrics(ctx).await.context("with private metrics")
 }
 
 /// Sends requests with one user's token, or with none.
-pub(super) struct Asker<'a> {
+pub(super) struct Caller<'a> {
     ctx: &'a Ctx,
     token: Option<String>,
 }
 
-impl<'a> Asker<'a> {
+impl<'a> Caller<'a> {
     pub(super) fn request(&self, method: Method, url: &str) -> RequestBuilder {
         self.ctx.http.request_with(method, url, self.token.as_deref())
     }
 
-    async fn patch(&self, url: &str, name: &str, body: Vec<u8>) -> anyhow::Result<Answer> {
+    async fn patch(&self, url: &str, name: &str, body: Vec<u8>) -> anyhow::Result<Response> {
         let url = format!("{}?append", object_url(url, name));
         Ok(send(self.request(Method::PATCH, &url).body(body)).await?)
     }
 
-    async fn put(&self, url: &str, name: &str, body: Vec<u8>) -> anyhow::Result<Answer> {
+    async fn put(&self, url: &str, name: &str, body: Vec<u8>) -> anyhow::Result<Response> {
         Ok(send(self.request(Method::PUT, &object_url(url, name)).body(body)).await?)
     }
 }
 
-async fn without_a_token(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
-    let url = stage.url("a1")?;
+async fn without_a_token(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
+    let url = cluster.url("a1")?;
     let text = ctx.http.get(&format!("{url}/openapi.json")).await?;
     let described: serde_json::Value = serde_json::from_str(&text)?;
     let paths = described["paths"].as_object().context("no paths are described")?;
     let mut tried = 0;
-    let is_guarded = |path: &str| !WATCHED.contains(&path) && !ANONYMOUS.contains(&path);
+    let is_guarded = |path: &str| !MONITORING.contains(&path) && !ANONYMOUS.contains(&path);
     for (path, methods) in paths.iter().filter(|(path, _)| is_guarded(path)) {
         let path: String =
             path.replace("{bucket}", "b").replace("{*key}", "k").replace("{key}", "k");
@@ -98,67 +98,75 @@ async fn without_a_token(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
             if !is_of_object {
                 // An unsupported precondition must be rejected, not ignored.
                 let asked = ctx.http.request(method.clone(), &format!("{url}{path}"));
-                let answer = send(asked.header("if-match", "\"1\"")).await?;
-                let refused = answer.expect_problem(400, "invalid");
-                refused.with_context(|| format!("{method} {path} on a condition"))?;
+                let response = send(asked.header("if-match", "\"1\"")).await?;
+                let refused = response.expect_problem(400, "invalid");
+                refused.with_context(|| format!("{method} {path} with a precondition"))?;
             }
             let unknown = ctx.http.request(method.clone(), &format!("{url}{path}?nonsense=1"));
-            let answer = send(unknown).await?;
-            ensure!(answer.status == 400, "{method} {path} on nonsense: {}", answer.status);
+            let response = send(unknown).await?;
+            ensure!(
+                response.status == 400,
+                "{method} {path} with an unknown parameter: {}",
+                response.status
+            );
             for token in [None, Some("0".repeat(64)), Some(String::new())] {
-                let asker = Asker { ctx, token };
-                let answer = send(asker.request(method.clone(), &format!("{url}{path}"))).await?;
-                ensure!(answer.status == 401, "{method} {path}: {}", answer.status);
+                let caller = Caller { ctx, token };
+                let response =
+                    send(caller.request(method.clone(), &format!("{url}{path}"))).await?;
+                ensure!(response.status == 401, "{method} {path}: {}", response.status);
                 if method != Method::HEAD {
-                    answer.expect_problem(401, "denied").with_context(|| path.clone())?;
+                    response.expect_problem(401, "denied").with_context(|| path.clone())?;
                 }
                 tried += 1;
             }
         }
     }
-    let nobody = Asker { ctx, token: None };
+    let anonymous = Caller { ctx, token: None };
     for path in ["/openapi.json", "/api/v1/no-such-thing"] {
-        let answer = send(nobody.request(Method::GET, &format!("{url}{path}"))).await?;
-        ensure!(answer.status == 401 || answer.status == 404, "{path}: {}", answer.status);
+        let response = send(anonymous.request(Method::GET, &format!("{url}{path}"))).await?;
+        ensure!(response.status == 401 || response.status == 404, "{path}: {}", response.status);
         ensure!(
-            path != "/openapi.json" || answer.status == 401,
+            path != "/openapi.json" || response.status == 401,
             "{path} is served without a token"
         );
     }
-    for path in WATCHED {
-        send(nobody.request(Method::GET, &format!("{url}{path}"))).await?.expect(200)?;
+    for path in MONITORING {
+        send(anonymous.request(Method::GET, &format!("{url}{path}"))).await?.expect(200)?;
     }
     ctx.note(format!("{tried} requests without a valid token refused"));
     Ok(())
 }
 
 /// Creates a user and a token.
-async fn user<'a>(ctx: &'a Ctx, url: &str, name: &str) -> anyhow::Result<(Asker<'a>, Secret)> {
+async fn user<'a>(ctx: &'a Ctx, url: &str, name: &str) -> anyhow::Result<(Caller<'a>, Secret)> {
     let users = ctx.http.request(Method::POST, &format!("{url}/api/v1/users"));
     send(users.json(&json!({ "name": name }))).await?.expect(201)?;
     let tokens = ctx.http.request(Method::POST, &format!("{url}/api/v1/tokens"));
     let made = send(tokens.json(&json!({ "user": name, "label": "test" }))).await?.expect(201)?;
     let secret: Secret = made.document()?;
-    Ok((Asker { ctx, token: Some(secret.token.clone()) }, secret))
+    Ok((Caller { ctx, token: Some(secret.token.clone()) }, secret))
 }
 
-async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
-    let urls = stage.urls();
+async fn two_users(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let urls = cluster.urls();
     let (ann, secret) = user(ctx, &urls[0], "ann").await?;
     let (bob, _) = user(ctx, &urls[1], "bob").await?;
     // A new token works on every peer immediately.
     for url in &urls {
         let found = send(ann.request(Method::GET, &format!("{url}/api/v1/whoami"))).await?;
-        ensure!(found.expect(200)?.document::<User>()?.name == "ann", "who asks?");
+        ensure!(
+            found.expect(200)?.document::<User>()?.name == "ann",
+            "whoami returned the wrong user"
+        );
     }
     ann.put(&urls[1], "anns/one", b"first".to_vec()).await?.expect(201)?;
     bob.put(&urls[2], "bobs/one", b"mine".to_vec()).await?.expect(201)?;
-    others_write_nothing(ctx, stage, &bob).await?;
+    others_write_nothing(ctx, cluster, &bob).await?;
     uploads_have_owners(&urls, &ann, &bob).await.context("an upload in parts")?;
-    a_name_that_is_given_again(ctx, &urls).await.context("a user of a name that was used")?;
-    cut::run(&urls, &ann).await.context("content that does not match its description")?;
+    reused_user_name(ctx, &urls).await.context("a reused user name")?;
+    dag_sizes::run(&urls, &ann).await.context("content that does not match its description")?;
     parts_stay(ctx, &urls, &ann).await.context("an interrupted part")?;
-    what_is_named_is_kept(&urls, &ann).await.context("content that is named")?;
+    committed_content_survives(&urls, &ann).await.context("committed content")?;
 
     // List by owner across all buckets, over HTTP and through the CLI.
     for (name, wanted) in [("ann", "anns"), ("bob", "bobs")] {
@@ -167,7 +175,7 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         let buckets: Vec<_> = found.objects.iter().map(|object| object.bucket.as_deref()).collect();
         let are = !buckets.is_empty() && buckets.iter().all(|bucket| *bucket == Some(wanted));
         ensure!(are, "{name} owns objects of {buckets:?}");
-        let told = shoal(&stage.files()?, &[&urls[2]], &["ls", "--owner", name]).await?;
+        let told = shoal(&cluster.files()?, &[&urls[2]], &["ls", "--owner", name]).await?;
         let told = told.expect(0)?.out;
         ensure!(
             told.lines().count() == buckets.len() && told.lines().all(|line| line.contains(wanted)),
@@ -189,8 +197,8 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
         if let Some(body) = body {
             request = request.json(&body);
         }
-        let answer = send(request).await?;
-        answer.expect_problem(403, "denied").with_context(|| format!("{method} {path}"))?;
+        let response = send(request).await?;
+        response.expect_problem(403, "denied").with_context(|| format!("{method} {path}"))?;
     }
 
     // Users can list and revoke only their own tokens. A revoked token fails on every peer.
@@ -198,11 +206,11 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     let found: Tokens = send(bob.request(Method::GET, &url)).await?.expect(200)?.document()?;
     ensure!(found.tokens.iter().all(|token| token.user == "bob"), "{found:?}");
     let url = format!("{}/api/v1/tokens/{}", urls[1], secret.id);
-    let answer = send(bob.request(Method::DELETE, &url)).await?;
-    ensure!([403, 404].contains(&answer.status), "another user's token: {}", answer.status);
+    let response = send(bob.request(Method::DELETE, &url)).await?;
+    ensure!([403, 404].contains(&response.status), "another user's token: {}", response.status);
     send(ann.request(Method::DELETE, &url)).await?.expect(204)?;
     for url in &urls {
-        until(PATIENCE, async || {
+        until(TIMEOUT, async || {
             let asked = ann.request(Method::GET, &format!("{url}/api/v1/whoami"));
             send(asked).await?.expect_problem(401, "denied")
         })
@@ -212,17 +220,21 @@ async fn two_users(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
 }
 
 /// Every kind of write to another user's bucket is denied and stores no bytes.
-async fn others_write_nothing(ctx: &Ctx, stage: &Stage, bob: &Asker<'_>) -> anyhow::Result<()> {
-    let url = stage.url("a2")?;
-    let vain = |byte: u8| vec![byte; VAIN_BYTES];
-    let before = stored_bytes(ctx, stage).await?;
+async fn others_write_nothing(
+    ctx: &Ctx,
+    cluster: &TestCluster,
+    bob: &Caller<'_>,
+) -> anyhow::Result<()> {
+    let url = cluster.url("a2")?;
+    let vain = |byte: u8| vec![byte; REJECTED_BYTES];
+    let before = stored_bytes(ctx, cluster).await?;
     bob.patch(&url, "anns/one", vain(1)).await?.expect_problem(403, "denied").context("PATCH")?;
     bob.put(&url, "anns/one", vain(2)).await?.expect_problem(403, "denied").context("PUT")?;
     bob.put(&url, "anns/two", vain(3))
         .await?
         .expect_problem(403, "denied")
         .context("a new name")?;
-    let stored = stored_bytes(ctx, stage).await? - before;
+    let stored = stored_bytes(ctx, cluster).await? - before;
     ensure!(stored == 0, "{stored} bytes were stored for a user without write permission");
     let operations: BTreeMap<&str, serde_json::Value> = [
         ("anns/copy", json!({ "op": "copy", "from": { "bucket": "bobs", "key": "one" } })),
@@ -242,8 +254,8 @@ async fn others_write_nothing(ctx: &Ctx, stage: &Stage, bob: &Asker<'_>) -> anyh
 }
 
 /// Starts a multi-request upload and returns its ID.
-pub(super) async fn begin(asker: &Asker<'_>, url: &str) -> anyhow::Result<String> {
-    let begun = send(asker.request(Method::POST, &format!("{url}/api/v1/uploads"))).await?;
+pub(super) async fn begin(caller: &Caller<'_>, url: &str) -> anyhow::Result<String> {
+    let begun = send(caller.request(Method::POST, &format!("{url}/api/v1/uploads"))).await?;
     Ok(begun.expect(201)?.document::<UploadBegun>()?.upload)
 }
 
@@ -255,8 +267,8 @@ pub(super) fn naming(cid: &str, upload: &str, size: usize) -> serde_json::Value 
 /// A user cannot extend, commit or abort another user's upload, or use an upload ID not yet issued.
 async fn uploads_have_owners(
     urls: &[String],
-    ann: &Asker<'_>,
-    bob: &Asker<'_>,
+    ann: &Caller<'_>,
+    bob: &Caller<'_>,
 ) -> anyhow::Result<()> {
     let upload = begin(ann, &urls[0]).await?;
     let cid = Cid::of(Codec::Raw, b"mine").to_string();
@@ -281,8 +293,8 @@ async fn uploads_have_owners(
         for ahead in 1..40 {
             let next = format!("{:032x}", number + ahead);
             let request = bob.request(Method::POST, &object_url(url, "bobs/two"));
-            let answer = send(request.json(&naming(&cid, &next, 4))).await?;
-            answer.expect_problem(409, "conflict").context("an unknown upload")?;
+            let response = send(request.json(&naming(&cid, &next, 4))).await?;
+            response.expect_problem(409, "conflict").context("an unknown upload")?;
         }
         let after = ann.put(url, "anns/after", b"uploads go on".to_vec()).await?;
         ensure!([200, 201].contains(&after.status), "an upload after that: {}", after.status);
@@ -296,14 +308,14 @@ async fn uploads_have_owners(
     // Every peer rejects the aborted upload, however late it learned of the abort.
     for url in urls {
         let part = format!("{url}/api/v1/content?upload={upload}");
-        let answer = send(ann.request(Method::POST, &part).body("mine")).await?;
-        answer.expect_problem(409, "conflict").context("an upload that was ended")?;
+        let response = send(ann.request(Method::POST, &part).body("mine")).await?;
+        response.expect_problem(409, "conflict").context("an upload that was ended")?;
     }
     Ok(())
 }
 
 /// A new user with a deleted user's name does not inherit that user's uploads.
-async fn a_name_that_is_given_again(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
+async fn reused_user_name(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     let (former, _) = user(ctx, &urls[0], "una").await?;
     let upload = begin(&former, &urls[0]).await?;
     let cid = Cid::of(Codec::Raw, b"former").to_string();
@@ -334,19 +346,19 @@ async fn a_name_that_is_given_again(ctx: &Ctx, urls: &[String]) -> anyhow::Resul
 }
 
 /// An interrupted part does not discard parts that were already acknowledged.
-async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> {
+async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Caller<'_>) -> anyhow::Result<()> {
     let upload = begin(ann, &urls[0]).await?;
     let part = format!("{}/api/v1/content?upload={upload}", urls[0]);
     let first = send(ann.request(Method::POST, &part).body("the first part")).await?.expect(201)?;
     let first: Stored = first.document()?;
     let broken = futures::stream::iter([
-        Ok(bytes::Bytes::from(vec![9; VAIN_BYTES])),
+        Ok(bytes::Bytes::from(vec![9; REJECTED_BYTES])),
         Err(std::io::Error::other("the client disconnects")),
     ]);
     let broken = ann.request(Method::POST, &part).body(reqwest::Body::wrap_stream(broken));
     ensure!(send(broken).await.is_err(), "an interrupted part got a response");
     let failures = async || ctx.http.metric(&urls[0], "shoal_upload_failures_total").await;
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         ensure!(failures().await? >= 1, "no upload has failed");
         Ok(())
     })
@@ -354,7 +366,7 @@ async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
     for _ in 0..20 {
         let block = format!("{}/api/v1/blocks/{}", urls[1], first.cid);
         send(ann.request(Method::GET, &block)).await?.expect(200).context("the first part")?;
-        pause(SETTLES / 20).await;
+        pause(CLEANUP_TIME / 20).await;
     }
     let request = ann.request(Method::POST, &object_url(&urls[1], "anns/parts"));
     send(request.json(&naming(&first.cid, &upload, 14))).await?.expect(200)?;
@@ -365,7 +377,7 @@ async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
 
 /// Committing existing content as an object keeps it alive after its other references are deleted,
 /// even though the client sent no bytes. Missing content and wrong sizes are rejected.
-async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> {
+async fn committed_content_survives(urls: &[String], ann: &Caller<'_>) -> anyhow::Result<()> {
     // Two chunks and their root.
     let body: Vec<u8> = (0..(3_u32 << 19)).map(|byte| (byte % 251) as u8).collect();
     let stored = ann.put(&urls[0], "anns/first", body.clone()).await?.expect(201)?;
@@ -376,12 +388,12 @@ async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
     let url = object_url(&urls[1], "anns/named");
     let name = |body| ann.request(Method::POST, &url).json(&body);
     for size in [0, body.len() - 1, body.len() + 1] {
-        let answer = send(name(naming(&root, &upload, size))).await?;
-        answer.expect_problem(400, "invalid").context("a wrong size")?;
+        let response = send(name(naming(&root, &upload, size))).await?;
+        response.expect_problem(400, "invalid").context("a wrong size")?;
     }
     let nowhere = Cid::of(Codec::Raw, b"nobody ever stored this").to_string();
-    let answer = send(name(naming(&nowhere, &upload, 23))).await?;
-    answer.expect_problem(409, "conflict").context("missing content")?;
+    let response = send(name(naming(&nowhere, &upload, 23))).await?;
+    response.expect_problem(409, "conflict").context("missing content")?;
     send(ann.request(Method::GET, &url)).await?.expect_problem(404, "not_found")?;
     send(name(naming(&root, &upload, body.len()))).await?.expect(200)?;
     let ended = ann.request(Method::DELETE, &format!("{}/api/v1/uploads/{upload}", urls[2]));
@@ -401,7 +413,7 @@ async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
         // Once the unreferenced object is gone everywhere, GC has had its chance at the first one
         // too.
         let gone = format!("{url}/api/v1/blocks/{other}");
-        until(PATIENCE, async || {
+        until(TIMEOUT, async || {
             send(ann.request(Method::GET, &gone)).await?.expect(404).map(|_| ())
         })
         .await
@@ -416,18 +428,18 @@ async fn what_is_named_is_kept(urls: &[String], ann: &Asker<'_>) -> anyhow::Resu
 
 /// A peer that was paused while a token was revoked rejects it for reads and writes, even for
 /// requests that arrive before the peer has caught up.
-async fn revoked_while_away(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
-    let (eve, secret) = user(ctx, &stage.url("a0")?, "eve").await?;
-    let leads = leader(stage.net()).await?;
-    let names = stage.names();
+async fn revoked_while_paused(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let (eve, secret) = user(ctx, &cluster.url("a0")?, "eve").await?;
+    let leads = leader(cluster.net()).await?;
+    let names = cluster.names();
     let away = names.iter().find(|name| **name != leads).context("no follower found")?.clone();
-    let (url, there) = (stage.url(&away)?, stage.url(&leads)?);
+    let (url, there) = (cluster.url(&away)?, cluster.url(&leads)?);
     // Let the peer cache the token.
     send(eve.request(Method::GET, &format!("{url}/api/v1/whoami"))).await?.expect(200)?;
     let upload = begin(&eve, &url).await?;
     let part = format!("{url}/api/v1/content?upload={upload}");
     send(eve.request(Method::POST, &part).body("a part before")).await?.expect(201)?;
-    stage.net().pause(&away)?;
+    cluster.net().pause(&away)?;
     let revoke = format!("{there}/api/v1/tokens/{}", secret.id);
     send(ctx.http.request(Method::DELETE, &revoke)).await?.expect(204)?;
     let asked = async {
@@ -443,19 +455,19 @@ async fn revoked_while_away(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
         .await;
         let answers =
             [("a read", read?), ("a write", written?), ("a lock", locked?), ("a part", added?)];
-        for (what, answer) in answers {
-            let is_refused = [401, 403].contains(&answer.status);
-            ensure!(is_refused, "{what} was answered with {}", answer.status);
+        for (what, response) in answers {
+            let is_refused = [401, 403].contains(&response.status);
+            ensure!(is_refused, "{what} was answered with {}", response.status);
         }
         anyhow::Ok(())
     };
     // Resume the stale peer alone, so that it receives the requests before it can reach the others.
-    let net = stage.net();
+    let net = cluster.net();
     let others: Vec<&String> = names.iter().filter(|name| **name != away).collect();
     others.iter().try_for_each(|name| net.pause(name))?;
     net.resume(&away)?;
     let resumed = async {
-        pause(UNDER_WAY).await;
+        pause(STALE_WINDOW).await;
         others.iter().try_for_each(|name| net.resume(name))
     };
     futures::future::try_join(asked, resumed).await?;
@@ -465,8 +477,8 @@ async fn revoked_while_away(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> 
 }
 
 /// Pagination lists all users and tokens.
-async fn pages(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
-    let url = stage.url("a1")?;
+async fn pages(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
+    let url = cluster.url("a1")?;
     let (mut users, mut tokens, mut after) = (Vec::new(), 0, None);
     for page in 0.. {
         ensure!(page < PAGES_MAX, "the pages of users do not end: {users:?}");
@@ -496,10 +508,10 @@ async fn pages(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
 }
 
 /// Only the founder has the admin token file, with mode 0600. The log shows the token at most once.
-fn the_administrators_file(stage: &Stage) -> anyhow::Result<()> {
+fn admin_token_file(cluster: &TestCluster) -> anyhow::Result<()> {
     let mut found = 0;
-    for name in stage.names() {
-        let node = stage.node(&name)?;
+    for name in cluster.names() {
+        let node = cluster.node(&name)?;
         let path = node.data_dir.join("admin-token");
         let Ok(token) = std::fs::read_to_string(&path) else { continue };
         found += 1;
@@ -514,7 +526,7 @@ fn the_administrators_file(stage: &Stage) -> anyhow::Result<()> {
 }
 
 /// With `--private-metrics`, the monitoring routes need a token too.
-async fn watched_by_nobody(ctx: &Ctx) -> anyhow::Result<()> {
+async fn private_metrics(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = ctx.folder()?;
     let http = format!("127.0.0.1:{}", free_port()?);
     let listen = "/ip4/127.0.0.1/tcp/0";
@@ -531,13 +543,13 @@ async fn watched_by_nobody(ctx: &Ctx) -> anyhow::Result<()> {
     let mut daemon = start("shoald", folder.path(), &flags)?;
     let url = format!("http://{http}");
     let file = folder.path().join("d/admin-token");
-    let admin = Asker { ctx, token: Some(await_token(&mut daemon, &file).await?) };
-    let nobody = Asker { ctx, token: None };
-    for path in WATCHED {
-        let ask = |asker: &Asker<'_>| send(asker.request(Method::GET, &format!("{url}{path}")));
-        until(PATIENCE, async || ask(&admin).await?.expect(200).map(|_| ())).await?;
-        let answer = ask(&nobody).await?;
-        answer.expect_problem(401, "denied").with_context(|| path.to_owned())?;
+    let admin = Caller { ctx, token: Some(await_token(&mut daemon, &file).await?) };
+    let anonymous = Caller { ctx, token: None };
+    for path in MONITORING {
+        let call = |caller: &Caller<'_>| send(caller.request(Method::GET, &format!("{url}{path}")));
+        until(TIMEOUT, async || call(&admin).await?.expect(200).map(|_| ())).await?;
+        let response = call(&anonymous).await?;
+        response.expect_problem(401, "denied").with_context(|| path.to_owned())?;
     }
     daemon.kill().await.context("the daemon did not exit")
 }
@@ -545,7 +557,7 @@ async fn watched_by_nobody(ctx: &Ctx) -> anyhow::Result<()> {
 /// Waits for the daemon to write the admin token, and returns it.
 async fn await_token(daemon: &mut Child, file: &Path) -> anyhow::Result<String> {
     let mut token = String::new();
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         ensure!(daemon.try_wait()?.is_none(), "the daemon ended");
         token = std::fs::read_to_string(file)?.trim().to_owned();
         ensure!(!token.is_empty(), "the file is empty");

@@ -12,7 +12,7 @@ use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 
 use super::client::shoal;
-use super::stage::{Ctx, Stage};
+use super::context::{Ctx, TestCluster};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -38,18 +38,18 @@ struct Vector {
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let stage = ctx.stage(&options).await?;
+    let cluster = ctx.start_cluster(&options).await?;
     let (mut files, mut directories) = (0, 0);
     for line in VECTORS.lines() {
         let vector: Vector = serde_json::from_str(line)?;
         match vector.seed {
             Some(seed) => {
                 files += 1;
-                file(ctx, &stage, &vector, Content { seed, size: vector.size }).await
+                file(ctx, &cluster, &vector, Content { seed, size: vector.size }).await
             }
             None => {
                 directories += 1;
-                directory(&stage, &vector).await
+                directory(&cluster, &vector).await
             }
         }
         .with_context(|| vector.name.clone())?;
@@ -58,8 +58,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn file(ctx: &Ctx, stage: &Stage, vector: &Vector, content: Content) -> anyhow::Result<()> {
-    let (folder, url) = (stage.files()?, stage.url("a0")?);
+async fn file(
+    ctx: &Ctx,
+    cluster: &TestCluster,
+    vector: &Vector,
+    content: Content,
+) -> anyhow::Result<()> {
+    let (folder, url) = (cluster.files()?, cluster.url("a0")?);
     let path = folder.join(&vector.name);
     write(&path, content)?;
     let uploaded = shoal(&folder, &[&url], &["upload", &vector.name]).await?.expect(0)?;
@@ -76,8 +81,8 @@ async fn file(ctx: &Ctx, stage: &Stage, vector: &Vector, content: Content) -> an
     Ok(ctx.http.delete(&url, &vector.cid).await?)
 }
 
-async fn directory(stage: &Stage, vector: &Vector) -> anyhow::Result<()> {
-    let (folder, url) = (stage.files()?, stage.url("a0")?);
+async fn directory(cluster: &TestCluster, vector: &Vector) -> anyhow::Result<()> {
+    let (folder, url) = (cluster.files()?, cluster.url("a0")?);
     let path = folder.join(&vector.name);
     std::fs::create_dir(&path)?;
     for (number, (name, size)) in (1000..).zip(tree(vector)?) {

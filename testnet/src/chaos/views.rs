@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, ensure};
 use protocol::api::Cluster;
 
-use super::wait::{PATIENCE, until};
+use super::wait::{TIMEOUT, until};
 use crate::harness::{NodeState, Testnet};
 
 fn running(net: &Testnet) -> Vec<&NodeState> {
@@ -30,7 +30,7 @@ pub(super) fn running_names(net: &Testnet) -> Vec<String> {
 /// Waits until all running nodes agree on a running leader, and returns its name.
 pub(super) async fn leader(net: &Testnet) -> anyhow::Result<String> {
     let mut name = String::new();
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let views = views(net).await?;
         let leaders: BTreeSet<&Option<String>> = views.iter().map(|view| &view.leader).collect();
         ensure!(leaders.len() == 1, "peers disagree on the leader: {leaders:?}");

@@ -7,9 +7,9 @@ use protocol::api::{Deleted, Object};
 
 use reqwest::Method;
 
-use super::ask::{Answer, send};
+use super::context::{Ctx, TestCluster};
+use super::outcome::{Response, send};
 use super::requests::{get, look, object_url, put};
-use super::stage::{Ctx, Stage};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -27,10 +27,10 @@ struct Winner {
 }
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let stage = ctx.stage(&UpOptions::default()).await?;
-    let urls = stage.urls();
+    let cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    let urls = cluster.urls();
     for round in 0..ROUNDS {
-        play(ctx, &stage, &urls, round).await.with_context(|| format!("round {round}"))?;
+        play(ctx, &cluster, &urls, round).await.with_context(|| format!("round {round}"))?;
     }
     repeated(ctx, &urls).await.context("requests whose responses were lost")?;
     versions(ctx, &urls).await.context("conditional deletes")?;
@@ -46,8 +46,9 @@ async fn repeated(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     let create: [(&str, &str); 2] = [("if-none-match", "*"), ("x-shoal-request", &first)];
     let mut told = Vec::new();
     for url in &urls[..3] {
-        let answer = put(&ctx.http, url, "races/repeated", content, &create).await?.expect(201)?;
-        told.push(answer.document::<Object>()?.version);
+        let response =
+            put(&ctx.http, url, "races/repeated", content, &create).await?.expect(201)?;
+        told.push(response.document::<Object>()?.version);
     }
     ensure!(told.iter().all(|version| *version == told[0]), "versions {told:?} of one request");
     // Different bytes are not a retry, and the same ID on another object is a separate request.
@@ -93,8 +94,8 @@ async fn versions(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     let name = "races/versions";
     let mut stored: Vec<Object> = Vec::new();
     for seed in [9_003, 9_004] {
-        let answer = put(&ctx.http, &urls[0], name, Content { seed, size: 700 }, &[]).await?;
-        stored.push(answer.document()?);
+        let response = put(&ctx.http, &urls[0], name, Content { seed, size: 700 }, &[]).await?;
+        stored.push(response.document()?);
     }
     let [old, new] = &stored[..] else { return Ok(()) };
     let version = old.version.as_ref().context("the object has no version")?;
@@ -113,8 +114,8 @@ async fn versions(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     }
     let asked = urls.iter().map(|url| remove(url, ("if-match", &own)));
     let answers = try_join_all(asked).await?;
-    let removed = answers.iter().filter(|answer| answer.status == 200).count();
-    let refused = answers.iter().filter(|answer| answer.status == 412).count();
+    let removed = answers.iter().filter(|response| response.status == 200).count();
+    let refused = answers.iter().filter(|response| response.status == 412).count();
     ensure!(
         removed == 1 && refused == answers.len() - 1,
         "{removed} removed it, {refused} did not"
@@ -122,11 +123,11 @@ async fn versions(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     remove(&urls[0], ("if-match", "*")).await?.expect_problem(412, "precondition_failed").map(drop)
 }
 
-async fn play(ctx: &Ctx, stage: &Stage, urls: &[String], round: u32) -> anyhow::Result<()> {
+async fn play(ctx: &Ctx, cluster: &TestCluster, urls: &[String], round: u32) -> anyhow::Result<()> {
     let name = format!("races/round-{round}");
     let created = race(ctx, urls, &name, 2 * round, ("if-none-match", "*")).await?;
     let created = created.won_with(201).context("to create")?;
-    everybody_shows(ctx, urls, &name, &created).await.context("after the creation")?;
+    verify_on_all_peers(ctx, urls, &name, &created).await.context("after the creation")?;
 
     // A precondition can name a version by number or by CID.
     let seen = match round % 2 {
@@ -136,12 +137,12 @@ async fn play(ctx: &Ctx, stage: &Stage, urls: &[String], round: u32) -> anyhow::
     let tag = format!("\"{}\"", seen.context("the object has no version or root CID")?);
     let replaced = race(ctx, urls, &name, 2 * round + 1, ("if-match", &tag)).await?;
     let replaced = replaced.won_with(200).context("to replace")?;
-    everybody_shows(ctx, urls, &name, &replaced).await.context("after the replacement")?;
-    stage.names().iter().try_for_each(|name| stage.ensure_running(name))
+    verify_on_all_peers(ctx, urls, &name, &replaced).await.context("after the replacement")?;
+    cluster.names().iter().try_for_each(|name| cluster.ensure_running(name))
 }
 
 /// The response and content of each writer in a race.
-struct Race(Vec<(Content, Answer)>);
+struct Race(Vec<(Content, Response)>);
 
 /// Has all writers put different content concurrently, with the same precondition.
 async fn race(
@@ -154,8 +155,8 @@ async fn race(
     let writers = (0..WRITERS).zip(urls.iter().cycle()).map(|(writer, url)| async move {
         let size = SIZES[number as usize / 2 % SIZES.len()];
         let content = Content { seed: 1 + number * WRITERS + writer, size };
-        let answer = put(&ctx.http, url, name, content, &[condition]).await?;
-        anyhow::Ok((content, answer))
+        let response = put(&ctx.http, url, name, content, &[condition]).await?;
+        anyhow::Ok((content, response))
     });
     Ok(Race(try_join_all(writers).await?))
 }
@@ -164,28 +165,28 @@ impl Race {
     /// Returns the only writer that got `status`, and checks that all others were rejected.
     fn won_with(self, status: u16) -> anyhow::Result<Winner> {
         let (mut won, lost): (Vec<_>, Vec<_>) =
-            self.0.into_iter().partition(|(_, answer)| (200..300).contains(&answer.status));
-        for (_, answer) in &lost {
-            answer.expect_problem(412, "precondition_failed")?;
+            self.0.into_iter().partition(|(_, response)| (200..300).contains(&response.status));
+        for (_, response) in &lost {
+            response.expect_problem(412, "precondition_failed")?;
         }
         ensure!(won.len() == 1, "{} of {WRITERS} writers won", won.len());
-        let (content, answer) = won.remove(0);
-        Ok(Winner { object: answer.expect(status)?.document()?, content })
+        let (content, response) = won.remove(0);
+        Ok(Winner { object: response.expect(status)?.document()?, content })
     }
 }
 
 /// Checks that every peer returns the winner's metadata and content.
-async fn everybody_shows(
+async fn verify_on_all_peers(
     ctx: &Ctx,
     urls: &[String],
     name: &str,
     winner: &Winner,
 ) -> anyhow::Result<()> {
     let looks = urls.iter().map(|url| async move {
-        let (object, answer) =
+        let (object, response) =
             try_join(look(&ctx.http, url, name), get(&ctx.http, url, name)).await?;
         ensure!(object == winner.object, "{url} shows {object:?}, {:?} won", winner.object);
-        let bytes = answer.expect(200)?.body;
+        let bytes = response.expect(200)?.body;
         let expected = winner.content.slice(0, winner.content.size);
         ensure!(bytes == expected, "{url} does not return the winner's content");
         Ok(())

@@ -17,7 +17,7 @@ use plotters::prelude::{
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 use plotters::style::{FontStyle, FontTransform, register_font};
 
-use super::figure::{Colour, Figure, Panel, Point, Series, Shape, number, rows_apart};
+use super::figure::{Colour, Figure, Panel, Point, Series, Shape, assign_rows, number};
 
 /// Width and height in pixels.
 const SIZE: (u32, u32) = (1_200, 700);
@@ -237,7 +237,7 @@ where
         let left = if x + 4 + width <= to { x + 4 } else { x - 4 - width };
         stretches.push((left, left + width + 8));
     }
-    let rows = rows_apart(&stretches);
+    let rows = assign_rows(&stretches);
     let mark_rows = i32::try_from(rows.iter().max().map_or(0, |row| row + 1))?;
     // Leave a row above the axis for the values of clipped bars.
     let cut_row = if panel.is_cut() { LINE } else { 0 };
@@ -466,7 +466,10 @@ where
     Ok(lines)
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "a picture has few pixels, and casts saturate")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "pixel coordinates are small, and the cast saturates"
+)]
 fn pixels(length: f64) -> i32 {
     length.round() as i32
 }
@@ -557,7 +560,7 @@ mod tests {
         let colours: BTreeSet<[u8; 3]> = pixels.iter().copied().collect();
         for colour in [Colour::Blue, Colour::Orange, Colour::Ink] {
             let rgb = colour.rgb();
-            assert!(colours.contains(&[rgb.0, rgb.1, rgb.2]), "{colour:?} is not there");
+            assert!(colours.contains(&[rgb.0, rgb.1, rgb.2]), "{colour:?} is missing");
         }
         // These rows contain only the title.
         let rows = pixels.chunks(SIZE.0 as usize).skip(8).take(30);

@@ -8,26 +8,26 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 
 use super::figure::{Colour, Figure, Mark, Panel, Series, Shape, XAxis};
-use super::load::{Ended, Habits, Load};
-use super::series::{Looks, Sampler, Seen};
+use super::load::{Load, Retries, Workload};
+use super::series::{Sample, Sampler, Samples};
+use crate::bench::dataset::{self, REPLICAS};
 use crate::bench::scratch::Scratch;
-use crate::bench::stock::{self, REPLICAS};
-use crate::chaos::wait::{PATIENCE, pause, until};
+use crate::chaos::wait::{TIMEOUT, pause, until};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 
 const PEERS: usize = 5;
 /// Number and size of the objects that clients read.
 const OBJECTS: (u32, u64) = (200, 64 << 10);
-const HABITS: Habits = Habits {
+const WORKLOAD: Workload = Workload {
     clients: 40,
-    stays: true,
+    is_sticky: true,
     think: Duration::from_millis(100),
     write_each: 10,
     write_bytes: 64 << 10,
 };
 /// Sampling interval.
-const EVERY: Duration = Duration::from_millis(500);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 /// Durations before the kill, while the peer is down, and after it returns.
 const BEFORE: Duration = Duration::from_secs(8);
 const WITHOUT: Duration = Duration::from_secs(8);
@@ -36,8 +36,8 @@ const AFTER: Duration = Duration::from_secs(8);
 struct Failure {
     names: Vec<String>,
     killed: String,
-    looks: Looks,
-    ended: Ended,
+    samples: Samples,
+    ended: Retries,
     marks: Vec<Mark>,
 }
 
@@ -52,24 +52,24 @@ pub(super) async fn measure(scratch: &Scratch) -> anyhow::Result<Figure> {
 
 async fn run(net: &mut Testnet) -> anyhow::Result<Failure> {
     let http = Http::new()?;
-    let urls = stock::urls(net);
-    let kept = stock::fill(&http, &urls, (1_000_000, OBJECTS.0), OBJECTS.1).await?;
+    let urls = dataset::urls(net);
+    let kept = dataset::fill(&http, &urls, (1_000_000, OBJECTS.0), OBJECTS.1).await?;
     let wanted = u64::from(REPLICAS) * u64::from(OBJECTS.0);
-    until(PATIENCE, async || stock::ensure_whole(&http, &urls, wanted).await).await?;
-    let leads = stock::each(&http, &urls, "shoal_meta_is_leader").await?;
+    until(TIMEOUT, async || dataset::ensure_replicated(&http, &urls, wanted).await).await?;
+    let leads = dataset::each(&http, &urls, "shoal_meta_is_leader").await?;
     let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
     let peers: Vec<_> = nodes.map(|node| (node.name.clone(), node.http.clone())).collect();
     let leader = peers.iter().zip(leads).find(|(_, leads)| *leads == 1);
     let ((killed, url), _) = leader.context("the cluster has no leader")?;
 
-    let load = Load::start(&http, peers.iter().cloned(), kept, HABITS);
+    let load = Load::start(&http, peers.iter().cloned(), kept, WORKLOAD);
     let endpoints = Arc::new(load.endpoints());
-    let sampler = Sampler::start(EVERY, move || {
+    let sampler = Sampler::start(SAMPLE_INTERVAL, move || {
         let endpoints = Arc::clone(&endpoints);
         async move {
             let counters =
                 endpoints.iter().map(|endpoint| (endpoint.name.clone(), endpoint.answered()));
-            Some(Seen { counters: counters.collect(), ..Seen::default() })
+            Some(Sample { counters: counters.collect(), ..Sample::default() })
         }
     });
     let mut marks = Vec::new();
@@ -84,16 +84,16 @@ async fn run(net: &mut Testnet) -> anyhow::Result<Failure> {
     mark(format!("{killed} restarted"));
     let ready = async {
         let ready =
-            until(PATIENCE, async || Ok(http.get(&format!("{url}/readyz")).await.map(drop)?));
+            until(TIMEOUT, async || Ok(http.get(&format!("{url}/readyz")).await.map(drop)?));
         ready.await.map(|_| mark(format!("{killed} ready")))
     };
     tokio::try_join!(net.restart(killed), ready)?;
     pause(AFTER).await;
-    let looks = sampler.end().await?;
+    let samples = sampler.end().await?;
     let ended = load.end().await?;
     ensure!(marks.len() == 3, "the peer has not rejoined");
     let names = peers.iter().map(|(name, _)| name.clone()).collect();
-    Ok(Failure { names, killed: killed.clone(), looks, ended, marks })
+    Ok(Failure { names, killed: killed.clone(), samples, ended, marks })
 }
 
 impl Failure {
@@ -114,20 +114,20 @@ impl Failure {
             marks: self.marks,
             ..Panel::default()
         };
-        let Ended { passed_on, unanswered } = self.ended;
+        let Retries { failovers, failed } = self.ended;
         let caption = format!(
             "{PEERS} peers, {REPLICAS} replicas. {} clients are spread evenly over the peers, have no timeout, \
             and fail over when their peer is unreachable. Mean think time is {} ms. 90% of requests read and \
             verify one of {} objects of {} KiB; 10% write a new {} KiB object. The killed peer (SIGKILL) was the \
             Raft leader. Requests wait for the election because token and key lookups need consensus. Clients \
-            count completed responses every {} ms, without smoothing. Failovers: {passed_on}. Failed requests: \
-            {unanswered}.",
-            HABITS.clients,
-            HABITS.think.as_millis(),
+            count completed responses every {} ms, without smoothing. Failovers: {failovers}. Failed requests: \
+            {failed}.",
+            WORKLOAD.clients,
+            WORKLOAD.think.as_millis(),
             OBJECTS.0,
             OBJECTS.1 >> 10,
-            HABITS.write_bytes >> 10,
-            EVERY.as_millis(),
+            WORKLOAD.write_bytes >> 10,
+            SAMPLE_INTERVAL.as_millis(),
         );
         Figure {
             name: "failure",
@@ -139,7 +139,7 @@ impl Failure {
     }
 
     fn series(&self, name: &str, told: String, colour: Colour, shape: Shape) -> Series {
-        let points = self.looks.rates(|counter| counter == name);
+        let points = self.samples.rates(|counter| counter == name);
         Series { name: told, colour, shape, points }
     }
 }

@@ -245,7 +245,7 @@ pub(crate) fn number(value: f64) -> String {
 }
 
 /// Assigns each horizontal span to the first row in which it does not touch an earlier one.
-pub(crate) fn rows_apart(stretches: &[(i32, i32)]) -> Vec<usize> {
+pub(crate) fn assign_rows(stretches: &[(i32, i32)]) -> Vec<usize> {
     let mut ends: Vec<i32> = Vec::new();
     let mut rows = Vec::new();
     for (from, to) in stretches {
@@ -262,7 +262,7 @@ pub(crate) fn rows_apart(stretches: &[(i32, i32)]) -> Vec<usize> {
 #[cfg(test)]
 mod tests {
     use super::{
-        Colour, Figure, Mark, Panel, Point, Series, Shape, XAxis, number, rows_apart, ticks,
+        Colour, Figure, Mark, Panel, Point, Series, Shape, XAxis, assign_rows, number, ticks,
     };
 
     fn series(name: &str, points: &[(f64, f64)]) -> Series {
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn axes_begin_at_zero_and_end_at_a_round_number_that_nothing_exceeds() {
+    fn ticks_run_from_zero_to_a_round_upper_bound() {
         assert_eq!(ticks(7.0), [0.0, 1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 7.0]);
         assert_eq!(ticks(61.0), [0.0, 10.0, 20.0, 30.0, 40.0, 50.0, 60.0, 70.0]);
         assert_eq!(ticks(2_300.0), [0.0, 500.0, 1_000.0, 1_500.0, 2_000.0, 2_500.0]);
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn the_most_of_a_spread_counts_for_the_range_and_a_cut_ends_it() {
+    fn the_y_axis_covers_whiskers_up_to_the_clip_limit() {
         let mut panel = Panel { series: vec![series("a", &[(0.0, 3.0)])], ..Panel::default() };
         panel.series[0].points[0].spread = Some((1.0, 9.5));
         assert_eq!(panel.y_ticks().last(), Some(&10.0));
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn an_axis_of_numbers_ends_with_the_last_point_or_mark_and_one_of_names_has_a_place_for_each() {
+    fn the_x_axis_covers_all_points_marks_and_categories() {
         let mut panel = Panel { series: vec![series("a", &[(2.0, 1.0)])], ..Panel::default() };
         panel.marks.push(Mark { x: 7.3, label: String::new() });
         assert_eq!(panel.x_range(), (0.0, 7.3));
@@ -312,27 +312,27 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_grouped_and_have_no_digits_to_spare() {
+    fn numbers_have_separators_and_no_trailing_zeros() {
         let told = [0.0, 0.25, 7.0, 1_500.0, 1_234_567.0, -4_000.5].map(number);
         assert_eq!(told, ["0", "0.25", "7", "1,500", "1,234,567", "-4,000.5"]);
         assert_eq!(number(0.1 + 0.2), "0.3");
     }
 
     #[test]
-    fn labels_that_would_touch_stand_in_rows_of_their_own() {
-        assert_eq!(rows_apart(&[(0, 10), (5, 15), (11, 20), (16, 30), (17, 18)]), [0, 1, 0, 1, 2]);
-        assert_eq!(rows_apart(&[]), [0usize; 0]);
+    fn overlapping_labels_get_separate_rows() {
+        assert_eq!(assign_rows(&[(0, 10), (5, 15), (11, 20), (16, 30), (17, 18)]), [0, 1, 0, 1, 2]);
+        assert_eq!(assign_rows(&[]), [0usize; 0]);
     }
 
     #[test]
-    fn a_mean_has_its_least_and_most() {
+    fn a_mean_includes_its_range() {
         let found = Point::mean_of(1.0, &[4.0, 1.0, 7.0]).unwrap();
         assert_eq!((found.y, found.spread), (4.0, Some((1.0, 7.0))));
         assert_eq!(Point::mean_of(1.0, &[]), None);
     }
 
     #[test]
-    fn the_legend_tells_each_name_once() {
+    fn the_legend_lists_each_name_once() {
         let panel = Panel { series: vec![series("a", &[]), series("b", &[])], ..Panel::default() };
         let figure = Figure { panels: vec![panel.clone(), panel], ..Figure::default() };
         let names: Vec<&str> = figure.legend().iter().map(|series| series.name.as_str()).collect();
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn every_point_and_mark_is_in_the_file_of_figures() {
+    fn the_csv_contains_every_point_and_mark() {
         let mut panel = Panel {
             title: "of \"two\", both".to_owned(),
             series: vec![series("a", &[(0.5, 2.0), (1.0, 3.0)])],

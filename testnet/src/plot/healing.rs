@@ -11,9 +11,9 @@ use anyhow::Context;
 use protocol::api::RepairStatus;
 
 use super::figure::{Colour, Figure, Mark, Panel, Point, Series, Shape, XAxis};
-use super::series::{Looks, Sampler, Seen};
+use super::series::{Sample, Sampler, Samples};
+use crate::bench::dataset::{self, REPLICAS};
 use crate::bench::scratch::Scratch;
-use crate::bench::stock::{self, REPLICAS};
 use crate::chaos::wait::{pause, until};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::{Http, metric_in};
@@ -27,21 +27,21 @@ const AWAY_S: u64 = 2;
 const CAPACITY: &str = "200GB";
 const LOST: &str = "a4";
 /// Sampling interval.
-const EVERY: Duration = Duration::from_millis(250);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// Idle time before, between and after the events.
 const REST: Duration = Duration::from_secs(3);
 /// Time limit for rebalancing and for repair.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Counts the block bytes that a peer has made durable.
 const MADE: &str = "shoal_store_block_bytes_total";
 /// Gauge names: blocks reported as under-replicated, and the total number of replicas.
-const SAID: &str = "said";
+const REPORTED: &str = "said";
 const HELD: &str = "held";
 
 /// The peers to sample, and those among them that have responded at least once.
 #[derive(Debug)]
-struct Asked {
+struct Targets {
     http: Http,
     urls: Mutex<(Vec<String>, BTreeSet<String>)>,
 }
@@ -55,22 +55,23 @@ pub(super) async fn measure(scratch: &Scratch) -> anyhow::Result<Figure> {
     let measured = run(&mut net, &options.flags).await;
     // Stop the daemons even if the measurement failed.
     net.down()?;
-    let (looks, marks) = measured.context("healing")?;
-    Ok(figure(&looks, &marks))
+    let (samples, marks) = measured.context("healing")?;
+    Ok(figure(&samples, &marks))
 }
 
-async fn run(net: &mut Testnet, flags: &[String]) -> anyhow::Result<(Looks, Vec<Mark>)> {
+async fn run(net: &mut Testnet, flags: &[String]) -> anyhow::Result<(Samples, Vec<Mark>)> {
     let http = Http::new()?;
-    let urls = stock::urls(net);
-    stock::fill(&http, &urls, (1, OBJECTS.0), OBJECTS.1).await?;
+    let urls = dataset::urls(net);
+    dataset::fill(&http, &urls, (1, OBJECTS.0), OBJECTS.1).await?;
     let objects = u64::from(OBJECTS.0);
-    stock::settled(&http, &urls, objects, PATIENCE).await.context("stored")?;
+    dataset::settled(&http, &urls, objects, TIMEOUT).await.context("stored")?;
 
-    let asked = Arc::new(Asked { http: http.clone(), urls: Mutex::new((urls, BTreeSet::new())) });
-    let own = Arc::clone(&asked);
-    let sampler = Sampler::start(EVERY, move || {
-        let asked = Arc::clone(&own);
-        async move { asked.look().await }
+    let targets =
+        Arc::new(Targets { http: http.clone(), urls: Mutex::new((urls, BTreeSet::new())) });
+    let own = Arc::clone(&targets);
+    let sampler = Sampler::start(SAMPLE_INTERVAL, move || {
+        let targets = Arc::clone(&own);
+        async move { targets.sample().await }
     });
     let mut marks = Vec::new();
     let mut mark = |label: String| marks.push(Mark { x: sampler.now_s(), label });
@@ -78,19 +79,19 @@ async fn run(net: &mut Testnet, flags: &[String]) -> anyhow::Result<(Looks, Vec<
 
     mark("sixth peer starts".to_owned());
     let name = net.begin_add(None, flags).await?;
-    asked.change(|urls| urls.push(net_url(net, &name)));
+    targets.change(|urls| urls.push(net_url(net, &name)));
     net.finish_add(&name).await?;
     mark("peer joined".to_owned());
-    stock::joined(&http, &stock::urls(net), objects, PATIENCE).await.context("peer join")?;
+    dataset::joined(&http, &dataset::urls(net), objects, TIMEOUT).await.context("peer join")?;
     mark("rebalanced".to_owned());
     pause(REST).await;
 
     let lost = net_url(net, LOST);
-    asked.change(|urls| urls.retain(|url| *url != lost));
+    targets.change(|urls| urls.retain(|url| *url != lost));
     mark("one peer lost".to_owned());
     net.wipe(LOST)?;
     let wanted = u64::from(REPLICAS) * objects;
-    until(PATIENCE, async || stock::ensure_whole(&http, &stock::urls(net), wanted).await)
+    until(TIMEOUT, async || dataset::ensure_replicated(&http, &dataset::urls(net), wanted).await)
         .await
         .context("peer loss")?;
     mark("fully replicated".to_owned());
@@ -103,7 +104,7 @@ fn net_url(net: &Testnet, name: &str) -> String {
     net.state().node(name).map_or(String::new(), |node| node.http.clone())
 }
 
-impl Asked {
+impl Targets {
     fn change(&self, change: impl FnOnce(&mut Vec<String>)) {
         // The data stays valid even if another thread panicked.
         change(&mut self.urls.lock().unwrap_or_else(PoisonError::into_inner).0);
@@ -111,7 +112,7 @@ impl Asked {
 
     /// Samples every peer. Returns `None` if one that responded before does not, because the sums
     /// would be wrong.
-    async fn look(&self) -> Option<Seen> {
+    async fn sample(&self) -> Option<Sample> {
         let (urls, known) = self.urls.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let (mut counters, mut held, mut said) = (BTreeMap::new(), 0, RepairStatus::default());
         for url in urls {
@@ -126,8 +127,8 @@ impl Asked {
             held += blocks;
             said = said.and(&status);
         }
-        let gauges = [(HELD, held as f64), (SAID, said.blocks_missing_copies as f64)];
-        Some(Seen { counters, gauges: gauges.into() })
+        let gauges = [(HELD, held as f64), (REPORTED, said.blocks_missing_copies as f64)];
+        Some(Sample { counters, gauges: gauges.into() })
     }
 
     async fn ask(&self, url: &str) -> anyhow::Result<(u64, u64, RepairStatus)> {
@@ -138,9 +139,9 @@ impl Asked {
     }
 }
 
-fn figure(looks: &Looks, marks: &[Mark]) -> Figure {
+fn figure(samples: &Samples, marks: &[Mark]) -> Figure {
     let wanted = f64::from(REPLICAS) * f64::from(OBJECTS.0);
-    let held = looks.gauge(HELD);
+    let held = samples.gauge(HELD);
     let counted = |of: fn(f64) -> f64| {
         held.iter().map(|point| Point::new(point.x, of(wanted - point.y).max(0.0))).collect()
     };
@@ -150,10 +151,10 @@ fn figure(looks: &Looks, marks: &[Mark]) -> Figure {
         shape: Shape::Line,
         points,
     };
-    let rates = looks.rates(|_| true);
+    let rates = samples.rates(|_| true);
     let rates = rates.into_iter().map(|point| Point { y: point.y / 1e6, ..point }).collect();
     // Set the end explicitly, because the rates stop midway between the last two samples.
-    let x = XAxis { end: looks.end_s(), ..XAxis::numbers("time (s)") };
+    let x = XAxis { end: samples.end_s(), ..XAxis::numbers("time (s)") };
     let panels = vec![
         Panel {
             x: x.clone(),
@@ -161,7 +162,7 @@ fn figure(looks: &Looks, marks: &[Mark]) -> Figure {
             series: vec![
                 line("missing replicas (counted)", Colour::Vermillion, counted(|lack| lack)),
                 line("surplus replicas (counted)", Colour::Sky, counted(|lack| -lack)),
-                line("under-replicated blocks (reported)", Colour::Ink, looks.gauge(SAID)),
+                line("under-replicated blocks (reported)", Colour::Ink, samples.gauge(REPORTED)),
             ],
             marks: marks.to_vec(),
             ..Panel::default()
@@ -182,7 +183,7 @@ fn figure(looks: &Looks, marks: &[Mark]) -> Figure {
         replicas on running peers with the target number.",
         OBJECTS.0,
         OBJECTS.1 >> 10,
-        EVERY.as_millis(),
+        SAMPLE_INTERVAL.as_millis(),
     );
     Figure {
         name: "healing",

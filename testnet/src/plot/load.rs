@@ -11,17 +11,17 @@ use anyhow::{Context, ensure};
 use protocol::Prng;
 use tokio::task::JoinSet;
 
-use crate::bench::stock::Kept;
+use crate::bench::dataset::StoredObject;
 use crate::chaos::wait::pause;
 use crate::content::Content;
 use crate::http::{Http, HttpError};
 
 /// The parameters of a workload.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Habits {
+pub(super) struct Workload {
     pub(super) clients: u64,
     /// If set, each client always tries its own peer first. Otherwise it rotates through the peers.
-    pub(super) stays: bool,
+    pub(super) is_sticky: bool,
     /// Mean think time. It varies by ±50%, or the clients would move from peer to peer in lockstep.
     pub(super) think: Duration,
     /// One in this many requests writes a new object. Zero disables writes.
@@ -46,14 +46,14 @@ impl Endpoint {
 #[derive(Debug)]
 struct Shared {
     http: Http,
-    habits: Habits,
-    kept: Vec<Kept>,
+    workload: Workload,
+    kept: Vec<StoredObject>,
     endpoints: Mutex<Vec<Arc<Endpoint>>>,
     written: AtomicU64,
-    passed_on: AtomicU64,
-    unanswered: AtomicU64,
+    failovers: AtomicU64,
+    failed: AtomicU64,
     wrong: AtomicU64,
-    is_over: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
 /// The running clients. Dropping this stops them.
@@ -65,11 +65,11 @@ pub(super) struct Load {
 
 /// Counts of the requests that did not succeed on their first peer.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ended {
+pub(super) struct Retries {
     /// Failovers to another peer.
-    pub(super) passed_on: u64,
+    pub(super) failovers: u64,
     /// Requests that failed on every peer.
-    pub(super) unanswered: u64,
+    pub(super) failed: u64,
 }
 
 impl Load {
@@ -77,26 +77,26 @@ impl Load {
     pub(super) fn start(
         http: &Http,
         peers: impl IntoIterator<Item = (String, String)>,
-        kept: Vec<Kept>,
-        habits: Habits,
+        kept: Vec<StoredObject>,
+        workload: Workload,
     ) -> Self {
         let shared = Arc::new(Shared {
             http: http.clone(),
-            habits,
+            workload,
             kept,
             endpoints: Mutex::default(),
             written: AtomicU64::new(0),
-            passed_on: AtomicU64::new(0),
-            unanswered: AtomicU64::new(0),
+            failovers: AtomicU64::new(0),
+            failed: AtomicU64::new(0),
             wrong: AtomicU64::new(0),
-            is_over: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
         });
         let mut load = Self { shared, tasks: JoinSet::new() };
         for (name, url) in peers {
             load.include(name, url);
         }
-        for number in 0..habits.clients {
-            load.tasks.spawn(Arc::clone(&load.shared).go_on(number));
+        for number in 0..workload.clients {
+            load.tasks.spawn(Arc::clone(&load.shared).run(number));
         }
         load
     }
@@ -113,17 +113,16 @@ impl Load {
 
     /// Stops the clients after their current requests. Fails if any panicked or received wrong
     /// bytes.
-    pub(super) async fn end(mut self) -> anyhow::Result<Ended> {
-        self.shared.is_over.store(true, Ordering::Relaxed);
+    pub(super) async fn end(mut self) -> anyhow::Result<Retries> {
+        self.shared.is_stopped.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
             ended.context("a client panicked")?;
         }
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let wrong = count(&self.shared.wrong);
         ensure!(wrong == 0, "{wrong} responses contained wrong bytes");
-        let (passed_on, unanswered) =
-            (count(&self.shared.passed_on), count(&self.shared.unanswered));
-        Ok(Ended { passed_on, unanswered })
+        let (failovers, failed) = (count(&self.shared.failovers), count(&self.shared.failed));
+        Ok(Retries { failovers, failed })
     }
 }
 
@@ -133,22 +132,22 @@ impl Shared {
         self.endpoints.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn go_on(self: Arc<Self>, number: u64) {
+    async fn run(self: Arc<Self>, number: u64) {
         let mut prng = Prng::new(number);
         // Spread the clients over the peers.
         let mut turn = usize::try_from(number).unwrap_or(0);
-        while !self.is_over.load(Ordering::Relaxed) {
+        while !self.is_stopped.load(Ordering::Relaxed) {
             self.request(turn, &mut prng).await;
-            turn = turn.wrapping_add(usize::from(!self.habits.stays));
+            turn = turn.wrapping_add(usize::from(!self.workload.is_sticky));
             // Between 500 and 1,500 thousandths of the mean.
             let share = u32::try_from(500 + prng.below(1_001)).unwrap_or(1_000);
-            pause(self.habits.think * share / 1_000).await;
+            pause(self.workload.think * share / 1_000).await;
         }
     }
 
     /// Tries the peer at `turn`, then the others in random order until one succeeds.
     async fn request(&self, turn: usize, prng: &mut Prng) {
-        let new = (self.habits.write_each > 0 && prng.chance(1, self.habits.write_each.into()))
+        let new = (self.workload.write_each > 0 && prng.chance(1, self.workload.write_each.into()))
             .then(|| self.written.fetch_add(1, Ordering::Relaxed));
         let kept = prng.index(self.kept.len()).and_then(|at| self.kept.get(at));
         let mut left = self.lock().clone();
@@ -173,15 +172,15 @@ impl Shared {
             }
             next = prng.index(left.len());
             if next.is_some() {
-                self.passed_on.fetch_add(1, Ordering::Relaxed);
+                self.failovers.fetch_add(1, Ordering::Relaxed);
             }
         }
-        self.unanswered.fetch_add(1, Ordering::Relaxed);
+        self.failed.fetch_add(1, Ordering::Relaxed);
     }
 
     async fn write(&self, url: &str, number: u64) -> Result<(), HttpError> {
         let seed = u32::try_from(number).unwrap_or(u32::MAX);
-        let content = Content { seed, size: self.habits.write_bytes };
+        let content = Content { seed, size: self.workload.write_bytes };
         self.http.put(url, &format!("plot/{number}"), content).await
     }
 }

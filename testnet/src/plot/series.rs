@@ -1,7 +1,7 @@
 //! Samples counters and gauges at a fixed interval, and turns them into time series.
 //!
 //! A failed sample produces no point. Gaps are not interpolated.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::figure::Point;
 
 /// One sample.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Sample {
     /// Values that only increase while a peer runs.
     pub(super) counters: BTreeMap<String, u64>,
     pub(super) gauges: BTreeMap<&'static str, f64>,
@@ -24,40 +24,40 @@ pub(super) struct Seen {
 
 /// All samples in order, each with its time in seconds since sampling started.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Looks(Vec<(f64, Seen)>);
+pub(super) struct Samples(Vec<(f64, Sample)>);
 
 /// A background sampling task. Dropping it stops the task.
 #[derive(Debug)]
 pub(super) struct Sampler {
     begun: Instant,
-    is_over: Arc<AtomicBool>,
-    task: JoinHandle<Looks>,
+    is_stopped: Arc<AtomicBool>,
+    task: JoinHandle<Samples>,
 }
 
 impl Sampler {
-    /// Calls `look` at each interval, and skips the samples for which it returns `None`.
-    pub(super) fn start<F>(every: Duration, look: impl Fn() -> F + Send + 'static) -> Self
+    /// Calls `sample` at each interval, and skips the samples for which it returns `None`.
+    pub(super) fn start<F>(every: Duration, sample: impl Fn() -> F + Send + 'static) -> Self
     where
-        F: Future<Output = Option<Seen>> + Send,
+        F: Future<Output = Option<Sample>> + Send,
     {
-        let (begun, is_over) = (Instant::now(), Arc::new(AtomicBool::new(false)));
-        let is_ending = Arc::clone(&is_over);
+        let (begun, is_stopped) = (Instant::now(), Arc::new(AtomicBool::new(false)));
+        let is_ending = Arc::clone(&is_stopped);
         let task = tokio::spawn(async move {
-            let mut looks = Looks::default();
+            let mut samples = Samples::default();
             let mut ticks = tokio::time::interval_at(begun.into(), every);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while !is_ending.load(Ordering::Relaxed) {
                 ticks.tick().await;
                 let before = begun.elapsed();
-                if let Some(seen) = look().await {
+                if let Some(seen) = sample().await {
                     // The values were read at some point during the call, so use its midpoint.
                     let at_s = f64::midpoint(before.as_secs_f64(), begun.elapsed().as_secs_f64());
-                    looks.0.push((at_s, seen));
+                    samples.0.push((at_s, seen));
                 }
             }
-            looks
+            samples
         });
-        Self { begun, is_over, task }
+        Self { begun, is_stopped, task }
     }
 
     /// Returns the seconds since sampling started.
@@ -66,8 +66,8 @@ impl Sampler {
     }
 
     /// Takes one last sample and returns all of them.
-    pub(super) async fn end(mut self) -> anyhow::Result<Looks> {
-        self.is_over.store(true, Ordering::Relaxed);
+    pub(super) async fn end(mut self) -> anyhow::Result<Samples> {
+        self.is_stopped.store(true, Ordering::Relaxed);
         (&mut self.task).await.context("the sampler panicked")
     }
 }
@@ -78,7 +78,7 @@ impl Drop for Sampler {
     }
 }
 
-impl Looks {
+impl Samples {
     /// Returns the combined rate per second of the counters that `counts` selects. Each point lies
     /// midway between two samples.
     ///
@@ -118,59 +118,59 @@ impl Looks {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::{Looks, Seen};
+    use super::{Sample, Samples};
 
-    fn looks(counters: &[(f64, &[(&str, u64)])]) -> Looks {
-        let seen = |counters: &[(&str, u64)]| Seen {
+    fn samples(counters: &[(f64, &[(&str, u64)])]) -> Samples {
+        let seen = |counters: &[(&str, u64)]| Sample {
             counters: counters.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
             gauges: BTreeMap::new(),
         };
-        Looks(counters.iter().map(|(at_s, counters)| (*at_s, seen(counters))).collect())
+        Samples(counters.iter().map(|(at_s, counters)| (*at_s, seen(counters))).collect())
     }
 
-    fn rates(looks: &Looks) -> Vec<(f64, f64)> {
-        looks.rates(|_| true).iter().map(|point| (point.x, point.y)).collect()
-    }
-
-    #[test]
-    fn a_rate_stands_midway_between_two_looks_and_is_per_second() {
-        let looks = looks(&[(1.0, &[("a", 5)]), (1.5, &[("a", 10)]), (3.5, &[("a", 10)])]);
-        assert_eq!(rates(&looks), [(1.25, 10.0), (2.5, 0.0)]);
+    fn rates(samples: &Samples) -> Vec<(f64, f64)> {
+        samples.rates(|_| true).iter().map(|point| (point.x, point.y)).collect()
     }
 
     #[test]
-    fn a_counter_that_began_anew_or_came_later_counts_from_zero() {
-        let looks = looks(&[
+    fn rates_are_per_second_at_sample_midpoints() {
+        let samples = samples(&[(1.0, &[("a", 5)]), (1.5, &[("a", 10)]), (3.5, &[("a", 10)])]);
+        assert_eq!(rates(&samples), [(1.25, 10.0), (2.5, 0.0)]);
+    }
+
+    #[test]
+    fn reset_and_new_counters_start_from_zero() {
+        let samples = samples(&[
             (0.0, &[("a", 100)]),
             (1.0, &[("a", 7), ("b", 3)]),
             (2.0, &[("a", 8), ("b", 3)]),
         ]);
-        assert_eq!(rates(&looks), [(0.5, 10.0), (1.5, 1.0)]);
+        assert_eq!(rates(&samples), [(0.5, 10.0), (1.5, 1.0)]);
     }
 
     #[test]
-    fn a_counter_that_was_not_seen_for_a_while_counts_from_where_it_stood() {
-        let looks = looks(&[(0.0, &[("a", 100)]), (1.0, &[]), (2.0, &[("a", 104)])]);
-        assert_eq!(rates(&looks), [(0.5, 0.0), (1.5, 4.0)]);
+    fn a_counter_resumes_from_its_last_value_after_a_gap() {
+        let samples = samples(&[(0.0, &[("a", 100)]), (1.0, &[]), (2.0, &[("a", 104)])]);
+        assert_eq!(rates(&samples), [(0.5, 0.0), (1.5, 4.0)]);
     }
 
     #[test]
-    fn only_those_counters_are_summed_that_were_asked_for() {
-        let looks = looks(&[(0.0, &[("a", 0), ("b", 0)]), (1.0, &[("a", 1), ("b", 20)])]);
-        assert_eq!(looks.rates(|name| name == "b")[0].y, 20.0);
-        assert_eq!(looks.rates(|_| true)[0].y, 21.0);
+    fn rates_sum_only_the_selected_counters() {
+        let samples = samples(&[(0.0, &[("a", 0), ("b", 0)]), (1.0, &[("a", 1), ("b", 20)])]);
+        assert_eq!(samples.rates(|name| name == "b")[0].y, 20.0);
+        assert_eq!(samples.rates(|_| true)[0].y, 21.0);
     }
 
     #[test]
     fn a_gauge_has_a_point_only_where_it_was_seen() {
-        let at = |value: Option<f64>| Seen {
+        let at = |value: Option<f64>| Sample {
             counters: BTreeMap::new(),
             gauges: value.map(|value| ("held", value)).into_iter().collect(),
         };
-        let looks = Looks(vec![(0.0, at(Some(3.0))), (1.0, at(None)), (2.0, at(Some(4.0)))]);
-        let found: Vec<(f64, f64)> = looks.gauge("held").iter().map(|p| (p.x, p.y)).collect();
+        let samples = Samples(vec![(0.0, at(Some(3.0))), (1.0, at(None)), (2.0, at(Some(4.0)))]);
+        let found: Vec<(f64, f64)> = samples.gauge("held").iter().map(|p| (p.x, p.y)).collect();
         assert_eq!(found, [(0.0, 3.0), (2.0, 4.0)]);
-        assert_eq!((looks.end_s(), Looks::default().end_s()), (2.0, 0.0));
-        assert!(Looks::default().rates(|_| true).is_empty());
+        assert_eq!((samples.end_s(), Samples::default().end_s()), (2.0, 0.0));
+        assert!(Samples::default().rates(|_| true).is_empty());
     }
 }

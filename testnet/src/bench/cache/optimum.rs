@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_has_more_hits() {
+    fn matches_exhaustive_search() {
         let mut prng = Prng::new(1);
         for _ in 0..50 {
             let requests: Vec<usize> = (0..10).filter_map(|_| prng.index(5)).collect();

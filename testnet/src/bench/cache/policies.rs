@@ -25,12 +25,12 @@ pub(super) fn blocks(objects: usize) -> Vec<VerifiedBlock> {
 }
 
 /// The daemon's block cache.
-pub(super) struct Peers<'a> {
+pub(super) struct ShoalCache<'a> {
     cache: BlockCache,
     blocks: &'a [VerifiedBlock],
 }
 
-impl<'a> Peers<'a> {
+impl<'a> ShoalCache<'a> {
     /// Creates a cache with enough memory for `capacity` blocks.
     pub(super) fn new(capacity: usize, blocks: &'a [VerifiedBlock]) -> Self {
         let bytes = OBJECT_BYTES as u64 + u64::from(ENTRY_OVERHEAD_BYTES);
@@ -38,7 +38,7 @@ impl<'a> Peers<'a> {
     }
 }
 
-impl Policy for Peers<'_> {
+impl Policy for ShoalCache<'_> {
     fn read(&mut self, object: usize) -> bool {
         let block = &self.blocks[object];
         let is_hit = self.cache.get(&block.cid()).is_some();
@@ -118,20 +118,20 @@ impl Policy for Lfu {
 
 #[cfg(test)]
 mod tests {
-    use super::{Lfu, Lru, Memory, Peers, Policy, blocks};
+    use super::{Lfu, Lru, Memory, Policy, ShoalCache, blocks};
 
     fn hits(policy: &mut impl Policy, objects: &[usize]) -> Vec<bool> {
         objects.iter().map(|object| policy.read(*object)).collect()
     }
 
     #[test]
-    fn the_longest_unread_goes() {
+    fn lru_evicts_the_least_recently_used() {
         let found = hits(&mut Lru::new(2), &[0, 1, 0, 2, 0, 1]);
         assert_eq!(found, [false, false, true, false, true, false]);
     }
 
     #[test]
-    fn the_least_often_read_goes() {
+    fn lfu_evicts_the_least_frequently_used() {
         let mut lfu = Lfu::new(2, 4, Memory::Held);
         // Object 0 is read three times and object 1 once. Then 2 evicts 1, and 3 evicts 2.
         let found = hits(&mut lfu, &[0, 0, 0, 1, 2, 2, 3, 0, 2]);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn who_remembers_everything_lets_in_what_comes_again() {
+    fn lfu_with_full_history_admits_repeated_objects() {
         let mut lfu = Lfu::new(1, 3, Memory::Everything);
         // At the sixth request, object 1 ties with object 0 and is more recent.
         let found = hits(&mut lfu, &[0, 0, 1, 0, 1, 1, 1, 0]);
@@ -147,9 +147,9 @@ mod tests {
     }
 
     #[test]
-    fn the_cache_of_peers_holds_as_many_as_it_has_memory_for() {
+    fn the_block_cache_fills_its_capacity() {
         let blocks = blocks(30);
-        let mut peers = Peers::new(20, &blocks);
+        let mut peers = ShoalCache::new(20, &blocks);
         let all: Vec<usize> = (0..20).collect();
         assert_eq!(hits(&mut peers, &all), [false; 20]);
         assert_eq!(hits(&mut peers, &all), [true; 20]);

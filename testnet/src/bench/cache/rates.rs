@@ -3,7 +3,7 @@
 use protocol::Prng;
 use serde::Serialize;
 
-use super::policies::{Lfu, Lru, Memory, Peers, Policy, blocks};
+use super::policies::{Lfu, Lru, Memory, Policy, ShoalCache, blocks};
 use super::{optimum, trace};
 use crate::bench::report::Table;
 
@@ -13,7 +13,7 @@ const SEED: u64 = 1;
 const PARTS_PERCENT: [usize; 3] = [10, 20, 40];
 
 /// Minimum hit rate, relative to the better of LRU and LFU.
-const OF_THE_BETTER_MIN: f64 = 0.95;
+const RELATIVE_RATE_MIN: f64 = 0.95;
 /// The cache size at which the block cache must beat both.
 const AHEAD_AT_PERCENT: usize = 20;
 
@@ -39,8 +39,8 @@ struct Row {
 pub(in crate::bench) fn run() -> Rates {
     let blocks = blocks(trace::OBJECTS);
     let mut rows = Vec::new();
-    for (name, popularity, course) in trace::KINDS {
-        let requests = trace::draw(popularity, course, Prng::new(SEED));
+    for (name, popularity, drift) in trace::KINDS {
+        let requests = trace::draw(popularity, drift, Prng::new(SEED));
         for part_percent in PARTS_PERCENT {
             let (objects, capacity) = (trace::OBJECTS, trace::OBJECTS * part_percent / 100);
             let lfu = |memory| rate(&requests, &mut Lfu::new(capacity, objects, memory));
@@ -48,7 +48,7 @@ pub(in crate::bench) fn run() -> Rates {
             rows.push(Row {
                 trace: name,
                 part_percent,
-                peers: rate(&requests, &mut Peers::new(capacity, &blocks)),
+                peers: rate(&requests, &mut ShoalCache::new(capacity, &blocks)),
                 lru: rate(&requests, &mut Lru::new(capacity)),
                 lfu: lfu(Memory::Held),
                 lfu_of_everything: lfu(Memory::Everything),
@@ -70,13 +70,13 @@ fn part(hits: u64, requests: &[usize]) -> f64 {
 
 impl Row {
     /// Returns the block cache's hit rate relative to the better of LRU and LFU.
-    fn of_the_better(&self) -> f64 {
+    fn relative_to_best(&self) -> f64 {
         self.peers / self.lru.max(self.lfu)
     }
 
     fn holds(&self) -> bool {
-        let rate = self.of_the_better();
-        if self.part_percent == AHEAD_AT_PERCENT { rate > 1.0 } else { rate >= OF_THE_BETTER_MIN }
+        let rate = self.relative_to_best();
+        if self.part_percent == AHEAD_AT_PERCENT { rate > 1.0 } else { rate >= RELATIVE_RATE_MIN }
     }
 }
 
@@ -96,7 +96,7 @@ impl Rates {
         let mut table = Table::new(title, &headings);
         for row in &self.rows {
             let percent = |rate: f64| format!("{:.1}", 100.0 * rate);
-            let of_the_better = row.of_the_better();
+            let relative_to_best = row.relative_to_best();
             let verdict = if row.holds() { "pass" } else { "FAIL" };
             table.row([
                 row.trace.to_owned(),
@@ -106,7 +106,7 @@ impl Rates {
                 percent(row.lfu),
                 percent(row.lfu_of_everything),
                 percent(row.optimum),
-                format!("{of_the_better:.3}"),
+                format!("{relative_to_best:.3}"),
                 verdict.to_owned(),
             ]);
         }
@@ -115,7 +115,7 @@ impl Rates {
             .remark("changing: each popular object is replaced once, and 2% of requests are scans");
         table.remark("LFU counts only cached objects, \"LFU, all\" counts all objects; the optimum knows future requests");
         table.remark(format!(
-            "vs best: Shoal / max(LRU, LFU); target: at least {OF_THE_BETTER_MIN}, and above 1 at {AHEAD_AT_PERCENT}%"
+            "vs best: Shoal / max(LRU, LFU); target: at least {RELATIVE_RATE_MIN}, and above 1 at {AHEAD_AT_PERCENT}%"
         ));
         vec![table]
     }

@@ -50,31 +50,31 @@ pub(super) enum Popularity {
 
 /// Whether objects change rank over time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Course {
+pub(super) enum Drift {
     Steady,
     Changing,
 }
 
 /// Every kind of trace, with its label.
-pub(super) const KINDS: [(&str, Popularity, Course); 4] = [
-    ("two classes, steady", Popularity::TwoClasses, Course::Steady),
-    ("two classes, changing", Popularity::TwoClasses, Course::Changing),
-    ("nested, steady", Popularity::Nested, Course::Steady),
-    ("nested, changing", Popularity::Nested, Course::Changing),
+pub(super) const KINDS: [(&str, Popularity, Drift); 4] = [
+    ("two classes, steady", Popularity::TwoClasses, Drift::Steady),
+    ("two classes, changing", Popularity::TwoClasses, Drift::Changing),
+    ("nested, steady", Popularity::Nested, Drift::Steady),
+    ("nested, changing", Popularity::Nested, Drift::Changing),
 ];
 
 /// Generates a trace as a sequence of object numbers.
-pub(super) fn draw(popularity: Popularity, course: Course, mut prng: Prng) -> Vec<usize> {
+pub(super) fn draw(popularity: Popularity, drift: Drift, mut prng: Prng) -> Vec<usize> {
     let mut by_rank: Vec<usize> = (0..OBJECTS).collect();
     prng.shuffle(&mut by_rank);
     let mut requests = Vec::with_capacity(REQUESTS);
     let mut scan = 0..0;
     for number in 0..REQUESTS {
-        if course == Course::Changing && number % SCAN_EVERY == 0 {
+        if drift == Drift::Changing && number % SCAN_EVERY == 0 {
             let first = below(OBJECTS, &mut prng);
             scan = first..first + SCAN;
         }
-        if course == Course::Changing && number % CHANGE_EVERY == 0 {
+        if drift == Drift::Changing && number % CHANGE_EVERY == 0 {
             let popular = below(OBJECTS / POPULAR_PART, &mut prng);
             by_rank.swap(popular, below(OBJECTS, &mut prng));
         }
@@ -108,13 +108,13 @@ fn below(bound: usize, prng: &mut Prng) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{Course, KINDS, OBJECTS, Popularity, REQUESTS, draw};
+    use super::{Drift, KINDS, OBJECTS, Popularity, REQUESTS, draw};
     use protocol::Prng;
 
     #[test]
     fn a_fifth_of_the_objects_gets_four_fifths_of_the_requests() {
         for (popularity, core) in [(Popularity::TwoClasses, 0.0064), (Popularity::Nested, 0.4096)] {
-            let requests = draw(popularity, Course::Steady, Prng::new(3));
+            let requests = draw(popularity, Drift::Steady, Prng::new(3));
             let mut counts = vec![0_u32; OBJECTS];
             requests.iter().for_each(|object| counts[*object] += 1);
             counts.sort_unstable_by(|one, other| other.cmp(one));
@@ -128,11 +128,11 @@ mod tests {
 
     #[test]
     fn a_seed_decides_a_trace_and_all_have_the_same_length() {
-        for (name, popularity, course) in KINDS {
-            let trace = draw(popularity, course, Prng::new(5));
+        for (name, popularity, drift) in KINDS {
+            let trace = draw(popularity, drift, Prng::new(5));
             assert_eq!(trace.len(), REQUESTS, "{name}");
             assert!(trace.iter().all(|object| *object < OBJECTS), "{name}");
-            assert_eq!(trace, draw(popularity, course, Prng::new(5)), "{name}");
+            assert_eq!(trace, draw(popularity, drift, Prng::new(5)), "{name}");
         }
     }
 }

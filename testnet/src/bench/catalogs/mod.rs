@@ -3,13 +3,13 @@
 //!
 //! Each cluster has three peers on virtual links. One client shares the machine with all peers. The
 //! report shows the targets, but missing one does not fail the run.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
-mod cut;
-mod fresh;
+mod freshness;
+mod idle;
 mod names;
+mod partition;
 mod report;
-mod rest;
 mod searches;
 
 use std::time::{Duration, Instant};
@@ -19,12 +19,12 @@ use futures::future::try_join_all;
 use protocol::Prng;
 use serde::Serialize;
 
-use self::cut::Cut;
-use self::fresh::Fresh;
+use self::freshness::Freshness;
+use self::idle::IdleTraffic;
 use self::names::{Name, Names};
-use self::rest::Rest;
-use self::searches::Answered;
-use super::readers::tell;
+use self::partition::Partition;
+use self::searches::SearchLatencies;
+use super::readers::print_messages;
 use super::report::Table;
 use super::scratch::Scratch;
 use crate::chaos::wait::{pause, until};
@@ -41,13 +41,13 @@ const PEERS: usize = 3;
 const CACHE: &str = "1MiB";
 
 /// Target time for a published object to reach every peer.
-const OLD: Duration = Duration::from_secs(10);
+const PROPAGATION_TARGET: Duration = Duration::from_secs(10);
 /// Exact-name queries per peer.
 const RECALLED: usize = 100;
 /// Duration of each search measurement.
-const SPELL: Duration = Duration::from_secs(20);
+const MEASURE_TIME: Duration = Duration::from_secs(20);
 /// Time limit for all catalogs to replicate.
-const PATIENCE: Duration = Duration::from_secs(900);
+const TIMEOUT: Duration = Duration::from_secs(900);
 /// One in this many objects is published after the clusters connect. The rest are published before,
 /// because every peer processes each live change and all share one machine.
 const LIVE_ONE_IN: u64 = 100;
@@ -62,7 +62,7 @@ pub(super) struct Catalogs {
     met_after_s: f64,
     /// Time to publish the remaining objects.
     published_live_s: f64,
-    /// The lowest object count of any peer, [`OLD`] after the last publication.
+    /// The lowest object count of any peer, [`PROPAGATION_TARGET`] after the last publication.
     known_after_10_s: u64,
     /// Time from the last publication until every peer had all objects.
     complete_after_s: f64,
@@ -70,12 +70,12 @@ pub(super) struct Catalogs {
     recall_asked: u64,
     recall_found: u64,
     /// Searches within 30 s of the last publication, while peers still merge their indexes.
-    searches_early: Answered,
+    searches_early: SearchLatencies,
     /// Searches after the idle period.
-    searches: Answered,
-    rest: Rest,
-    fresh: Fresh,
-    cut: Cut,
+    searches: SearchLatencies,
+    rest: IdleTraffic,
+    fresh: Freshness,
+    cut: Partition,
 }
 
 /// Runs the benchmark with `names` public objects in total. Requires virtual links.
@@ -110,7 +110,10 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
     let alone = each - each / LIVE_ONE_IN;
     fill(&names, each, 0..alone).await?;
     let published_alone_s = begun.elapsed().as_secs_f64();
-    say(format!("{} names were published in {published_alone_s:.0} s", alone * CLUSTERS as u64));
+    print_progress(format!(
+        "{} names were published in {published_alone_s:.0} s",
+        alone * CLUSTERS as u64
+    ));
     let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
     let nodes: Vec<String> = nodes.map(|node| node.name.clone()).collect();
     for node in &nodes {
@@ -120,23 +123,25 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
     net.restart_all(&nodes.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     until_known(&http, &all, alone * CLUSTERS as u64).await?;
     let met_after_s = met.elapsed().as_secs_f64();
-    say(format!("they reached every peer {met_after_s:.0} s after the clusters connected"));
+    print_progress(format!(
+        "they reached every peer {met_after_s:.0} s after the clusters connected"
+    ));
 
     let begun = Instant::now();
     fill(&names, each, alone..each).await?;
     let published_live_s = begun.elapsed().as_secs_f64();
     let published = Instant::now();
-    say(format!("the rest of {total} names was published in {published_live_s:.0} s"));
-    pause(OLD).await;
+    print_progress(format!("the rest of {total} names was published in {published_live_s:.0} s"));
+    pause(PROPAGATION_TARGET).await;
     let known = try_join_all(all.iter().map(|url| count(&http, url))).await?;
     let known_after_10_s = known.into_iter().min().context("no peers")?;
     until_known(&http, &all, total).await?;
     let complete_after_s = published.elapsed().as_secs_f64();
-    say(format!(
+    print_progress(format!(
         "all names reached every peer {complete_after_s:.1} s after the last was published"
     ));
 
-    let searches_early = searches::spell(&http, &all, total, SPELL).await?;
+    let searches_early = searches::measure_for(&http, &all, total, MEASURE_TIME).await?;
     let mut prng = Prng::new(total);
     let mut recall_found = 0;
     for url in &all {
@@ -144,17 +149,17 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
         recall_found += searches::recall(&http, url, &asked).await?;
     }
     let p99_ms = searches_early.all.p99_ms;
-    say(format!("searches took {p99_ms:.1} ms at p99; measuring idle traffic"));
-    let rest = rest::listen(net).await?;
-    let searches = searches::spell(&http, &all, total, SPELL).await?;
-    let fresh = fresh::watch(&http, &names, &clusters, total).await?;
-    say(format!(
+    print_progress(format!("searches took {p99_ms:.1} ms at p99; measuring idle traffic"));
+    let rest = idle::listen(net).await?;
+    let searches = searches::measure_for(&http, &all, total, MEASURE_TIME).await?;
+    let fresh = freshness::watch(&http, &names, &clusters, total).await?;
+    print_progress(format!(
         "new names took {:.0} ms at p99; partitioning one cluster",
         fresh.everywhere.p99_ms
     ));
     // `2 * total` is above the numbers that the freshness phase used.
     let own = total - each..total;
-    let cut = cut::cut(net, &http, &names, &clusters, (own, 2 * total, total)).await?;
+    let cut = partition::cut(net, &http, &names, &clusters, (own, 2 * total, total)).await?;
     Ok(Catalogs {
         names: total,
         published_alone_s,
@@ -184,7 +189,7 @@ async fn fill(names: &Names, each: u64, part: std::ops::Range<u64>) -> anyhow::R
 
 /// Waits until all of these peers find `total` objects.
 async fn until_known(http: &Http, urls: &[String], total: u64) -> anyhow::Result<()> {
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let known = try_join_all(urls.iter().map(|url| count(http, url))).await?;
         ensure!(known.iter().all(|known| *known == total), "peers have {known:?} of {total} names");
         Ok(())
@@ -199,8 +204,8 @@ async fn count(http: &Http, url: &str) -> anyhow::Result<u64> {
 }
 
 /// Prints progress to standard error, because a run takes minutes.
-fn say(what: String) {
-    tell([what].iter());
+fn print_progress(what: String) {
+    print_messages([what].iter());
 }
 
 impl Catalogs {

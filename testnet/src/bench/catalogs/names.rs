@@ -46,8 +46,8 @@ impl Names {
         for urls in &clusters {
             let url = urls.first().context("the cluster has no peers")?;
             let url = format!("{url}/api/v1/objects/{BUCKET}/{SOURCE}");
-            let answer = http.request(Method::PUT, &url).body(CONTENT).send().await?;
-            ensure!(answer.status().is_success(), "no content: {}", answer.status());
+            let response = http.request(Method::PUT, &url).body(CONTENT).send().await?;
+            ensure!(response.status().is_success(), "no content: {}", response.status());
         }
         Ok(Self { http: http.clone(), clusters })
     }
@@ -108,14 +108,14 @@ impl Names {
         let url = urls.get(client % urls.len().max(1)).context("the cluster has no peers")?;
         let url = format!("{url}/api/v1/objects/{BUCKET}/{key}");
         for _ in 0..TRIES {
-            let answer = self.http.request(Method::POST, &url).json(op).send().await?;
-            let status = answer.status();
+            let response = self.http.request(Method::POST, &url).json(op).send().await?;
+            let status = response.status();
             if status.is_success() {
                 // Read the body, so that the connection can be reused.
-                answer.bytes().await?;
+                response.bytes().await?;
                 return Ok(());
             }
-            let text = answer.text().await?;
+            let text = response.text().await?;
             ensure!(matches!(status.as_u16(), 429 | 503), "{key} was refused: {status} {text}");
             pause(BUSY_PAUSE).await;
         }

@@ -1,7 +1,7 @@
 //! Formats the results of the catalog benchmark next to their targets.
 
 use super::super::report::Table;
-use super::{CLUSTERS, Catalogs, OLD, PEERS};
+use super::{CLUSTERS, Catalogs, PEERS, PROPAGATION_TARGET};
 
 /// Target p99 search latency.
 const SEARCH_MS: f64 = 50.0;
@@ -90,7 +90,7 @@ fn remarks(of: &Catalogs, table: &mut Table) {
         "remaining names: published in {:.0} s; on every peer {:.1} s after the last one (target: {} s)",
         of.published_live_s,
         of.complete_after_s,
-        OLD.as_secs()
+        PROPAGATION_TARGET.as_secs()
     ));
     table.remark(format!(
         "new names: searchable everywhere p50 {:.0} ms, max {:.0}; per peer p50 {:.0}; {} missed; concurrent searches p99 {:.1} ms",

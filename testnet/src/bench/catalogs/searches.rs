@@ -1,5 +1,5 @@
 //! Measures search latency and recall from a client. A failed search fails the run.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ const WARM_UP: usize = 3 * KINDS.len();
 
 /// Search latencies.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(super) struct Answered {
+pub(super) struct SearchLatencies {
     pub(super) all: Latencies,
     /// The kind of query with the highest p99.
     pub(super) slowest_kind: &'static str,
@@ -34,24 +34,24 @@ pub(super) async fn find(
 ) -> anyhow::Result<Found> {
     let request = http.request(Method::GET, &format!("{url}/api/v1/search"));
     let request = request.query(&[("q", query), ("limit", &limit.to_string())]);
-    let answer = request.send().await?;
-    let (status, text) = (answer.status(), answer.text().await?);
+    let response = request.send().await?;
+    let (status, text) = (response.status(), response.text().await?);
     ensure!(status.is_success(), "{query:?} at {url}: {status} {text}");
     Ok(serde_json::from_str(&text)?)
 }
 
 /// Sends queries of all kinds to random peers, one at a time, for `time`. The queries refer to
 /// objects numbered below `names`.
-pub(super) async fn spell(
+pub(super) async fn measure_for(
     http: &Http,
     urls: &[String],
     names: u64,
     time: Duration,
-) -> anyhow::Result<Answered> {
+) -> anyhow::Result<SearchLatencies> {
     let mut prng = Prng::new(time.as_secs());
     for url in urls {
         for number in 0..WARM_UP {
-            let asked = search::question(number % KINDS.len(), names, &mut prng);
+            let asked = search::generate_query(number % KINDS.len(), names, &mut prng);
             find(http, url, &asked.ours, 20).await?;
         }
     }
@@ -59,7 +59,7 @@ pub(super) async fn spell(
     let mut number = 0;
     while begun.elapsed() < time {
         let kind = number % KINDS.len();
-        let asked = search::question(kind, names, &mut prng);
+        let asked = search::generate_query(kind, names, &mut prng);
         let url = prng.index(urls.len()).and_then(|at| urls.get(at)).context("no peers")?;
         let at = Instant::now();
         find(http, url, &asked.ours, 20).await?;
@@ -71,7 +71,7 @@ pub(super) async fn spell(
     let slowest = slowest.max_by(|(_, a), (_, b)| a.p99_ms.total_cmp(&b.p99_ms));
     let (slowest_kind, slowest) = slowest.context("no query kinds")?;
     let all = Latencies::of(took.into_iter().flatten());
-    Ok(Answered { all, slowest_kind, slowest })
+    Ok(SearchLatencies { all, slowest_kind, slowest })
 }
 
 /// Returns how many of these objects a peer finds with an exact phrase query.

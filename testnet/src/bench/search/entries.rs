@@ -46,11 +46,11 @@ pub(in crate::bench) fn entry(number: u64) -> Document {
 
 /// One query in Shoal's syntax, and its SQLite equivalent as a match expression and an extra
 /// condition.
-pub(in crate::bench) struct Question {
+pub(in crate::bench) struct QueryPair {
     pub(in crate::bench) ours: String,
     /// `None` if FTS5 cannot express the query.
     pub(super) matches: Option<String>,
-    pub(super) besides: String,
+    pub(super) condition: String,
 }
 
 /// Labels for the kinds of query.
@@ -68,16 +68,16 @@ pub(in crate::bench) const KINDS: [&str; 10] = [
 ];
 
 /// Generates a query of the given kind for a random object numbered below `names`.
-pub(in crate::bench) fn question(kind: usize, names: u64, prng: &mut Prng) -> Question {
+pub(in crate::bench) fn generate_query(kind: usize, names: u64, prng: &mut Prng) -> QueryPair {
     let asked = entry(prng.below(names));
     let (_, name) = asked.key.split_once('/').unwrap_or_default();
     let words: Vec<&str> = name.split(' ').take(3).collect();
-    let just = |ours: String, matches: String| Question {
+    let just = |ours: String, matches: String| QueryPair {
         ours,
         matches: Some(matches),
-        besides: String::new(),
+        condition: String::new(),
     };
-    let alike = |ours: String| Question { ours, matches: None, besides: String::new() };
+    let alike = |ours: String| QueryPair { ours, matches: None, condition: String::new() };
     match kind {
         0 => {
             let word = word(prng.below(20));
@@ -105,18 +105,18 @@ pub(in crate::bench) fn question(kind: usize, names: u64, prng: &mut Prng) -> Qu
         )),
         8 => {
             let place = &asked.tags["place"];
-            Question {
+            QueryPair {
                 ours: format!("{} tag:place={place}", words[0]),
                 matches: Some(words[0].to_owned()),
-                besides: format!(
+                condition: format!(
                     "AND objects.id IN (SELECT id FROM tags WHERE name = 'place' AND value = '{place}')"
                 ),
             }
         }
-        _ => Question {
+        _ => QueryPair {
             ours: format!("{} type:{} size:>=1MiB", words[0], asked.content_type),
             matches: Some(words[0].to_owned()),
-            besides: format!(
+            condition: format!(
                 "AND objects.type = '{}' AND objects.size >= 1048576",
                 asked.content_type
             ),
@@ -130,27 +130,28 @@ mod tests {
     use protocol::search::Query;
     use protocol::{Prng, WallTime};
 
-    use super::{KINDS, NOW_MS, entry, question};
+    use super::{KINDS, NOW_MS, entry, generate_query};
 
     #[test]
-    fn what_is_asked_about_a_name_finds_it_and_both_are_asked_the_same() {
-        let index = Index::in_memory().expect("there is memory");
+    fn generated_queries_agree_between_both_indexes() {
+        let index = Index::in_memory().expect("an in-memory index opens");
         let names = 2_000;
         let put = |number| IndexChange::Put(Box::new(entry(number)));
-        index.change((0..names).map(put).collect()).expect("they are taken");
-        index.commit(1).expect("they are committed");
-        let sqlite = super::super::fts5::Fts5::in_memory().expect("there is memory");
-        sqlite.put((0..names).map(entry)).expect("they are taken");
+        index.change((0..names).map(put).collect()).expect("the documents are indexed");
+        index.commit(1).expect("the commit succeeds");
+        let sqlite = super::super::fts5::Fts5::in_memory().expect("an in-memory index opens");
+        sqlite.put((0..names).map(entry)).expect("the documents are indexed");
         let mut prng = Prng::new(3);
         for kind in 2..KINDS.len() {
             for _ in 0..20 {
-                let asked = question(kind, names, &mut prng);
-                let query = Query::parse(&asked.ours).expect("it is a query");
+                let asked = generate_query(kind, names, &mut prng);
+                let query = Query::parse(&asked.ours).expect("the query parses");
                 let page = Page { after: 0, limit: 20 };
                 let now = WallTime::from_unix_millis(NOW_MS);
-                let found = index.search(&query, page, now).expect("it reads");
+                let found = index.search(&query, page, now).expect("the search succeeds");
                 if let Some(matches) = &asked.matches {
-                    let theirs = sqlite.count(matches, &asked.besides).expect("it reads");
+                    let theirs =
+                        sqlite.count(matches, &asked.condition).expect("the search succeeds");
                     // Only Shoal tolerates typos, so it may find more.
                     let is_just_so = matches.contains(['*', '"']);
                     assert!(found.total >= theirs, "{}: {found:?} and {theirs}", asked.ours);

@@ -62,19 +62,19 @@ impl Fts5 {
 
     /// Returns the number of matches.
     #[cfg(test)]
-    pub(super) fn count(&self, matches: &str, besides: &str) -> rusqlite::Result<u64> {
+    pub(super) fn count(&self, matches: &str, condition: &str) -> rusqlite::Result<u64> {
         let sql = format!(
-            "SELECT count(*) FROM words JOIN objects ON objects.id = words.rowid WHERE words MATCH ? {besides}"
+            "SELECT count(*) FROM words JOIN objects ON objects.id = words.rowid WHERE words MATCH ? {condition}"
         );
         let count: i64 = self.0.query_row(&sql, [matches], |row| row.get(0))?;
         Ok(count.cast_unsigned())
     }
 
     /// Fetches the top 20 matches and returns how many there were.
-    pub(super) fn best(&self, matches: &str, besides: &str) -> rusqlite::Result<usize> {
+    pub(super) fn best(&self, matches: &str, condition: &str) -> rusqlite::Result<usize> {
         let sql = format!(
             "SELECT objects.key, objects.cid, objects.size FROM words JOIN objects ON objects.id = words.rowid
-             WHERE words MATCH ? {besides} ORDER BY bm25(words, 2.0, 1.0) LIMIT 20"
+             WHERE words MATCH ? {condition} ORDER BY bm25(words, 2.0, 1.0) LIMIT 20"
         );
         let mut statement = self.0.prepare_cached(&sql)?;
         let rows = statement.query_map([matches], |row| row.get::<_, String>(0))?;

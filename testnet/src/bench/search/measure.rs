@@ -1,6 +1,6 @@
 //! Indexes the same objects in Shoal's index and in SQLite, and times the same queries on both.
 
-#![expect(clippy::disallowed_methods, reason = "what is measured takes real time")]
+#![expect(clippy::disallowed_methods, reason = "latency is measured in real time")]
 
 use std::path::Path;
 use std::time::Instant;
@@ -11,7 +11,7 @@ use protocol::search::Query;
 use protocol::{Prng, WallTime, byte_count};
 use serde::Serialize;
 
-use super::entries::{KINDS, NOW_MS, entry, question};
+use super::entries::{KINDS, NOW_MS, entry, generate_query};
 use super::fts5::Fts5;
 use crate::bench::report::Table;
 use crate::bench::scratch::Scratch;
@@ -26,7 +26,7 @@ const STEP: u64 = 1_000;
 const COMMIT_EVERY: u64 = 50_000;
 
 /// Queries of each kind.
-const QUESTIONS: usize = 200;
+const QUERIES: usize = 200;
 
 #[derive(Clone, Debug, Serialize)]
 pub(in crate::bench) struct Searches {
@@ -116,7 +116,7 @@ fn cost(
     })
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a figure for people")]
+#[expect(clippy::cast_precision_loss, reason = "only used for display")]
 fn as_f64(number: u64) -> f64 {
     number as f64
 }
@@ -134,8 +134,8 @@ fn bytes_in(folder: &Path) -> anyhow::Result<u64> {
 fn answers(index: &Index, sqlite: &Fts5, kind: usize, objects: u64) -> anyhow::Result<Kind> {
     let mut prng = Prng::new(7 + kind as u64);
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-    for _ in 0..QUESTIONS {
-        let asked = question(kind, objects, &mut prng);
+    for _ in 0..QUERIES {
+        let asked = generate_query(kind, objects, &mut prng);
         let begun = Instant::now();
         let query = Query::parse(&asked.ours)?;
         let page = Page { after: 0, limit: 20 };
@@ -144,7 +144,7 @@ fn answers(index: &Index, sqlite: &Fts5, kind: usize, objects: u64) -> anyhow::R
         ours.push(begun.elapsed().as_secs_f64() * 1e3);
         let Some(matches) = &asked.matches else { continue };
         let begun = Instant::now();
-        let best = sqlite.best(matches, &asked.besides)?;
+        let best = sqlite.best(matches, &asked.condition)?;
         theirs.push(begun.elapsed().as_secs_f64() * 1e3);
         // Typo tolerance can only add hits.
         ensure!(found.hits.len() >= best, "{:?}: {} and {best}", asked.ours, found.hits.len());
@@ -184,7 +184,7 @@ impl Searches {
         costs.remark("memory: growth in resident size, including touched pages of mapped files");
         let mut times = Table::new(
             format!(
-                "search: {QUESTIONS} queries of each kind, top 20; Shoal also counts all matches"
+                "search: {QUERIES} queries of each kind, top 20; Shoal also counts all matches"
             ),
             &["", "p50 ms", "p99 ms", "FTS5 p50 ms", "FTS5 p99 ms"],
         );

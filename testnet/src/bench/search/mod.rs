@@ -7,5 +7,5 @@ mod entries;
 mod fts5;
 mod measure;
 
-pub(super) use entries::{KINDS, entry, question};
+pub(super) use entries::{KINDS, entry, generate_query};
 pub(super) use measure::{OBJECTS_DEFAULT, Searches, run};

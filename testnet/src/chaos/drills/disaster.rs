@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use super::site::Site;
 use crate::chaos::client;
-use crate::chaos::stage::Ctx;
-use crate::chaos::wait::{PATIENCE, pause, until};
+use crate::chaos::context::Ctx;
+use crate::chaos::wait::{TIMEOUT, pause, until};
 use crate::content::Content;
 
 /// Inline, single-block and multi-block objects.
@@ -115,7 +115,7 @@ pub(in crate::chaos) async fn minority(ctx: &Ctx) -> anyhow::Result<()> {
         ensure!(report["unreachable_peers"] == Value::Array(Vec::new()), "{report}");
         Ok(())
     };
-    until(PATIENCE, has_checked_both).await?;
+    until(TIMEOUT, has_checked_both).await?;
     let problems = report["problems"].as_array().context("no problems")?.iter();
     let lost = problems.filter(|problem| problem["state"] == "lost");
     let named: BTreeSet<String> =
@@ -209,7 +209,7 @@ pub(in crate::chaos) async fn rejoin(ctx: &Ctx) -> anyhow::Result<()> {
         ensure!(site.log(2).contains("--rejoin"), "{}", site.log(2));
         Ok(())
     };
-    until(PATIENCE, names_the_remedy).await?;
+    until(TIMEOUT, names_the_remedy).await?;
     ensure!(ctx.http.get(&format!("{}/readyz", site.url(2))).await.is_err(), "the peer is ready");
     site.stop(2, Signal::KILL).await?;
     site.join(ctx, 2, 0, "--rejoin").await?;

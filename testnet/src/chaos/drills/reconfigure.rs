@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use rustix::process::Signal;
 
 use super::site::{Client, Site};
-use crate::chaos::stage::Ctx;
+use crate::chaos::context::Ctx;
 use crate::chaos::wait::{pause, until};
 use crate::content::Content;
 use crate::harness::program;

@@ -10,9 +10,9 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-use crate::chaos::client::{Ended, shoal, shoald};
-use crate::chaos::stage::Ctx;
-use crate::chaos::wait::{PATIENCE, until, within};
+use crate::chaos::client::{CommandOutput, shoal, shoald};
+use crate::chaos::context::Ctx;
+use crate::chaos::wait::{TIMEOUT, until, within};
 use crate::content::Content;
 use crate::harness::{free_ports, log_tail, program};
 
@@ -36,7 +36,11 @@ pub(super) struct Client {
 
 impl Client {
     /// Runs a command against these peers.
-    pub(super) async fn run(&self, peers: &[usize], arguments: &[&str]) -> anyhow::Result<Ended> {
+    pub(super) async fn run(
+        &self,
+        peers: &[usize],
+        arguments: &[&str],
+    ) -> anyhow::Result<CommandOutput> {
         let urls: Vec<&str> = peers.iter().map(|peer| self.urls[*peer].as_str()).collect();
         shoal(&self.dir, &urls, &[&["--token", &self.token], arguments].concat()).await
     }
@@ -60,7 +64,7 @@ impl Client {
         &self,
         peers: &[usize],
         content: Content,
-    ) -> anyhow::Result<Ended> {
+    ) -> anyhow::Result<CommandOutput> {
         let (file, name) = (format!("down-{}", content.seed), format!("drill/{}", content.seed));
         let ended = self.run(peers, &["download", &name, "-o", &file, "--force"]).await?;
         if ended.status == Some(0) {
@@ -169,7 +173,7 @@ impl Site {
 
     pub(super) async fn wait_for(&self, ctx: &Ctx, peer: usize, route: &str) -> anyhow::Result<()> {
         let url = format!("{}/{route}", self.url(peer));
-        let waited = until(PATIENCE, async || Ok(ctx.http.get(&url).await.map(drop)?)).await;
+        let waited = until(TIMEOUT, async || Ok(ctx.http.get(&url).await.map(drop)?)).await;
         waited.map(drop).with_context(|| format!("log of p{peer}:\n{}", self.log(peer)))
     }
 
@@ -187,7 +191,7 @@ impl Site {
             ensure!(all.len() == count && voters.count() == count, "members: {peers}");
             Ok(())
         };
-        until(PATIENCE, is_complete).await.map(drop)
+        until(TIMEOUT, is_complete).await.map(drop)
     }
 
     /// Signals a daemon and waits for it to exit.
@@ -202,11 +206,15 @@ impl Site {
     /// Waits for a daemon to exit.
     pub(super) async fn exit_status(&mut self, peer: usize) -> anyhow::Result<Option<i32>> {
         let mut daemon = self.daemons[peer].take().context("the peer is not running")?;
-        Ok(within(PATIENCE, "the daemon's exit", daemon.wait()).await??.code())
+        Ok(within(TIMEOUT, "the daemon's exit", daemon.wait()).await??.code())
     }
 
     /// Runs `shoald recover` on a stopped peer.
-    pub(super) async fn recover(&self, peer: usize, flags: &[&str]) -> anyhow::Result<Ended> {
+    pub(super) async fn recover(
+        &self,
+        peer: usize,
+        flags: &[&str],
+    ) -> anyhow::Result<CommandOutput> {
         let dir = self.data_dir(peer);
         shoald(self.files(), &[&["recover", "--data-dir", &dir.to_string_lossy()], flags].concat())
             .await

@@ -10,12 +10,12 @@ use anyhow::{Context, ensure};
 use futures::future::try_join;
 
 use self::model::{CHUNK, Model};
-use self::readers::{Known, Readers};
+use self::readers::{AckedVersion, Readers};
 use super::client::shoal;
+use super::context::{Ctx, TestCluster};
 use super::requests::{look, put};
 use super::scale::scaled;
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, Watch, until};
+use super::wait::{Stopwatch, TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -39,27 +39,28 @@ struct Change {
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { replicas: REPLICAS, ..UpOptions::default() };
-    let stage = ctx.stage(&options).await?;
+    let cluster = ctx.start_cluster(&options).await?;
     let first = Content { seed: 1, size: scaled(SIZES[0], SIZES[1]) };
-    let urls = stage.urls();
+    let urls = cluster.urls();
     put(&ctx.http, &urls[0], NAME, first, &[]).await?.expect(201)?;
     // Replicas that finish after the acknowledgement must not be counted for the first change.
-    let replicated = until(PATIENCE, async || {
-        let (stored, wanted) = (stored_bytes(ctx, &stage).await?, u64::from(REPLICAS) * first.size);
+    let replicated = until(TIMEOUT, async || {
+        let (stored, wanted) =
+            (stored_bytes(ctx, &cluster).await?, u64::from(REPLICAS) * first.size);
         ensure!(stored >= wanted, "{stored} of {wanted} bytes are stored");
         Ok(())
     });
     replicated.await?;
     let readers = Readers::new(&ctx.http, NAME);
-    let watch = Watch::start();
+    let watch = Stopwatch::start();
     let changes = async {
-        let done = change_all(ctx, &stage, &readers, first).await;
+        let done = change_all(ctx, &cluster, &readers, first).await;
         readers.stop();
         done
     };
     // Read through peers other than the writer's, which must learn of each change.
     let ((), readings) = try_join(changes, readers.read(&urls[1..3])).await?;
-    let seen = readers.judge(&readings)?;
+    let seen = readers.check(&readings)?;
     ctx.note(format!(
         "{} reads in {:.0} s, {} of them during a change; none torn or stale",
         readings.len(),
@@ -71,12 +72,12 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
 async fn change_all(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     readers: &Readers<'_>,
     first: Content,
 ) -> anyhow::Result<()> {
     let mut model = Model::new(first);
-    readers.know(known(ctx, stage, &model).await?);
+    readers.record_version(known(ctx, cluster, &model).await?);
     readers.until_all_read().await?;
     let middle = first.size / 2;
     let changes = [
@@ -88,7 +89,7 @@ async fn change_all(
     ];
     for ((what, offset, size), seed) in changes.into_iter().zip(10..) {
         let change = Change { offset, content: Content { seed, size } };
-        let stored = apply(ctx, stage, readers, &mut model, change).await.context(what)?;
+        let stored = apply(ctx, cluster, readers, &mut model, change).await.context(what)?;
         ctx.note(format!("{what}: {stored}"));
         readers.until_all_read().await.context(what)?;
     }
@@ -96,26 +97,26 @@ async fn change_all(
 }
 
 /// Returns the object's current version and root, with the digest that the model expects.
-async fn known(ctx: &Ctx, stage: &Stage, model: &Model) -> anyhow::Result<Known> {
-    let object = look(&ctx.http, &stage.url("a3")?, NAME).await?;
+async fn known(ctx: &Ctx, cluster: &TestCluster, model: &Model) -> anyhow::Result<AckedVersion> {
+    let object = look(&ctx.http, &cluster.url("a3")?, NAME).await?;
     ensure!(object.size == model.size(), "the object has {} bytes", object.size);
     let version = object.version.context("the object has no version")?;
     let cid = object.cid.context("the object has no root")?;
-    Ok(Known { version: version.parse()?, cid, digest: model.digest().await })
+    Ok(AckedVersion { version: version.parse()?, cid, digest: model.digest().await })
 }
 
 /// Applies an edit through the CLI, and returns a summary of what it stored.
 async fn apply(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     readers: &Readers<'_>,
     model: &mut Model,
     change: Change,
 ) -> anyhow::Result<String> {
-    let (folder, url) = (stage.files()?, stage.url("a0")?);
+    let (folder, url) = (cluster.files()?, cluster.url("a0")?);
     let content = change.content;
     std::fs::write(folder.join("piece"), content.slice(0, content.size))?;
-    let before = stored_bytes(ctx, stage).await?;
+    let before = stored_bytes(ctx, cluster).await?;
     let offset = change.offset.map(|offset| offset.to_string());
     let arguments = match &offset {
         Some(offset) => vec!["write", NAME, "--offset", offset, "piece"],
@@ -124,7 +125,7 @@ async fn apply(
     readers.changes();
     shoal(&folder, &[&url], &arguments).await?.expect(0)?;
     let leaves = model.change(change.offset, content);
-    readers.know(known(ctx, stage, model).await?);
+    readers.record_version(known(ctx, cluster, model).await?);
 
     let told = shoal(&folder, &[&url], &["stat", NAME, "--json"]).await?.expect(0)?.out;
     let told: serde_json::Value = serde_json::from_str(&told)?;
@@ -141,7 +142,7 @@ async fn apply(
     let says = line.is_some_and(|line| line.contains(&format!("{blocks}, ")));
     ensure!(says, "stat does not show {blocks} new blocks: {text}");
 
-    let written = stored_bytes(ctx, stage).await? - before;
+    let written = stored_bytes(ctx, cluster).await? - before;
     let most = u64::from(REPLICAS) * bytes;
     ensure!(
         written <= most,
@@ -151,9 +152,9 @@ async fn apply(
 }
 
 /// Returns the block bytes that all peers have written since they started.
-pub(super) async fn stored_bytes(ctx: &Ctx, stage: &Stage) -> anyhow::Result<u64> {
+pub(super) async fn stored_bytes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<u64> {
     let mut sum = 0;
-    for url in stage.urls() {
+    for url in cluster.urls() {
         sum += ctx.http.metric(&url, "shoal_store_block_bytes_total").await?;
     }
     Ok(sum)

@@ -8,7 +8,7 @@ use crate::content::Content;
 pub(super) const CHUNK: u64 = 1 << 20;
 
 /// The SHA-256 digest of a whole object.
-pub(super) type Sum = [u8; 32];
+pub(super) type Checksum = [u8; 32];
 
 /// The original content and the edits applied to it, in order.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ impl Model {
     }
 
     /// Hashes the whole object, yielding to other tasks after each chunk.
-    pub(super) async fn digest(&self) -> Sum {
+    pub(super) async fn digest(&self) -> Checksum {
         let mut sum = Sha256::new();
         for at in 0..self.size().div_ceil(CHUNK) {
             sum.update(self.slice(at * CHUNK, (at + 1) * CHUNK));
@@ -66,7 +66,7 @@ mod tests {
     use crate::content::Content;
 
     #[test]
-    fn changes_lie_over_what_was_there_before() {
+    fn edits_overwrite_earlier_content() {
         let content = |seed, size| Content { seed, size };
         let mut model = Model::new(content(1, 100));
         assert_eq!(model.change(None, content(2, 10)), 1);

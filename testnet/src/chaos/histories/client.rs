@@ -8,11 +8,11 @@ use protocol::api::{Deleted, Listing, Lock, LockAnswer, LockOp, LockRequest, Loc
 use protocol::{Cid, Codec, Prng};
 use reqwest::Method;
 
-use super::super::ask::{Answer, Reply, ask};
+use super::super::outcome::{Outcome, Response, call};
 use super::super::requests::object;
 use super::directory::{Contents, KEYS, Operation, Value};
-use super::lock::{self, Told};
-use super::places::{Mutual, Pool, Prefix};
+use super::lock::{self, AcquireResult};
+use super::pool::{LockHistory, Pool, Prefix};
 use super::record::Clock;
 use crate::http::Http;
 
@@ -34,13 +34,13 @@ pub(super) struct World {
     left: AtomicU64,
     done: AtomicU64,
     unknown: AtomicU64,
-    surprises: Mutex<Vec<String>>,
+    unexpected_responses: Mutex<Vec<String>>,
     pub(super) prefixes: Pool<Prefix>,
-    pub(super) locks: Pool<Mutual>,
+    pub(super) locks: Pool<LockHistory>,
 }
 
 /// Whether an operation counts towards the total.
-enum Fate {
+enum Progress {
     Counted,
     NotSent,
 }
@@ -54,7 +54,7 @@ impl World {
             left: AtomicU64::new(operations),
             done: AtomicU64::new(0),
             unknown: AtomicU64::new(0),
-            surprises: Mutex::default(),
+            unexpected_responses: Mutex::default(),
             prefixes: Pool::new(PREFIXES),
             locks: Pool::new(LOCKS),
         }
@@ -71,18 +71,18 @@ impl World {
     }
 
     /// Returns the responses that are invalid for their operation.
-    pub(super) fn surprises(&self) -> Vec<String> {
-        self.surprises.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub(super) fn unexpected_responses(&self) -> Vec<String> {
+        self.unexpected_responses.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn surprise(&self, what: String) -> Fate {
-        self.surprises.lock().unwrap_or_else(PoisonError::into_inner).push(what);
-        Fate::Counted
+    fn record_unexpected(&self, what: String) -> Progress {
+        self.unexpected_responses.lock().unwrap_or_else(PoisonError::into_inner).push(what);
+        Progress::Counted
     }
 
-    fn unknown(&self) -> Fate {
+    fn unknown(&self) -> Progress {
         self.unknown.fetch_add(1, Ordering::Relaxed);
-        Fate::Counted
+        Progress::Counted
     }
 }
 
@@ -94,17 +94,17 @@ pub(super) struct Client {
     /// Index of the peer that it currently uses.
     peer: usize,
     /// The last acquire result for each lock.
-    told: BTreeMap<u64, Told>,
+    result: BTreeMap<u64, AcquireResult>,
 }
 
 impl Client {
     pub(super) fn new(world: Arc<World>, number: u64) -> Self {
         let peer = usize::try_from(number).unwrap_or(0);
-        Self { world, number, prng: Prng::new(number), peer, told: BTreeMap::new() }
+        Self { world, number, prng: Prng::new(number), peer, result: BTreeMap::new() }
     }
 
     /// Runs operations until none remain.
-    pub(super) async fn go_on(mut self) {
+    pub(super) async fn run(mut self) {
         let take = |left: u64| left.checked_sub(1);
         while self.world.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
             if self.prng.chance(1, 20) {
@@ -125,7 +125,7 @@ impl Client {
     }
 
     /// Reads every prefix and lock once more, after the other clients have finished.
-    pub(super) async fn look(mut self) {
+    pub(super) async fn read_all(mut self) {
         for place in self.world.prefixes.all() {
             self.peer += 1;
             let fate = self.list(&place).await;
@@ -138,10 +138,10 @@ impl Client {
         }
     }
 
-    fn count(&mut self, fate: &Fate) {
+    fn count(&mut self, fate: &Progress) {
         match fate {
-            Fate::Counted => drop(self.world.done.fetch_add(1, Ordering::Relaxed)),
-            Fate::NotSent => {
+            Progress::Counted => drop(self.world.done.fetch_add(1, Ordering::Relaxed)),
+            Progress::NotSent => {
                 self.world.left.fetch_add(1, Ordering::Relaxed);
                 self.peer += 1;
             }
@@ -153,7 +153,7 @@ impl Client {
         peers.get(self.peer % peers.len().max(1)).cloned().unwrap_or_default()
     }
 
-    async fn use_object(&mut self, place: &Prefix) -> Fate {
+    async fn use_object(&mut self, place: &Prefix) -> Progress {
         let key = self.prng.index(KEYS).unwrap_or(0);
         let guess = place.guess(key);
         match (self.prng.below(20), guess) {
@@ -166,33 +166,33 @@ impl Client {
         }
     }
 
-    async fn read(&self, place: &Prefix, key: usize) -> Fate {
+    async fn read(&self, place: &Prefix, key: usize) -> Progress {
         let request = object(&self.world.http, Method::GET, &self.url(), &name(place, key));
         let begin = place.record.begin(&self.world.clock);
-        let answer = match ask(request).await {
-            Reply::Answered(answer) => answer,
-            Reply::NotSent => return Fate::NotSent,
+        let response = match call(request).await {
+            Outcome::Answered(response) => response,
+            Outcome::NotSent => return Progress::NotSent,
             // A read without a response does not constrain the history.
-            Reply::Unknown(_) => return self.world.unknown(),
+            Outcome::Unknown(_) => return self.world.unknown(),
         };
-        let found = match (answer.status, &answer.tag) {
+        let found = match (response.status, &response.tag) {
             (404, _) => None,
             (200, Some(tag)) => {
                 let value = place.value_of(tag);
-                let is_whole = Cid::of(Codec::Raw, &answer.body).to_string() == *tag;
+                let is_whole = Cid::of(Codec::Raw, &response.body).to_string() == *tag;
                 if value.is_none() || !is_whole {
-                    return self.world.surprise(format!("{} was {tag}", name(place, key)));
+                    return self.world.record_unexpected(format!("{} was {tag}", name(place, key)));
                 }
                 value
             }
-            _ => return self.unexpected("read", &answer),
+            _ => return self.unexpected("read", &response),
         };
         place.saw(key, found);
         place.record.answered(&self.world.clock, begin, Operation::Read { key, found });
-        Fate::Counted
+        Progress::Counted
     }
 
-    async fn list(&self, place: &Prefix) -> Fate {
+    async fn list(&self, place: &Prefix) -> Progress {
         let url = format!(
             "{}/api/v1/objects/{BUCKET}?prefix={}/&limit={}",
             self.url(),
@@ -200,20 +200,20 @@ impl Client {
             KEYS + 1
         );
         let begin = place.record.begin(&self.world.clock);
-        let answer = match ask(self.world.http.request(Method::GET, &url)).await {
-            Reply::Answered(answer) if answer.status == 200 => answer,
-            Reply::Answered(answer) => return self.unexpected("list", &answer),
-            Reply::NotSent => return Fate::NotSent,
-            Reply::Unknown(_) => return self.world.unknown(),
+        let response = match call(self.world.http.request(Method::GET, &url)).await {
+            Outcome::Answered(response) if response.status == 200 => response,
+            Outcome::Answered(response) => return self.unexpected("list", &response),
+            Outcome::NotSent => return Progress::NotSent,
+            Outcome::Unknown(_) => return self.world.unknown(),
         };
-        let Some(found) = contents(place, &answer) else {
-            return self.unexpected("unexpected listing", &answer);
+        let Some(found) = contents(place, &response) else {
+            return self.unexpected("unexpected listing", &response);
         };
         place.record.answered(&self.world.clock, begin, Operation::List { found });
-        Fate::Counted
+        Progress::Counted
     }
 
-    async fn create(&self, place: &Prefix, key: usize) -> Fate {
+    async fn create(&self, place: &Prefix, key: usize) -> Progress {
         let value = new_value(place);
         let request = object(&self.world.http, Method::PUT, &self.url(), &name(place, key))
             .header("if-none-match", "*")
@@ -222,8 +222,8 @@ impl Client {
         self.write(place, key, request, Some(value), operation).await
     }
 
-    async fn replace(&self, place: &Prefix, key: usize, expected: Value) -> Fate {
-        let Some(root) = place.root_of(expected) else { return Fate::NotSent };
+    async fn replace(&self, place: &Prefix, key: usize, expected: Value) -> Progress {
+        let Some(root) = place.root_of(expected) else { return Progress::NotSent };
         let value = new_value(place);
         let request = object(&self.world.http, Method::PUT, &self.url(), &name(place, key))
             .header("if-match", format!("\"{root}\""))
@@ -232,7 +232,7 @@ impl Client {
         self.write(place, key, request, Some(value), operation).await
     }
 
-    async fn delete(&self, place: &Prefix, key: usize) -> Fate {
+    async fn delete(&self, place: &Prefix, key: usize) -> Progress {
         let request = object(&self.world.http, Method::DELETE, &self.url(), &name(place, key));
         let operation = |existed| Operation::Delete { key, existed };
         self.write(place, key, request, None, operation).await
@@ -246,131 +246,132 @@ impl Client {
         request: reqwest::RequestBuilder,
         value: Option<Value>,
         operation: impl Fn(Option<bool>) -> Operation,
-    ) -> Fate {
+    ) -> Progress {
         let begin = place.record.begin(&self.world.clock);
-        let answer = match ask(request).await {
-            Reply::Answered(answer) => answer,
-            Reply::NotSent => return Fate::NotSent,
-            Reply::Unknown(_) => {
+        let response = match call(request).await {
+            Outcome::Answered(response) => response,
+            Outcome::NotSent => return Progress::NotSent,
+            Outcome::Unknown(_) => {
                 place.record.unknown(begin, operation(None));
                 return self.world.unknown();
             }
         };
-        let is_done = match (answer.status, value) {
-            (200, None) => match serde_json::from_slice::<Deleted>(&answer.body) {
+        let is_done = match (response.status, value) {
+            (200, None) => match serde_json::from_slice::<Deleted>(&response.body) {
                 Ok(deleted) => deleted.existed,
-                Err(_) => return self.unexpected("delete", &answer),
+                Err(_) => return self.unexpected("delete", &response),
             },
             (200 | 201, Some(_)) => true,
             (412, Some(_)) => false,
-            _ => return self.unexpected("write", &answer),
+            _ => return self.unexpected("write", &response),
         };
         if is_done {
             place.saw(key, value);
         }
         place.record.answered(&self.world.clock, begin, operation(Some(is_done)));
-        Fate::Counted
+        Progress::Counted
     }
 
-    async fn use_lock(&mut self, place: &Mutual) -> Fate {
-        match (self.told.get(&place.number).copied(), self.prng.below(8)) {
+    async fn use_lock(&mut self, place: &LockHistory) -> Progress {
+        match (self.result.get(&place.number).copied(), self.prng.below(8)) {
             (_, 0) => self.show(place).await,
-            (Some(Told::Granted(fence)), 1..6) => self.release(place, fence).await,
-            (Some(Told::Queued(_)), 1) => self.withdraw(place).await,
+            (Some(AcquireResult::Granted(fence)), 1..6) => self.release(place, fence).await,
+            (Some(AcquireResult::Queued(_)), 1) => self.withdraw(place).await,
             _ => self.acquire(place).await,
         }
     }
 
-    async fn show(&self, place: &Mutual) -> Fate {
+    async fn show(&self, place: &LockHistory) -> Progress {
         let begin = place.record.begin(&self.world.clock);
-        let answer = match ask(self.world.http.request(Method::GET, &self.lock_url(place))).await {
-            Reply::Answered(answer) => answer,
-            Reply::NotSent => return Fate::NotSent,
-            Reply::Unknown(_) => return self.world.unknown(),
+        let response = match call(self.world.http.request(Method::GET, &self.lock_url(place))).await
+        {
+            Outcome::Answered(response) => response,
+            Outcome::NotSent => return Progress::NotSent,
+            Outcome::Unknown(_) => return self.world.unknown(),
         };
-        let Ok(Lock { owner, fence, waiting, .. }) = serde_json::from_slice(&answer.body) else {
-            return self.unexpected("look at a lock", &answer);
+        let Ok(Lock { owner, fence, waiting, .. }) = serde_json::from_slice(&response.body) else {
+            return self.unexpected("look at a lock", &response);
         };
         let owner = owner.map(|owner| owner.parse().unwrap_or(u64::MAX));
         let operation = lock::Operation::Show { holder: owner.zip(fence), waiting };
         place.record.answered(&self.world.clock, begin, operation);
-        Fate::Counted
+        Progress::Counted
     }
 
-    async fn acquire(&mut self, place: &Mutual) -> Fate {
+    async fn acquire(&mut self, place: &LockHistory) -> Progress {
         let (owner, begin) = (self.number, place.record.begin(&self.world.clock));
-        let operation = |told| lock::Operation::Acquire { owner, told };
-        let answer = match self.ask_lock(place, LockOp::Acquire, None).await {
-            Reply::Answered(answer) => answer,
-            Reply::NotSent => return Fate::NotSent,
-            Reply::Unknown(_) => {
+        let operation = |result| lock::Operation::Acquire { owner, result };
+        let response = match self.call_lock(place, LockOp::Acquire, None).await {
+            Outcome::Answered(response) => response,
+            Outcome::NotSent => return Progress::NotSent,
+            Outcome::Unknown(_) => {
                 place.record.unknown(begin, operation(None));
                 return self.world.unknown();
             }
         };
-        let told = match serde_json::from_slice(&answer.body) {
+        let result = match serde_json::from_slice(&response.body) {
             Ok(LockAnswer { state: LockState::Granted, fence: Some(fence), .. }) => {
-                Told::Granted(fence)
+                AcquireResult::Granted(fence)
             }
             Ok(LockAnswer { state: LockState::Queued, position: Some(place), .. }) => {
-                Told::Queued(place)
+                AcquireResult::Queued(place)
             }
-            _ => return self.unexpected("acquire", &answer),
+            _ => return self.unexpected("acquire", &response),
         };
-        place.record.answered(&self.world.clock, begin, operation(Some(told)));
-        self.told.insert(place.number, told);
-        Fate::Counted
+        place.record.answered(&self.world.clock, begin, operation(Some(result)));
+        self.result.insert(place.number, result);
+        Progress::Counted
     }
 
-    async fn release(&mut self, place: &Mutual, fence: u64) -> Fate {
+    async fn release(&mut self, place: &LockHistory, fence: u64) -> Progress {
         let (owner, begin) = (self.number, place.record.begin(&self.world.clock));
         let operation = |is_done| lock::Operation::Release { owner, fence, is_done };
-        let is_done = match self.ask_lock(place, LockOp::Release, Some(fence)).await {
-            Reply::Answered(answer) if answer.status == 200 => true,
-            Reply::Answered(answer) if answer.status == 409 => false,
-            Reply::Answered(answer) => return self.unexpected("release", &answer),
-            Reply::NotSent => return Fate::NotSent,
-            Reply::Unknown(_) => {
+        let is_done = match self.call_lock(place, LockOp::Release, Some(fence)).await {
+            Outcome::Answered(response) if response.status == 200 => true,
+            Outcome::Answered(response) if response.status == 409 => false,
+            Outcome::Answered(response) => return self.unexpected("release", &response),
+            Outcome::NotSent => return Progress::NotSent,
+            Outcome::Unknown(_) => {
                 place.record.unknown(begin, operation(None));
                 return self.world.unknown();
             }
         };
-        self.told.remove(&place.number);
+        self.result.remove(&place.number);
         place.record.answered(&self.world.clock, begin, operation(Some(is_done)));
-        Fate::Counted
+        Progress::Counted
     }
 
-    async fn withdraw(&mut self, place: &Mutual) -> Fate {
+    async fn withdraw(&mut self, place: &LockHistory) -> Progress {
         let (owner, begin) = (self.number, place.record.begin(&self.world.clock));
         let operation = |is_holder| lock::Operation::Withdraw { owner, is_holder };
-        match self.ask_lock(place, LockOp::Release, None).await {
-            Reply::Answered(answer) if matches!(answer.status, 200 | 400) => {
-                self.told.remove(&place.number);
-                let is_holder = answer.status == 400;
+        match self.call_lock(place, LockOp::Release, None).await {
+            Outcome::Answered(response) if matches!(response.status, 200 | 400) => {
+                self.result.remove(&place.number);
+                let is_holder = response.status == 400;
                 place.record.answered(&self.world.clock, begin, operation(is_holder));
-                Fate::Counted
+                Progress::Counted
             }
-            Reply::Answered(answer) => self.unexpected("withdraw", &answer),
-            Reply::NotSent => Fate::NotSent,
-            Reply::Unknown(_) => {
+            Outcome::Answered(response) => self.unexpected("withdraw", &response),
+            Outcome::NotSent => Progress::NotSent,
+            Outcome::Unknown(_) => {
                 place.record.unknown(begin, operation(false));
                 self.world.unknown()
             }
         }
     }
 
-    async fn ask_lock(&self, place: &Mutual, op: LockOp, fence: Option<u64>) -> Reply {
+    async fn call_lock(&self, place: &LockHistory, op: LockOp, fence: Option<u64>) -> Outcome {
         let owner = self.number.to_string();
         let body = LockRequest { op, owner, ttl_ms: Some(TTL_MS), wait_ms: None, fence };
-        ask(self.world.http.request(Method::POST, &self.lock_url(place)).json(&body)).await
+        call(self.world.http.request(Method::POST, &self.lock_url(place)).json(&body)).await
     }
 
-    fn lock_url(&self, place: &Mutual) -> String {
+    fn lock_url(&self, place: &LockHistory) -> String {
         format!("{}/api/v1/locks/{BUCKET}-{}", self.url(), place.number)
     }
 
-    fn unexpected(&self, what: &str, answer: &Answer) -> Fate {
-        self.world.surprise(format!("{what}: {}", answer.problem()))
+    fn unexpected(&self, what: &str, response: &Response) -> Progress {
+        self.world.record_unexpected(format!("{what}: {}", response.problem()))
     }
 }
 
@@ -389,8 +390,8 @@ fn new_value(place: &Prefix) -> Value {
 }
 
 /// Parses a listing. Returns `None` if it contains something that no client wrote.
-fn contents(place: &Prefix, answer: &Answer) -> Option<Contents> {
-    let listing: Listing = serde_json::from_slice(&answer.body).ok()?;
+fn contents(place: &Prefix, response: &Response) -> Option<Contents> {
+    let listing: Listing = serde_json::from_slice(&response.body).ok()?;
     let mut contents = [None; KEYS];
     for row in listing.objects {
         let (prefix, key) = row.key.as_deref()?.split_once('/')?;

@@ -49,7 +49,7 @@ impl Specification for Directory {
             }
             next
         };
-        let (would_be_done, told, next) = match *operation {
+        let (would_be_done, result, next) = match *operation {
             Operation::Read { key, found } => return (at(key) == found, *state),
             Operation::List { found } => return (found == *state, *state),
             Operation::Create { key, value, is_done } => {
@@ -60,7 +60,7 @@ impl Specification for Directory {
             }
             Operation::Delete { key, existed } => (at(key).is_some(), existed, put(key, None)),
         };
-        let is_valid = told.is_none_or(|told| told == would_be_done);
+        let is_valid = result.is_none_or(|result| result == would_be_done);
         (is_valid, if is_valid && would_be_done { next } else { *state })
     }
 }
@@ -70,8 +70,8 @@ impl Specification for Directory {
 pub(super) fn falsified(events: &[Event<Operation>]) -> Option<Vec<Event<Operation>>> {
     let overwritten = |key: usize, old: Value, before: u64| {
         events.iter().any(|event| {
-            let is_over = event.end.is_some_and(|end| end < before);
-            is_over
+            let has_ended = event.end.is_some_and(|end| end < before);
+            has_ended
                 && matches!(event.operation, Operation::Replace { key: k, expected, is_done: Some(true), .. }
                     if k == key && expected == old)
         })
@@ -99,7 +99,7 @@ pub(super) fn falsified(events: &[Event<Operation>]) -> Option<Vec<Event<Operati
 
 #[cfg(test)]
 mod tests {
-    use super::super::judge::is_linearizable;
+    use super::super::checker::is_linearizable;
     use super::super::record::Event;
     use super::{Directory, Operation, falsified};
 
@@ -119,71 +119,71 @@ mod tests {
         Operation::Read { key: 0, found }
     }
 
-    fn judge(events: &[Event<Operation>]) -> bool {
+    fn check(events: &[Event<Operation>]) -> bool {
         is_linearizable::<Directory>(events)
     }
 
     #[test]
-    fn one_after_the_other_is_right_and_a_stale_read_is_not() {
+    fn accepts_sequential_history_and_detects_stale_read() {
         let events = [
             event(0, 1, create(1, Some(true))),
             event(2, 3, replace(1, 2, Some(true))),
             event(4, 5, read(Some(2))),
         ];
-        assert!(judge(&events));
+        assert!(check(&events));
         let stale = falsified(&events).unwrap();
         assert_eq!(stale[2].operation, read(Some(1)));
-        assert!(!judge(&stale));
+        assert!(!check(&stale));
     }
 
     #[test]
-    fn a_lost_write_a_double_creation_and_a_silently_ignored_condition_are_found() {
+    fn detects_lost_writes_double_creates_and_ignored_preconditions() {
         let lost = [event(0, 1, create(1, Some(true))), event(2, 3, read(None))];
-        assert!(!judge(&lost));
+        assert!(!check(&lost));
         let twice = [event(0, 1, create(1, Some(true))), event(2, 3, create(2, Some(true)))];
-        assert!(!judge(&twice));
+        assert!(!check(&twice));
         let ignored = [
             event(0, 1, create(1, Some(true))),
             event(2, 3, replace(1, 2, Some(true))),
             event(4, 5, replace(1, 3, Some(true))),
         ];
-        assert!(!judge(&ignored));
+        assert!(!check(&ignored));
         let refused = [event(0, 1, create(1, Some(true))), event(2, 3, replace(1, 2, Some(false)))];
-        assert!(!judge(&refused));
+        assert!(!check(&refused));
         let gone = Operation::Delete { key: 0, existed: Some(false) };
-        assert!(!judge(&[event(0, 1, create(1, Some(true))), event(2, 3, gone)]));
+        assert!(!check(&[event(0, 1, create(1, Some(true))), event(2, 3, gone)]));
     }
 
     #[test]
-    fn what_overlaps_may_be_seen_in_either_order() {
+    fn concurrent_operations_may_take_either_order() {
         let write = event(0, 9, create(1, Some(true)));
         for found in [None, Some(1)] {
-            assert!(judge(&[write.clone(), event(1, 2, read(found))]));
+            assert!(check(&[write.clone(), event(1, 2, read(found))]));
         }
         // A write that has been observed must stay visible.
         let events = [write, event(1, 2, read(Some(1))), event(3, 4, read(None))];
-        assert!(!judge(&events));
+        assert!(!check(&events));
     }
 
     #[test]
-    fn an_unknown_outcome_may_come_at_any_time_or_never_but_once() {
+    fn an_unknown_outcome_applies_at_most_once() {
         let open = Event { begin: 0, end: None, operation: create(1, None) };
         let before = event(1, 2, read(None));
-        assert!(judge(&[open.clone(), before.clone(), event(3, 4, read(None))]));
-        assert!(judge(&[open.clone(), before.clone(), event(3, 4, read(Some(1)))]));
+        assert!(check(&[open.clone(), before.clone(), event(3, 4, read(None))]));
+        assert!(check(&[open.clone(), before.clone(), event(3, 4, read(Some(1)))]));
         let delete = |begin| {
             let operation = Operation::Delete { key: 0, existed: Some(true) };
             event(begin, begin + 1, operation)
         };
         let events = [open.clone(), delete(1), event(3, 4, read(None)), delete(5)];
-        assert!(!judge(&events));
+        assert!(!check(&events));
         // The write cannot take effect before it starts.
         let early = Event { begin: 5, ..open };
-        assert!(!judge(&[event(1, 2, read(Some(1))), early]));
+        assert!(!check(&[event(1, 2, read(Some(1))), early]));
     }
 
     #[test]
-    fn a_list_is_of_one_moment() {
+    fn a_listing_is_atomic() {
         let other = Operation::Create { key: 1, value: 2, is_done: Some(true) };
         let list = |found| Operation::List { found };
         let events = [
@@ -191,8 +191,8 @@ mod tests {
             event(2, 9, other),
             event(3, 8, list([Some(1), Some(2), None])),
         ];
-        assert!(judge(&events));
+        assert!(check(&events));
         let [first, second, _] = events;
-        assert!(!judge(&[first, second, event(3, 8, list([None, Some(2), None]))]));
+        assert!(!check(&[first, second, event(3, 8, list([None, Some(2), None]))]));
     }
 }

@@ -11,7 +11,7 @@ pub(super) type Owner = u64;
 
 /// The result of an acquire request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum AcquireResult {
     /// Holds the fencing token.
     Granted(u64),
     /// Holds the position in the queue, starting at 1.
@@ -22,7 +22,7 @@ pub(super) enum Told {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
     /// Takes the lock or joins its queue.
-    Acquire { owner: Owner, told: Option<Told> },
+    Acquire { owner: Owner, result: Option<AcquireResult> },
     /// Releases the lock. Fails unless the owner holds it with this fencing token.
     Release { owner: Owner, fence: u64, is_done: Option<bool> },
     /// Leaves the queue. Fails if the owner already holds the lock.
@@ -41,7 +41,7 @@ pub(super) struct State {
 }
 
 impl State {
-    fn pass_on(&mut self) {
+    fn grant_next(&mut self) {
         if let Some((_, Some(fence))) = self.holder {
             self.fence_last = self.fence_last.max(fence);
         }
@@ -64,7 +64,7 @@ impl State {
     }
 
     /// Applies an acquire request and returns the owner's queue position, or 0 for the holder.
-    fn ask(&mut self, owner: Owner) -> u64 {
+    fn acquire(&mut self, owner: Owner) -> u64 {
         match self.holder {
             None => self.holder = Some((owner, None)),
             Some((holder, _)) if holder == owner => {}
@@ -76,19 +76,19 @@ impl State {
     }
 
     /// Applies an operation and returns whether its recorded result is possible.
-    fn admit(&mut self, operation: &Operation) -> bool {
+    fn apply(&mut self, operation: &Operation) -> bool {
         match *operation {
-            Operation::Acquire { owner, told } => match (self.ask(owner), told) {
+            Operation::Acquire { owner, result } => match (self.acquire(owner), result) {
                 (_, None) => true,
-                (0, Some(Told::Granted(fence))) => self.is_held_with(owner, fence),
-                (place, Some(Told::Queued(told))) => place > 0 && place == told,
-                (_, Some(Told::Granted(_))) => false,
+                (0, Some(AcquireResult::Granted(fence))) => self.is_held_with(owner, fence),
+                (place, Some(AcquireResult::Queued(result))) => place > 0 && place == result,
+                (_, Some(AcquireResult::Granted(_))) => false,
             },
             Operation::Release { owner, fence, is_done } => {
                 let is_held = self.clone().is_held_with(owner, fence);
                 if is_held {
                     self.is_held_with(owner, fence);
-                    self.pass_on();
+                    self.grant_next();
                 }
                 is_done.is_none_or(|is_done| is_done == is_held)
             }
@@ -125,7 +125,7 @@ impl Specification for Lock {
 
     fn apply(operation: &Operation, state: &State) -> (bool, State) {
         let mut next = state.clone();
-        match next.admit(operation) {
+        match next.apply(operation) {
             true => (true, next),
             false => (false, state.clone()),
         }
@@ -136,7 +136,7 @@ impl Specification for Lock {
 /// `None` if there is no such pair.
 pub(super) fn falsified(events: &[Event<Operation>]) -> Option<Vec<Event<Operation>>> {
     let fence_of = |event: &Event<Operation>| match event.operation {
-        Operation::Acquire { told: Some(Told::Granted(fence)), .. } => Some(fence),
+        Operation::Acquire { result: Some(AcquireResult::Granted(fence)), .. } => Some(fence),
         Operation::Acquire { .. }
         | Operation::Release { .. }
         | Operation::Withdraw { .. }
@@ -150,8 +150,8 @@ pub(super) fn falsified(events: &[Event<Operation>]) -> Option<Vec<Event<Operati
     })?;
     let mut changed = events.to_vec();
     for (at, fence) in [(first, high), (last, low)] {
-        if let Operation::Acquire { told, .. } = &mut changed.get_mut(at)?.operation {
-            *told = Some(Told::Granted(fence));
+        if let Operation::Acquire { result, .. } = &mut changed.get_mut(at)?.operation {
+            *result = Some(AcquireResult::Granted(fence));
         }
     }
     Some(changed)
@@ -159,12 +159,12 @@ pub(super) fn falsified(events: &[Event<Operation>]) -> Option<Vec<Event<Operati
 
 #[cfg(test)]
 mod tests {
-    use super::super::judge::is_linearizable;
+    use super::super::checker::is_linearizable;
     use super::super::record::Event;
-    use super::{Lock, Operation, Told, falsified};
+    use super::{AcquireResult, Lock, Operation, falsified};
 
-    fn acquire(owner: u64, told: Told) -> Operation {
-        Operation::Acquire { owner, told: Some(told) }
+    fn acquire(owner: u64, result: AcquireResult) -> Operation {
+        Operation::Acquire { owner, result: Some(result) }
     }
 
     fn release(owner: u64, fence: u64, is_done: bool) -> Operation {
@@ -172,7 +172,7 @@ mod tests {
     }
 
     /// Checks a sequential history.
-    fn judge(operations: &[Operation]) -> bool {
+    fn check(operations: &[Operation]) -> bool {
         is_linearizable::<Lock>(&events(operations))
     }
 
@@ -186,60 +186,70 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_is_passed_on_in_the_order_of_asking() {
+    fn a_lock_is_granted_in_fifo_order() {
         let all = [
-            acquire(1, Told::Granted(5)),
-            acquire(2, Told::Queued(1)),
-            acquire(3, Told::Queued(2)),
-            acquire(2, Told::Queued(1)),
+            acquire(1, AcquireResult::Granted(5)),
+            acquire(2, AcquireResult::Queued(1)),
+            acquire(3, AcquireResult::Queued(2)),
+            acquire(2, AcquireResult::Queued(1)),
             Operation::Show { holder: Some((1, 5)), waiting: 2 },
             release(1, 5, true),
-            acquire(3, Told::Queued(1)),
-            acquire(2, Told::Granted(9)),
+            acquire(3, AcquireResult::Queued(1)),
+            acquire(2, AcquireResult::Granted(9)),
             release(1, 5, false),
             Operation::Withdraw { owner: 2, is_holder: true },
             Operation::Withdraw { owner: 3, is_holder: false },
             release(2, 9, true),
             Operation::Show { holder: None, waiting: 0 },
         ];
-        assert!(judge(&all));
+        assert!(check(&all));
         assert!(!is_linearizable::<Lock>(&falsified(&events(&all)).unwrap()));
     }
 
     #[test]
-    fn two_holders_an_overtaken_waiter_and_a_falling_fence_are_found() {
-        assert!(!judge(&[acquire(1, Told::Granted(5)), acquire(2, Told::Granted(6))]));
+    fn detects_two_holders_reordered_waiters_and_decreasing_tokens() {
+        assert!(!check(&[
+            acquire(1, AcquireResult::Granted(5)),
+            acquire(2, AcquireResult::Granted(6))
+        ]));
         let withdrawn = Operation::Withdraw { owner: 2, is_holder: true };
-        assert!(!judge(&[acquire(1, Told::Granted(5)), acquire(2, Told::Queued(1)), withdrawn]));
+        assert!(!check(&[
+            acquire(1, AcquireResult::Granted(5)),
+            acquire(2, AcquireResult::Queued(1)),
+            withdrawn
+        ]));
         let overtaken = [
-            acquire(1, Told::Granted(5)),
-            acquire(2, Told::Queued(1)),
-            acquire(3, Told::Queued(2)),
+            acquire(1, AcquireResult::Granted(5)),
+            acquire(2, AcquireResult::Queued(1)),
+            acquire(3, AcquireResult::Queued(2)),
             release(1, 5, true),
-            acquire(3, Told::Granted(9)),
+            acquire(3, AcquireResult::Granted(9)),
         ];
-        assert!(!judge(&overtaken));
-        let falling =
-            [acquire(1, Told::Granted(5)), release(1, 5, true), acquire(2, Told::Granted(4))];
-        assert!(!judge(&falling));
-        assert!(!judge(&[acquire(1, Told::Granted(5)), release(1, 5, false)]));
+        assert!(!check(&overtaken));
+        let falling = [
+            acquire(1, AcquireResult::Granted(5)),
+            release(1, 5, true),
+            acquire(2, AcquireResult::Granted(4)),
+        ];
+        assert!(!check(&falling));
+        assert!(!check(&[acquire(1, AcquireResult::Granted(5)), release(1, 5, false)]));
     }
 
     #[test]
     fn an_unknown_release_may_have_passed_the_lock_on_or_not() {
         let mut all = events(&[
-            acquire(1, Told::Granted(5)),
-            acquire(2, Told::Queued(1)),
+            acquire(1, AcquireResult::Granted(5)),
+            acquire(2, AcquireResult::Queued(1)),
             Operation::Release { owner: 1, fence: 5, is_done: None },
-            acquire(2, Told::Granted(7)),
+            acquire(2, AcquireResult::Granted(7)),
         ]);
         all[2].end = None;
         assert!(is_linearizable::<Lock>(&all));
-        all[3].operation = acquire(2, Told::Queued(1));
+        all[3].operation = acquire(2, AcquireResult::Queued(1));
         assert!(is_linearizable::<Lock>(&all));
         all.remove(2);
         assert!(is_linearizable::<Lock>(&all));
-        all[2].operation = acquire(2, Told::Granted(7));
+        all[2].operation = acquire(2, AcquireResult::Granted(7));
         assert!(!is_linearizable::<Lock>(&all));
     }
 }

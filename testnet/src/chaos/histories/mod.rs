@@ -4,13 +4,13 @@
 //! prefix and every lock is independent, so each has its own history. Checking is exponential at
 //! worst, so clients move to a new prefix or lock once its history is long enough.
 
+mod checker;
 mod client;
 mod directory;
-mod judge;
+mod faults;
 mod lock;
-mod places;
+mod pool;
 mod record;
 mod scenario;
-mod storm;
 
 pub(super) use scenario::run;

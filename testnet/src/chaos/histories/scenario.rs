@@ -9,20 +9,20 @@ use reqwest::Method;
 use todc_utils::specifications::Specification;
 use tokio::task::JoinSet;
 
-use super::super::ask::ask;
-use super::super::stage::Ctx;
-use super::super::wait::{Watch, until};
+use super::super::context::Ctx;
+use super::super::outcome::call;
+use super::super::wait::{Stopwatch, until};
+use super::checker::is_linearizable;
 use super::client::{BUCKET, Client, World};
 use super::directory::{self, Directory};
-use super::judge::is_linearizable;
+use super::faults::{Faults, round};
 use super::lock::{self, Lock};
 use super::record::Event;
-use super::storm::{Faults, round};
 use crate::harness::UpOptions;
 use crate::harness::cables::has_entered;
 
 /// Time limit for the operations between two rounds of faults.
-const QUIET_PATIENCE: Duration = Duration::from_secs(300);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Four clients per peer, so that killing a peer leaves few outcomes unknown.
 const CLIENTS: u64 = 20;
@@ -37,24 +37,24 @@ const FALSIFIED_MAX: usize = 10;
 
 pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { cables: has_entered(), ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
+    let mut cluster = ctx.start_cluster(&options).await?;
     let urls: Vec<String> =
-        stage.names().iter().map(|name| stage.url(name)).collect::<Result<_, _>>()?;
-    let bucket = format!("{}/api/v1/buckets/{BUCKET}", stage.url("a0")?);
-    ask(ctx.http.request(Method::PUT, &bucket)).await.done().context("creating the bucket")?;
+        cluster.names().iter().map(|name| cluster.url(name)).collect::<Result<_, _>>()?;
+    let bucket = format!("{}/api/v1/buckets/{BUCKET}", cluster.url("a0")?);
+    call(ctx.http.request(Method::PUT, &bucket)).await.done().context("creating the bucket")?;
 
-    let watch = Watch::start();
+    let watch = Stopwatch::start();
     let world = Arc::new(World::new(&ctx.http, urls, ctx.operations()));
     let mut clients = JoinSet::new();
     for number in 0..CLIENTS {
-        clients.spawn(Client::new(Arc::clone(&world), number).go_on());
+        clients.spawn(Client::new(Arc::clone(&world), number).run());
     }
     let (mut prng, mut faults) = (Prng::new(1), Faults::default());
     let between = (ctx.operations() / ROUNDS).max(BETWEEN_MIN);
     while world.left() > 0 {
-        round(&mut stage, &mut prng, &mut faults).await?;
+        round(&mut cluster, &mut prng, &mut faults).await?;
         let target = world.left().saturating_sub(between);
-        until(QUIET_PATIENCE, async || {
+        until(PROGRESS_TIMEOUT, async || {
             ensure!(world.left() <= target, "operations are not making progress");
             Ok(())
         })
@@ -63,7 +63,7 @@ pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     while let Some(ended) = clients.join_next().await {
         ended.context("a client panicked")?;
     }
-    Client::new(Arc::clone(&world), CLIENTS).look().await;
+    Client::new(Arc::clone(&world), CLIENTS).read_all().await;
 
     let (done, unknown) = world.counts();
     ctx.note(format!(
@@ -79,23 +79,23 @@ pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     if !has_entered() {
         ctx.skip("partitions need network namespaces, which are not available");
     }
-    let surprises = world.surprises();
+    let unexpected_responses = world.unexpected_responses();
     ensure!(
-        surprises.is_empty(),
+        unexpected_responses.is_empty(),
         "{} unexpected responses: {:?}",
-        surprises.len(),
-        surprises.first()
+        unexpected_responses.len(),
+        unexpected_responses.first()
     );
     ensure!(unknown * 100 <= done, "more than 1 % of the outcomes are unknown");
-    judge(ctx, &world).await
+    check(ctx, &world).await
 }
 
-async fn judge(ctx: &Ctx, world: &World) -> anyhow::Result<()> {
-    let watch = Watch::start();
+async fn check(ctx: &Ctx, world: &World) -> anyhow::Result<()> {
+    let watch = Stopwatch::start();
     let prefixes = world.prefixes.all().into_iter().map(|p| (p.number, p.record.events()));
-    let prefixes = judge_all::<Directory>(prefixes.collect(), directory::falsified).await?;
+    let prefixes = check_all::<Directory>(prefixes.collect(), directory::falsified).await?;
     let locks = world.locks.all().into_iter().map(|lock| (lock.number, lock.record.events()));
-    let locks = judge_all::<Lock>(locks.collect(), lock::falsified).await?;
+    let locks = check_all::<Lock>(locks.collect(), lock::falsified).await?;
     ctx.note(format!(
         "{} prefixes and {} locks checked in {:.1} s, the longest history in {:.2} s; {} and {} injected violations detected",
         prefixes.histories,
@@ -127,7 +127,7 @@ type Falsify<T> = fn(&[Event<T>]) -> Option<Vec<Event<T>>>;
 
 /// Checks the histories and their falsified copies. Uses all cores, since the clients have
 /// finished.
-async fn judge_all<S>(
+async fn check_all<S>(
     histories: Vec<Numbered<S::Operation>>,
     falsified: Falsify<S::Operation>,
 ) -> anyhow::Result<Verdict>
@@ -138,7 +138,7 @@ where
     let mut judging = JoinSet::new();
     for (at, (number, events)) in histories.into_iter().enumerate() {
         judging.spawn_blocking(move || {
-            let watch = Watch::start();
+            let watch = Stopwatch::start();
             let is_right = is_linearizable::<S>(&events);
             let took_s = watch.elapsed().as_secs_f64();
             let lie = (at < FALSIFIED_MAX).then(|| falsified(&events)).flatten();

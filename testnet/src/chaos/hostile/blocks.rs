@@ -3,7 +3,7 @@
 use anyhow::{Context, bail, ensure};
 use protocol::{Cid, Codec};
 
-use super::super::stage::Ctx;
+use super::super::context::Ctx;
 use crate::http::HttpError;
 
 pub(super) const COUNT: usize = 8;

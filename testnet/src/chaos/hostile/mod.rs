@@ -16,8 +16,8 @@ use tokio::net::TcpStream;
 
 use self::requests::{Request, requests};
 use self::wire::Wire;
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, Watch, until};
+use super::context::{Ctx, TestCluster};
+use super::wait::{Stopwatch, TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::{UpOptions, tokens};
 use crate::http::Http;
@@ -27,7 +27,7 @@ use crate::process::resident_bytes;
 /// daemon's connection limit, so leaked connection slots would show.
 const ROUNDS: usize = 5000;
 
-const AT_A_TIME: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// Connections left open partway through a request head or a handshake.
 const HELD: usize = 100;
@@ -37,32 +37,32 @@ const GROWTH_BYTES_MAX: u64 = 32 << 20;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![2], replicas: 2, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
+    let mut cluster = ctx.start_cluster(&options).await?;
     let known = Content { seed: 1, size: (3 << 20) + 1 };
-    let cid = ctx.http.upload(&stage.url("a1")?, known).await?.cid;
-    let target = Target::of(&stage, "a0")?;
-    let token = tokens::of(&stage.url("a0")?).context("the cluster has no token")?;
+    let cid = ctx.http.upload(&cluster.url("a1")?, known).await?.cid;
+    let target = Target::of(&cluster, "a0")?;
+    let token = tokens::of(&cluster.url("a0")?).context("the cluster has no token")?;
     let requests = requests(&cid, &token);
     let inputs = requests.len() + Wire::ALL.len() + blocks::COUNT;
     ensure!(inputs >= 30, "{inputs} inputs are too few");
-    let watch = Watch::start();
+    let watch = Stopwatch::start();
     let lines_before = log_lines(&target.log)?;
 
     // Send each input once.
     let mut faults = Vec::new();
     for request in &requests {
-        if let Err(fault) = try_request(&target, request).await {
-            faults.push(format!("{}: {fault:#}", request.name));
+        if let Err(error) = try_request(&target, request).await {
+            faults.push(format!("{}: {error:#}", request.name));
         }
-        stage.ensure_running("a0").with_context(|| request.name.clone())?;
+        cluster.ensure_running("a0").with_context(|| request.name.clone())?;
     }
     ensure!(faults.is_empty(), "{} wrong responses:\n    {}", faults.len(), faults.join("\n    "));
     for wire in Wire::ALL {
         let tried = wire.send(target.peer_port).await;
-        tried.and_then(|_| stage.ensure_running("a0")).with_context(|| format!("{wire:?}"))?;
+        tried.and_then(|_| cluster.ensure_running("a0")).with_context(|| format!("{wire:?}"))?;
     }
     blocks::run(ctx, &target.url).await.context("malformed blocks")?;
-    works(&stage, known, &cid).await.context("after each input once")?;
+    works(&cluster, known, &cid).await.context("after each input once")?;
 
     // Warm up first, so that one-time allocations do not count as growth.
     let cheap: Vec<&Request> = requests.iter().filter(|request| request.is_cheap).collect();
@@ -70,10 +70,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let resident_before = target.resident_bytes()?;
     flood(ctx, &target, &cheap, ROUNDS).await.context("the rounds")?;
     let held = hold(&target).await.context("held connections")?;
-    works(&stage, known, &cid).await.context("while connections are held")?;
+    works(&cluster, known, &cid).await.context("while connections are held")?;
     drop(held);
-    works(&stage, known, &cid).await.context("after the rounds")?;
-    until(PATIENCE, async || {
+    works(&cluster, known, &cid).await.context("after the rounds")?;
+    until(TIMEOUT, async || {
         let grown = target.resident_bytes()?.saturating_sub(resident_before);
         ensure!(grown < GROWTH_BYTES_MAX, "resident memory grew by {grown} bytes");
         Ok(())
@@ -88,9 +88,9 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ctx.note(format!("{inputs} inputs; memory grew by {grown} KiB, the log by {lines} lines"));
 
     // Peers can still connect, including a new one that no member would dial.
-    stage.net().restart("a1").await.context("a peer that comes back after the rounds")?;
-    stage.net().add(None, &[]).await.context("a peer that is new after the rounds")?;
-    works(&stage, known, &cid).await
+    cluster.net().restart("a1").await.context("restarting a peer after the flood")?;
+    cluster.net().add(None, &[]).await.context("adding a peer after the flood")?;
+    works(&cluster, known, &cid).await
 }
 
 /// The daemon under test.
@@ -103,8 +103,8 @@ struct Target {
 }
 
 impl Target {
-    fn of(stage: &Stage, name: &str) -> anyhow::Result<Self> {
-        let node = stage.node(name)?;
+    fn of(cluster: &TestCluster, name: &str) -> anyhow::Result<Self> {
+        let node = cluster.node(name)?;
         let http_port = node.http.rsplit(':').next().and_then(|port| port.parse().ok());
         let parts = node.addrs.first().and_then(|address| address.split('/').nth(4));
         Ok(Self {
@@ -124,17 +124,17 @@ impl Target {
 }
 
 async fn try_request(target: &Target, request: &Request) -> anyhow::Result<()> {
-    let answer = request.send(target.http_port).await?;
-    let (status, body) = match &answer {
-        Some(answer) => (answer.status, answer.body.as_str()),
+    let response = request.send(target.http_port).await?;
+    let (status, body) = match &response {
+        Some(response) => (response.status, response.body.as_str()),
         // The connection was closed without a response.
         None => (0, ""),
     };
     if !request.statuses.contains(&status) {
         bail!("answered {status} instead of one of {:?}: {body:.200}", request.statuses);
     }
-    if let (true, Some(answer)) = (request.reaches_a_route && status >= 400, &answer) {
-        ensure!(answer.is_problem(), "{status} without a problem document: {body:.200}");
+    if let (true, Some(response)) = (request.reaches_a_route && status >= 400, &response) {
+        ensure!(response.is_problem(), "{status} without a problem document: {body:.200}");
     }
     Ok(())
 }
@@ -149,18 +149,18 @@ async fn flood(
     let refused_before = refused().await?;
     let mut on_http = stream::iter((0..rounds).zip(cheap.iter().cycle()))
         .map(|(_, request)| request.send(target.http_port))
-        .buffer_unordered(AT_A_TIME);
+        .buffer_unordered(CONCURRENCY);
     while let Some(answered) = on_http.next().await {
         answered?;
     }
     let mut on_peer = stream::iter((0..rounds).zip(Wire::ALL.iter().cycle()))
         .map(|(_, wire)| wire.send(target.peer_port))
-        .buffer_unordered(AT_A_TIME);
+        .buffer_unordered(CONCURRENCY);
     while let Some(sent) = on_peer.next().await {
         sent?;
     }
     // The peer port sends no response, so wait until the daemon has counted every connection.
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         let seen = refused().await?.saturating_sub(refused_before);
         ensure!(seen >= rounds as u64, "{seen} of {rounds} connections were refused");
         Ok(())
@@ -181,13 +181,13 @@ async fn hold(target: &Target) -> anyhow::Result<Vec<TcpStream>> {
 }
 
 /// Checks that uploads and downloads still work.
-async fn works(stage: &Stage, known: Content, cid: &str) -> anyhow::Result<()> {
+async fn works(cluster: &TestCluster, known: Content, cid: &str) -> anyhow::Result<()> {
     let content = Content { seed: 77, size: (2 << 20) + 3 };
     // Use new connections, because pooled ones would hide a listener that no longer accepts.
     let http = Http::new()?;
-    let stored = http.upload(&stage.url("a0")?, content).await?;
+    let stored = http.upload(&cluster.url("a0")?, content).await?;
     for name in ["a0", "a1"] {
-        let url = stage.url(name)?;
+        let url = cluster.url(name)?;
         http.check(&url, &stored.cid, content).await.context("the new object")?;
         http.check(&url, cid, known).await.context("the existing object")?;
     }

@@ -5,7 +5,7 @@ use protocol::api::Problem;
 use protocol::limits::BLOCK_BYTES_MAX;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::super::wait::{PATIENCE, within};
+use super::super::wait::{TIMEOUT, within};
 use super::wire::open;
 use crate::content::Content;
 
@@ -26,13 +26,13 @@ pub(super) struct Request {
     pub(super) is_cheap: bool,
 }
 
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) status: u16,
     pub(super) head: String,
     pub(super) body: String,
 }
 
-impl Answer {
+impl Response {
     pub(super) fn is_problem(&self) -> bool {
         let is_typed = self.head.to_ascii_lowercase().contains("application/problem+json");
         let is_one = |problem: Problem| problem.status == self.status;
@@ -42,7 +42,7 @@ impl Answer {
 
 impl Request {
     /// Sends the request. Returns `None` if the connection closes without a response.
-    pub(super) async fn send(&self, port: u16) -> anyhow::Result<Option<Answer>> {
+    pub(super) async fn send(&self, port: u16) -> anyhow::Result<Option<Response>> {
         let mut bytes = Vec::new();
         let exchange = async {
             let (mut reader, mut writer) = open(port, b"").await?.into_split();
@@ -60,12 +60,12 @@ impl Request {
             futures::join!(write, read);
             anyhow::Ok(())
         };
-        within(PATIENCE, "an exchange", exchange).await??;
+        within(TIMEOUT, "an exchange", exchange).await??;
         let text = String::from_utf8_lossy(&bytes);
         let Some((head, body)) = text.split_once("\r\n\r\n") else { return Ok(None) };
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
         let status = status.with_context(|| format!("{head:?} is not an HTTP response"))?;
-        Ok(Some(Answer { status, head: head.to_owned(), body: body.to_owned() }))
+        Ok(Some(Response { status, head: head.to_owned(), body: body.to_owned() }))
     }
 }
 

@@ -4,7 +4,7 @@ use anyhow::Context;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpStream, UdpSocket};
 
-use super::super::wait::{PATIENCE, within};
+use super::super::wait::{TIMEOUT, within};
 use crate::content::Content;
 
 /// A kind of malformed input.
@@ -49,9 +49,9 @@ const NOISE: &[u8] = b"\x07/noise\n";
 /// Connects to a loopback port and sends `bytes`.
 pub(super) async fn open(port: u16, bytes: &[u8]) -> anyhow::Result<TcpStream> {
     let connect = TcpStream::connect(("127.0.0.1", port));
-    let mut stream = within(PATIENCE, "a connection", connect).await?.context("no connection")?;
+    let mut stream = within(TIMEOUT, "a connection", connect).await?.context("no connection")?;
     // The daemon may already have closed the connection, which is acceptable.
-    drop(within(PATIENCE, "a write", stream.write_all(bytes)).await?);
+    drop(within(TIMEOUT, "a write", stream.write_all(bytes)).await?);
     Ok(stream)
 }
 

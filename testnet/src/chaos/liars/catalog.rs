@@ -10,7 +10,7 @@ use protocol::format::Blob;
 use protocol::limits::CATALOG_QUOTA;
 use protocol::{Cid, ClusterId, Codec};
 
-use super::super::outsider::Given;
+use super::super::outsider::RawResponse;
 use super::forge::{self, Entry, Signer};
 
 /// The size of a catalog that exceeds the quota.
@@ -22,7 +22,7 @@ const FEW: u64 = 3;
 
 /// The defect of a catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lie {
+pub(super) enum Defect {
     /// The catalog is valid, but its keys contain terminal control characters.
     Names,
     /// Entries are signed with the wrong key.
@@ -45,7 +45,7 @@ pub(super) enum Lie {
     Endless,
 }
 
-impl Lie {
+impl Defect {
     pub(super) const ALL: [Self; 10] = [
         Self::Names,
         Self::Signature,
@@ -60,7 +60,7 @@ impl Lie {
     ];
 
     /// Returns the state that daemons should eventually report for this cluster.
-    pub(super) const fn becomes(self) -> SearchState {
+    pub(super) const fn expected_state(self) -> SearchState {
         match self {
             Self::Names => SearchState::Searched,
             Self::Signature
@@ -87,7 +87,7 @@ impl Lie {
 
 pub(super) struct Catalog {
     signer: Signer,
-    lie: Lie,
+    defect: Defect,
     /// The head announced by gossip.
     pub(super) head: Bytes,
     /// The head included in responses.
@@ -113,46 +113,46 @@ pub(super) fn entry(sequence: u64, key: &str, root: Cid, size: u64) -> Entry {
 impl Catalog {
     /// Builds a catalog served at `contact`. `foreign` is another cluster's head.
     pub(super) fn new(
-        lie: Lie,
+        defect: Defect,
         entries: Vec<Entry>,
         contact: &str,
         foreign: &Bytes,
     ) -> anyhow::Result<Self> {
         let signer = Signer::new();
-        let count = if lie == Lie::SaysMillion { MILLION } else { entries.len() as u64 };
-        let head = signer.sign_head(&signer.head(&lie.name(), count, contact))?;
-        let told = if lie == Lie::ForeignHead { foreign.clone() } else { head.clone() };
-        let by = if lie == Lie::Signature { &Signer::new() } else { &signer };
+        let count = if defect == Defect::SaysMillion { MILLION } else { entries.len() as u64 };
+        let head = signer.sign_head(&signer.head(&defect.name(), count, contact))?;
+        let told = if defect == Defect::ForeignHead { foreign.clone() } else { head.clone() };
+        let by = if defect == Defect::Signature { &Signer::new() } else { &signer };
         let signed =
             entries.into_iter().map(|entry| Ok((forge::id_of(&entry)?, by.sign_entry(entry)?)));
         let entries = signed.collect::<anyhow::Result<BTreeMap<_, _>>>()?;
-        let items = if lie == Lie::OffersMillion {
+        let items = if defect == Defect::OffersMillion {
             Items::of((1..=MILLION).map(|number| (number, id(number))))?
         } else {
             Items::of(entries.iter().map(|(id, (entry, _))| (entry.sequence, *id)))?
         };
-        Ok(Self { signer, lie, head, told, items, entries })
+        Ok(Self { signer, defect, head, told, items, entries })
     }
 
     /// Builds a catalog of a few generated entries.
-    pub(super) fn lying(lie: Lie, contact: &str, foreign: &Bytes) -> anyhow::Result<Self> {
+    pub(super) fn lying(defect: Defect, contact: &str, foreign: &Bytes) -> anyhow::Result<Self> {
         let entries = (1..=FEW).map(|sequence| {
             let root = Cid::of(Codec::Raw, &sequence.to_be_bytes());
-            let mut entry = entry(sequence, &format!("forgery {sequence} {lie:?}"), root, 8);
-            if lie == Lie::LongNames {
+            let mut entry = entry(sequence, &format!("forgery {sequence} {defect:?}"), root, 8);
+            if defect == Defect::LongNames {
                 entry.key = "forgery ".repeat(1_000);
             }
-            if lie == Lie::ControlCharacters {
+            if defect == Defect::ControlCharacters {
                 entry.tags.insert("forgery".to_owned(), "\u{1b}[31mred\n".to_owned());
             }
             entry
         });
-        Self::new(lie, entries.collect(), contact, foreign)
+        Self::new(defect, entries.collect(), contact, foreign)
     }
 
     /// Signs a head with the current time.
     pub(super) fn head_now(&self, contact: &str) -> anyhow::Result<Bytes> {
-        self.signer.sign_head(&self.signer.head(&self.lie.name(), self.len(), contact))
+        self.signer.sign_head(&self.signer.head(&self.defect.name(), self.len(), contact))
     }
 
     pub(super) fn cluster(&self) -> ClusterId {
@@ -163,29 +163,29 @@ impl Catalog {
         self.entries.len() as u64
     }
 
-    fn answer(&self, question: Question) -> anyhow::Result<Given> {
-        match (self.lie, question) {
-            (Lie::Unfinished, _) => Ok(Given::Unfinished),
-            (Lie::Endless, _) => Ok(Given::Endless),
+    fn answer(&self, question: Question) -> anyhow::Result<RawResponse> {
+        match (self.defect, question) {
+            (Defect::Unfinished, _) => Ok(RawResponse::Unfinished),
+            (Defect::Endless, _) => Ok(RawResponse::Endless),
             (_, Question::Reconcile { message, .. }) => {
                 let message = self.items.answer(&message)?;
                 let answer = Answer::Reconcile { head: self.told.clone(), message };
-                Ok(Given::Bytes(answer.encode()?))
+                Ok(RawResponse::Bytes(answer.encode()?))
             }
-            (Lie::Unasked, Question::Entries { .. }) => {
+            (Defect::Unasked, Question::Entries { .. }) => {
                 let root = Cid::of(Codec::Raw, b"unasked");
                 let unasked = self.signer.sign_entry(entry(99, "forgery unasked", root, 7))?;
-                Ok(Given::Bytes(forge::entries(&[unasked])?))
+                Ok(RawResponse::Bytes(forge::entries(&[unasked])?))
             }
             (_, Question::Entries { ids, .. }) => {
                 let known = ids.iter().filter_map(|id| self.entries.get(id).cloned());
-                Ok(Given::Bytes(forge::entries(&known.collect::<Vec<_>>())?))
+                Ok(RawResponse::Bytes(forge::entries(&known.collect::<Vec<_>>())?))
             }
             // Force the follower into reconciliation, which is where the defects are.
             (_, Question::Changes { .. }) => {
                 let (left, entries) = (Left::Unsaid, Vec::new());
                 let answer = Answer::Changes { head: self.told.clone(), left, entries, next: None };
-                Ok(Given::Bytes(answer.encode()?))
+                Ok(RawResponse::Bytes(answer.encode()?))
             }
             (
                 _,
@@ -195,7 +195,7 @@ impl Catalog {
                 | Question::Summary { .. }
                 | Question::Search { .. }
                 | Question::Block { .. },
-            ) => Ok(Given::Nothing),
+            ) => Ok(RawResponse::Nothing),
         }
     }
 }
@@ -209,7 +209,7 @@ fn id(number: u64) -> EntryId {
 
 /// The catalogs and blocks that a test peer serves.
 #[derive(Default)]
-pub(super) struct Shelf {
+pub(super) struct Served {
     pub(super) catalogs: BTreeMap<ClusterId, Catalog>,
     /// Blocks that are served correctly. Any other request gets wrong bytes.
     pub(super) blocks: BTreeMap<Cid, Bytes>,
@@ -217,13 +217,13 @@ pub(super) struct Shelf {
     pub(super) wrong_blocks: u64,
 }
 
-impl Shelf {
+impl Served {
     /// Handles an overlay request.
-    pub(super) fn answer(&mut self, question: &[u8]) -> Given {
-        let Ok(question) = Question::decode(question) else { return Given::Nothing };
+    pub(super) fn answer(&mut self, question: &[u8]) -> RawResponse {
+        let Ok(question) = Question::decode(question) else { return RawResponse::Nothing };
         let given = match question {
             Question::Heads | Question::HeadsOf { .. } => {
-                Answer::Heads(Vec::new()).encode().map(Given::Bytes).ok()
+                Answer::Heads(Vec::new()).encode().map(RawResponse::Bytes).ok()
             }
             Question::CompareHeads { .. } | Question::Summary { .. } | Question::Search { .. } => {
                 None
@@ -238,18 +238,18 @@ impl Shelf {
                 catalog.and_then(|catalog| catalog.answer(question).ok())
             }
         };
-        given.unwrap_or(Given::Nothing)
+        given.unwrap_or(RawResponse::Nothing)
     }
 
-    fn block(&mut self, cid: Cid) -> Given {
+    fn block(&mut self, cid: Cid) -> RawResponse {
         let bytes = self.blocks.get(&cid).cloned().unwrap_or_else(|| {
             self.wrong_blocks += 1;
             Bytes::from_static(&[0x5A; 1_000])
         });
         // Every fourth wrong response is endless.
         if self.wrong_blocks % 4 == 3 && !self.blocks.contains_key(&cid) {
-            return Given::Endless;
+            return RawResponse::Endless;
         }
-        Answer::Block(bytes).encode().map_or(Given::Nothing, Given::Bytes)
+        Answer::Block(bytes).encode().map_or(RawResponse::Nothing, RawResponse::Bytes)
     }
 }

@@ -44,16 +44,16 @@ pub(super) struct Entry {
 /// Mirrors the first variants of the overlay response, so that `Entries` gets the right tag.
 #[derive(Serialize)]
 enum Answer<'a> {
-    #[expect(dead_code, reason = "it has the first number")]
+    #[expect(dead_code, reason = "reserves variant index 0")]
     Heads,
-    #[expect(dead_code, reason = "it has the second number")]
+    #[expect(dead_code, reason = "reserves variant index 1")]
     Reconcile,
     Entries(&'a [(Entry, Blob)]),
 }
 
 /// Returns the system time, which all test daemons share.
 pub(super) fn now() -> WallTime {
-    #[expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+    #[expect(clippy::disallowed_methods, reason = "real processes run in real time")]
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     WallTime::from_unix_millis(u64::try_from(since.as_millis()).unwrap_or(0))
 }
@@ -127,7 +127,7 @@ mod tests {
     use super::{Entry, Signer, entries, id_of, now};
 
     #[test]
-    fn what_is_forged_well_is_taken_for_honest() {
+    fn valid_forgeries_pass_verification() {
         let signer = Signer::new();
         let contact =
             "/ip4/127.0.0.1/tcp/1/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN";

@@ -8,16 +8,16 @@ use protocol::format::FORMAT_VERSION;
 use protocol::limits::{CATALOG_HEAD_BYTES_MAX, NAME_BYTES_MAX};
 use tokio::sync::oneshot;
 
+use super::super::context::{Ctx, TestCluster};
 use super::super::outsider::{Outsider, silent};
 use super::super::scale::scaled;
-use super::super::stage::{Ctx, Stage};
-use super::super::wait::{PATIENCE, pause, until};
+use super::super::wait::{TIMEOUT, pause, until};
 use super::forge::{Head, Signer};
 use crate::content::Content;
 use crate::http::Http;
 
 /// Invalid messages that one peer can send before it is banned.
-const LISTENED: usize = 6;
+const BAN_THRESHOLD: usize = 6;
 
 /// One burst per `PAUSE` makes 10,000 messages per second.
 const BURST: usize = 1_000;
@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const LEAST_URGENT: i32 = 19;
 
 /// Messages of one flood that may already be queued when a daemon disconnects the sender.
-const LOOKED_AT_MAX: u64 = 600;
+const PROCESSED_MAX: u64 = 600;
 
 /// Prefixes `bytes` with the current format version.
 fn versioned(bytes: &[u8]) -> Bytes {
@@ -79,15 +79,19 @@ async fn refused(http: &Http, url: &str) -> anyhow::Result<u64> {
 }
 
 /// Sends each forged head once, and checks that every daemon rejects it.
-pub(super) async fn each(ctx: &Ctx, stage: &Stage, honest: &Bytes) -> anyhow::Result<usize> {
-    let urls = stage.urls();
+pub(super) async fn each(
+    ctx: &Ctx,
+    cluster: &TestCluster,
+    honest: &Bytes,
+) -> anyhow::Result<usize> {
+    let urls = cluster.urls();
     let mut liar = None;
     let mut told = 0;
-    for (number, (name, lie)) in lies(honest, &stage.address("b0")?)?.into_iter().enumerate() {
-        if number % LISTENED == 0 {
+    for (number, (name, defect)) in lies(honest, &cluster.address("b0")?)?.into_iter().enumerate() {
+        if number % BAN_THRESHOLD == 0 {
             let next = Outsider::start(silent(), None).await?;
-            for address in stage.addresses()? {
-                next.meet(&address).await?;
+            for address in cluster.addresses()? {
+                next.connect(&address).await?;
             }
             liar = Some(next);
         }
@@ -96,9 +100,9 @@ pub(super) async fn each(ctx: &Ctx, stage: &Stage, honest: &Bytes) -> anyhow::Re
             before.push(refused(&ctx.http, url).await?);
         }
         let liar = liar.as_ref().context("no malicious peer")?;
-        ensure!(liar.tell(vec![lie]).await? == 1, "{name}: it was not sent");
+        ensure!(liar.publish(vec![defect]).await? == 1, "{name}: it was not sent");
         for (url, before) in urls.iter().zip(before) {
-            until(PATIENCE, async || {
+            until(TIMEOUT, async || {
                 let now = refused(&ctx.http, url).await?;
                 ensure!(now == before + 1, "{name}: {} refused at {url}", now - before);
                 Ok(())
@@ -117,15 +121,15 @@ pub(super) struct Flooded {
     pub(super) peers: usize,
     pub(super) sent: usize,
     /// The most messages that any one daemon processed.
-    pub(super) looked_at: u64,
+    pub(super) processed: u64,
 }
 
 /// Floods the daemons from one peer after another, each until all daemons disconnect it.
 ///
 /// A real sender would have its own machine. This one runs at low priority, so that the measured
 /// latency reflects only the daemons' work.
-pub(super) async fn flood(stage: &Stage) -> anyhow::Result<Flooded> {
-    let (urls, addresses) = (stage.urls(), stage.addresses()?);
+pub(super) async fn flood(cluster: &TestCluster) -> anyhow::Result<Flooded> {
+    let (urls, addresses) = (cluster.urls(), cluster.addresses()?);
     let (ended, outcome) = oneshot::channel();
     let apart = move || -> anyhow::Result<Flooded> {
         // On Linux this affects only the calling thread.
@@ -133,7 +137,7 @@ pub(super) async fn flood(stage: &Stage) -> anyhow::Result<Flooded> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(flood_all(&urls, &addresses))
     };
-    #[expect(clippy::disallowed_methods, reason = "another machine, as far as one has several")]
+    #[expect(clippy::disallowed_methods, reason = "the sender needs its own low-priority thread")]
     std::thread::spawn(move || {
         // The receiver may have been dropped.
         let _has_gone = ended.send(apart()).is_err();
@@ -151,16 +155,16 @@ async fn flood_all(urls: &[String], addresses: &[String]) -> anyhow::Result<Floo
     for number in 0..scaled(3, 50) {
         let liar = Outsider::start(silent(), None).await?;
         for address in addresses {
-            liar.meet(address).await?;
+            liar.connect(address).await?;
         }
         let mut at = 0;
-        until(PATIENCE, async || {
+        until(TIMEOUT, async || {
             // Every second peer omits the version byte, so its messages appear to have a future
             // version.
-            let lie = |at| versioned(format!("lie {at} of {number}").as_bytes());
-            let burst = (at..at + BURST).map(lie).map(|lie| lie.slice(number % 2..));
+            let defect = |at| versioned(format!("lie {at} of {number}").as_bytes());
+            let burst = (at..at + BURST).map(defect).map(|defect| defect.slice(number % 2..));
             at += BURST;
-            flooded.sent += liar.tell(burst.collect()).await?;
+            flooded.sent += liar.publish(burst.collect()).await?;
             pause(PAUSE).await;
             for address in addresses {
                 ensure!(liar.times_closed(address)? > 0, "{address} is still listening");
@@ -172,7 +176,7 @@ async fn flood_all(urls: &[String], addresses: &[String]) -> anyhow::Result<Floo
         // The ban must persist when the peer reconnects.
         let address = addresses.first().context("no daemons")?;
         let closed = liar.times_closed(address)?;
-        until(PATIENCE, async || {
+        until(TIMEOUT, async || {
             liar.dial(address).await?;
             ensure!(
                 liar.times_closed(address)? > closed,
@@ -183,13 +187,13 @@ async fn flood_all(urls: &[String], addresses: &[String]) -> anyhow::Result<Floo
         .await?;
     }
     for (url, before) in urls.iter().zip(before) {
-        let looked_at = refused(&http, url).await? - before;
-        let most = LOOKED_AT_MAX * flooded.peers as u64;
+        let processed = refused(&http, url).await? - before;
+        let most = PROCESSED_MAX * flooded.peers as u64;
         ensure!(
-            looked_at <= most,
-            "{url} processed {looked_at} invalid messages; the limit is {most}"
+            processed <= most,
+            "{url} processed {processed} invalid messages; the limit is {most}"
         );
-        flooded.looked_at = flooded.looked_at.max(looked_at);
+        flooded.processed = flooded.processed.max(processed);
     }
     Ok(flooded)
 }

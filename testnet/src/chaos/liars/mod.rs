@@ -6,7 +6,7 @@
 mod catalog;
 mod forge;
 mod gossip;
-mod shown;
+mod terminal;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -19,16 +19,16 @@ use protocol::limits::{OVERLAY_QUESTION_BYTES_MAX, SEARCH_CLAUSES_MAX};
 use protocol::{Cid, ClusterId};
 use reqwest::Method;
 
-use self::catalog::{Catalog, Lie, Shelf};
+use self::catalog::{Catalog, Defect, Served};
 use self::forge::Signer;
-use self::shown::Bait;
-use super::ask::ask;
+use self::terminal::SharedContent;
 use super::catalogs::{self, search};
 use super::client::shoal;
+use super::context::{Ctx, TestCluster};
+use super::outcome::call;
 use super::outsider::{Outsider, silent};
 use super::scale::{is_full, scaled};
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, Watch, until};
+use super::wait::{Stopwatch, TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::process;
@@ -40,7 +40,7 @@ const GROWTH_BYTES_MAX: u64 = 192 << 20;
 const SEARCHES: usize = 200;
 
 /// Target ratio of p99 search latency during the floods to that before them.
-const SLOWER_WANTED: f64 = 2.0;
+const SLOWDOWN_TARGET: f64 = 2.0;
 
 /// Multi-block content that a real cluster lists in its catalog.
 const PUBLIC: Content = Content { seed: 91, size: (3 << 20) + 11 };
@@ -50,53 +50,55 @@ const UNLISTED: Content = Content { seed: 95, size: (3 << 20) + 11 };
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { clusters: 2, nodes: vec![2, 1], replicas: 2, ..UpOptions::default() };
-    let stage = ctx.stage(&options).await?;
-    let (a0, b0) = (stage.url("a0")?, stage.url("b0")?);
+    let cluster = ctx.start_cluster(&options).await?;
+    let (a0, b0) = (cluster.url("a0")?, cluster.url("b0")?);
     let root = put(ctx, &a0, "harbour/lighthouse.bin", PUBLIC).await?;
     put(ctx, &b0, "harbour/buoy.bin", Content { seed: 92, size: 1_000 }).await?;
     let withdrawn = put(ctx, &a0, "harbour/wreck.bin", Content { seed: 93, size: 1_000 }).await?;
     for word in ["lighthouse", "buoy", "wreck"] {
-        finds_one(ctx, &stage, word).await?;
+        finds_one(ctx, &cluster, word).await?;
     }
-    let before: Vec<u64> = resident(&stage)?;
+    let before: Vec<u64> = resident(&cluster)?;
 
     let listener = Outsider::start(silent(), None).await?;
-    for address in stage.addresses()? {
-        listener.meet(&address).await?;
+    for address in cluster.addresses()? {
+        listener.connect(&address).await?;
     }
-    let honest = untold_head(ctx, &stage, &listener).await?;
-    replays(ctx, &stage, &listener, &honest, withdrawn).await.context("a replayed catalog head")?;
-    let told = gossip::each(ctx, &stage, &honest).await.context("forged gossip")?;
-    let unlisted = unlisted(ctx, &stage, &a0).await.context("content in no catalog")?;
-    let bait = Bait { whole: root, first_block: unlisted.clone() };
-    let liars = offer(&stage, &honest, &bait).await.context("forged catalogs")?;
-    believed(ctx, &stage, &liars).await?;
-    wrong_bytes(ctx, &stage, &liars, root).await.context("a provider that gives wrong bytes")?;
-    shown::run(ctx, &stage).await.context("terminal output")?;
+    let honest = follower_head(ctx, &cluster, &listener).await?;
+    replays(ctx, &cluster, &listener, &honest, withdrawn)
+        .await
+        .context("a replayed catalog head")?;
+    let told = gossip::each(ctx, &cluster, &honest).await.context("forged gossip")?;
+    let unlisted = unlisted(ctx, &cluster, &a0).await.context("content in no catalog")?;
+    let shared = SharedContent { whole: root, first_block: unlisted.clone() };
+    let liars = offer(&cluster, &honest, &shared).await.context("forged catalogs")?;
+    wait_for_states(ctx, &cluster, &liars).await?;
+    wrong_bytes(ctx, &cluster, &liars, root).await.context("a provider that gives wrong bytes")?;
+    terminal::run(ctx, &cluster).await.context("terminal output")?;
     // Announce again, because a cluster that has been silent for long is no longer tried on its
     // own.
-    speak_again(&stage, &liars).await?;
-    believed(ctx, &stage, &liars).await?;
-    until(PATIENCE, async || Ok(ctx.http.check(&b0, &unlisted.0.to_string(), UNLISTED).await?))
+    announce_again(&cluster, &liars).await?;
+    wait_for_states(ctx, &cluster, &liars).await?;
+    until(TIMEOUT, async || Ok(ctx.http.check(&b0, &unlisted.0.to_string(), UNLISTED).await?))
         .await
         .context("a provider that serves only the first block")?;
-    costly(ctx, &stage).await.context("expensive queries")?;
+    costly(ctx, &cluster).await.context("expensive queries")?;
 
-    let quiet = search_times(ctx, &stage, async { Ok(()) }).await?.0;
-    let (busy, flooded) = search_times(ctx, &stage, gossip::flood(&stage)).await?;
+    let quiet = search_times(ctx, &cluster, async { Ok(()) }).await?.0;
+    let (busy, flooded) = search_times(ctx, &cluster, gossip::flood(&cluster)).await?;
     let slower = busy.as_secs_f64() / quiet.as_secs_f64().max(1e-6);
 
     // Publishing and searching still work.
     put(ctx, &a0, "harbour/pier.bin", Content { seed: 94, size: 1_000 }).await?;
     for word in ["lighthouse", "buoy", "pier"] {
-        finds_one(ctx, &stage, word).await?;
+        finds_one(ctx, &cluster, word).await?;
     }
-    speak_again(&stage, &liars).await?;
-    believed(ctx, &stage, &liars).await?;
+    announce_again(&cluster, &liars).await?;
+    wait_for_states(ctx, &cluster, &liars).await?;
     let mut grown = 0;
-    for (name, before) in stage.names().iter().zip(before) {
-        stage.ensure_running(name)?;
-        let peak = process::peak_bytes(stage.node(name)?.pid)
+    for (name, before) in cluster.names().iter().zip(before) {
+        cluster.ensure_running(name)?;
+        let peak = process::peak_bytes(cluster.node(name)?.pid)
             .context("cannot read the daemon's memory use")?;
         let more = peak.saturating_sub(before);
         ensure!(more <= GROWTH_BYTES_MAX, "{name} took {more} bytes more than before");
@@ -108,11 +110,11 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         liars.len(),
         flooded.peers,
         flooded.sent,
-        flooded.looked_at,
+        flooded.processed,
     ));
     ctx.note(format!(
         "a daemon's memory rose by {} MiB at most; p99 of searches {:.1} ms before the floods and {:.1} during them: {slower:.1} times (target: \
-         {SLOWER_WANTED:.0})",
+         {SLOWDOWN_TARGET:.0})",
         grown >> 20,
         quiet.as_secs_f64() * 1e3,
         busy.as_secs_f64() * 1e3,
@@ -120,9 +122,11 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn resident(stage: &Stage) -> anyhow::Result<Vec<u64>> {
-    let of = |name: &String| process::resident_bytes(stage.node(name)?.pid).context("it has gone");
-    stage.names().iter().map(of).collect()
+fn resident(cluster: &TestCluster) -> anyhow::Result<Vec<u64>> {
+    let of = |name: &String| {
+        process::resident_bytes(cluster.node(name)?.pid).context("the daemon is not running")
+    };
+    cluster.names().iter().map(of).collect()
 }
 
 async fn put(ctx: &Ctx, url: &str, name: &str, content: Content) -> anyhow::Result<Cid> {
@@ -130,17 +134,17 @@ async fn put(ctx: &Ctx, url: &str, name: &str, content: Content) -> anyhow::Resu
 }
 
 /// Publishes content by CID only, and returns its root CID and root block.
-async fn unlisted(ctx: &Ctx, stage: &Stage, url: &str) -> anyhow::Result<(Cid, Bytes)> {
+async fn unlisted(ctx: &Ctx, cluster: &TestCluster, url: &str) -> anyhow::Result<(Cid, Bytes)> {
     let cid = ctx.http.upload(url, UNLISTED).await?.cid;
-    shoal(&stage.files()?, &[url], &["publish", &cid]).await?.expect(0)?;
+    shoal(&cluster.files()?, &[url], &["publish", &cid]).await?.expect(0)?;
     let block = ctx.http.request(Method::GET, &format!("{url}/api/v1/blocks/{cid}"));
-    Ok((cid.parse()?, ask(block).await.done()?.body))
+    Ok((cid.parse()?, call(block).await.done()?.body))
 }
 
 /// Waits until `word` has exactly one hit through every peer.
-async fn finds_one(ctx: &Ctx, stage: &Stage, word: &str) -> anyhow::Result<()> {
-    for url in stage.urls() {
-        until(PATIENCE, async || {
+async fn finds_one(ctx: &Ctx, cluster: &TestCluster, word: &str) -> anyhow::Result<()> {
+    for url in cluster.urls() {
+        until(TIMEOUT, async || {
             let found = search(ctx, &url, word).await?;
             ensure!(found.total == 1, "{word:?} finds {found:?} at {url}");
             Ok(())
@@ -152,7 +156,7 @@ async fn finds_one(ctx: &Ctx, stage: &Stage, word: &str) -> anyhow::Result<()> {
 
 async fn clusters(ctx: &Ctx, url: &str) -> anyhow::Result<Vec<KnownCluster>> {
     let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/catalog/clusters"));
-    let known: Clusters = ask(request).await.done()?.document()?;
+    let known: Clusters = call(request).await.done()?.document()?;
     Ok(known.clusters)
 }
 
@@ -163,12 +167,16 @@ async fn known(ctx: &Ctx, url: &str, id: ClusterId) -> anyhow::Result<KnownClust
 
 /// Fetches the first cluster's head from a follower. Followers do not gossip their heads, so no
 /// peer will discard these bytes as a duplicate.
-async fn untold_head(ctx: &Ctx, stage: &Stage, outsider: &Outsider) -> anyhow::Result<Bytes> {
-    let cluster = ctx.http.get(&format!("{}/api/v1/cluster", stage.url("a0")?)).await?;
-    let cluster: Cluster = serde_json::from_str(&cluster)?;
-    let leader = cluster.leader.context("there is no leader")?;
-    let other = if stage.node("a0")?.peer_id == leader { "a1" } else { "a0" };
-    let (told, _) = outsider.ask(&stage.address(other)?, Question::Heads.encode()?).await?;
+async fn follower_head(
+    ctx: &Ctx,
+    cluster: &TestCluster,
+    outsider: &Outsider,
+) -> anyhow::Result<Bytes> {
+    let view = ctx.http.get(&format!("{}/api/v1/cluster", cluster.url("a0")?)).await?;
+    let view: Cluster = serde_json::from_str(&view)?;
+    let leader = view.leader.context("there is no leader")?;
+    let other = if cluster.node("a0")?.peer_id == leader { "a1" } else { "a0" };
+    let (told, _) = outsider.call(&cluster.address(other)?, Question::Heads.encode()?).await?;
     let Answer::Heads(heads) = Answer::decode(&told.context("no response")?)? else {
         anyhow::bail!("no catalog heads were returned");
     };
@@ -176,19 +184,19 @@ async fn untold_head(ctx: &Ctx, stage: &Stage, outsider: &Outsider) -> anyhow::R
 }
 
 /// Gossips `head` followed by a marker, and waits until every daemon has seen the marker.
-async fn tell_and_wait(
+async fn gossip_and_wait(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     outsider: &Outsider,
     head: Bytes,
 ) -> anyhow::Result<()> {
     let marker = Signer::new();
     let last = marker.sign_head(&marker.head("marker", 0, &outsider.address))?;
-    let sent = outsider.tell(vec![head, last]).await?;
+    let sent = outsider.publish(vec![head, last]).await?;
     ensure!(sent == 2, "{sent} of 2 messages were sent");
-    for url in stage.urls() {
+    for url in cluster.urls() {
         let heard = async || known(ctx, &url, marker.cluster()).await.map(drop);
-        until(PATIENCE, heard).await?;
+        until(TIMEOUT, heard).await?;
     }
     Ok(())
 }
@@ -196,16 +204,16 @@ async fn tell_and_wait(
 /// Deletes a public object and replays the earlier head, which must not bring it back.
 async fn replays(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     outsider: &Outsider,
     past: &Bytes,
     withdrawn: Cid,
 ) -> anyhow::Result<()> {
-    let (a0, b0) = (stage.url("a0")?, stage.url("b0")?);
+    let (a0, b0) = (cluster.url("a0")?, cluster.url("b0")?);
     let gone = format!("{a0}/api/v1/objects/harbour/wreck.bin");
-    ask(ctx.http.request(Method::DELETE, &gone)).await.done()?;
+    call(ctx.http.request(Method::DELETE, &gone)).await.done()?;
     let a = protocol::catalog::Head::checked(past)?.cluster();
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         ensure!(search(ctx, &b0, "wreck").await?.total == 0, "the object is still searchable");
         let known = known(ctx, &b0, a).await?;
         ensure!(known.held == known.entries, "{known:?}");
@@ -213,22 +221,22 @@ async fn replays(
     })
     .await?;
     let before = known(ctx, &b0, a).await?;
-    tell_and_wait(ctx, stage, outsider, past.clone()).await?;
+    gossip_and_wait(ctx, cluster, outsider, past.clone()).await?;
     let after = known(ctx, &b0, a).await?;
     ensure!((after.entries, after.held) == (before.entries, before.held), "{before:?}, {after:?}");
     ensure!(search(ctx, &b0, "wreck").await?.total == 0, "an unpublished object reappeared");
     let read = ctx.http.request(Method::GET, &format!("{b0}/api/v1/content/{withdrawn}"));
-    ask(read).await.answered()?.expect_problem(404, "not_found")?;
+    call(read).await.answered()?.expect_problem(404, "not_found")?;
 
     // A cluster announces a lower sequence number than it did before.
     let signer = Signer::new();
     let mut latest = signer.head("rolled forward", 0, &outsider.address);
     latest.standing.sequence = 9;
-    tell_and_wait(ctx, stage, outsider, signer.sign_head(&latest)?).await?;
+    gossip_and_wait(ctx, cluster, outsider, signer.sign_head(&latest)?).await?;
     let mut former = signer.head("rolled back", 77, &outsider.address);
     former.standing.sequence = 8;
-    tell_and_wait(ctx, stage, outsider, signer.sign_head(&former)?).await?;
-    for url in stage.urls() {
+    gossip_and_wait(ctx, cluster, outsider, signer.sign_head(&former)?).await?;
+    for url in cluster.urls() {
         let known = known(ctx, &url, signer.cluster()).await?;
         ensure!(known.name == latest.name && known.entries == 0, "{known:?}");
     }
@@ -236,59 +244,63 @@ async fn replays(
 }
 
 /// A test peer that poses as a cluster.
-struct Liar {
-    lie: Lie,
+struct ForgedCluster {
+    defect: Defect,
     cluster: ClusterId,
     entries: u64,
-    shelf: Arc<Mutex<Shelf>>,
+    served: Arc<Mutex<Served>>,
     outsider: Outsider,
 }
 
 /// Starts one test peer per defect, and has each announce its catalog.
-async fn offer(stage: &Stage, honest: &Bytes, bait: &Bait) -> anyhow::Result<Vec<Liar>> {
+async fn offer(
+    cluster: &TestCluster,
+    honest: &Bytes,
+    shared: &SharedContent,
+) -> anyhow::Result<Vec<ForgedCluster>> {
     let mut liars = Vec::new();
-    for lie in Lie::ALL {
-        let shelf = Arc::<Mutex<Shelf>>::default();
-        let answering = Arc::clone(&shelf);
-        let conduct = move |question: &[u8]| {
+    for defect in Defect::ALL {
+        let served = Arc::<Mutex<Served>>::default();
+        let answering = Arc::clone(&served);
+        let handler = move |question: &[u8]| {
             // The data stays valid even if another thread panicked.
             answering.lock().unwrap_or_else(PoisonError::into_inner).answer(question)
         };
-        let outsider = Outsider::start(Box::new(conduct), None).await?;
-        let catalog = if lie == Lie::Names {
-            let mut shelf = shelf.lock().unwrap_or_else(PoisonError::into_inner);
-            let entries = shown::entries(&mut shelf, bait);
-            Catalog::new(lie, entries, &outsider.address, honest)?
+        let outsider = Outsider::start(Box::new(handler), None).await?;
+        let catalog = if defect == Defect::Names {
+            let mut served = served.lock().unwrap_or_else(PoisonError::into_inner);
+            let entries = terminal::entries(&mut served, shared);
+            Catalog::new(defect, entries, &outsider.address, honest)?
         } else {
-            Catalog::lying(lie, &outsider.address, honest)?
+            Catalog::lying(defect, &outsider.address, honest)?
         };
-        let (cluster, entries, head) = (catalog.cluster(), catalog.len(), catalog.head.clone());
-        shelf.lock().unwrap_or_else(PoisonError::into_inner).catalogs.insert(cluster, catalog);
-        for address in stage.addresses()? {
-            outsider.meet(&address).await?;
+        let (id, entries, head) = (catalog.cluster(), catalog.len(), catalog.head.clone());
+        served.lock().unwrap_or_else(PoisonError::into_inner).catalogs.insert(id, catalog);
+        for address in cluster.addresses()? {
+            outsider.connect(&address).await?;
         }
-        ensure!(outsider.tell(vec![head]).await? == 1, "{lie:?}: the head was not announced");
-        liars.push(Liar { lie, cluster, entries, shelf, outsider });
+        ensure!(outsider.publish(vec![head]).await? == 1, "{defect:?}: the head was not announced");
+        liars.push(ForgedCluster { defect, cluster: id, entries, served, outsider });
     }
     Ok(liars)
 }
 
 /// Announces the valid catalogs again, because a cluster that is silent for minutes counts as
 /// offline.
-async fn speak_again(stage: &Stage, liars: &[Liar]) -> anyhow::Result<()> {
-    for liar in liars.iter().filter(|liar| liar.lie.becomes() == SearchState::Searched) {
-        for address in stage.addresses()? {
-            liar.outsider.meet(&address).await?;
+async fn announce_again(cluster: &TestCluster, liars: &[ForgedCluster]) -> anyhow::Result<()> {
+    for liar in liars.iter().filter(|liar| liar.defect.expected_state() == SearchState::Searched) {
+        for address in cluster.addresses()? {
+            liar.outsider.connect(&address).await?;
         }
         let head = {
-            let shelf = liar.shelf.lock().unwrap_or_else(PoisonError::into_inner);
-            let catalog = shelf.catalogs.get(&liar.cluster).context("the peer has no catalog")?;
+            let served = liar.served.lock().unwrap_or_else(PoisonError::into_inner);
+            let catalog = served.catalogs.get(&liar.cluster).context("the peer has no catalog")?;
             catalog.head_now(&liar.outsider.address)?
         };
         ensure!(
-            liar.outsider.tell(vec![head]).await? == 1,
+            liar.outsider.publish(vec![head]).await? == 1,
             "{:?}: the head was not announced",
-            liar.lie
+            liar.defect
         );
     }
     Ok(())
@@ -296,25 +308,33 @@ async fn speak_again(stage: &Stage, liars: &[Liar]) -> anyhow::Result<()> {
 
 /// Waits until every daemon reports the expected state for each catalog, and checks that no forged
 /// entry is searchable.
-async fn believed(ctx: &Ctx, stage: &Stage, liars: &[Liar]) -> anyhow::Result<()> {
+async fn wait_for_states(
+    ctx: &Ctx,
+    cluster: &TestCluster,
+    liars: &[ForgedCluster],
+) -> anyhow::Result<()> {
     for liar in liars {
-        let lie = liar.lie;
-        for url in stage.urls() {
-            until(PATIENCE * 2, async || {
+        let defect = liar.defect;
+        for url in cluster.urls() {
+            until(TIMEOUT * 2, async || {
                 let known = known(ctx, &url, liar.cluster).await?;
-                let is_honest = lie.becomes() == SearchState::Searched;
+                let is_honest = defect.expected_state() == SearchState::Searched;
                 ensure!(
                     known.held == if is_honest { liar.entries } else { 0 },
-                    "{lie:?}: {known:?} at {url}"
+                    "{defect:?}: {known:?} at {url}"
                 );
-                let may_wait = lie.is_slow() && !is_full() && known.state == SearchState::Building;
-                ensure!(known.state == lie.becomes() || may_wait, "{lie:?}: {known:?} at {url}");
+                let may_wait =
+                    defect.is_slow() && !is_full() && known.state == SearchState::Building;
+                ensure!(
+                    known.state == defect.expected_state() || may_wait,
+                    "{defect:?}: {known:?} at {url}"
+                );
                 Ok(())
             })
             .await?;
         }
     }
-    for url in stage.urls() {
+    for url in cluster.urls() {
         let found = search(ctx, &url, "forgery").await?;
         ensure!(found.total == 0, "a forged entry is searchable: {found:?}");
     }
@@ -323,42 +343,50 @@ async fn believed(ctx: &Ctx, stage: &Stage, liars: &[Liar]) -> anyhow::Result<()
 
 /// Reads content that both a real cluster and a test peer list, then content that only the test
 /// peer lists.
-async fn wrong_bytes(ctx: &Ctx, stage: &Stage, liars: &[Liar], root: Cid) -> anyhow::Result<()> {
-    let b0 = stage.url("b0")?;
-    let liar = liars.iter().find(|liar| liar.lie == Lie::Names).context("there is one")?;
+async fn wrong_bytes(
+    ctx: &Ctx,
+    cluster: &TestCluster,
+    liars: &[ForgedCluster],
+    root: Cid,
+) -> anyhow::Result<()> {
+    let b0 = cluster.url("b0")?;
+    let liar = liars
+        .iter()
+        .find(|liar| liar.defect == Defect::Names)
+        .context("no test peer has a valid catalog")?;
     ctx.http.check(&b0, &root.to_string(), PUBLIC).await?;
-    let own = format!("{b0}/api/v1/content/{}", shown::nowhere());
-    let read = ask(ctx.http.request(Method::GET, &own)).await;
+    let own = format!("{b0}/api/v1/content/{}", terminal::nowhere());
+    let read = call(ctx.http.request(Method::GET, &own)).await;
     ensure!(read.done().is_err(), "wrong bytes were passed on");
-    let wrong = liar.shelf.lock().unwrap_or_else(PoisonError::into_inner).wrong_blocks;
+    let wrong = liar.served.lock().unwrap_or_else(PoisonError::into_inner).wrong_blocks;
     ensure!(wrong > 0, "the malicious peer received no request");
     // The peer stays connected, because its catalog is valid.
-    ensure!(liar.outsider.is_connected(&stage.address("b0")?)?, "it was cut off");
+    ensure!(liar.outsider.is_connected(&cluster.address("b0")?)?, "the peer was disconnected");
     Ok(())
 }
 
 /// Sends oversized and expensive queries, which must be rejected or answered.
-async fn costly(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
-    let b0 = stage.url("b0")?;
+async fn costly(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
+    let b0 = cluster.url("b0")?;
     let get = |query: String| {
         let request = ctx.http.request(Method::GET, &format!("{b0}/api/v1/search"));
         request.query(&[("q", query)])
     };
     for bytes in [1 << 20, 60_000, 2_000] {
         // The daemon may reject the request before it has been sent completely.
-        ensure!(ask(get("a".repeat(bytes))).await.done().is_err(), "{bytes} bytes were searched");
+        ensure!(call(get("a".repeat(bytes))).await.done().is_err(), "{bytes} bytes were searched");
     }
     let alike: Vec<String> =
         ('a'..='z').take(SEARCH_CLAUSES_MAX).map(|c| format!("{c}*")).collect();
-    let watch = Watch::start();
-    ask(get(alike.join(" "))).await.done()?;
+    let watch = Stopwatch::start();
+    call(get(alike.join(" "))).await.done()?;
     let long = "ab".repeat(500);
-    ask(get(long)).await.answered()?;
+    call(get(long)).await.answered()?;
     let took = watch.elapsed();
     let asker = Outsider::start(silent(), None).await?;
-    asker.meet(&stage.address("b0")?).await?;
+    asker.connect(&cluster.address("b0")?).await?;
     for bytes in [OVERLAY_QUESTION_BYTES_MAX + 1, 1 << 20] {
-        let (answer, _) = asker.ask(&stage.address("b0")?, vec![1; bytes].into()).await?;
+        let (answer, _) = asker.call(&cluster.address("b0")?, vec![1; bytes].into()).await?;
         ensure!(answer.is_none(), "a request of {bytes} bytes was answered");
     }
     ctx.note(format!("two searches of the costliest kind took {:.1} ms", took.as_secs_f64() * 1e3));
@@ -369,14 +397,14 @@ async fn costly(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
 /// Returns the p99 latency and the output of `meanwhile`.
 async fn search_times<T>(
     ctx: &Ctx,
-    stage: &Stage,
+    cluster: &TestCluster,
     meanwhile: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<(Duration, T)> {
-    let urls = stage.urls();
+    let urls = cluster.urls();
     let mut meanwhile = std::pin::pin!(meanwhile);
     let (mut times, mut done) = (Vec::new(), None);
     while done.is_none() || times.len() < scaled(SEARCHES, 10 * SEARCHES) {
-        let watch = Watch::start();
+        let watch = Stopwatch::start();
         let url = urls.get(times.len() % urls.len()).context("no peers")?;
         let searching = search(ctx, url, "lighthuose");
         let mut searching = std::pin::pin!(searching);
@@ -392,5 +420,5 @@ async fn search_times<T>(
     }
     times.sort_unstable();
     let slow = times.get(times.len() * 99 / 100).copied().context("no searches ran")?;
-    Ok((slow, done.context("it has ended")?))
+    Ok((slow, done.context("the concurrent task did not finish")?))
 }

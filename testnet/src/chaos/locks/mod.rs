@@ -1,10 +1,10 @@
 //! Many clients contend for locks, and some die while holding or waiting for one.
 //!
-//! Each client records its requests and responses, and [`judge`] checks them afterwards.
+//! Each client records its requests and responses, and [`check`] checks them afterwards.
 
-mod judge;
+mod checker;
 #[cfg(test)]
-mod judge_test;
+mod checker_test;
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -14,17 +14,17 @@ use futures::future::try_join_all;
 use protocol::api::{LockAnswer, LockOp, LockRequest, LockState};
 use reqwest::Method;
 
-use self::judge::{End, Grant, Turn, judge};
-use super::ask::{Answer, send};
+use self::checker::{Attempt, End, Grant, check};
+use super::context::Ctx;
+use super::outcome::{Response, send};
 use super::scale::scaled;
-use super::stage::Ctx;
-use super::wait::Watch;
+use super::wait::Stopwatch;
 use crate::harness::UpOptions;
 
 const CLIENTS: usize = 50;
 
 /// Attempts in a quick run and in a full run, which has over 10,000 by clients that survive.
-const TURNS: [usize; 2] = [3_000, 10_100];
+const ATTEMPTS: [usize; 2] = [3_000, 10_100];
 
 /// Clients die while waiting for the last lock, and while holding any of the others.
 const LOCKS: usize = 8;
@@ -42,140 +42,151 @@ const LAST_TTL: Duration = Duration::from_millis(500);
 const WAIT: Duration = Duration::from_secs(20);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let stage = ctx.stage(&UpOptions::default()).await?;
-    let urls = stage.urls();
-    let hall = Hall {
+    let cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    let urls = cluster.urls();
+    let test = LockTest {
         ctx,
         urls: &urls,
-        watch: Watch::start(),
+        watch: Stopwatch::start(),
         next: Cell::new(0),
-        turns: scaled(TURNS[0], TURNS[1]),
+        attempts: scaled(ATTEMPTS[0], ATTEMPTS[1]),
     };
-    hall.release_blindly().await.context("a release that does not name its grant")?;
-    let clients = (0..CLIENTS).map(|client| hall.stay(client));
-    let turns: Vec<Turn> = try_join_all(clients).await?.into_iter().flatten().collect();
-    let took = hall.watch.elapsed();
-    let figures = judge(&turns)?;
+    test.release_without_token().await.context("a release without a fencing token")?;
+    let clients = (0..CLIENTS).map(|client| test.run_client(client));
+    let attempts: Vec<Attempt> = try_join_all(clients).await?.into_iter().flatten().collect();
+    let took = test.watch.elapsed();
+    let stats = check(&attempts)?;
     ensure!(
-        figures.takeovers * 2 > figures.dead_holders,
+        stats.takeovers * 2 > stats.dead_holders,
         "of {} holders that died only {} had a waiter",
-        figures.dead_holders,
-        figures.takeovers
+        stats.dead_holders,
+        stats.takeovers
     );
     ctx.note(format!(
         "{} grants to {CLIENTS} clients in {:.1} s; {} holders and {} waiters died; {} pairs in order of \
          arrival; the next waiter was served {} ms after a dead holder's lease expired, at worst",
-        figures.grants,
+        stats.grants,
         took.as_secs_f64(),
-        figures.dead_holders,
-        figures.dead_waiters,
-        figures.ordered,
-        figures.worst_takeover.as_millis(),
+        stats.dead_holders,
+        stats.dead_waiters,
+        stats.ordered,
+        stats.worst_takeover.as_millis(),
     ));
     Ok(())
 }
 
 /// State shared by all clients.
-struct Hall<'a> {
+struct LockTest<'a> {
     ctx: &'a Ctx,
     urls: &'a [String],
-    watch: Watch,
+    watch: Stopwatch,
     /// Attempts started so far.
     next: Cell<usize>,
-    turns: usize,
+    attempts: usize,
 }
 
-impl Hall<'_> {
+impl LockTest<'_> {
     /// A release without a fencing token is rejected, and the holder keeps the lock.
-    async fn release_blindly(&self) -> anyhow::Result<()> {
-        let asks = Asks { lock: LOCKS, owner: "blind".to_owned() };
+    async fn release_without_token(&self) -> anyhow::Result<()> {
+        let claim = Claim { lock: LOCKS, owner: "blind".to_owned() };
         let url = &self.urls[0];
-        let granted = self.ask(url, &asks, LockOp::Acquire, TTL, None).await?;
+        let granted = self.call(url, &claim, LockOp::Acquire, TTL, None).await?;
         ensure!(granted.status == 200, "{}", granted.problem());
         let fence = granted.document::<LockAnswer>()?.fence;
-        let refused = self.ask(url, &asks, LockOp::Release, TTL, None).await?;
+        let refused = self.call(url, &claim, LockOp::Release, TTL, None).await?;
         refused.expect_problem(400, "invalid")?;
-        let release = LockRequest { fence, ..asks.request(LockOp::Release) };
-        self.send(url, asks.lock, &release).await?.expect(200).map(drop)
+        let release = LockRequest { fence, ..claim.request(LockOp::Release) };
+        self.send(url, claim.lock, &release).await?.expect(200).map(drop)
     }
 
     /// Runs attempts until none remain.
-    async fn stay(&self, client: usize) -> anyhow::Result<Vec<Turn>> {
-        let mut turns = Vec::new();
-        while self.next.get() < self.turns {
+    async fn run_client(&self, client: usize) -> anyhow::Result<Vec<Attempt>> {
+        let mut attempts = Vec::new();
+        while self.next.get() < self.attempts {
             let number = self.next.replace(self.next.get() + 1);
-            let turn = self.take(client, number).await;
-            turns.push(turn.with_context(|| format!("turn {number}, client {client}"))?);
+            let attempt = self.take(client, number).await;
+            attempts.push(attempt.with_context(|| format!("turn {number}, client {client}"))?);
         }
-        Ok(turns)
+        Ok(attempts)
     }
 
-    async fn take(&self, client: usize, number: usize) -> anyhow::Result<Turn> {
+    async fn take(&self, client: usize, number: usize) -> anyhow::Result<Attempt> {
         let dies = number % DEATHS == DEATHS - 1;
         // Every client uses every lock and every peer.
         let lock = (client + number / 3) % LOCKS;
-        let asks = Asks { lock, owner: format!("c{client}-{number}") };
+        let claim = Claim { lock, owner: format!("c{client}-{number}") };
         let url = |step: usize| &self.urls[(client + number + step) % self.urls.len()];
         let dies_waiting = dies && lock == LOCKS - 1;
         let ttl = if dies_waiting { LAST_TTL } else { TTL };
         let asked = self.watch.elapsed();
-        let mut answer = self.ask(url(0), &asks, LockOp::Acquire, ttl, None).await?;
+        let mut response = self.call(url(0), &claim, LockOp::Acquire, ttl, None).await?;
         let queued = self.watch.elapsed();
-        let mut turn = Turn { lock, asked, queued, is_dead: dies, grant: None };
+        let mut attempt = Attempt { lock, asked, queued, is_dead: dies, grant: None };
         if dies_waiting {
             // The client may have been granted the lock, but never finds out.
-            return Ok(turn);
+            return Ok(attempt);
         }
-        while answer.status == 202 {
-            let told: LockAnswer = answer.document()?;
-            ensure!(told.state == LockState::Queued && told.position > Some(0), "told {told:?}");
+        while response.status == 202 {
+            let told: LockAnswer = response.document()?;
+            ensure!(
+                told.state == LockState::Queued && told.position > Some(0),
+                "unexpected lock response: {told:?}"
+            );
             // Use a different peer, because the queue position is cluster-wide.
-            answer = self.ask(url(1), &asks, LockOp::Acquire, ttl, Some(WAIT)).await?;
+            response = self.call(url(1), &claim, LockOp::Acquire, ttl, Some(WAIT)).await?;
         }
-        let (at, fence) = (self.watch.elapsed(), granted(answer)?);
+        let (at, fence) = (self.watch.elapsed(), granted(response)?);
         let end = if dies {
             let renewed_from = self.watch.elapsed();
-            let renewed = LockRequest { fence: Some(fence), ..asks.request(LockOp::Renew) };
+            let renewed = LockRequest { fence: Some(fence), ..claim.request(LockOp::Renew) };
             let renewed = LockRequest { ttl_ms: millis(LAST_TTL), ..renewed };
             ensure!(granted(self.send(url(2), lock, &renewed).await?)? == fence);
             End::Died { renewed_from, renewed: self.watch.elapsed(), ttl: LAST_TTL }
         } else {
             let released = self.watch.elapsed();
-            let release = LockRequest { fence: Some(fence), ..asks.request(LockOp::Release) };
+            let release = LockRequest { fence: Some(fence), ..claim.request(LockOp::Release) };
             self.send(url(2), lock, &release).await?.expect(200).context("a release")?;
             End::Released { released }
         };
-        turn.grant = Some(Grant { at, fence, end });
-        Ok(turn)
+        attempt.grant = Some(Grant { at, fence, end });
+        Ok(attempt)
     }
 
-    async fn ask(
+    async fn call(
         &self,
         url: &str,
-        asks: &Asks,
+        claim: &Claim,
         op: LockOp,
         ttl: Duration,
         wait: Option<Duration>,
-    ) -> anyhow::Result<Answer> {
-        let request =
-            LockRequest { ttl_ms: millis(ttl), wait_ms: wait.and_then(millis), ..asks.request(op) };
-        self.send(url, asks.lock, &request).await
+    ) -> anyhow::Result<Response> {
+        let request = LockRequest {
+            ttl_ms: millis(ttl),
+            wait_ms: wait.and_then(millis),
+            ..claim.request(op)
+        };
+        self.send(url, claim.lock, &request).await
     }
 
-    async fn send(&self, url: &str, lock: usize, request: &LockRequest) -> anyhow::Result<Answer> {
+    async fn send(
+        &self,
+        url: &str,
+        lock: usize,
+        request: &LockRequest,
+    ) -> anyhow::Result<Response> {
         let url = format!("{url}/api/v1/locks/hall/{lock}");
         Ok(send(self.ctx.http.request(Method::POST, &url).json(request)).await?)
     }
 }
 
 /// The lock and owner of one attempt.
-struct Asks {
+struct Claim {
     lock: usize,
     /// Unique per attempt, so that a dead owner never returns.
     owner: String,
 }
 
-impl Asks {
+impl Claim {
     fn request(&self, op: LockOp) -> LockRequest {
         LockRequest { op, owner: self.owner.clone(), ttl_ms: None, wait_ms: None, fence: None }
     }
@@ -186,8 +197,8 @@ fn millis(duration: Duration) -> Option<u64> {
 }
 
 /// Returns the fencing token of a grant.
-fn granted(answer: Answer) -> anyhow::Result<u64> {
-    let told: LockAnswer = answer.expect(200)?.document()?;
-    ensure!(told.state == LockState::Granted, "told {told:?}");
+fn granted(response: Response) -> anyhow::Result<u64> {
+    let told: LockAnswer = response.expect(200)?.document()?;
+    ensure!(told.state == LockState::Granted, "unexpected lock response: {told:?}");
     told.fence.context("a grant without a fencing token")
 }

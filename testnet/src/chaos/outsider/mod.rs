@@ -3,7 +3,7 @@
 //! The daemon's network code cannot send invalid or unbounded messages, so this peer has its own
 //! swarm and exchanges raw bytes. It does not validate what it receives.
 
-mod answer;
+mod codec;
 mod record;
 mod task;
 
@@ -18,17 +18,17 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 
-use super::wait::{PATIENCE, until, within};
-use task::{Order, Task};
+use super::wait::{TIMEOUT, until, within};
+use task::{Command, Task};
 
-pub(super) use answer::Given;
+pub(super) use codec::RawResponse;
 pub(super) use record::Record;
 
 /// Capacity of the command channel. Senders wait when it is full.
-const ORDERS_MAX: usize = 64;
+const COMMANDS_MAX: usize = 64;
 
 /// Produces the response to an overlay request.
-pub(super) type Conduct = Box<dyn FnMut(&[u8]) -> Given + Send>;
+pub(super) type Handler = Box<dyn FnMut(&[u8]) -> RawResponse + Send>;
 
 /// What the peer has observed.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ struct Seen {
 pub(super) struct Outsider {
     /// Its multiaddress, including the peer ID.
     pub(super) address: String,
-    orders: mpsc::Sender<Order>,
+    commands: mpsc::Sender<Command>,
     seen: Arc<Mutex<Seen>>,
     task: AbortHandle,
 }
@@ -59,8 +59,8 @@ impl Drop for Outsider {
 }
 
 /// Returns a handler that never responds.
-pub(super) fn silent() -> Conduct {
-    Box::new(|_| Given::Nothing)
+pub(super) fn silent() -> Handler {
+    Box::new(|_| RawResponse::Nothing)
 }
 
 fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
@@ -76,30 +76,33 @@ fn named(address: &str) -> anyhow::Result<(PeerId, Multiaddr)> {
 
 impl Outsider {
     /// Starts a peer on loopback. `record` captures every byte that it receives.
-    pub(super) async fn start(conduct: Conduct, record: Option<Record>) -> anyhow::Result<Self> {
+    pub(super) async fn start(handler: Handler, record: Option<Record>) -> anyhow::Result<Self> {
         let key = Keypair::generate_ed25519();
         let seen = Arc::<Mutex<Seen>>::default();
-        let (orders, orders_out) = mpsc::channel(ORDERS_MAX);
+        let (commands, receiver) = mpsc::channel(COMMANDS_MAX);
         let (listening, is_listening) = oneshot::channel();
-        let task = Task::new(&key, conduct, record, Arc::clone(&seen))?;
-        #[expect(clippy::disallowed_methods, reason = "a peer of its own beside the test")]
-        let task = tokio::spawn(task.run(orders_out, listening)).abort_handle();
-        let bare = within(PATIENCE, "listening", is_listening).await??;
+        let task = Task::new(&key, handler, record, Arc::clone(&seen))?;
+        #[expect(clippy::disallowed_methods, reason = "the peer runs concurrently with the test")]
+        let task = tokio::spawn(task.run(receiver, listening)).abort_handle();
+        let bare = within(TIMEOUT, "listening", is_listening).await??;
         let address = format!("{bare}/p2p/{}", key.public().to_peer_id());
-        Ok(Self { address, orders, seen, task })
+        Ok(Self { address, commands, seen, task })
     }
 
-    async fn order<T>(&self, order: impl FnOnce(oneshot::Sender<T>) -> Order) -> anyhow::Result<T> {
+    async fn command<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> Command,
+    ) -> anyhow::Result<T> {
         let (done, is_done) = oneshot::channel();
-        self.orders.send(order(done)).await.ok().context("the external peer has stopped")?;
-        within(PATIENCE, "an order", is_done).await?.context("the external peer has stopped")
+        self.commands.send(command(done)).await.ok().context("the external peer has stopped")?;
+        within(TIMEOUT, "a command", is_done).await?.context("the external peer has stopped")
     }
 
     /// Connects to a peer and waits until it subscribes to gossip.
-    pub(super) async fn meet(&self, address: &str) -> anyhow::Result<()> {
+    pub(super) async fn connect(&self, address: &str) -> anyhow::Result<()> {
         let (peer, bare) = named(address)?;
-        self.order(|done| Order::Dial { peer, address: bare, done }).await?;
-        until(PATIENCE, async || {
+        self.command(|done| Command::Dial { peer, address: bare, done }).await?;
+        until(TIMEOUT, async || {
             ensure!(
                 lock(&self.seen).listeners.contains(&peer),
                 "{peer} is not subscribed to gossip"
@@ -113,27 +116,27 @@ impl Outsider {
     /// Starts dialling a peer, without waiting for the result.
     pub(super) async fn dial(&self, address: &str) -> anyhow::Result<()> {
         let (peer, bare) = named(address)?;
-        self.order(|done| Order::Dial { peer, address: bare, done }).await
+        self.command(|done| Command::Dial { peer, address: bare, done }).await
     }
 
     /// Sends a request to a connected peer. Returns the response, if any, and the latency.
-    pub(super) async fn ask(
+    pub(super) async fn call(
         &self,
         address: &str,
         question: Bytes,
     ) -> anyhow::Result<(Option<Bytes>, Duration)> {
         let (peer, _) = named(address)?;
-        self.order(|reply| Order::Ask { peer, question, reply }).await
+        self.command(|reply| Command::Request { peer, question, reply }).await
     }
 
     /// Publishes gossip messages, and returns how many were sent.
-    pub(super) async fn tell(&self, messages: Vec<Bytes>) -> anyhow::Result<usize> {
-        self.order(|done| Order::Tell { messages, done }).await
+    pub(super) async fn publish(&self, messages: Vec<Bytes>) -> anyhow::Result<usize> {
+        self.command(|done| Command::Publish { messages, done }).await
     }
 
     /// Looks a key up in Kademlia, and returns the number of providers.
     pub(super) async fn providers(&self, key: &[u8]) -> anyhow::Result<usize> {
-        self.order(|done| Order::Providers { key: key.to_vec(), done }).await
+        self.command(|done| Command::Providers { key: key.to_vec(), done }).await
     }
 
     /// Returns the gossip received so far.

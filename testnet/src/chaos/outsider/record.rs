@@ -20,14 +20,14 @@ use libp2p::core::muxing::{
 const BYTES_MAX: usize = 512 << 20;
 
 /// Length of the prefix by which search patterns are indexed.
-const BEGINNING: usize = 8;
+const PREFIX_BYTES: usize = 8;
 
-type Taken = Arc<Mutex<Vec<u8>>>;
+type Buffer = Arc<Mutex<Vec<u8>>>;
 
 /// The captured streams. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(in super::super) struct Record {
-    streams: Arc<Mutex<Vec<Taken>>>,
+    streams: Arc<Mutex<Vec<Buffer>>>,
     bytes: Arc<AtomicUsize>,
 }
 
@@ -37,8 +37,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Record {
-    fn begin(&self) -> Taken {
-        let taken = Taken::default();
+    fn begin(&self) -> Buffer {
+        let taken = Buffer::default();
         lock(&self.streams).push(Arc::clone(&taken));
         taken
     }
@@ -55,20 +55,20 @@ impl Record {
         wanted: &'a [Vec<u8>],
     ) -> anyhow::Result<Vec<&'a [u8]>> {
         ensure!(self.bytes() <= BYTES_MAX, "{} bytes came, which is too many", self.bytes());
-        let mut by_beginning = HashMap::<[u8; BEGINNING], Vec<usize>>::new();
+        let mut by_prefix = HashMap::<[u8; PREFIX_BYTES], Vec<usize>>::new();
         for (number, text) in wanted.iter().enumerate() {
             let text = text.to_ascii_lowercase();
             let Some(beginning) = text.first_chunk() else {
                 anyhow::bail!("{text:?} is too short to be looked for");
             };
-            by_beginning.entry(*beginning).or_default().push(number);
+            by_prefix.entry(*beginning).or_default().push(number);
         }
         let mut is_there = vec![false; wanted.len()];
-        let streams: Vec<Taken> = lock(&self.streams).clone();
+        let streams: Vec<Buffer> = lock(&self.streams).clone();
         for stream in streams {
             let bytes = lock(&stream).to_ascii_lowercase();
-            for (at, window) in bytes.windows(BEGINNING).enumerate() {
-                let numbers = window.first_chunk().and_then(|window| by_beginning.get(window));
+            for (at, window) in bytes.windows(PREFIX_BYTES).enumerate() {
+                let numbers = window.first_chunk().and_then(|window| by_prefix.get(window));
                 for number in numbers.into_iter().flatten() {
                     let text = &wanted[*number];
                     let there = bytes.get(at..at + text.len());
@@ -130,7 +130,7 @@ impl StreamMuxer for Recorded {
 
 pub(super) struct RecordedStream {
     inner: SubstreamBox,
-    taken: Taken,
+    taken: Buffer,
     bytes: Arc<AtomicUsize>,
 }
 
@@ -172,7 +172,7 @@ mod tests {
     use super::{Record, lock};
 
     #[test]
-    fn what_came_on_one_stream_is_found_and_what_lies_on_two_is_not() {
+    fn patterns_match_within_one_stream_only() {
         let record = Record::default();
         lock(&record.begin()).extend_from_slice(b"...Secret Harbour...");
         lock(&record.begin()).extend_from_slice(b"lights");

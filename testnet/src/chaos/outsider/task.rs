@@ -1,8 +1,5 @@
 //! The task that owns the test peer's swarm and executes its commands.
-#![expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "most of what the library tells is of no use to a test"
-)]
+#![expect(clippy::wildcard_enum_match_arm, reason = "tests ignore most libp2p events")]
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -23,10 +20,10 @@ use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, identify, kad, noise, tcp
 use protocol::{Cid, Codec};
 use tokio::sync::{mpsc, oneshot};
 
-use super::super::wait::{PATIENCE, Watch};
-use super::answer::{Frames, Given};
+use super::super::wait::{Stopwatch, TIMEOUT};
+use super::codec::{Frames, RawResponse};
 use super::record::{Record, Recorded};
-use super::{Conduct, Seen, lock};
+use super::{Handler, Seen, lock};
 
 /// The protocol and topic names that daemons use.
 const KAD: StreamProtocol = StreamProtocol::new("/shoal/kad/1.0.0");
@@ -42,10 +39,10 @@ const QUEUE_MAX: usize = 10_000;
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
 /// A command from the test.
-pub(super) enum Order {
+pub(super) enum Command {
     Dial { peer: PeerId, address: Multiaddr, done: oneshot::Sender<()> },
-    Ask { peer: PeerId, question: Bytes, reply: Reply },
-    Tell { messages: Vec<Bytes>, done: oneshot::Sender<usize> },
+    Request { peer: PeerId, question: Bytes, reply: Reply },
+    Publish { messages: Vec<Bytes>, done: oneshot::Sender<usize> },
     Providers { key: Vec<u8>, done: oneshot::Sender<usize> },
 }
 
@@ -63,9 +60,9 @@ struct Protocols {
 
 pub(super) struct Task {
     swarm: Swarm<Protocols>,
-    conduct: Conduct,
+    handler: Handler,
     seen: Arc<Mutex<Seen>>,
-    asked: HashMap<OutboundRequestId, (Watch, Reply)>,
+    asked: HashMap<OutboundRequestId, (Stopwatch, Reply)>,
     looked_up: HashMap<kad::QueryId, (usize, oneshot::Sender<usize>)>,
 }
 
@@ -91,7 +88,7 @@ fn gossip() -> anyhow::Result<gossipsub::Behaviour> {
 impl Task {
     pub(super) fn new(
         key: &Keypair,
-        conduct: Conduct,
+        handler: Handler,
         record: Option<Record>,
         seen: Arc<Mutex<Seen>>,
     ) -> anyhow::Result<Self> {
@@ -123,20 +120,20 @@ impl Task {
             overlay: request_response::Behaviour::with_codec(
                 Frames,
                 [(OVERLAY, ProtocolSupport::Full)],
-                request_response::Config::default().with_request_timeout(PATIENCE),
+                request_response::Config::default().with_request_timeout(TIMEOUT),
             ),
         };
         let config =
-            libp2p::swarm::Config::with_tokio_executor().with_idle_connection_timeout(PATIENCE);
+            libp2p::swarm::Config::with_tokio_executor().with_idle_connection_timeout(TIMEOUT);
         let mut swarm = Swarm::new(transport, protocols, local, config);
         swarm.listen_on("/ip4/127.0.0.1/tcp/0".parse()?)?;
-        Ok(Self { swarm, conduct, seen, asked: HashMap::new(), looked_up: HashMap::new() })
+        Ok(Self { swarm, handler, seen, asked: HashMap::new(), looked_up: HashMap::new() })
     }
 
     /// Runs until the command channel closes. Reports the listen address on `listening`.
     pub(super) async fn run(
         mut self,
-        mut orders: mpsc::Receiver<Order>,
+        mut commands: mpsc::Receiver<Command>,
         listening: oneshot::Sender<Multiaddr>,
     ) {
         let mut listening = Some(listening);
@@ -146,7 +143,7 @@ impl Task {
                 event = self.swarm.select_next_some() => match event {
                     SwarmEvent::NewListenAddr { address, .. } => {
                         if let Some(listening) = listening.take() {
-                            tell(listening, address);
+                            respond(listening, address);
                         }
                     }
                     SwarmEvent::Behaviour(event) => self.on_behaviour(event),
@@ -161,33 +158,33 @@ impl Task {
                     }
                     _ => {}
                 },
-                order = orders.recv() => match order {
-                    Some(order) => self.on_order(order),
+                command = commands.recv() => match command {
+                    Some(command) => self.on_command(command),
                     None => return,
                 },
             }
         }
     }
 
-    fn on_order(&mut self, order: Order) {
+    fn on_command(&mut self, command: Command) {
         let protocols = self.swarm.behaviour_mut();
-        match order {
-            Order::Dial { peer, address, done } => {
+        match command {
+            Command::Dial { peer, address, done } => {
                 let options = DialOpts::peer_id(peer).addresses(vec![address]).build();
                 // This fails if the peer is already connected or being dialled.
                 drop(self.swarm.dial(options));
-                tell(done, ());
+                respond(done, ());
             }
-            Order::Ask { peer, question, reply } => {
+            Command::Request { peer, question, reply } => {
                 let id = protocols.overlay.send_request(&peer, question);
-                self.asked.insert(id, (Watch::start(), reply));
+                self.asked.insert(id, (Stopwatch::start(), reply));
             }
-            Order::Tell { messages, done } => {
+            Command::Publish { messages, done } => {
                 let publish =
                     |message: Bytes| protocols.gossip.publish(IdentTopic::new(TOPIC), message);
-                tell(done, messages.into_iter().map(publish).filter(Result::is_ok).count());
+                respond(done, messages.into_iter().map(publish).filter(Result::is_ok).count());
             }
-            Order::Providers { key, done } => {
+            Command::Providers { key, done } => {
                 let query = protocols.kad.get_providers(key.into());
                 self.looked_up.insert(query, (0, done));
             }
@@ -227,24 +224,24 @@ impl Task {
             *count += providers.len();
         }
         if is_last && let Some((count, done)) = self.looked_up.remove(&id) {
-            tell(done, count);
+            respond(done, count);
         }
     }
 
-    fn on_overlay(&mut self, event: request_response::Event<Bytes, Given>) {
+    fn on_overlay(&mut self, event: request_response::Event<Bytes, RawResponse>) {
         use request_response::{Event, Message};
         match event {
             Event::Message { message: Message::Request { request, channel, .. }, .. } => {
-                match (self.conduct)(&request) {
+                match (self.handler)(&request) {
                     // Dropping the channel closes the stream.
-                    Given::Nothing => drop(channel),
+                    RawResponse::Nothing => drop(channel),
                     given => drop(self.swarm.behaviour_mut().overlay.send_response(channel, given)),
                 }
             }
             Event::Message { message: Message::Response { request_id, response }, .. } => {
                 let bytes = match response {
-                    Given::Bytes(bytes) => Some(bytes),
-                    Given::Unfinished | Given::Endless | Given::Nothing => None,
+                    RawResponse::Bytes(bytes) => Some(bytes),
+                    RawResponse::Unfinished | RawResponse::Endless | RawResponse::Nothing => None,
                 };
                 self.answered(request_id, bytes);
             }
@@ -255,12 +252,12 @@ impl Task {
 
     fn answered(&mut self, id: OutboundRequestId, answer: Option<Bytes>) {
         if let Some((watch, reply)) = self.asked.remove(&id) {
-            tell(reply, (answer, watch.elapsed()));
+            respond(reply, (answer, watch.elapsed()));
         }
     }
 }
 
 /// Replies to a command, ignoring a dropped receiver.
-fn tell<T>(whom: oneshot::Sender<T>, what: T) {
+fn respond<T>(whom: oneshot::Sender<T>, what: T) {
     let _has_gone = whom.send(what).is_err();
 }

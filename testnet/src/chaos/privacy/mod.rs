@@ -3,9 +3,9 @@
 //! Every byte that it receives is captured and searched for private names and CIDs. Neither the
 //! content nor the timing of a response may reveal whether a private block exists.
 
-mod curious;
+mod crawler;
 mod operations;
-mod times;
+mod timing;
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use protocol::catalog::{Answer, ProviderKey, Question};
 use protocol::{Cid, Prng};
 use reqwest::Method;
 
-use self::curious::Learned;
+use self::crawler::Observed;
 use self::operations::Work;
-use self::times::Comparison;
-use super::ask::ask;
+use self::timing::Comparison;
+use super::context::Ctx;
+use super::outcome::call;
 use super::outsider::{Outsider, Record, silent};
 use super::scale::scaled;
-use super::stage::Ctx;
-use super::wait::{PATIENCE, pause, until};
+use super::wait::{TIMEOUT, pause, until};
 use crate::harness::UpOptions;
 
 /// A marker in all private text: keys, tags, buckets, users, locks, queries and content.
@@ -38,53 +38,54 @@ const ROUNDS: usize = 5;
 const PROVIDED_MAX: usize = 50;
 
 /// Test peers that take turns, because each is limited to about 50 requests per second.
-const ASKERS: usize = 10;
+const REQUESTERS: usize = 10;
 
 /// The burst that they may send together. Each later request waits for `PAUSE`.
-const AT_ONCE: usize = 500;
+const BURST: usize = 500;
 const PAUSE: Duration = Duration::from_millis(2);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let stage =
-        ctx.stage(&UpOptions { nodes: vec![3], replicas: 2, ..UpOptions::default() }).await?;
-    let addresses = stage.addresses()?;
+    let cluster = ctx
+        .start_cluster(&UpOptions { nodes: vec![3], replicas: 2, ..UpOptions::default() })
+        .await?;
+    let addresses = cluster.addresses()?;
     let record = Record::default();
     let recorder = Outsider::start(silent(), Some(record.clone())).await?;
     for address in &addresses {
-        recorder.meet(address).await?;
+        recorder.connect(address).await?;
     }
-    let work = Work::new(&ctx.http, stage.urls());
-    let mut learned = Learned::default();
+    let work = Work::new(&ctx.http, cluster.urls());
+    let mut observed = Observed::default();
     let operations = scaled(1_500, 10_000);
     let working = async {
         let done = work.run(operations).await;
         work.end();
         done
     };
-    let asking = curious::run(&recorder, &addresses, &work, &mut learned);
+    let asking = crawler::run(&recorder, &addresses, &work, &mut observed);
     let (worked, asked) = futures::join!(working, asking);
     worked.context("the clients")?;
     asked.context("the outsider")?;
 
     // Wait until every peer has applied and announced the last change.
     let (changes, entries) = work.published();
-    until(PATIENCE, async || {
-        for (url, address) in stage.urls().iter().zip(&addresses) {
+    until(TIMEOUT, async || {
+        for (url, address) in cluster.urls().iter().zip(&addresses) {
             let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/catalog/clusters"));
-            let known: Clusters = ask(request).await.done()?.document()?;
+            let known: Clusters = call(request).await.done()?.document()?;
             ensure!(known.own.entries == entries, "{:?} instead of {entries} entries", known.own);
-            curious::look(&recorder, address, &mut learned).await?;
+            crawler::crawl(&recorder, address, &mut observed).await?;
         }
-        let latest = learned.standings.last().context("no catalog head was announced")?;
+        let latest = observed.standings.last().context("no catalog head was announced")?;
         ensure!(latest.0.sequence == changes, "{latest:?} after {changes} changes");
         Ok(())
     })
     .await?;
-    learned.hear(&recorder.heard())?;
-    counts(&learned, changes, entries)?;
+    observed.hear(&recorder.heard())?;
+    counts(&observed, changes, entries)?;
 
     let private = work.private();
-    unseen(&record, &private, &work.public())?;
+    ensure_no_leak(&record, &private, &work.public())?;
     ctx.note(format!(
         "{operations} operations, {changes} of them public; none of {} private roots and blocks, nor their names or tags, appeared in {} KiB sent to a non-member",
         private.len(),
@@ -93,14 +94,14 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     drop(recorder);
     let compared = requests(&addresses, &private, &work.public()).await.context("requests")?;
     for comparison in &compared {
-        ensure!(comparison.count >= 2 * ASKERS, "too few responses: {comparison:?}");
+        ensure!(comparison.count >= 2 * REQUESTERS, "too few responses: {comparison:?}");
     }
-    ensure!(!times::tell_apart(&compared), "response times reveal private content: {compared:?}");
-    let all = times::together(&compared);
+    ensure!(!timing::tell_apart(&compared), "response times reveal private content: {compared:?}");
+    let all = timing::together(&compared);
     ctx.note(format!(
         "{} requests for private and for missing content: median {:.3} and {:.3} ms; the private request took longer in {:.0} % of cases",
         all.count,
-        all.median_there.as_secs_f64() * 1e3,
+        all.median_present.as_secs_f64() * 1e3,
         all.median_absent.as_secs_f64() * 1e3,
         all.longer * 100.0,
     ));
@@ -108,14 +109,17 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 /// Checks that every counter the non-member saw depends only on public changes.
-fn counts(learned: &Learned, changes: u64, entries: u64) -> anyhow::Result<()> {
-    for (standing, told) in &learned.standings {
+fn counts(observed: &Observed, changes: u64, entries: u64) -> anyhow::Result<()> {
+    for (standing, told) in &observed.standings {
         ensure!(standing.epoch <= 1, "unexpected catalog epoch: {standing:?}");
         ensure!(standing.sequence <= changes, "{standing:?} after {changes} changes");
         ensure!(*told <= standing.sequence, "{told} entries after {standing:?}");
     }
-    ensure!(learned.sequences.iter().all(|sequence| *sequence <= changes), "a later entry");
-    let last = learned.standings.last().context("no catalog head was announced")?;
+    ensure!(
+        observed.sequences.iter().all(|sequence| *sequence <= changes),
+        "an entry's sequence exceeds the number of public changes"
+    );
+    let last = observed.standings.last().context("no catalog head was announced")?;
     ensure!(last.1 == entries, "{last:?} instead of {entries} entries");
     Ok(())
 }
@@ -129,7 +133,7 @@ fn forms(cid: &Cid) -> [Vec<u8>; 4] {
 }
 
 /// Checks that the capture contains public data and no private data.
-fn unseen(record: &Record, private: &[Cid], public: &[Cid]) -> anyhow::Result<()> {
+fn ensure_no_leak(record: &Record, private: &[Cid], public: &[Cid]) -> anyhow::Result<()> {
     // Finding public data shows that the capture works.
     let told: Vec<Vec<u8>> = public.iter().map(|cid| cid.digest().to_vec()).collect();
     let word = [PUBLIC.as_bytes().to_vec()];
@@ -154,19 +158,19 @@ async fn requests(
     public: &[Cid],
 ) -> anyhow::Result<Vec<Comparison>> {
     let address = addresses.first().context("no peers")?;
-    let mut askers = Vec::new();
-    for _ in 0..ASKERS {
-        let asker = Outsider::start(silent(), None).await?;
-        asker.meet(address).await?;
-        askers.push(asker);
+    let mut requesters = Vec::new();
+    for _ in 0..REQUESTERS {
+        let requester = Outsider::start(silent(), None).await?;
+        requester.connect(address).await?;
+        requesters.push(requester);
     }
     let (mut prng, mut compared, mut asked) = (Prng::new(5), Vec::new(), 0);
     for _ in 0..ROUNDS {
         let mut times = Vec::new();
         // Send one request at a time, because queueing would mask differences in latency.
         for _ in 0..scaled(500, 10_000) / ROUNDS {
-            let asker = askers.get(asked % ASKERS).context("there are some")?;
-            if asked >= AT_ONCE {
+            let requester = requesters.get(asked % REQUESTERS).context("the list is empty")?;
+            if asked >= BURST {
                 pause(PAUSE).await;
             }
             asked += 1;
@@ -177,28 +181,28 @@ async fn requests(
             // Request the block either as a root or as a child of a public root.
             let root = public.first().copied().filter(|_| prng.chance(1, 4));
             let (root, path) = root.map_or((cid, vec![]), |root| (root, vec![cid]));
-            let (answer, took) =
-                asker.ask(address, Question::Block { root, path }.encode()?).await?;
-            match answer.map(|answer| Answer::decode(&answer)).transpose()? {
+            let (response, took) =
+                requester.call(address, Question::Block { root, path }.encode()?).await?;
+            match response.map(|response| Answer::decode(&response)).transpose()? {
                 Some(Answer::NotFound) => times.push((is_there, took)),
                 // Rate limited, or the peer is not ready yet.
                 Some(Answer::Busy { .. }) | None => {}
-                Some(answer) => anyhow::bail!("{cid} was answered: {answer:?}"),
+                Some(response) => anyhow::bail!("{cid} was answered: {response:?}"),
             }
         }
         compared.push(Comparison::of(&times).context("no request got a response")?);
     }
-    let asker = askers.first().context("there are some")?;
-    provided(asker, private, public).await?;
+    let requester = requesters.first().context("the list is empty")?;
+    provided(requester, private, public).await?;
     Ok(compared)
 }
 
 /// Checks that the DHT has provider records for public content and none for private content.
-async fn provided(asker: &Outsider, private: &[Cid], public: &[Cid]) -> anyhow::Result<()> {
+async fn provided(requester: &Outsider, private: &[Cid], public: &[Cid]) -> anyhow::Result<()> {
     let name = |cid: &Cid| ProviderKey::of(cid).0.to_vec();
-    until(PATIENCE, async || {
+    until(TIMEOUT, async || {
         for cid in public.iter().take(PROVIDED_MAX) {
-            if asker.providers(&name(cid)).await? > 0 {
+            if requester.providers(&name(cid)).await? > 0 {
                 return Ok(());
             }
         }
@@ -207,7 +211,7 @@ async fn provided(asker: &Outsider, private: &[Cid], public: &[Cid]) -> anyhow::
     .await?;
     for cid in private.iter().take(scaled(5, PROVIDED_MAX)) {
         for key in [name(cid), cid.digest().to_vec(), cid.to_bytes()[2..].to_vec()] {
-            let providers = asker.providers(&key).await?;
+            let providers = requester.providers(&key).await?;
             ensure!(providers == 0, "{providers} peers claim to provide {cid}");
         }
     }

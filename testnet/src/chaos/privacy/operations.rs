@@ -12,7 +12,7 @@ use protocol::{Cid, Codec, Prng};
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 
-use super::super::ask::{Answer, ask};
+use super::super::outcome::{Response, call};
 use super::{PRIVATE, PUBLIC};
 use crate::content::Content;
 use crate::http::Http;
@@ -134,7 +134,7 @@ impl Work {
         if is_private {
             self.roots().private.extend(leaves.clone());
         }
-        let stored = ask(self.request(prng, Method::PUT, path).body(bytes)).await.done()?;
+        let stored = call(self.request(prng, Method::PUT, path).body(bytes)).await.done()?;
         let root = root_of(&stored)?.context("the stored object has no root CID")?;
         if is_private {
             let mut roots = self.roots();
@@ -202,12 +202,12 @@ impl Work {
                 self.request(prng, Method::POST, &format!("locks/{PRIVATE}-{client}")).json(&lock)
             }
         };
-        let answer = ask(request).await.answered()?;
+        let response = call(request).await.answered()?;
         // Missing objects and conflicts are expected in a random workload.
-        if !matches!(answer.status, 200..300 | 404 | 409 | 412) {
-            bail!("{path}: {}", answer.problem());
+        if !matches!(response.status, 200..300 | 404 | 409 | 412) {
+            bail!("{path}: {}", response.problem());
         }
-        if let (200..300, Some(root)) = (answer.status, root_of(&answer).unwrap_or(None)) {
+        if let (200..300, Some(root)) = (response.status, root_of(&response).unwrap_or(None)) {
             self.roots().private.insert(root);
         }
         Ok(())
@@ -227,12 +227,12 @@ impl Work {
                 let (old, _) = there.swap_remove(at);
                 let path = path(old);
                 match prng.below(3) {
-                    0 => drop(ask(self.request(&mut prng, Method::DELETE, &path)).await.done()?),
+                    0 => drop(call(self.request(&mut prng, Method::DELETE, &path)).await.done()?),
                     1 => {
                         let op =
                             ObjectOp::Set { tags: None, content_type: None, public: Some(false) };
                         let request = self.request(&mut prng, Method::POST, &path).json(&op);
-                        ask(request).await.done()?;
+                        call(request).await.done()?;
                     }
                     // The key has been public, but its new content is private.
                     _ => {
@@ -257,7 +257,7 @@ impl Work {
 }
 
 /// Returns the root CID in an object response, if it has one.
-fn root_of(answer: &Answer) -> anyhow::Result<Option<Cid>> {
-    let object: Object = answer.document()?;
+fn root_of(response: &Response) -> anyhow::Result<Option<Cid>> {
+    let object: Object = response.document()?;
     Ok(object.cid.map(|cid| cid.parse()).transpose()?)
 }

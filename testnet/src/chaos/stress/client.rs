@@ -11,16 +11,16 @@ use protocol::Prng;
 use protocol::api::Listing;
 use reqwest::{Method, RequestBuilder};
 
-use super::super::ask::{Answer, REQUEST_PATIENCE, send};
-use super::super::wait::{Watch, pause};
-use super::figures::Figures;
-use super::objects::{BUCKET, FOLDER, Left, Objects, folder, left, name};
+use super::super::outcome::{REQUEST_TIMEOUT, Response, send};
+use super::super::wait::{Stopwatch, pause};
+use super::latencies::Latencies;
+use super::objects::{BUCKET, FOLDER, ObjectState, Objects, folder, left, name};
 use crate::http::Http;
 
 pub(super) const ENDPOINTS: usize = 3;
 
 /// How long to retry a request. No longer than `shoal` does without a `Retry-After` header.
-const PATIENCE: Duration = Duration::from_secs(7);
+const TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Initial backoff after all endpoints have failed. It doubles up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -28,7 +28,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// A kind of request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum What {
+pub(super) enum RequestKind {
     Download,
     Upload,
     Delete,
@@ -41,13 +41,13 @@ pub(super) struct World {
     pub(super) http: Http,
     pub(super) urls: Vec<String>,
     pub(super) objects: Objects,
-    pub(super) figures: Figures,
+    pub(super) latencies: Latencies,
     /// Requests not yet started.
     left: AtomicU64,
     /// Retries, on any endpoint.
-    pub(super) asked_again: AtomicU64,
+    pub(super) retries: AtomicU64,
     /// Set after a failure, to stop all clients.
-    is_over: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
 impl World {
@@ -56,10 +56,10 @@ impl World {
             http: http.clone(),
             urls,
             objects: Objects::new(objects),
-            figures: Figures::default(),
+            latencies: Latencies::default(),
             left: AtomicU64::new(0),
-            asked_again: AtomicU64::new(0),
-            is_over: AtomicBool::new(false),
+            retries: AtomicU64::new(0),
+            is_stopped: AtomicBool::new(false),
         }
     }
 
@@ -73,19 +73,19 @@ impl World {
     }
 
     /// Resets the latency and retry statistics.
-    pub(super) fn forget_figures(&self) {
-        self.figures.forget();
-        self.asked_again.store(0, Ordering::Relaxed);
+    pub(super) fn reset_stats(&self) {
+        self.latencies.forget();
+        self.retries.store(0, Ordering::Relaxed);
     }
 
     /// Stops the clients early.
-    pub(super) fn give_up(&self) {
-        self.is_over.store(true, Ordering::Relaxed);
+    pub(super) fn abort(&self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
     }
 
     fn take(&self) -> bool {
         let take = |left: u64| left.checked_sub(1);
-        !self.is_over.load(Ordering::Relaxed)
+        !self.is_stopped.load(Ordering::Relaxed)
             && self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
 }
@@ -108,7 +108,7 @@ impl Client {
     }
 
     /// Sends requests until the budget is spent, a request fails or a response is inconsistent.
-    pub(super) async fn go_on(mut self) -> Result<(), String> {
+    pub(super) async fn run(mut self) -> Result<(), String> {
         while self.world.take() {
             let outcome = match self.prng.below(100) {
                 0..80 => self.read().await,
@@ -116,7 +116,7 @@ impl Client {
                 _ => self.list().await,
             };
             if outcome.is_err() {
-                self.world.give_up();
+                self.world.abort();
                 return outcome;
             }
         }
@@ -136,13 +136,14 @@ impl Client {
     pub(super) async fn read_key(&mut self, key: u32) -> Result<(), String> {
         let from = self.world.objects.done(key);
         let path = format!("objects/{BUCKET}/{}", name(key));
-        let answer = self.ask(What::Download, Method::GET, &path, |request| request).await?;
-        let found = match answer.status {
-            200 => Some(&answer.body),
+        let response =
+            self.call(RequestKind::Download, Method::GET, &path, |request| request).await?;
+        let found = match response.status {
+            200 => Some(&response.body),
             404 => None,
-            _ => return Err(format!("{path} was not read: {}", answer.problem())),
+            _ => return Err(format!("{path} was not read: {}", response.problem())),
         };
-        self.world.objects.seen(key, from).judge(key, found)
+        self.world.objects.seen(key, from).check(key, found)
     }
 
     async fn change(&mut self) -> Result<(), String> {
@@ -161,16 +162,18 @@ impl Client {
         let path = format!("objects/{BUCKET}/{}", name(key));
         let id = format!("{key:016x}{number:016x}");
         let request = |request: RequestBuilder| request.header("x-shoal-request", &id);
-        let answer = match left(key, number) {
-            Left::Nothing => self.ask(What::Delete, Method::DELETE, &path, request).await?,
-            Left::Content(content) => {
+        let response = match left(key, number) {
+            ObjectState::Nothing => {
+                self.call(RequestKind::Delete, Method::DELETE, &path, request).await?
+            }
+            ObjectState::Content(content) => {
                 let body = content.slice(0, content.size);
                 let with_body = |asked: RequestBuilder| request(asked).body(body.clone());
-                self.ask(What::Upload, Method::PUT, &path, with_body).await?
+                self.call(RequestKind::Upload, Method::PUT, &path, with_body).await?
             }
         };
-        if !matches!(answer.status, 200 | 201) {
-            return Err(format!("change {number} of {path}: {}", answer.problem()));
+        if !matches!(response.status, 200 | 201) {
+            return Err(format!("change {number} of {path}: {}", response.problem()));
         }
         self.world.objects.end(key);
         Ok(())
@@ -182,16 +185,16 @@ impl Client {
         let keys = number * FOLDER..((number + 1) * FOLDER).min(self.world.objects.count());
         let from: Vec<u32> = keys.clone().map(|key| self.world.objects.done(key)).collect();
         let path = format!("objects/{BUCKET}?prefix={}&limit=1000", folder(number));
-        let answer = self.ask(What::List, Method::GET, &path, |request| request).await?;
-        if answer.status != 200 {
-            return Err(format!("{path} was not listed: {}", answer.problem()));
+        let response = self.call(RequestKind::List, Method::GET, &path, |request| request).await?;
+        if response.status != 200 {
+            return Err(format!("{path} was not listed: {}", response.problem()));
         }
-        let listing: Listing = answer.document().map_err(|fault| format!("{fault:#}"))?;
+        let listing: Listing = response.document().map_err(|error| format!("{error:#}"))?;
         let sizes =
             listing.objects.into_iter().filter_map(|object| Some((object.key?, object.size)));
         let mut sizes: BTreeMap<String, u64> = sizes.collect();
         for (key, from) in keys.zip(from) {
-            self.world.objects.seen(key, from).judge_listed(key, sizes.remove(&name(key)))?;
+            self.world.objects.seen(key, from).check_listed(key, sizes.remove(&name(key)))?;
         }
         match sizes.keys().next() {
             None => Ok(()),
@@ -201,14 +204,14 @@ impl Client {
 
     /// Tries each endpoint in turn. Repeats the round only if all that responded returned 429 or
     /// 503.
-    async fn ask(
+    async fn call(
         &mut self,
-        what: What,
+        what: RequestKind,
         method: Method,
         path: &str,
         with: impl Fn(RequestBuilder) -> RequestBuilder,
-    ) -> Result<Answer, String> {
-        let watch = Watch::start();
+    ) -> Result<Response, String> {
+        let watch = Stopwatch::start();
         let mut wait = PAUSE_MIN;
         // Start from the first endpoint, or all clients would end up on the peer that is never
         // killed.
@@ -219,22 +222,22 @@ impl Client {
                 let url = &self.world.urls[self.endpoints[self.at % ENDPOINTS]];
                 let url = format!("{url}/api/v1/{path}");
                 let request = with(self.world.http.request(method.clone(), &url));
-                match send(request.timeout(REQUEST_PATIENCE)).await {
-                    Ok(answer) if matches!(answer.status, 429 | 500..) => {
-                        statuses.push(answer.status);
-                        faults.push(answer.problem());
+                match send(request.timeout(REQUEST_TIMEOUT)).await {
+                    Ok(response) if matches!(response.status, 429 | 500..) => {
+                        statuses.push(response.status);
+                        faults.push(response.problem());
                     }
-                    Ok(answer) => {
-                        self.world.figures.took(what, watch.elapsed());
-                        return Ok(answer);
+                    Ok(response) => {
+                        self.world.latencies.took(what, watch.elapsed());
+                        return Ok(response);
                     }
-                    Err(fault) => faults.push(format!("{:#}", anyhow::Error::from(fault))),
+                    Err(error) => faults.push(format!("{:#}", anyhow::Error::from(error))),
                 }
-                self.world.asked_again.fetch_add(1, Ordering::Relaxed);
+                self.world.retries.fetch_add(1, Ordering::Relaxed);
                 self.at += 1;
             }
             let is_for_good = statuses.iter().any(|status| !matches!(status, 429 | 503));
-            if statuses.is_empty() || is_for_good || watch.elapsed() > PATIENCE {
+            if statuses.is_empty() || is_for_good || watch.elapsed() > TIMEOUT {
                 return Err(format!("{method} {path} got no response: {}", faults.join("; ")));
             }
             pause(wait).await;

@@ -5,7 +5,7 @@
 //! may fail or return inconsistent data, and no acknowledged write may be lost.
 
 mod client;
-mod figures;
+mod latencies;
 mod memory;
 mod objects;
 
@@ -23,10 +23,10 @@ use tokio::task::JoinSet;
 use self::client::{Client, World};
 use self::memory::Memory;
 use self::objects::BUCKET;
-use super::ask::send;
+use super::context::{Ctx, TestCluster};
+use super::outcome::send;
 use super::scale::scaled;
-use super::stage::{Ctx, Stage};
-use super::wait::{Watch, pause};
+use super::wait::{Stopwatch, pause};
 use crate::harness::UpOptions;
 
 /// Objects in a quick run and in a full run.
@@ -40,9 +40,9 @@ const CLIENTS: u64 = 32;
 const GRACE: &str = "30s";
 
 /// How long a killed peer stays down.
-const DEAD: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
+const DOWNTIME: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
 /// How long all peers run between kills.
-const CALM: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(20)];
+const UPTIME: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(20)];
 
 /// The warm-up adds a tenth to the number of requests.
 const WARM_UP_PART: u64 = 10;
@@ -55,39 +55,39 @@ const DRIFT_PART: u64 = 20;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--grace", GRACE].map(str::to_owned).to_vec();
-    let mut stage = ctx.stage(&UpOptions { flags, ..UpOptions::default() }).await?;
-    let urls = stage.urls();
+    let mut cluster = ctx.start_cluster(&UpOptions { flags, ..UpOptions::default() }).await?;
+    let urls = cluster.urls();
     let bucket = format!("{}/api/v1/buckets/{BUCKET}", urls[0]);
     let settings = serde_json::json!({ "keep_versions": 1 });
     send(ctx.http.request(Method::PUT, &bucket).json(&settings)).await?.expect(201)?;
     let world = Arc::new(World::new(&ctx.http, urls, scaled(OBJECTS[0], OBJECTS[1])));
-    make_all(&world).await?;
+    create_all(&world).await?;
     // Read through every peer, so that the block caches are full before measuring.
     for shift in 0..world.urls.len() {
-        see_all(&world, shift).await?;
+        verify_all(&world, shift).await?;
     }
     let requests = scaled(REQUESTS[0], REQUESTS[1]);
     // Warm up, so that the bounded index caches fill too. `a0` is never killed.
-    let pid = stage.node("a0")?.pid;
+    let pid = cluster.node("a0")?.pid;
     let warming = Memory::of(pid);
-    warming.watch(day(&mut stage, &world, requests / WARM_UP_PART)).await?;
-    world.forget_figures();
+    warming.watch(run_phase(&mut cluster, &world, requests / WARM_UP_PART)).await?;
+    world.reset_stats();
 
-    let url = stage.urls()[0].clone();
+    let url = cluster.urls()[0].clone();
     let before = kept(ctx, &url).await?;
-    let watch = Watch::start();
+    let watch = Stopwatch::start();
     let memory = Memory::of(pid);
-    let kills = memory.watch(day(&mut stage, &world, requests)).await?;
+    let kills = memory.watch(run_phase(&mut cluster, &world, requests)).await?;
     let took = watch.elapsed();
     let after = kept(ctx, &url).await?;
-    see_all(&world, 0).await?;
+    verify_all(&world, 0).await?;
 
-    let again = world.asked_again.load(Ordering::Relaxed);
+    let again = world.retries.load(Ordering::Relaxed);
     ctx.note(format!(
         "{requests} requests in {:.0} s, {kills} peers killed; {again} retries, none failed",
         took.as_secs_f64(),
     ));
-    world.figures.lines().into_iter().for_each(|line| ctx.note(line));
+    world.latencies.lines().into_iter().for_each(|line| ctx.note(line));
     let means = memory.means(PARTS);
     let told = |means: &[u64]| {
         means.iter().map(|bytes| (bytes >> 20).to_string()).collect::<Vec<_>>().join(", ")
@@ -101,14 +101,14 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn make_all(world: &Arc<World>) -> anyhow::Result<()> {
+async fn create_all(world: &Arc<World>) -> anyhow::Result<()> {
     let makers = (0..CLIENTS).map(|number| {
         let mut client = Client::new(world, number);
         async move {
             let keys = (0..world.objects.count()).filter(|key| u64::from(*key) % CLIENTS == number);
             for key in keys {
                 if let Some(change) = world.objects.begin(key) {
-                    client.change_key(key, change).await.map_err(|fault| anyhow!(fault))?;
+                    client.change_key(key, change).await.map_err(|error| anyhow!(error))?;
                 }
             }
             anyhow::Ok(())
@@ -118,11 +118,15 @@ async fn make_all(world: &Arc<World>) -> anyhow::Result<()> {
 }
 
 /// Runs `requests` requests while killing peers, and returns the number of kills.
-async fn day(stage: &mut Stage, world: &Arc<World>, requests: u64) -> anyhow::Result<usize> {
+async fn run_phase(
+    cluster: &mut TestCluster,
+    world: &Arc<World>,
+    requests: u64,
+) -> anyhow::Result<usize> {
     // Set the budget before the fault loop reads it.
     world.allow(requests);
     // The last tenth runs without kills.
-    let kills = kill_some(stage, world, requests / 10);
+    let kills = kill_some(cluster, world, requests / 10);
     let (kills, ()) = futures::future::try_join(kills, work(world, requests)).await?;
     Ok(kills)
 }
@@ -142,44 +146,44 @@ async fn kept(ctx: &Ctx, url: &str) -> anyhow::Result<u64> {
 async fn work(world: &Arc<World>, requests: u64) -> anyhow::Result<()> {
     let mut clients = JoinSet::new();
     for number in 0..CLIENTS {
-        clients.spawn(Client::new(world, number ^ requests).go_on());
+        clients.spawn(Client::new(world, number ^ requests).run());
     }
     while let Some(ended) = clients.join_next().await {
-        ended.context("a client panicked")?.map_err(|fault| anyhow!(fault))?;
+        ended.context("a client panicked")?.map_err(|error| anyhow!(error))?;
     }
     Ok(())
 }
 
 /// Kills and restarts random peers other than `a0` until fewer than `left` requests remain. Returns
 /// the number of kills.
-async fn kill_some(stage: &mut Stage, world: &World, left: u64) -> anyhow::Result<usize> {
+async fn kill_some(cluster: &mut TestCluster, world: &World, left: u64) -> anyhow::Result<usize> {
     let mut prng = Prng::new(4);
     let mut kills = 0;
     let outcome = async {
         loop {
-            pause(scaled(CALM[0], CALM[1])).await;
+            pause(scaled(UPTIME[0], UPTIME[1])).await;
             if world.left() < left {
                 return anyhow::Ok(());
             }
             let name = format!("a{}", 1 + prng.below(4));
-            stage.net().kill(&name)?;
+            cluster.net().kill(&name)?;
             kills += 1;
-            pause(scaled(DEAD[0], DEAD[1])).await;
-            stage.net().restart(&name).await?;
+            pause(scaled(DOWNTIME[0], DOWNTIME[1])).await;
+            cluster.net().restart(&name).await?;
         }
     };
     let outcome = outcome.await;
     if outcome.is_err() {
-        world.give_up();
+        world.abort();
     }
     outcome.map(|()| kills)
 }
 
 /// Verifies every object. `shift` rotates which peer serves each one.
-async fn see_all(world: &Arc<World>, shift: usize) -> anyhow::Result<()> {
+async fn verify_all(world: &Arc<World>, shift: usize) -> anyhow::Result<()> {
     let keys = stream::iter(0..world.objects.count()).map(|key| async move {
         let mut client = Client::new(world, u64::from(key) + shift as u64);
-        client.read_key(key).await.map_err(|fault| anyhow!(fault))
+        client.read_key(key).await.map_err(|error| anyhow!(error))
     });
     keys.buffer_unordered(usize::try_from(CLIENTS)?).try_collect::<()>().await
 }

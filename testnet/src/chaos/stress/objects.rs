@@ -17,7 +17,7 @@ pub(super) const BUCKET: &str = "stress";
 pub(super) const FOLDER: u32 = 50;
 
 /// One in this many writes is a deletion.
-const CHANGES_A_DELETION: u64 = 4;
+const WRITES_PER_DELETION: u64 = 4;
 
 /// Size classes, from common to rare. They cover blocks in the index, blocks in segments and
 /// multi-block objects.
@@ -37,14 +37,14 @@ struct Numbers {
 /// The inclusive range of writes that a read may return. Write 0 means that the object does not
 /// exist yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct ValidRange {
     pub(super) from: u32,
     pub(super) until: u32,
 }
 
 /// An object's state after a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Left {
+pub(super) enum ObjectState {
     Nothing,
     Content(Content),
 }
@@ -84,8 +84,8 @@ impl Objects {
     }
 
     /// Returns the valid range for a read that ends now. `from` is [`Self::done`] at its start.
-    pub(super) fn seen(&self, key: u32, from: u32) -> Seen {
-        Seen { from, until: self.numbers(key).begun }
+    pub(super) fn seen(&self, key: u32, from: u32) -> ValidRange {
+        ValidRange { from, until: self.numbers(key).begun }
     }
 }
 
@@ -100,15 +100,15 @@ pub(super) fn folder(number: u32) -> String {
 }
 
 /// Returns an object's state after write `number`.
-pub(super) fn left(key: u32, number: u32) -> Left {
+pub(super) fn left(key: u32, number: u32) -> ObjectState {
     if number == 0 {
-        return Left::Nothing;
+        return ObjectState::Nothing;
     }
     let seed = key.wrapping_mul(0x9E37_79B9) ^ number.wrapping_mul(0x85EB_CA6B);
     let mut prng = Prng::new(seed.into());
     // The first write always creates the object.
-    if number > 1 && prng.below(CHANGES_A_DELETION) == 0 {
-        return Left::Nothing;
+    if number > 1 && prng.below(WRITES_PER_DELETION) == 0 {
+        return ObjectState::Nothing;
     }
     let class = match prng.below(1_000) {
         0..500 => 0,
@@ -117,22 +117,22 @@ pub(super) fn left(key: u32, number: u32) -> Left {
         _ => 3,
     };
     let (least, most) = SIZES[class];
-    Left::Content(Content { seed, size: least + prng.below(most - least) })
+    ObjectState::Content(Content { seed, size: least + prng.below(most - least) })
 }
 
-impl Seen {
-    fn changes(self, key: u32) -> impl Iterator<Item = Left> {
+impl ValidRange {
+    fn changes(self, key: u32) -> impl Iterator<Item = ObjectState> {
         (self.from..=self.until).map(move |number| left(key, number))
     }
 
     /// Validates a download. `found` is `None` if the object did not exist.
-    pub(super) fn judge(self, key: u32, found: Option<&Bytes>) -> Result<(), String> {
-        let is_so = |left: Left| match (left, found) {
-            (Left::Nothing, None) => true,
-            (Left::Content(content), Some(bytes)) => {
+    pub(super) fn check(self, key: u32, found: Option<&Bytes>) -> Result<(), String> {
+        let is_so = |left: ObjectState| match (left, found) {
+            (ObjectState::Nothing, None) => true,
+            (ObjectState::Content(content), Some(bytes)) => {
                 bytes.len() as u64 == content.size && *bytes == content.slice(0, content.size)
             }
-            (Left::Nothing, Some(_)) | (Left::Content(_), None) => false,
+            (ObjectState::Nothing, Some(_)) | (ObjectState::Content(_), None) => false,
         };
         match self.changes(key).any(is_so) {
             true => Ok(()),
@@ -141,10 +141,10 @@ impl Seen {
     }
 
     /// Validates an object's size in a listing, or its absence.
-    pub(super) fn judge_listed(self, key: u32, size: Option<u64>) -> Result<(), String> {
-        let is_so = |left: Left| match left {
-            Left::Nothing => size.is_none(),
-            Left::Content(content) => size == Some(content.size),
+    pub(super) fn check_listed(self, key: u32, size: Option<u64>) -> Result<(), String> {
+        let is_so = |left: ObjectState| match left {
+            ObjectState::Nothing => size.is_none(),
+            ObjectState::Content(content) => size == Some(content.size),
         };
         match self.changes(key).any(is_so) {
             true => Ok(()),
@@ -162,39 +162,42 @@ impl Seen {
 
 #[cfg(test)]
 mod tests {
-    use super::{Left, Objects, Seen, left, name};
+    use super::{ObjectState, Objects, ValidRange, left, name};
 
     #[test]
-    fn a_reader_is_shown_what_was_there_while_it_read() {
+    fn a_read_may_return_any_overlapping_write() {
         let objects = Objects::new(3);
         let key = 2;
         assert_eq!((objects.count(), name(key).as_str()), (3, "000000/000002"));
         let before = objects.done(key);
         assert_eq!(objects.begin(key), Some(1));
         assert_eq!(objects.begin(key), None, "one at a time");
-        let Left::Content(content) = left(key, 1) else { panic!("the first change makes it") };
+        let ObjectState::Content(content) = left(key, 1) else {
+            panic!("the first write creates the object")
+        };
         let whole = content.slice(0, content.size);
         let during = objects.seen(key, before);
-        assert_eq!(during, Seen { from: 0, until: 1 });
-        assert_eq!(during.judge(key, None), Ok(()));
-        assert_eq!(during.judge(key, Some(&whole)), Ok(()));
-        assert_eq!(during.judge_listed(key, Some(content.size)), Ok(()));
+        assert_eq!(during, ValidRange { from: 0, until: 1 });
+        assert_eq!(during.check(key, None), Ok(()));
+        assert_eq!(during.check(key, Some(&whole)), Ok(()));
+        assert_eq!(during.check_listed(key, Some(content.size)), Ok(()));
         objects.end(key);
         let after = objects.seen(key, objects.done(key));
-        assert_eq!(after.judge(key, Some(&whole)), Ok(()));
-        assert!(after.judge(key, None).is_err(), "an object that was lost");
-        assert!(after.judge_listed(key, None).is_err());
-        assert!(after.judge_listed(key, Some(content.size + 1)).is_err());
+        assert_eq!(after.check(key, Some(&whole)), Ok(()));
+        assert!(after.check(key, None).is_err(), "an object that was lost");
+        assert!(after.check_listed(key, None).is_err());
+        assert!(after.check_listed(key, Some(content.size + 1)).is_err());
         let mut wrong = whole.to_vec();
         if let Some(byte) = wrong.last_mut() {
             *byte ^= 1;
         }
-        assert!(after.judge(key, Some(&wrong.into())).is_err(), "a wrong byte");
+        assert!(after.check(key, Some(&wrong.into())).is_err(), "a wrong byte");
     }
 
     #[test]
     fn changes_upload_and_delete() {
-        let deletions = (2..1_000).filter(|number| left(7, *number) == Left::Nothing).count();
+        let deletions =
+            (2..1_000).filter(|number| left(7, *number) == ObjectState::Nothing).count();
         assert!((200..300).contains(&deletions), "{deletions}");
     }
 }

@@ -1,8 +1,8 @@
 //! Cluster admission: invalid join tickets are rejected, and non-members and removed peers get no
 //! access.
 
+mod non_member;
 mod removed;
-mod stranger;
 
 use std::path::Path;
 
@@ -13,23 +13,23 @@ use protocol::invite::Ticket;
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::ask::send;
-use super::client::{Ended, end, shoald, start};
+use super::client::{CommandOutput, end, shoald, start};
+use super::context::{Ctx, TestCluster};
+use super::outcome::send;
 use super::settings::free_port;
-use super::stage::{Ctx, Stage};
-use super::wait::{PATIENCE, until};
+use super::wait::{TIMEOUT, until};
 use crate::harness::UpOptions;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![3, 1], clusters: 2, ..UpOptions::default() };
-    let mut stage = ctx.stage(&options).await?;
-    tickets(ctx, &mut stage).await?;
-    stranger::run(ctx, &stage).await.context("a non-member peer")?;
-    drop(stage);
+    let mut cluster = ctx.start_cluster(&options).await?;
+    tickets(ctx, &mut cluster).await?;
+    non_member::run(ctx, &cluster).await.context("a non-member peer")?;
+    drop(cluster);
     // Use a new cluster. Members removed above may briefly remain voters, which would break the
     // quorum below.
-    let mut stage = ctx.stage(&UpOptions::default()).await?;
-    removed::run(ctx, &mut stage).await.context("removed peers")
+    let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
+    removed::run(ctx, &mut cluster).await.context("removed peers")
 }
 
 /// Gets a join ticket from the peer at `url`.
@@ -49,9 +49,9 @@ struct Bad {
 }
 
 /// Each invalid ticket is rejected with its reason, and does not prevent a later join.
-async fn tickets(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
-    let folder = stage.files()?;
-    let (home, away) = (stage.url("a0")?, stage.url("b0")?);
+async fn tickets(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
+    let folder = cluster.files()?;
+    let (home, away) = (cluster.url("a0")?, cluster.url("b0")?);
     let used = invite(ctx, &home, None).await?;
     let member = join(ctx, &folder, "used-first", &used).await.context("a good ticket")?;
 
@@ -60,7 +60,7 @@ async fn tickets(ctx: &Ctx, stage: &mut Stage) -> anyhow::Result<()> {
     led_here.addresses = Ticket::from_text(&invite(ctx, &home, None).await?)?.addresses;
     let mut forged = Ticket::from_text(&invite(ctx, &home, None).await?)?;
     forged.secret[0] ^= 1;
-    stage.net().stop("b0")?;
+    cluster.net().stop("b0")?;
     let bad = |directory, ticket: &str, status, says| Bad {
         directory,
         ticket: ticket.to_owned(),
@@ -106,7 +106,7 @@ fn mistyped(ticket: &str) -> String {
 async fn refused(folder: &Path, bad: &Bad) -> anyhow::Result<()> {
     let http = format!("127.0.0.1:{}", free_port()?);
     let ended = shoald(folder, &arguments(bad.directory, &bad.ticket, &http)).await?;
-    let Ended { err, .. } = ended.expect(bad.status)?;
+    let CommandOutput { err, .. } = ended.expect(bad.status)?;
     let mut told = err.lines().filter(|line| line.starts_with("shoald: "));
     let (line, more) = (told.next().unwrap_or_default(), told.next());
     ensure!(
@@ -130,7 +130,7 @@ fn arguments<'a>(directory: &'a str, ticket: &'a str, http: &'a str) -> [&'a str
 async fn join(ctx: &Ctx, folder: &Path, directory: &str, ticket: &str) -> anyhow::Result<String> {
     let http = format!("127.0.0.1:{}", free_port()?);
     let mut daemon = start("shoald", folder, &arguments(directory, ticket, &http))?;
-    let ready = until(PATIENCE, async || {
+    let ready = until(TIMEOUT, async || {
         ensure!(daemon.try_wait()?.is_none(), "the daemon ended");
         Ok(ctx.http.get(&format!("http://{http}/readyz")).await.map(drop)?)
     });

@@ -14,7 +14,7 @@ const TAKEOVER_MAX: Duration = Duration::from_secs(10);
 
 /// One client's attempt to acquire one lock. Times are measured from the start of the run.
 #[derive(Clone, Debug)]
-pub(super) struct Turn {
+pub(super) struct Attempt {
     pub(super) lock: usize,
     /// When the first request was sent.
     pub(super) asked: Duration,
@@ -45,7 +45,7 @@ pub(super) enum End {
 
 /// Statistics of a valid run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Figures {
+pub(super) struct Stats {
     pub(super) grants: usize,
     pub(super) dead_holders: usize,
     pub(super) dead_waiters: usize,
@@ -58,24 +58,24 @@ pub(super) struct Figures {
 }
 
 /// Returns statistics, or an error that describes the first violation.
-pub(super) fn judge(turns: &[Turn]) -> anyhow::Result<Figures> {
-    let mut figures = Figures::default();
-    let mut locks: BTreeMap<usize, Vec<(&Turn, &Grant)>> = BTreeMap::new();
+pub(super) fn check(attempts: &[Attempt]) -> anyhow::Result<Stats> {
+    let mut stats = Stats::default();
+    let mut locks: BTreeMap<usize, Vec<(&Attempt, &Grant)>> = BTreeMap::new();
     let mut all = Vec::new();
-    for turn in turns {
-        match &turn.grant {
+    for attempt in attempts {
+        match &attempt.grant {
             Some(grant) => {
-                locks.entry(turn.lock).or_default().push((turn, grant));
-                all.push((turn, grant));
-                figures.dead_holders += usize::from(turn.is_dead);
+                locks.entry(attempt.lock).or_default().push((attempt, grant));
+                all.push((attempt, grant));
+                stats.dead_holders += usize::from(attempt.is_dead);
             }
             None => {
-                ensure!(turn.is_dead, "a waiter for lock {} was never served", turn.lock);
-                figures.dead_waiters += 1;
+                ensure!(attempt.is_dead, "a waiter for lock {} was never served", attempt.lock);
+                stats.dead_waiters += 1;
             }
         }
     }
-    figures.grants = all.len();
+    stats.grants = all.len();
     all.sort_by_key(|(_, grant)| grant.fence);
     for pair in all.windows(2) {
         ensure!(pair[0].1.fence < pair[1].1.fence, "token {} was given twice", pair[0].1.fence);
@@ -85,15 +85,16 @@ pub(super) fn judge(turns: &[Turn]) -> anyhow::Result<Figures> {
     }
     for (lock, mut grants) in locks {
         grants.sort_by_key(|(_, grant)| grant.fence);
-        if let Some((before, after)) = overtaken(&grants, |turn, _| turn.queued) {
+        if let Some((before, after)) = overtaken(&grants, |attempt, _| attempt.queued) {
             anyhow::bail!(
                 "lock {lock}: {after} had its place before {before} asked, and came later"
             );
         }
-        let loses_waiters = turns.iter().any(|turn| turn.lock == lock && turn.grant.is_none());
+        let loses_waiters =
+            attempts.iter().any(|attempt| attempt.lock == lock && attempt.grant.is_none());
         for pair in grants.windows(2) {
             let ((first, before), (second, after)) = (pair[0], pair[1]);
-            figures.ordered += usize::from(first.queued < second.asked);
+            stats.ordered += usize::from(first.queued < second.asked);
             let (held_until, dead_from) = match before.end {
                 End::Released { released } => (released, None),
                 End::Died { renewed_from, renewed, ttl } => {
@@ -111,28 +112,28 @@ pub(super) fn judge(turns: &[Turn]) -> anyhow::Result<Figures> {
             if let Some(dead_from) = dead_from.filter(|_| !loses_waiters) {
                 let late = after.at.saturating_sub(dead_from.max(second.queued));
                 ensure!(late <= TAKEOVER_MAX, "lock {lock}: {} came {late:?} late", after.fence);
-                figures.takeovers += 1;
-                figures.worst_takeover = figures.worst_takeover.max(late);
+                stats.takeovers += 1;
+                stats.worst_takeover = stats.worst_takeover.max(late);
             }
         }
     }
-    Ok(figures)
+    Ok(stats)
 }
 
 /// Finds two grants whose tokens contradict real time: the higher one was `certain` before the
 /// lower one was requested. Returns the lower token first.
 fn overtaken(
-    grants: &[(&Turn, &Grant)],
-    certain: impl Fn(&Turn, &Grant) -> Duration,
+    grants: &[(&Attempt, &Grant)],
+    certain: impl Fn(&Attempt, &Grant) -> Duration,
 ) -> Option<(u64, u64)> {
     let mut last_asked: Option<(Duration, u64)> = None;
-    for (turn, grant) in grants {
+    for (attempt, grant) in grants {
         if let Some((asked, fence)) = last_asked
-            && certain(turn, grant) < asked
+            && certain(attempt, grant) < asked
         {
             return Some((fence, grant.fence));
         }
-        last_asked = last_asked.max(Some((turn.asked, grant.fence)));
+        last_asked = last_asked.max(Some((attempt.asked, grant.fence)));
     }
     None
 }

@@ -80,48 +80,58 @@ impl Ctx {
     }
 
     /// Starts a network and waits until its nodes have discovered each other.
-    pub(super) async fn stage(&self, options: &UpOptions) -> anyhow::Result<Stage> {
+    pub(super) async fn start_cluster(&self, options: &UpOptions) -> anyhow::Result<TestCluster> {
         let dir = self.folder()?;
         let net = Testnet::up(&dir.path().join("net"), options).await?;
-        Ok(self.stage_of(net, dir))
+        Ok(self.wrap(net, dir))
     }
 
     /// Starts a network and returns as soon as every node is ready.
-    pub(super) async fn ready_stage(&self, options: &UpOptions) -> anyhow::Result<Stage> {
+    pub(super) async fn start_ready_cluster(
+        &self,
+        options: &UpOptions,
+    ) -> anyhow::Result<TestCluster> {
         let dir = self.folder()?;
         let net = Testnet::start(&dir.path().join("net"), options).await?;
-        Ok(self.stage_of(net, dir))
+        Ok(self.wrap(net, dir))
     }
 
     /// Starts a network in a directory that the caller owns.
-    pub(super) async fn stage_in(&self, dir: &Path, options: &UpOptions) -> anyhow::Result<Stage> {
+    pub(super) async fn start_cluster_in(
+        &self,
+        dir: &Path,
+        options: &UpOptions,
+    ) -> anyhow::Result<TestCluster> {
         let net = Testnet::up(&dir.join("net"), options).await?;
-        Ok(self.stage_of(net, self.folder()?))
+        Ok(self.wrap(net, self.folder()?))
     }
 
-    /// Like [`Self::stage`], with every node serving HTTPS.
-    pub(super) async fn tls_stage(&self, options: &UpOptions) -> anyhow::Result<Stage> {
+    /// Like [`Self::start_cluster`], with every node serving HTTPS.
+    pub(super) async fn start_tls_cluster(
+        &self,
+        options: &UpOptions,
+    ) -> anyhow::Result<TestCluster> {
         let dir = self.folder()?;
         let net = Testnet::up_with_tls(&dir.path().join("net"), options).await?;
-        Ok(self.stage_of(net, dir))
+        Ok(self.wrap(net, dir))
     }
 
-    fn stage_of(&self, net: Testnet, dir: TempDir) -> Stage {
-        Stage { net: Some(net), dir, record: Arc::clone(&self.record) }
+    fn wrap(&self, net: Testnet, dir: TempDir) -> TestCluster {
+        TestCluster { net: Some(net), dir, record: Arc::clone(&self.record) }
     }
 }
 
 /// A running network. Dropping it shuts the network down.
 #[derive(Debug)]
-pub(super) struct Stage {
+pub(super) struct TestCluster {
     net: Option<Testnet>,
     dir: TempDir,
     record: Arc<Mutex<Record>>,
 }
 
-impl Stage {
+impl TestCluster {
     pub(super) fn net(&mut self) -> &mut Testnet {
-        self.net.as_mut().expect("the network is there until the stage is dropped")
+        self.net.as_mut().expect("the network exists until the cluster is dropped")
     }
 
     fn nodes(&self) -> impl Iterator<Item = &NodeState> {
@@ -169,7 +179,7 @@ impl Stage {
     }
 }
 
-impl Drop for Stage {
+impl Drop for TestCluster {
     fn drop(&mut self) {
         let tails: Vec<String> = self
             .nodes()
@@ -183,7 +193,7 @@ impl Drop for Stage {
         let ended = self.net.take().map_or(Ok(()), Testnet::down);
         with(&self.record, |record| {
             record.log_tails.extend(tails);
-            record.leftovers.extend(ended.err().map(|fault| format!("{fault:#}")));
+            record.leftovers.extend(ended.err().map(|error| format!("{error:#}")));
         });
     }
 }

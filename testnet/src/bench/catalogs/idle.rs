@@ -11,7 +11,7 @@ use crate::harness::{Connection, Testnet};
 
 /// Bytes per second exchanged with other clusters, as the mean and the maximum over all peers.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(super) struct Rest {
+pub(super) struct IdleTraffic {
     pub(super) sent_per_s: f64,
     pub(super) sent_per_s_max: f64,
     pub(super) received_per_s: f64,
@@ -29,22 +29,22 @@ const MINUTE: Duration = Duration::from_secs(60);
 const MINUTES: u32 = 5;
 
 /// Measures traffic for [`MINUTES`] minutes.
-pub(super) async fn listen(net: &Testnet) -> anyhow::Result<Rest> {
-    let first = carried(net)?;
+pub(super) async fn listen(net: &Testnet) -> anyhow::Result<IdleTraffic> {
+    let first = sample(net)?;
     let (mut last, mut busiest) = (first.clone(), 0.0_f64);
     for _ in 0..MINUTES {
         pause(MINUTE).await;
-        let now = carried(net)?;
+        let now = sample(net)?;
         busiest = busiest.max(between(&last, &now, MINUTE).sent_per_s_max);
         last = now;
     }
-    Ok(Rest { sent_per_s_busiest: busiest, ..between(&first, &last, MINUTE * MINUTES) })
+    Ok(IdleTraffic { sent_per_s_busiest: busiest, ..between(&first, &last, MINUTE * MINUTES) })
 }
 
 /// Computes the rates between two samples.
-fn between(before: &All, after: &All, time: Duration) -> Rest {
+fn between(before: &Connections, after: &Connections, time: Duration) -> IdleTraffic {
     let seconds = time.as_secs_f64();
-    let mut rest = Rest::default();
+    let mut rest = IdleTraffic::default();
     let peers = after.len() as f64;
     for (name, now) in after {
         let [mut sent, mut received, mut own] = [0, 0, 0];
@@ -70,13 +70,13 @@ fn between(before: &All, after: &All, time: Duration) -> Rest {
 }
 
 /// A node's connections by socket addresses, each with whether it stays within the cluster.
-type Carried = BTreeMap<String, (Connection, bool)>;
+type NodeConnections = BTreeMap<String, (Connection, bool)>;
 
 /// The connections of all nodes, by node name.
-type All = BTreeMap<String, Carried>;
+type Connections = BTreeMap<String, NodeConnections>;
 
 /// Samples the byte counters of every connection between nodes.
-fn carried(net: &Testnet) -> anyhow::Result<All> {
+fn sample(net: &Testnet) -> anyhow::Result<Connections> {
     let mut places = BTreeMap::new();
     for cluster in &net.state().clusters {
         for node in &cluster.nodes {

@@ -13,7 +13,7 @@ const PIECE_BYTES: usize = 16 << 10;
 
 /// A response to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in super::super) enum Given {
+pub(in super::super) enum RawResponse {
     Bytes(Bytes),
     /// A response of the maximum length that stalls before its last byte.
     Unfinished,
@@ -30,7 +30,7 @@ pub(super) struct Frames;
 impl request_response::Codec for Frames {
     type Protocol = StreamProtocol;
     type Request = Bytes;
-    type Response = Given;
+    type Response = RawResponse;
 
     async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Bytes>
     where
@@ -39,11 +39,11 @@ impl request_response::Codec for Frames {
         read(io).await
     }
 
-    async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Given>
+    async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<RawResponse>
     where
         T: AsyncRead + Unpin + Send,
     {
-        Ok(Given::Bytes(read(io).await?))
+        Ok(RawResponse::Bytes(read(io).await?))
     }
 
     async fn write_request<T>(
@@ -62,26 +62,26 @@ impl request_response::Codec for Frames {
         &mut self,
         _: &StreamProtocol,
         io: &mut T,
-        answer: Given,
+        answer: RawResponse,
     ) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
         match answer {
-            Given::Bytes(bytes) => write(io, bytes.len(), &bytes).await,
-            Given::Unfinished => {
+            RawResponse::Bytes(bytes) => write(io, bytes.len(), &bytes).await,
+            RawResponse::Unfinished => {
                 let most = vec![7; OVERLAY_ANSWER_BYTES_MAX - 1];
                 write(io, OVERLAY_ANSWER_BYTES_MAX, &most).await?;
                 // Stall until either side times out.
                 std::future::pending().await
             }
-            Given::Endless => {
+            RawResponse::Endless => {
                 write(io, u32::MAX as usize, &[]).await?;
                 loop {
                     io.write_all(&[7; PIECE_BYTES]).await?;
                 }
             }
-            Given::Nothing => Ok(()),
+            RawResponse::Nothing => Ok(()),
         }
     }
 }

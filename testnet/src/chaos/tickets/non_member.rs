@@ -19,8 +19,8 @@ use protocol::topology::Zone;
 use protocol::wire::{Class, FrameHeader, Message, Request, protocol_name};
 use protocol::{Cid, ClusterId, Kind};
 
-use super::super::stage::{Ctx, Stage};
-use super::super::wait::{PATIENCE, Watch, within};
+use super::super::context::{Ctx, TestCluster};
+use super::super::wait::{Stopwatch, TIMEOUT, within};
 use crate::content::Content;
 
 /// Block requests to send.
@@ -35,40 +35,44 @@ const STREAMS: usize = 100;
 /// The protocol on which new peers present their tickets.
 const GUEST: &str = "/shoal/guest/1";
 
-pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
-    let url = stage.url("a0")?;
+pub(super) async fn run(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
+    let url = cluster.url("a0")?;
     let secret = Content { seed: 5, size: 300_000 };
     let cid = ctx.http.upload(&url, secret).await?.cid;
-    let cluster = ctx.http.get(&format!("{url}/api/v1/cluster")).await?;
-    let cluster: protocol::api::Cluster = serde_json::from_str(&cluster)?;
-    let (cluster, cid): (ClusterId, Cid) = (cluster.id.parse()?, cid.parse()?);
-    let stranger = Stranger::new(stage.node("a0")?.addrs.first().context("no address")?)?;
+    let view = ctx.http.get(&format!("{url}/api/v1/cluster")).await?;
+    let view: protocol::api::Cluster = serde_json::from_str(&view)?;
+    let (id, cid): (ClusterId, Cid) = (view.id.parse()?, cid.parse()?);
+    let peer = NonMember::new(cluster.node("a0")?.addrs.first().context("no address")?)?;
 
-    let (refusals_before, watch) = (refusals(stage)?, Watch::start());
-    let mut connection = stranger.connect().await?;
-    let guest = stranger.ask(&mut connection, GUEST, &[]).await?;
-    ensure!(guest.is_agreed, "the public protocol was not negotiated: {guest:?}");
+    let (refusals_before, watch) = (refusals(cluster)?, Stopwatch::start());
+    let mut connection = peer.connect().await?;
+    let guest = peer.call(&mut connection, GUEST, &[]).await?;
+    ensure!(guest.is_negotiated, "the public protocol was not negotiated: {guest:?}");
     let mut told = 0;
     for number in 0..TRIES {
         if number % STREAMS == 0 {
-            connection = stranger.connect().await?;
+            connection = peer.connect().await?;
         }
         let class = Class::ALL[number % Class::ALL.len()];
-        let (name, asked) = (protocol_name(cluster, class), question(cid, number)?);
-        let answer = stranger.ask(&mut connection, &name, &asked).await?;
-        ensure!(!answer.is_agreed, "attempt {number}: {name} was negotiated: {answer:?}");
-        ensure!(answer.bytes.is_empty(), "attempt {number}: received {} bytes", answer.bytes.len());
+        let (name, asked) = (protocol_name(id, class), question(cid, number)?);
+        let response = peer.call(&mut connection, &name, &asked).await?;
+        ensure!(!response.is_negotiated, "attempt {number}: {name} was negotiated: {response:?}");
+        ensure!(
+            response.bytes.is_empty(),
+            "attempt {number}: received {} bytes",
+            response.bytes.len()
+        );
         if number < GUESSES {
-            let answer = stranger.ask(&mut connection, GUEST, &guess(cluster, number)).await?;
+            let response = peer.call(&mut connection, GUEST, &guess(id, number)).await?;
             // Rate-limited requests get no response.
-            let Some(answer) = answer.bytes.get(4..) else { continue };
-            let refusal = decode_answer(answer).err().context("a guessed ticket was accepted")?;
+            let Some(response) = response.bytes.get(4..) else { continue };
+            let refusal = decode_answer(response).err().context("a guessed ticket was accepted")?;
             ensure!(refusal.kind == Kind::Denied, "a guessed ticket: {refusal}");
             told += 1;
         }
     }
     ensure!(told > 0, "none of {GUESSES} guessed tickets was answered");
-    let lines = refusals(stage)? - refusals_before;
+    let lines = refusals(cluster)? - refusals_before;
     let allowed = 1 + watch.elapsed().as_secs() / 60;
     ensure!(lines as u64 <= allowed, "the log names one non-member {lines} times");
     ctx.note(format!(
@@ -78,8 +82,8 @@ pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
 }
 
 /// Counts the rejected join requests in the daemon's log.
-fn refusals(stage: &Stage) -> anyhow::Result<usize> {
-    let log = std::fs::read_to_string(&stage.node("a0")?.log)?;
+fn refusals(cluster: &TestCluster) -> anyhow::Result<usize> {
+    let log = std::fs::read_to_string(&cluster.node("a0")?.log)?;
     Ok(log.lines().filter(|line| line.contains("join request rejected")).count())
 }
 
@@ -112,19 +116,19 @@ fn guess(cluster: ClusterId, number: usize) -> Vec<u8> {
 
 /// What the daemon sent on a stream.
 #[derive(Debug)]
-struct Came {
+struct Received {
     /// Whether protocol negotiation succeeded.
-    is_agreed: bool,
+    is_negotiated: bool,
     /// The bytes after the negotiation.
     bytes: Vec<u8>,
 }
 
-struct Stranger {
+struct NonMember {
     transport: std::cell::RefCell<Boxed<(PeerId, StreamMuxerBox)>>,
     address: libp2p::Multiaddr,
 }
 
-impl Stranger {
+impl NonMember {
     fn new(address: &str) -> anyhow::Result<Self> {
         let key = Keypair::generate_ed25519();
         let transport = tcp::tokio::Transport::new(tcp::Config::default())
@@ -139,35 +143,35 @@ impl Stranger {
     async fn connect(&self) -> anyhow::Result<StreamMuxerBox> {
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         let dial = self.transport.borrow_mut().dial(self.address.clone(), options)?;
-        Ok(within(PATIENCE, "a connection", dial).await?.context("no connection")?.1)
+        Ok(within(TIMEOUT, "a connection", dial).await?.context("no connection")?.1)
     }
 
     /// Opens a stream, sends the protocol proposal and the request together, and reads to the end.
-    async fn ask(
+    async fn call(
         &self,
         connection: &mut StreamMuxerBox,
         name: &str,
         question: &[u8],
-    ) -> anyhow::Result<Came> {
+    ) -> anyhow::Result<Received> {
         let opened = poll_fn(|cx| connection.poll_outbound_unpin(cx));
-        let mut stream: SubstreamBox = within(PATIENCE, "a stream", opened).await??;
+        let mut stream: SubstreamBox = within(TIMEOUT, "a stream", opened).await??;
         let expected = [line("/multistream/1.0.0"), line(name)].concat();
         let refused = [line("/multistream/1.0.0"), line("na")].concat();
         let exchange = async {
             stream.write_all(&[&expected, question].concat()).await?;
             stream.close().await?;
-            let mut came = Vec::new();
+            let mut received = Vec::new();
             // A stream reset also ends the response.
-            drop(stream.read_to_end(&mut came).await);
-            anyhow::Ok(came)
+            drop(stream.read_to_end(&mut received).await);
+            anyhow::Ok(received)
         };
-        let came = within(PATIENCE, "a response", driven(connection, exchange)).await??;
-        if let Some(bytes) = came.strip_prefix(expected.as_slice()) {
-            return Ok(Came { is_agreed: true, bytes: bytes.to_vec() });
+        let received = within(TIMEOUT, "a response", driven(connection, exchange)).await??;
+        if let Some(bytes) = received.strip_prefix(expected.as_slice()) {
+            return Ok(Received { is_negotiated: true, bytes: bytes.to_vec() });
         }
-        let rest = came.strip_prefix(refused.as_slice());
-        let rest = rest.with_context(|| format!("neither accepted nor refused: {came:?}"))?;
-        Ok(Came { is_agreed: false, bytes: rest.to_vec() })
+        let rest = received.strip_prefix(refused.as_slice());
+        let rest = rest.with_context(|| format!("neither accepted nor refused: {received:?}"))?;
+        Ok(Received { is_negotiated: false, bytes: rest.to_vec() })
     }
 }
 

@@ -7,8 +7,8 @@ use protocol::api::Found;
 use protocol::{Cid, Codec};
 
 use super::super::client::shoal;
-use super::super::stage::{Ctx, Stage};
-use super::catalog::{Shelf, entry};
+use super::super::context::{Ctx, TestCluster};
+use super::catalog::{Served, entry};
 use super::forge::Entry;
 
 /// Matches all of [`KEYS`].
@@ -38,21 +38,21 @@ const SHADOWS: u64 = 200;
 const KEPT: &[u8] = b"a krakenfish, as it was listed";
 
 /// Content of the real clusters that the test peer also lists.
-pub(super) struct Bait {
+pub(super) struct SharedContent {
     /// The test peer has none of its blocks.
     pub(super) whole: Cid,
     /// The test peer has only this root block.
     pub(super) first_block: (Cid, Bytes),
 }
 
-/// Returns an entry for each of [`KEYS`], followed by entries that point at `bait`. The first key
+/// Returns an entry for each of [`KEYS`], followed by entries that point at `shared`. The first key
 /// can be downloaded, the second points at a real cluster's content, and the rest point at nothing.
-pub(super) fn entries(shelf: &mut Shelf, bait: &Bait) -> Vec<Entry> {
-    let honest = bait.whole;
-    let (first, bytes) = bait.first_block.clone();
-    shelf.blocks.insert(first, bytes);
+pub(super) fn entries(served: &mut Served, shared: &SharedContent) -> Vec<Entry> {
+    let honest = shared.whole;
+    let (first, bytes) = shared.first_block.clone();
+    served.blocks.insert(first, bytes);
     let kept = Cid::of(Codec::Raw, KEPT);
-    shelf.blocks.insert(kept, Bytes::from_static(KEPT));
+    served.blocks.insert(kept, Bytes::from_static(KEPT));
     let named = (1..).zip(KEYS).map(|(sequence, key)| {
         let (root, size) = match sequence {
             1 => (kept, KEPT.len() as u64),
@@ -70,7 +70,7 @@ pub(super) fn entries(shelf: &mut Shelf, bait: &Bait) -> Vec<Entry> {
 }
 
 /// Returns whether an untrusted character is safe to print to a terminal.
-fn is_calm(c: char) -> bool {
+fn is_safe(c: char) -> bool {
     let turns_or_breaks = matches!(
         c,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
@@ -79,41 +79,45 @@ fn is_calm(c: char) -> bool {
 }
 
 /// Runs a command and checks every character that it prints.
-async fn calm(stage: &Stage, url: &str, arguments: &[&str]) -> anyhow::Result<String> {
-    let ended = shoal(&stage.files()?, &[url], arguments).await?.expect(0)?;
+async fn run_checked(
+    cluster: &TestCluster,
+    url: &str,
+    arguments: &[&str],
+) -> anyhow::Result<String> {
+    let ended = shoal(&cluster.files()?, &[url], arguments).await?.expect(0)?;
     for text in [&ended.out, &ended.err] {
-        let found = text.chars().find(|c| !is_calm(*c));
+        let found = text.chars().find(|c| !is_safe(*c));
         ensure!(found.is_none(), "{arguments:?} prints {found:?}: {text:?}");
     }
     Ok(ended.out)
 }
 
-pub(super) async fn run(ctx: &Ctx, stage: &Stage) -> anyhow::Result<()> {
-    let b0 = stage.url("b0")?;
-    let found = calm(stage, &b0, &["search", WORD]).await?;
-    ensure!(found.lines().count() == KEYS.len(), "not a line for each hit: {found}");
-    let found = calm(stage, &b0, &["search", WORD, "--json"]).await?;
+pub(super) async fn run(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
+    let b0 = cluster.url("b0")?;
+    let found = run_checked(cluster, &b0, &["search", WORD]).await?;
+    ensure!(found.lines().count() == KEYS.len(), "expected one line per hit: {found}");
+    let found = run_checked(cluster, &b0, &["search", WORD, "--json"]).await?;
     let found: Found = serde_json::from_str(&found)?;
     for key in KEYS {
         ensure!(found.hits.iter().any(|hit| hit.key == key), "{key:?} is not in {found:?}");
     }
-    calm(stage, &b0, &["catalog", "clusters"]).await?;
-    calm(stage, &b0, &["catalog", "clusters", "--json"]).await?;
+    run_checked(cluster, &b0, &["catalog", "clusters"]).await?;
+    run_checked(cluster, &b0, &["catalog", "clusters", "--json"]).await?;
     // An imported object keeps the remote cluster's tags.
     let kept = Cid::of(Codec::Raw, KEPT).to_string();
-    calm(stage, &b0, &["download", &kept, "--import", "kept/krakenfish"]).await?;
+    run_checked(cluster, &b0, &["download", &kept, "--import", "kept/krakenfish"]).await?;
     for arguments in
         [&["stat", "kept/krakenfish"][..], &["ls", "kept"], &["versions", "kept/krakenfish"]]
     {
-        calm(stage, &b0, arguments).await?;
-        calm(stage, &b0, &[arguments, &["--json"]].concat()).await?;
+        run_checked(cluster, &b0, arguments).await?;
+        run_checked(cluster, &b0, &[arguments, &["--json"]].concat()).await?;
     }
     // Local keys are untrusted too, because another user may have chosen them.
     let target = format!("kept/{}", KEYS[0]);
-    calm(stage, &b0, &["cp", "kept/krakenfish", &target]).await?;
-    calm(stage, &b0, &["ls", "kept"]).await?;
-    calm(stage, &b0, &["stat", &target]).await?;
-    calm(stage, &b0, &["rm", &target]).await?;
+    run_checked(cluster, &b0, &["cp", "kept/krakenfish", &target]).await?;
+    run_checked(cluster, &b0, &["ls", "kept"]).await?;
+    run_checked(cluster, &b0, &["stat", &target]).await?;
+    run_checked(cluster, &b0, &["rm", &target]).await?;
     ctx.note(format!(
         "{} names with terminal control characters each printed as one clean line",
         KEYS.len()

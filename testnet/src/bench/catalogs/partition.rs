@@ -2,7 +2,7 @@
 //!
 //! The partitioned peers still reach each other, and clients reach all peers. No other catalog
 //! changes, so all later sync traffic is due to the partition.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::time::{Duration, Instant};
 
@@ -12,24 +12,24 @@ use protocol::api::{Clusters, Found, KnownCluster, SearchState};
 use serde::Serialize;
 
 use super::names::{Name, Names, entry_bytes};
-use super::searches::{Answered, find, spell};
+use super::searches::{SearchLatencies, find, measure_for};
 use crate::chaos::wait::until;
 use crate::harness::Testnet;
 use crate::http::Http;
 
 /// How long to measure searches on each side of the partition.
-const SPELL: Duration = Duration::from_secs(15);
+const MEASURE_TIME: Duration = Duration::from_secs(15);
 /// Time limit for detecting the partition, and for catching up.
-const PATIENCE: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_secs(240);
 /// The tag on objects that change during the partition.
 const TAG: &str = "late";
 
 /// The results of the partition phase.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(super) struct Cut {
+pub(super) struct Partition {
     /// Searches through the majority side. The next field covers the partitioned cluster.
-    pub(super) searches: Answered,
-    pub(super) searches_inside: Answered,
+    pub(super) searches: SearchLatencies,
+    pub(super) searches_inside: SearchLatencies,
     /// Peers, out of `peers`, that reported the other side's catalog as at least as old as the
     /// partition.
     pub(super) marked: usize,
@@ -58,15 +58,15 @@ pub(super) async fn cut(
     names: &Names,
     clusters: &[Vec<String>],
     (own, unused, total): (std::ops::Range<u64>, u64, u64),
-) -> anyhow::Result<Cut> {
+) -> anyhow::Result<Partition> {
     let (lost, others) = clusters.split_last().context("no clusters")?;
     let others: Vec<String> = others.iter().flatten().cloned().collect();
     let cluster = net.state().clusters.last().context("no clusters")?;
     let nodes: Vec<&str> = cluster.nodes.iter().map(|node| node.name.as_str()).collect();
     net.cut_off(&nodes, true)?;
     let since = Instant::now();
-    let searches = spell(http, &others, total, SPELL).await?;
-    let searches_inside = spell(http, lost, total, SPELL).await?;
+    let searches = measure_for(http, &others, total, MEASURE_TIME).await?;
+    let searches_inside = measure_for(http, lost, total, MEASURE_TIME).await?;
     let mut marked = 0;
     for url in clusters.iter().flatten() {
         // Read the clock before the request, so that the reported age can only be larger.
@@ -93,7 +93,7 @@ pub(super) async fn cut(
     let lacking_bytes =
         lacking.map(|name| entry_bytes(*name, sequence)).sum::<anyhow::Result<u64>>()?;
     let is_marked = async |url: &String| {
-        until(PATIENCE, async || {
+        until(TIMEOUT, async || {
             let found = find(http, url, "", 1).await?;
             let state = part_of(&found, &cluster.id)?;
             ensure!(state == SearchState::Unreachable, "{url} reports state {state:?}");
@@ -110,7 +110,7 @@ pub(super) async fn cut(
     net.cut_off(&nodes, false)?;
     let healed = Instant::now();
     let has_caught_up = async |url: &String| {
-        until(PATIENCE, async || {
+        until(TIMEOUT, async || {
             let known = known(http, url).await?.clusters;
             let held = known.into_iter().find(|known| known.id == cluster.id);
             let KnownCluster { held, state, .. } = held.context("the cluster is unknown")?;
@@ -128,7 +128,7 @@ pub(super) async fn cut(
     let pulled: Vec<(u64, u64)> =
         after.iter().zip(before).map(|(now, was)| (now.0 - was.0, now.1 - was.1)).collect();
     let peers = pulled.len() as u64;
-    Ok(Cut {
+    Ok(Partition {
         searches,
         searches_inside,
         marked,

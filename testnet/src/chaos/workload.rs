@@ -13,7 +13,7 @@ use reqwest::Method;
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;
 
-use super::ask::{Reply, ask};
+use super::outcome::{Outcome, call};
 use super::requests::object;
 use super::wait::pause;
 use crate::content::Content;
@@ -32,30 +32,30 @@ const CHECKS_MAX: usize = 16;
 
 /// An acknowledged object.
 #[derive(Clone, Debug)]
-struct Kept {
+struct StoredObject {
     name: String,
     content: Content,
 }
 
 /// The workload's shared state and results.
 #[derive(Debug)]
-pub(super) struct Steady {
+pub(super) struct Workload {
     http: Http,
     /// Peer URLs. Each request holds the read lock, so removing a peer waits for requests to it.
     peers: RwLock<Vec<String>>,
-    kept: Mutex<Vec<Kept>>,
+    kept: Mutex<Vec<StoredObject>>,
     wrong: Mutex<Vec<String>>,
     unanswered: Mutex<Vec<String>>,
     reads: AtomicU64,
     refused_writes: AtomicU64,
     next: AtomicU64,
-    is_over: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
 /// The running clients. Dropping this stops them.
 #[derive(Debug)]
 pub(super) struct Clients {
-    pub(super) steady: Arc<Steady>,
+    pub(super) workload: Arc<Workload>,
     tasks: JoinSet<()>,
 }
 
@@ -67,7 +67,7 @@ fn lock<T>(list: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Clients {
     /// Starts `count` clients that use the given peer URLs.
     pub(super) fn start(http: &Http, peers: Vec<String>, count: u64) -> Self {
-        let steady = Arc::new(Steady {
+        let workload = Arc::new(Workload {
             http: http.clone(),
             peers: RwLock::new(peers),
             kept: Mutex::default(),
@@ -76,29 +76,29 @@ impl Clients {
             reads: AtomicU64::new(0),
             refused_writes: AtomicU64::new(0),
             next: AtomicU64::new(0),
-            is_over: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
         });
         let mut tasks = JoinSet::new();
         for number in 0..count {
-            tasks.spawn(Arc::clone(&steady).go_on(number));
+            tasks.spawn(Arc::clone(&workload).run(number));
         }
-        Self { steady, tasks }
+        Self { workload, tasks }
     }
 
     /// Stops the clients after their current requests, and returns the results.
-    pub(super) async fn end(mut self) -> anyhow::Result<Arc<Steady>> {
-        self.steady.is_over.store(true, Ordering::Relaxed);
+    pub(super) async fn end(mut self) -> anyhow::Result<Arc<Workload>> {
+        self.workload.is_stopped.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
             ended.context("a client panicked")?;
         }
-        Ok(self.steady)
+        Ok(self.workload)
     }
 }
 
-impl Steady {
-    async fn go_on(self: Arc<Self>, number: u64) {
+impl Workload {
+    async fn run(self: Arc<Self>, number: u64) {
         let mut prng = Prng::new(number);
-        while !self.is_over.load(Ordering::Relaxed) {
+        while !self.is_stopped.load(Ordering::Relaxed) {
             let peers = self.peers.read().await;
             let url = prng.index(peers.len()).and_then(|at| peers.get(at));
             if let Some(url) = url {
@@ -120,14 +120,14 @@ impl Steady {
         let content = Content { seed: u32::try_from(number).unwrap_or(u32::MAX), size };
         let name = format!("{BUCKET}/{number}");
         let request = object(&self.http, Method::PUT, url, &name).body(content.slice(0, size));
-        match ask(request).await.done() {
+        match call(request).await.done() {
             Ok(_) => {
-                lock(&self.kept).push(Kept { name, content });
+                lock(&self.kept).push(StoredObject { name, content });
                 Ok(())
             }
-            Err(fault) => {
+            Err(error) => {
                 self.refused_writes.fetch_add(1, Ordering::Relaxed);
-                Err(fault)
+                Err(error)
             }
         }
     }
@@ -141,16 +141,18 @@ impl Steady {
         self.reads.fetch_add(1, Ordering::Relaxed);
         let request = object(&self.http, Method::GET, url, &kept.name);
         let told = |what: &str| format!("{} through {url}: {what}", kept.name);
-        match ask(request).await {
-            Reply::Answered(answer) if answer.status != 200 => {
-                lock(&self.wrong).push(told(&answer.problem()));
+        match call(request).await {
+            Outcome::Answered(response) if response.status != 200 => {
+                lock(&self.wrong).push(told(&response.problem()));
             }
-            Reply::Answered(answer) if answer.body != kept.content.slice(0, kept.content.size) => {
+            Outcome::Answered(response)
+                if response.body != kept.content.slice(0, kept.content.size) =>
+            {
                 lock(&self.wrong).push(told("wrong bytes"));
             }
-            Reply::Answered(_) => {}
-            Reply::NotSent => lock(&self.unanswered).push(told("connection refused")),
-            Reply::Unknown(why) => lock(&self.unanswered).push(told(&why)),
+            Outcome::Answered(_) => {}
+            Outcome::NotSent => lock(&self.unanswered).push(told("connection refused")),
+            Outcome::Unknown(why) => lock(&self.unanswered).push(told(&why)),
         }
     }
 
@@ -192,8 +194,8 @@ impl Steady {
         let checks = stream::iter(pairs).map(|(url, kept)| async move {
             let request = object(&self.http, Method::GET, url, &kept.name);
             let told = || format!("{} through {url}", kept.name);
-            let answer = ask(request).await.done().with_context(told)?;
-            let is_same = answer.body == kept.content.slice(0, kept.content.size);
+            let response = call(request).await.done().with_context(told)?;
+            let is_same = response.body == kept.content.slice(0, kept.content.size);
             ensure!(is_same, "{}: wrong bytes", told());
             Ok(())
         });

@@ -16,10 +16,10 @@ use crate::http::Http;
 pub(crate) const REPLICAS: u8 = 3;
 
 /// Concurrent requests during untimed setup and verification.
-const AT_A_TIME: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// A root CID and its content.
-pub(crate) type Kept = (String, Content);
+pub(crate) type StoredObject = (String, Content);
 
 /// Stores `count` objects of `size` bytes, with consecutive seeds, through these peers in turn.
 pub(crate) async fn fill(
@@ -27,7 +27,7 @@ pub(crate) async fn fill(
     urls: &[String],
     (seed, count): (u32, u32),
     size: u64,
-) -> anyhow::Result<Vec<Kept>> {
+) -> anyhow::Result<Vec<StoredObject>> {
     let uploads = (seed..seed + count).zip(urls.iter().cycle());
     stream::iter(uploads)
         .map(async |(seed, url)| {
@@ -35,20 +35,20 @@ pub(crate) async fn fill(
             let stored = http.upload(url, content).await;
             anyhow::Ok((stored.with_context(|| format!("object {seed}"))?.cid, content))
         })
-        .buffer_unordered(AT_A_TIME)
+        .buffer_unordered(CONCURRENCY)
         .try_collect()
         .await
 }
 
 /// Verifies every object through these peers in turn, and returns the errors.
-pub(super) async fn unreadable(http: &Http, urls: &[String], kept: &[Kept]) -> Vec<String> {
+pub(super) async fn unreadable(http: &Http, urls: &[String], kept: &[StoredObject]) -> Vec<String> {
     stream::iter(kept.iter().zip(urls.iter().cycle()))
         .map(async |((cid, content), url)| {
             let checked = http.check(url, cid, *content).await;
-            checked.err().map(|fault| format!("{cid} through {url}: {fault}"))
+            checked.err().map(|error| format!("{cid} through {url}: {error}"))
         })
-        .buffer_unordered(AT_A_TIME)
-        .filter_map(async |fault| fault)
+        .buffer_unordered(CONCURRENCY)
+        .filter_map(async |error| error)
         .collect()
         .await
 }
@@ -83,7 +83,11 @@ pub(super) async fn status(http: &Http, urls: &[String]) -> anyhow::Result<Repai
 }
 
 /// Fails unless these peers hold at least `wanted` replicas and report none missing.
-pub(crate) async fn ensure_whole(http: &Http, urls: &[String], wanted: u64) -> anyhow::Result<()> {
+pub(crate) async fn ensure_replicated(
+    http: &Http,
+    urls: &[String],
+    wanted: u64,
+) -> anyhow::Result<()> {
     let held = copies(http, urls).await?;
     ensure!(held >= wanted, "{held} copies instead of {wanted}");
     let status = status(http, urls).await?;
@@ -97,11 +101,11 @@ pub(crate) async fn settled(
     http: &Http,
     urls: &[String],
     objects: u64,
-    patience: Duration,
+    timeout: Duration,
 ) -> anyhow::Result<()> {
     let wanted = u64::from(REPLICAS) * objects;
-    until(patience, async || {
-        ensure_whole(http, urls, wanted).await?;
+    until(timeout, async || {
+        ensure_replicated(http, urls, wanted).await?;
         let held = copies(http, urls).await?;
         ensure!(held == wanted, "{held} copies instead of {wanted}");
         Ok(())
@@ -115,18 +119,18 @@ pub(crate) async fn joined(
     http: &Http,
     urls: &[String],
     objects: u64,
-    patience: Duration,
+    timeout: Duration,
 ) -> anyhow::Result<()> {
     let newcomer = urls.last().context("no peer is running")?;
     let share = u64::from(REPLICAS) * objects / urls.len() as u64;
     // The total is also correct before rebalancing starts, so first wait for the new peer to fill.
-    until(patience, async || {
+    until(timeout, async || {
         let held = http.metric(newcomer, "shoal_store_blocks").await?;
         ensure!(held * 10 > share * 8, "the peer holds {held}; its share is {share}");
         Ok(())
     })
     .await?;
-    settled(http, urls, objects, patience).await
+    settled(http, urls, objects, timeout).await
 }
 
 /// Returns the URLs of all running nodes.

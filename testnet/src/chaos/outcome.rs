@@ -11,13 +11,13 @@ use serde::de::DeserializeOwned;
 use crate::http::Http;
 
 /// Longer than a peer keeps retrying on behalf of its client.
-pub(super) const REQUEST_PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the client knows about the outcome of a request.
 #[derive(Debug)]
-pub(super) enum Reply {
+pub(super) enum Outcome {
     /// The request succeeded or was definitively rejected.
-    Answered(Answer),
+    Answered(Response),
     /// The connection failed, so the request had no effect.
     NotSent,
     /// The request may have taken effect, or may still do so. Holds the error.
@@ -26,36 +26,36 @@ pub(super) enum Reply {
 
 /// A complete HTTP response.
 #[derive(Clone, Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) status: u16,
     /// The `ETag` header without its quotes, which is the root CID.
     pub(super) tag: Option<String>,
     pub(super) body: Bytes,
 }
 
-impl Reply {
+impl Outcome {
     /// Returns the response if its status is 2xx.
-    pub(super) fn done(self) -> anyhow::Result<Answer> {
+    pub(super) fn done(self) -> anyhow::Result<Response> {
         match self {
-            Self::Answered(answer) if (200..300).contains(&answer.status) => Ok(answer),
-            Self::Answered(answer) => Err(anyhow::anyhow!("{}", answer.problem())),
+            Self::Answered(response) if (200..300).contains(&response.status) => Ok(response),
+            Self::Answered(response) => Err(anyhow::anyhow!("{}", response.problem())),
             Self::NotSent => Err(anyhow::anyhow!("connection refused")),
             Self::Unknown(why) => Err(anyhow::anyhow!(why)),
         }
     }
 }
 
-impl Reply {
+impl Outcome {
     /// Returns the response, whatever its status.
-    pub(super) fn answered(self) -> anyhow::Result<Answer> {
+    pub(super) fn answered(self) -> anyhow::Result<Response> {
         match self {
-            Self::Answered(answer) => Ok(answer),
+            Self::Answered(response) => Ok(response),
             Self::NotSent | Self::Unknown(_) => self.done(),
         }
     }
 }
 
-impl Answer {
+impl Response {
     /// Describes an error response.
     pub(super) fn problem(&self) -> String {
         match serde_json::from_slice::<Problem>(&self.body) {
@@ -91,22 +91,24 @@ impl Answer {
 }
 
 /// Sends a request and reads the whole response. An error status is not a failure.
-pub(super) async fn send(request: RequestBuilder) -> Result<Answer, reqwest::Error> {
-    let answer = request.send().await?;
-    let status = answer.status().as_u16();
-    let tag = answer.headers().get("etag").and_then(|tag| tag.to_str().ok());
+pub(super) async fn send(request: RequestBuilder) -> Result<Response, reqwest::Error> {
+    let response = request.send().await?;
+    let status = response.status().as_u16();
+    let tag = response.headers().get("etag").and_then(|tag| tag.to_str().ok());
     let tag = tag.map(|tag| tag.trim_matches('"').to_owned());
-    Ok(Answer { status, tag, body: answer.bytes().await? })
+    Ok(Response { status, tag, body: response.bytes().await? })
 }
 
 /// Sends a request with a timeout and classifies the outcome.
-pub(super) async fn ask(request: RequestBuilder) -> Reply {
-    match send(request.timeout(REQUEST_PATIENCE)).await {
+pub(super) async fn call(request: RequestBuilder) -> Outcome {
+    match send(request.timeout(REQUEST_TIMEOUT)).await {
         // These statuses do not guarantee that the request had no effect.
-        Ok(answer) if matches!(answer.status, 429 | 500..) => Reply::Unknown(answer.problem()),
-        Ok(answer) => Reply::Answered(answer),
-        Err(fault) if fault.is_connect() => Reply::NotSent,
-        Err(fault) => Reply::Unknown(format!("{:#}", anyhow::Error::from(fault))),
+        Ok(response) if matches!(response.status, 429 | 500..) => {
+            Outcome::Unknown(response.problem())
+        }
+        Ok(response) => Outcome::Answered(response),
+        Err(error) if error.is_connect() => Outcome::NotSent,
+        Err(error) => Outcome::Unknown(format!("{:#}", anyhow::Error::from(error))),
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use protocol::Prng;
 
-use super::super::stage::Stage;
+use super::super::context::TestCluster;
 use super::super::views::leader;
 use super::super::wait::pause;
 use crate::harness::cables::has_entered;
@@ -29,12 +29,12 @@ pub(super) struct Faults {
 
 /// Injects a fault into one or two peers, and reverts it after a random delay.
 pub(super) async fn round(
-    stage: &mut Stage,
+    cluster: &mut TestCluster,
     prng: &mut Prng,
     faults: &mut Faults,
 ) -> anyhow::Result<()> {
-    let leader = leader(stage.net()).await?;
-    let mut names = stage.names();
+    let leader = leader(cluster.net()).await?;
+    let mut names = cluster.names();
     prng.shuffle(&mut names);
     if prng.chance(1, 2) {
         // Target the leader.
@@ -46,17 +46,17 @@ pub(super) async fn round(
         faults.leaders += u32::from(*name == leader);
         match prng.below(if has_entered() { 12 } else { 8 }) {
             0..4 => {
-                stage.net().kill(name)?;
+                cluster.net().kill(name)?;
                 faults.killed += 1;
                 dead.push(name.as_str());
             }
             4..7 => {
-                stage.net().pause(name)?;
+                cluster.net().pause(name)?;
                 faults.paused += 1;
                 still.push(name.as_str());
             }
             7 => {
-                stage.net().stop(name)?;
+                cluster.net().stop(name)?;
                 faults.ended += 1;
                 dead.push(name.as_str());
             }
@@ -67,12 +67,12 @@ pub(super) async fn round(
         }
     }
     // Two partitioned peers can still reach each other.
-    stage.net().cut_off(&cut, true)?;
+    cluster.net().cut_off(&cut, true)?;
     // Ranges from less than a heartbeat interval to more than an election timeout.
     pause(Duration::from_millis(100 + prng.below(2_900))).await;
-    stage.net().cut_off(&cut, false)?;
+    cluster.net().cut_off(&cut, false)?;
     for name in &still {
-        stage.net().resume(name)?;
+        cluster.net().resume(name)?;
     }
-    stage.net().restart_all(&dead).await.with_context(|| format!("after {names:?} failed"))
+    cluster.net().restart_all(&dead).await.with_context(|| format!("after {names:?} failed"))
 }

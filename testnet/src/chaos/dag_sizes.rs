@@ -8,15 +8,15 @@ use protocol::api::Problem;
 use protocol::{Cid, Codec};
 use reqwest::Method;
 
-use super::ask::send;
+use super::outcome::send;
 use super::requests::object_url;
-use super::users::{Asker, begin, naming};
+use super::users::{Caller, begin, naming};
 
 /// UnixFS node types.
 const NODE_FILE: u8 = 2;
 const NODE_DIRECTORY: u8 = 1;
 
-pub(super) async fn run(urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> {
+pub(super) async fn run(urls: &[String], ann: &Caller<'_>) -> anyhow::Result<()> {
     let upload = begin(ann, &urls[0]).await?;
     let store = async |url: &str, cid: Cid, bytes: Vec<u8>| {
         let block = format!("{url}/api/v1/blocks/{cid}?upload={upload}");
@@ -38,9 +38,9 @@ pub(super) async fn run(urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> 
     for sizes in [[39_999, 300_000], [40_000, 10], [40_000, 300_001], [40_001, 299_999], [0, 0]] {
         let (cid, whole, _) = make(sizes).await?;
         let named = naming(&cid.to_string(), &upload, usize::try_from(whole)?);
-        let answer = send(ann.request(Method::POST, &url).json(&named)).await?;
-        answer.expect_problem(400, "invalid").with_context(|| format!("{sizes:?}"))?;
-        let told: Problem = answer.document()?;
+        let response = send(ann.request(Method::POST, &url).json(&named)).await?;
+        response.expect_problem(400, "invalid").with_context(|| format!("{sizes:?}"))?;
+        let told: Problem = response.document()?;
         ensure!(told.detail.contains(&cid.to_string()), "{} does not name the block", told.detail);
     }
     let (file, whole, file_node) = make([40_000, 300_000]).await?;
@@ -51,23 +51,23 @@ pub(super) async fn run(urls: &[String], ann: &Asker<'_>) -> anyhow::Result<()> 
     let below = 2 * (whole + file_node) + 40_000 + folder_node;
     for (size, status) in [(0, 400), (3, 400), (below - 1, 400), (below + 1, 400), (below, 204)] {
         let pin = format!("{}/api/v1/content/{folder}?upload={upload}&size={size}", urls[2]);
-        let answer = send(ann.request(Method::PUT, &pin)).await?;
-        ensure!(answer.status / 100 == status / 100, "size={size}: {}", answer.status);
+        let response = send(ann.request(Method::PUT, &pin)).await?;
+        ensure!(response.status / 100 == status / 100, "size={size}: {}", response.status);
         if status == 400 {
-            answer.expect_problem(400, "invalid")?;
+            response.expect_problem(400, "invalid")?;
         }
     }
     let named = naming(&file.to_string(), &begin_again(ann, urls, &upload).await?, 340_000);
     send(ann.request(Method::POST, &url).json(&named)).await?.expect(200)?;
     let found = send(ann.request(Method::GET, &object_url(&urls[2], "anns/cut"))).await?;
-    ensure!(found.expect(200)?.body == leaves.concat(), "the truncated content has wrong bytes");
+    ensure!(found.expect(200)?.body == leaves.concat(), "the client-built file has wrong bytes");
     send(ann.request(Method::DELETE, &format!("{}/api/v1/content/{folder}", urls[0]))).await?;
     send(ann.request(Method::DELETE, &object_url(&urls[0], "anns/cut"))).await?.expect(200)?;
     Ok(())
 }
 
 /// Replaces the upload `first` with a new one, because an upload can commit only one root.
-async fn begin_again(ann: &Asker<'_>, urls: &[String], first: &str) -> anyhow::Result<String> {
+async fn begin_again(ann: &Caller<'_>, urls: &[String], first: &str) -> anyhow::Result<String> {
     let next = begin(ann, &urls[1]).await?;
     let ended = ann.request(Method::DELETE, &format!("{}/api/v1/uploads/{first}", urls[2]));
     send(ended).await?.expect(204)?;

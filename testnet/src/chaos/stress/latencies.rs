@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use super::client::What;
+use super::client::RequestKind;
 
 /// Latencies in microseconds, including retries.
 #[derive(Debug, Default)]
-pub(super) struct Figures(Mutex<BTreeMap<What, Vec<u32>>>);
+pub(super) struct Latencies(Mutex<BTreeMap<RequestKind, Vec<u32>>>);
 
-impl Figures {
+impl Latencies {
     /// Records a completed request.
-    pub(super) fn took(&self, what: What, time: Duration) {
+    pub(super) fn took(&self, what: RequestKind, time: Duration) {
         let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
         // The data stays valid even if another thread panicked.
         let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);

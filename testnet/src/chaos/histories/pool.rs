@@ -9,7 +9,7 @@ use super::lock;
 use super::record::Record;
 
 /// A prefix or lock with its own history.
-pub(super) trait Place {
+pub(super) trait PoolEntry {
     /// Creates one with a number that has not been used before.
     fn new(number: u64) -> Self;
 
@@ -27,7 +27,7 @@ pub(super) struct Prefix {
     guess: Mutex<Contents>,
 }
 
-impl Place for Prefix {
+impl PoolEntry for Prefix {
     fn new(number: u64) -> Self {
         let (roots, guess) = (Mutex::default(), Mutex::default());
         Self { number, record: Record::default(), roots, guess }
@@ -75,12 +75,12 @@ impl Prefix {
 }
 
 #[derive(Debug)]
-pub(super) struct Mutual {
+pub(super) struct LockHistory {
     pub(super) number: u64,
     pub(super) record: Record<lock::Operation>,
 }
 
-impl Place for Mutual {
+impl PoolEntry for LockHistory {
     fn new(number: u64) -> Self {
         Self { number, record: Record::default() }
     }
@@ -92,28 +92,28 @@ impl Place for Mutual {
 
 /// The active prefixes or locks, and the retired ones.
 #[derive(Debug)]
-pub(super) struct Pool<P>(Mutex<Shelves<P>>);
+pub(super) struct Pool<P>(Mutex<PoolState<P>>);
 
 #[derive(Debug)]
-struct Shelves<P> {
+struct PoolState<P> {
     open: Vec<Arc<P>>,
     closed: Vec<Arc<P>>,
 }
 
-impl<P: Place> Pool<P> {
+impl<P: PoolEntry> Pool<P> {
     /// Creates a pool with `open` active entries.
     pub(super) fn new(open: u64) -> Self {
         let open = (0..open).map(|number| Arc::new(P::new(number))).collect();
-        Self(Mutex::new(Shelves { open, closed: Vec::new() }))
+        Self(Mutex::new(PoolState { open, closed: Vec::new() }))
     }
 
     /// Picks a random active entry, first replacing it if its history is full.
     pub(super) fn pick(&self, prng: &mut Prng) -> Arc<P> {
-        let mut shelves = lock(&self.0);
-        let Shelves { open, closed } = &mut *shelves;
+        let mut state = lock(&self.0);
+        let PoolState { open, closed } = &mut *state;
         let next = (open.len() + closed.len()) as u64;
         let at = prng.index(open.len()).unwrap_or(0);
-        let place = open.get_mut(at).expect("some place is always in use");
+        let place = open.get_mut(at).expect("the pool is never empty");
         if place.is_full() {
             closed.push(std::mem::replace(place, Arc::new(P::new(next))));
         }
@@ -122,7 +122,7 @@ impl<P: Place> Pool<P> {
 
     /// Returns the active and the retired entries.
     pub(super) fn all(&self) -> Vec<Arc<P>> {
-        let shelves = lock(&self.0);
-        shelves.closed.iter().chain(&shelves.open).map(Arc::clone).collect()
+        let state = lock(&self.0);
+        state.closed.iter().chain(&state.open).map(Arc::clone).collect()
     }
 }

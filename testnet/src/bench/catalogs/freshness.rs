@@ -1,7 +1,7 @@
 //! Measures how soon a newly published object is searchable through every peer of every cluster.
 //!
 //! The clusters take turns to publish one object at a fixed pace, while every peer is polled.
-#![expect(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -26,19 +26,19 @@ const PACE: Duration = Duration::from_millis(700);
 /// Interval between searches on each peer.
 const POLL: Duration = Duration::from_millis(200);
 /// How long to keep polling after the last publication.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The tag that finds all of these objects.
 const TAG: &str = "fresh";
 
 /// Delays until new objects became searchable.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(super) struct Fresh {
+pub(super) struct Freshness {
     published: usize,
     /// From the acknowledgement until the last peer found the object.
     pub(super) everywhere: Latencies,
     /// From the acknowledgement until each individual peer found it.
     pub(super) each: Latencies,
-    /// Objects that some peer did not find within [`PATIENCE`].
+    /// Objects that some peer did not find within [`TIMEOUT`].
     pub(super) missed: usize,
     /// Latency of the polling searches.
     pub(super) searches: Latencies,
@@ -56,7 +56,7 @@ pub(super) async fn watch(
     names: &Names,
     clusters: &[Vec<String>],
     first: u64,
-) -> anyhow::Result<Fresh> {
+) -> anyhow::Result<Freshness> {
     let (end, ended) = watch::channel(None);
     let publish = async {
         let mut published = Vec::new();
@@ -66,7 +66,7 @@ pub(super) async fn watch(
             published.push((search::entry(number).key, Instant::now()));
             pause(PACE.saturating_sub(begun.elapsed())).await;
         }
-        end.send_replace(Some(Instant::now() + PATIENCE));
+        end.send_replace(Some(Instant::now() + TIMEOUT));
         anyhow::Ok(published)
     };
     let watchers = clusters.iter().flatten().map(|url| look(http, url, ended.clone()));
@@ -77,11 +77,11 @@ pub(super) async fn watch(
             seen.iter().map(|seen| Some(seen.at.get(key)?.saturating_duration_since(*since)));
         let found: Option<Vec<Duration>> = found.collect();
         missed += usize::from(found.is_none());
-        let found = found.unwrap_or_else(|| vec![PATIENCE]);
+        let found = found.unwrap_or_else(|| vec![TIMEOUT]);
         everywhere.push(*found.iter().max().context("no peers")?);
         each.extend(found);
     }
-    Ok(Fresh {
+    Ok(Freshness {
         published: published.len(),
         everywhere: Latencies::of(everywhere.into_iter()),
         each: Latencies::of(each.into_iter()),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// Deviation from 0.5 that counts as a difference. Far above the noise with 40 samples of each
 /// kind.
-const GROSS: f64 = 0.25;
+const EFFECT_MIN: f64 = 0.25;
 
 /// The latencies of the two kinds of response.
 #[derive(Clone, Debug)]
@@ -16,7 +16,7 @@ pub(super) struct Comparison {
     /// Total samples.
     pub(super) count: usize,
     /// The median for existing blocks.
-    pub(super) median_there: Duration,
+    pub(super) median_present: Duration,
     /// The median for missing blocks.
     pub(super) median_absent: Duration,
     /// The fraction of pairs in which the existing block was slower. 0.5 means no difference.
@@ -44,7 +44,7 @@ impl Comparison {
             .sum();
         Some(Self {
             count: times.len(),
-            median_there: median(&there)?,
+            median_present: median(&there)?,
             median_absent: median(&absent)?,
             longer: won as f64 / (2 * there.len() * absent.len()) as f64,
             times: times.to_vec(),
@@ -60,8 +60,8 @@ pub(super) fn together(rounds: &[Comparison]) -> Comparison {
 
 /// Returns whether every round shows a large difference in the same direction.
 pub(super) fn tell_apart(rounds: &[Comparison]) -> bool {
-    rounds.iter().all(|round| round.longer > 0.5 + GROSS)
-        || rounds.iter().all(|round| round.longer < 0.5 - GROSS)
+    rounds.iter().all(|round| round.longer > 0.5 + EFFECT_MIN)
+        || rounds.iter().all(|round| round.longer < 0.5 - EFFECT_MIN)
 }
 
 #[cfg(test)]
@@ -88,16 +88,16 @@ mod tests {
     }
 
     #[test]
-    fn a_lookup_more_is_told_from_chance() {
+    fn detects_the_latency_of_an_extra_lookup() {
         let (same, more) = (rounds(0), rounds(80));
         assert!(!tell_apart(&same) && tell_apart(&more));
         let all = together(&same);
         assert!((0.4..0.6).contains(&all.longer) && all.count == 400, "{all:?}");
-        assert!(together(&more).median_there > together(&more).median_absent);
+        assert!(together(&more).median_present > together(&more).median_absent);
     }
 
     #[test]
-    fn equal_times_are_no_difference_and_one_kind_is_none() {
+    fn ties_count_as_equal_and_both_kinds_are_required() {
         let same = [(true, Duration::ZERO), (false, Duration::ZERO)];
         assert!((Comparison::of(&same).unwrap().longer - 0.5).abs() < 1e-9);
         assert!(Comparison::of(&same[..1]).is_none());

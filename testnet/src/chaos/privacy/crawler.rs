@@ -20,14 +20,14 @@ const BLOCKS_MAX: usize = 8;
 
 /// The counters that the non-member has seen.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Learned {
+pub(super) struct Observed {
     /// Each catalog version, with its entry count.
     pub(super) standings: BTreeSet<(Standing, u64)>,
     /// The sequence numbers of all entries.
     pub(super) sequences: BTreeSet<u64>,
 }
 
-impl Learned {
+impl Observed {
     fn head(&mut self, bytes: &[u8]) -> anyhow::Result<PublicKey> {
         let head = Head::checked(bytes)?;
         self.standings.insert((head.standing, head.entries));
@@ -45,11 +45,11 @@ pub(super) async fn run(
     outsider: &Outsider,
     addresses: &[String],
     work: &Work,
-    learned: &mut Learned,
+    observed: &mut Observed,
 ) -> anyhow::Result<()> {
     while !work.has_ended() {
         for address in addresses {
-            look(outsider, address, learned).await?;
+            crawl(outsider, address, observed).await?;
         }
         pause(PAUSE).await;
     }
@@ -57,43 +57,43 @@ pub(super) async fn run(
 }
 
 /// Sends a request. Returns `None` if it fails, the peer is busy or the item no longer exists.
-async fn ask(
+async fn call(
     outsider: &Outsider,
     address: &str,
     question: &Question,
 ) -> anyhow::Result<Option<Answer>> {
-    let (answer, _) = outsider.ask(address, question.encode()?).await?;
-    let answer = answer.map(|answer| Answer::decode(&answer)).transpose()?;
-    Ok(answer.filter(|answer| !matches!(answer, Answer::Busy { .. } | Answer::NotFound)))
+    let (response, _) = outsider.call(address, question.encode()?).await?;
+    let response = response.map(|response| Answer::decode(&response)).transpose()?;
+    Ok(response.filter(|response| !matches!(response, Answer::Busy { .. } | Answer::NotFound)))
 }
 
 /// Fetches a peer's catalog head, its entries and some of the listed root blocks.
-pub(super) async fn look(
+pub(super) async fn crawl(
     outsider: &Outsider,
     address: &str,
-    learned: &mut Learned,
+    observed: &mut Observed,
 ) -> anyhow::Result<()> {
-    let Some(Answer::Heads(heads)) = ask(outsider, address, &Question::Heads).await? else {
+    let Some(Answer::Heads(heads)) = call(outsider, address, &Question::Heads).await? else {
         return Ok(());
     };
     // There is no head until something has been published.
     let Some(head) = heads.into_iter().next() else { return Ok(()) };
-    let key = learned.head(&head.0)?;
+    let key = observed.head(&head.0)?;
     let cluster = key.cluster();
     let question = Question::Changes { cluster, after: 0, has: None };
-    if let Some(Answer::Changes { head, entries, .. }) = ask(outsider, address, &question).await? {
-        learned.head(&head)?;
+    if let Some(Answer::Changes { head, entries, .. }) = call(outsider, address, &question).await? {
+        observed.head(&head)?;
         for entry in entries {
-            learned.sequences.insert(entry.checked(&key)?.1.sequence);
+            observed.sequences.insert(entry.checked(&key)?.1.sequence);
         }
     }
     let (mut pulling, mut message) = Pulling::begin(Items::of([])?)?;
     loop {
         let question = Question::Reconcile { cluster, message };
-        let answered = ask(outsider, address, &question).await?;
-        let Some(Answer::Reconcile { head, message: answer }) = answered else { return Ok(()) };
-        learned.head(&head)?;
-        match pulling.step(&answer, usize::MAX)? {
+        let answered = call(outsider, address, &question).await?;
+        let Some(Answer::Reconcile { head, message: response }) = answered else { return Ok(()) };
+        observed.head(&head)?;
+        match pulling.step(&response, usize::MAX)? {
             Some(next) => message = next,
             None => break,
         }
@@ -103,22 +103,22 @@ pub(super) async fn look(
         return Ok(());
     }
     let question = Question::Entries { cluster, ids };
-    let Some(Answer::Entries(entries)) = ask(outsider, address, &question).await? else {
+    let Some(Answer::Entries(entries)) = call(outsider, address, &question).await? else {
         return Ok(());
     };
     let mut roots = BTreeMap::new();
     for entry in entries {
         let (_, entry) = entry.checked(&key)?;
-        learned.sequences.insert(entry.sequence);
+        observed.sequences.insert(entry.sequence);
         roots.insert(entry.sequence, entry.root);
     }
     for root in roots.into_values().rev().take(BLOCKS_MAX) {
         let question = Question::Block { root, path: Vec::new() };
-        match ask(outsider, address, &question).await? {
+        match call(outsider, address, &question).await? {
             Some(Answer::Block(bytes)) if root.matches(&bytes) => {}
             // The object was unpublished in the meantime.
             None => {}
-            Some(answer) => bail!("unexpected response for {root}: {answer:?}"),
+            Some(response) => bail!("unexpected response for {root}: {response:?}"),
         }
     }
     Ok(())
