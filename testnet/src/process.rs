@@ -5,9 +5,11 @@
 use std::path::Path;
 
 /// Clock ticks per second. The kernel ABI fixes this on every architecture that Rust supports.
+#[cfg(any(test, feature = "benchmarks"))]
 const TICKS_PER_S: f64 = 100.0;
 
 /// Returns user plus system CPU time in seconds. Also works for a zombie.
+#[cfg(any(test, feature = "benchmarks"))]
 pub(crate) fn cpu_s(pid: u32) -> Option<f64> {
     cpu_s_of(&std::fs::read_to_string(file(pid, "stat")).ok()?)
 }
@@ -23,12 +25,14 @@ pub(crate) fn resident_bytes(pid: u32) -> Option<u64> {
 }
 
 /// Returns a counter of `/proc/PID/io`, such as `read_bytes:`.
+#[cfg(feature = "benchmarks")]
 pub(crate) fn io_bytes(pid: u32, field: &str) -> Option<u64> {
     let text = std::fs::read_to_string(file(pid, "io")).ok()?;
     text.lines().find_map(|line| line.strip_prefix(field))?.trim().parse().ok()
 }
 
 /// Returns whether a process has exited. A zombie counts as exited.
+#[cfg(any(test, feature = "benchmarks"))]
 pub(crate) fn has_ended(pid: u32) -> bool {
     let stat = std::fs::read_to_string(file(pid, "stat")).unwrap_or_default();
     matches!(fields(&stat).next(), None | Some("Z" | "X"))
@@ -40,10 +44,12 @@ fn file(pid: u32, name: &str) -> std::path::PathBuf {
 
 /// Returns the fields after the command name, which is in parentheses and may contain any
 /// character.
+#[cfg(any(test, feature = "benchmarks"))]
 fn fields(stat: &str) -> impl Iterator<Item = &str> {
     stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace()
 }
 
+#[cfg(any(test, feature = "benchmarks"))]
 fn cpu_s_of(stat: &str) -> Option<f64> {
     // `utime` and `stime` are fields 14 and 15, and `fields` starts at field 3.
     let mut times = fields(stat).skip(11);

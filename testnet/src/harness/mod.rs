@@ -18,7 +18,7 @@ mod wan;
 pub use connections::Connection;
 pub use daemon::{log_tail, program};
 pub use net::{Testnet, UpOptions};
-#[cfg(feature = "fault-tests")]
+#[cfg(feature = "benchmarks")]
 pub(crate) use observe::find_on_path;
 #[cfg(feature = "fault-tests")]
 pub(crate) use ports::free_ports;

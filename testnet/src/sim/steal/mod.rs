@@ -10,5 +10,7 @@ mod ways;
 mod world;
 
 pub use table::run;
+#[cfg(feature = "benchmarks")]
 pub(crate) use table::{DELAYS, JOBS_PER_PEER, PEERS, Row, SEEDS, rows};
+#[cfg(feature = "benchmarks")]
 pub(crate) use ways::{Start, Way};
