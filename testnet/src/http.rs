@@ -97,6 +97,9 @@ impl Http {
     }
 
     /// Unpins content through the peer at `url`.
+    ///
+    /// # Errors
+    /// [`HttpError`] if the request fails.
     pub async fn delete(&self, url: &str, cid: &str) -> Result<(), HttpError> {
         let url = format!("{url}/api/v1/content/{cid}");
         self.text(self.request(Method::DELETE, &url)).await.map(|_| ())
@@ -155,6 +158,9 @@ impl Http {
     }
 
     /// Like [`Self::check`], for an optional inclusive byte range.
+    ///
+    /// # Errors
+    /// As [`Self::check`].
     pub async fn check_range(
         &self,
         url: &str,
