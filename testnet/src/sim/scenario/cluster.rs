@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use node::index::Index;
-use node::meta::{Observed, Observer};
+use node::meta::{Freshness, Observed, Observer};
 use node::peers::Placements;
 use node::{CatalogQuota, Entry, Federation, MetaProbe, Node, NodeSettings, Planted, WorkSettings};
 use protocol::limits::LATE_REPLICA_WAIT_MIN;
@@ -124,6 +124,8 @@ impl Cluster {
         let leads = |host: &Arc<Host>| host.node().is_some_and(|it| it.meta().status().is_leader);
         let Some(leader) = self.hosts().into_iter().find(leads) else { return };
         let tick = async |node: Node<SimEnv>| {
+            // Its lease has expired, so it rejects writes until a read makes it send heartbeats.
+            node.meta().read(Freshness::Latest, |_| Ok(())).await?;
             let op = Op::Purge { entries: Vec::new() };
             node.meta().propose(op, Actor::System, TICK_TIMEOUT).await
         };
