@@ -1,4 +1,4 @@
-//! A state to try commands on, and what must be true of every state.
+//! Test helpers: an in-memory state machine to apply commands to, and checks of its invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +48,7 @@ pub(super) fn root(number: u64) -> Cid {
     Cid::of(Codec::Raw, &number.to_be_bytes())
 }
 
-/// Content whose root and size follow from the upload.
+/// Returns content whose root and size are derived from the upload ID.
 pub(super) fn content(upload: OwnerId) -> Content {
     let number = u64::from_be_bytes(*upload.as_bytes().last_chunk().unwrap());
     let root = Cid::of(Codec::Raw, upload.as_bytes());
@@ -94,18 +94,19 @@ pub(super) fn put(name: &ObjectName, upload: OwnerId, precondition: Precondition
     }
 }
 
-/// A state, and the end of its log.
+/// The replicated state, with the last log index and the current time.
 #[derive(Clone, Debug, Default)]
 pub(super) struct World {
     pub(super) map: BTreeMap<Bytes, Bytes>,
     pub(super) index: u64,
     pub(super) at: WallTime,
-    /// Of the last command.
+    /// The effects of the last command.
     pub(super) effects: Vec<Effect>,
 }
 
 impl World {
-    /// Returns a cluster of one member, with the users `ann` and `bob`, the bucket `docs` of `ann`, and a session.
+    /// Returns a one-member cluster and an open session. The cluster has the users `ann` and `bob`,
+    /// and the bucket `docs`, which `ann` owns.
     pub(super) fn founded() -> (Self, u64) {
         let mut world = Self { at: WallTime::from_unix_millis(1_000_000), ..Self::default() };
         world.system(found()).unwrap();
@@ -136,7 +137,7 @@ impl World {
         let mut request = [0; 16];
         request[8..].copy_from_slice(&(self.index + 1).to_be_bytes());
         let command = Command { request: RequestId(request), at: self.at, actor, op };
-        // Through its bytes, as in the log.
+        // Round-trip the command through its encoding, as the log does.
         let command = Command::decode(&command.encode().unwrap()).unwrap();
         self.apply(&command)
     }
@@ -172,12 +173,12 @@ impl World {
         super::query::versions(&self.map, &name.bucket, &name.key, None, 1000).unwrap()
     }
 
-    /// Returns what is due by now.
+    /// Returns the first batch of entries that are due for purging.
     pub(super) fn due(&self) -> Vec<DueEntry> {
         super::query::due(&self.map, self.at, 48).unwrap()
     }
 
-    /// Purges all that is due by now.
+    /// Purges every entry that is due.
     pub(super) fn purge(&mut self) {
         while !self.due().is_empty() {
             let entries = self.due();
@@ -196,7 +197,7 @@ impl World {
         self.map.keys().filter(|key| key.first() == Some(&letter)).cloned().collect()
     }
 
-    /// Counts everything again and compares.
+    /// Recomputes every counter and index from the primary tables, and asserts that they match.
     pub(super) fn check(&self) {
         self.check_objects();
         self.check_uploads();
@@ -208,7 +209,7 @@ impl World {
         let buckets: BTreeMap<Bytes, Bucket> = self.all(keys::table::BUCKET);
         let versions: BTreeMap<Bytes, ObjectVersion> = self.all(keys::table::VERSION);
         let objects: BTreeMap<Bytes, ObjectVersion> = self.all(keys::table::OBJECT);
-        // Given the newest version of each name, by its key in the table of objects.
+        // The newest version of each object, keyed as in the object table.
         let mut newest: BTreeMap<Bytes, &ObjectVersion> = BTreeMap::new();
         let mut counts: BTreeMap<Vec<u8>, (u64, u64, u64)> = BTreeMap::new();
         for (at, version) in &versions {
@@ -265,7 +266,7 @@ impl World {
         assert_eq!(due, deleted, "deleted objects are due");
     }
 
-    /// In the catalog is what is public and current, and nothing else.
+    /// Asserts that the catalog lists exactly the current public versions.
     fn check_catalog(&self, objects: &BTreeMap<Bytes, ObjectVersion>) {
         let of = |version: &ObjectVersion| version.content.as_ref().map(|content| content.root);
         let public: BTreeMap<u64, &ObjectVersion> = objects
@@ -329,10 +330,10 @@ impl World {
         let listed: BTreeSet<Bytes> =
             listed.filter(|at| at[1] == 0).map(|at| at.slice(2..)).collect();
         assert!(listed.is_superset(&due), "uploads without references are due");
-        // From level 3, an upload is also listed while one of several references has just gone.
+        // From level 3, an upload that recently lost one of several references is also listed.
         let is_exact = super::query::level(&self.map).unwrap() < super::FeatureLevel::DATA_SAFETY;
         assert!(!is_exact || listed == due, "referenced uploads are not due");
-        // Both sides of the due list say the same.
+        // The two indexes of the due list agree.
         let entries: BTreeMap<Bytes, DueEntry> = self.all(keys::table::DUE);
         for (at, entry) in &entries {
             assert_eq!(*at, keys::due(entry.at, &entry.due));

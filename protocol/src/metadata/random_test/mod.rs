@@ -15,10 +15,10 @@ const USERS: [&str; 4] = ["admin", "ann", "bob", "eve"];
 const BUCKETS: [&str; 3] = ["docs", "pics", "temp"];
 const KEYS: [&str; 3] = ["a", "a/b", "c"];
 
-/// Draws commands from few names, so that they interact.
+/// Generates random commands. It uses few names, so that the commands interact.
 pub(super) struct Chance {
     pub(super) prng: Prng,
-    /// Sessions that were opened, and some that were not.
+    /// Recently opened session IDs, and some invalid ones.
     pub(super) sessions: Vec<u64>,
 }
 
@@ -73,7 +73,7 @@ impl Chance {
         upload(session, self.below(8))
     }
 
-    /// Returns any command. At level 1, few of them need a higher level.
+    /// Returns a random command. At level 1, only a few require a higher level.
     fn op(&mut self, world: &World) -> Op {
         if query::level(&world.map).unwrap() > FeatureLevel::RELEASED || self.one_in(20) {
             match self.below(10) {

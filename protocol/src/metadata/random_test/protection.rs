@@ -1,4 +1,4 @@
-//! Whatever users send, permissions, object locks and quotas hold.
+//! Property test: no sequence of commands violates permissions, object locks or quotas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,7 +84,7 @@ fn is_admin(world: &World, actor: &Actor) -> bool {
 struct Change<'a> {
     before: &'a World,
     after: &'a World,
-    /// As they were before it.
+    /// The permissions before the command.
     permissions: &'a Permissions,
     actor: &'a Actor,
     op: &'a Op,

@@ -49,7 +49,7 @@ proptest! {
 
     #[test]
     fn replicas_agree_whatever_their_batch_size(seed: u64, batch in 1..9usize) {
-        // Given a log, and one copy to which each entry was written on its own.
+        // Build a log, applying its entries to one replica one at a time.
         let (mut world, mut chance) = Chance::start(seed);
         let begin = world.clone();
         let mut log = Vec::new();
@@ -67,7 +67,7 @@ proptest! {
             answers.push(world.apply(&command));
             log.push(command);
         }
-        // When another copy takes them in batches.
+        // Apply the same entries to another replica in batches.
         let mut other = begin.map.clone();
         let mut index = begin.index;
         let mut other_answers = Vec::new();
@@ -84,7 +84,7 @@ proptest! {
                 }
             }
         }
-        // Then both have the same bytes and gave the same results.
+        // Both replicas have the same state and returned the same results.
         prop_assert_eq!(&other, &world.map);
         prop_assert_eq!(other_answers, answers);
     }
@@ -95,7 +95,7 @@ proptest! {
         let mut log: Vec<(Command, Result<Outcome, Refusal>)> = Vec::new();
         for number in 0..150u64 {
             if !log.is_empty() && chance.one_in(3) {
-                // When a request comes again, later and from another leader.
+                // Repeat a request with a later timestamp, as a new leader would.
                 let (mut command, answer) = chance.pick(&log);
                 command.at = world.at;
                 let before = world.map.clone();
@@ -156,7 +156,8 @@ proptest! {
     #[test]
     fn arbitrary_bytes_never_stop_a_peer(bytes: Vec<u8>, at: u64, system: bool) {
         let (world, _) = World::founded();
-        // Given bytes that get past the version, the request, the time and the actor.
+        // Prefix a valid version, request ID, time and actor, so that decoding reaches the
+        // operation.
         let request = RequestId([3; 16]);
         let actor = if system { Actor::System } else { Actor::User(user("ann")) };
         let at = WallTime::from_unix_millis(at);
