@@ -1,6 +1,7 @@
-//! Clients that write and read one register through random peers, and tell the history.
+//! Clients that write and read one register through random peers, and record the results in the
+//! history.
 //!
-//! A request runs inside the process that it asks, and dies with it: then nobody knows its outcome.
+//! A request runs inside the peer's process. If that process crashes, the outcome is unknown.
 
 use std::time::Duration;
 
@@ -13,10 +14,10 @@ use crate::sim::SimEnv;
 
 /// How long a client waits for a write.
 const PATIENCE: Duration = Duration::from_secs(8);
-/// Values of one client, so that no value is written twice.
+/// Size of each client's value range. The ranges are disjoint, so no value is written twice.
 const VALUES: u64 = 1_000_000;
 
-/// Keeps one client busy until `until`, in virtual nanoseconds.
+/// Runs one client until `until`, in virtual nanoseconds.
 pub(super) async fn work(group: Group, number: u64, mut prng: Prng, until: u64) {
     let mut value = 1_000 + number * VALUES;
     while group.world.clock().nanos() < until {
@@ -33,7 +34,8 @@ pub(super) async fn work(group: Group, number: u64, mut prng: Prng, until: u64) 
     }
 }
 
-/// Writes a value through a host, and says whether that was acknowledged.
+/// Writes a value through a host, with `patience` as the timeout. Returns whether the write was
+/// acknowledged.
 pub async fn write(group: &Group, host: &Host, value: u64, patience: Duration) -> bool {
     let Some(meta) = host.meta() else { return false };
     let floor = group.history.floor();
@@ -47,7 +49,7 @@ pub async fn write(group: &Group, host: &Host, value: u64, patience: Duration) -
     outcome.is_ok()
 }
 
-/// Reads the value through a host, and says whether that worked.
+/// Reads the register through a host. Returns whether the read succeeded.
 pub async fn read(group: &Group, host: &Host) -> bool {
     let Some(meta) = host.meta() else { return false };
     let floor = group.history.floor();

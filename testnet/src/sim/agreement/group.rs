@@ -1,6 +1,4 @@
-//! The machines of a run, each with a peer that agrees with the others, and the members that they are.
-//!
-//! Never: decides when a fault happens.
+//! A simulated Raft group: its machines, and how peers start, found the cluster and join it.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,17 +22,16 @@ use crate::sim::lock::lock;
 use crate::sim::properties::Property;
 use crate::sim::{Loss, Machine, SimEnv, World};
 
-/// Room for gossip that nobody sends here.
+/// Capacity of the notice channel, which this scenario does not use.
 const NOTICES_MAX: usize = 1;
-/// How often a peer draws a mark: so often that faults meet it.
+/// Interval between a peer's incarnation markers. It is short, so that faults coincide with them.
 const MARK_PAUSE: Duration = Duration::from_secs(2);
-/// How often a peer is told the addresses of all others.
+/// Interval at which each peer is given the membership and dials the others.
 const DIAL_PAUSE: Duration = Duration::from_secs(1);
-/// The cluster that all of them are of.
 const CLUSTER: ClusterId = ClusterId::from_bytes([7; 16]);
-/// How long the calm before the storm may take.
+/// Time allowed for the voter set to become complete before faults start.
 const CALM: Duration = Duration::from_secs(60);
-/// How long one command of the run itself may take.
+/// Timeout of a command that the scenario itself proposes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A machine and the peer on it.
@@ -43,7 +40,7 @@ pub struct Host {
     pub number: usize,
     pub machine: Machine,
     meta: Mutex<Option<Meta<SimEnv>>>,
-    /// Whether it left for good.
+    /// Whether the peer has left permanently.
     retired: Mutex<bool>,
 }
 
@@ -55,7 +52,7 @@ pub struct Group {
     pub plan: Plan,
     plant: Option<Plant>,
     hosts: Arc<Mutex<Vec<Arc<Host>>>>,
-    /// Whether faults may happen now.
+    /// Whether faults are being injected.
     pub is_storm: Arc<Mutex<bool>>,
 }
 
@@ -68,7 +65,7 @@ impl Host {
         *lock(&self.retired)
     }
 
-    /// Says whether the machine could run and does not.
+    /// Returns whether the peer is stopped and can be restarted.
     pub fn is_down(&self) -> bool {
         !self.machine.is_running() && !self.is_retired()
     }
@@ -83,7 +80,7 @@ impl Host {
     }
 }
 
-/// Answers from the agreement.
+/// An RPC handler that serves only metadata requests.
 #[derive(Clone)]
 struct Doorman {
     meta: Meta<SimEnv>,
@@ -101,7 +98,7 @@ impl Handler for Doorman {
 }
 
 impl Group {
-    /// Returns the machines of a plan, all switched off.
+    /// Creates the plan's machines without starting them.
     pub fn new(world: &World, history: &History, plan: Plan, plant: Option<Plant>) -> Self {
         let group = Self {
             world: world.clone(),
@@ -117,7 +114,6 @@ impl Group {
         group
     }
 
-    /// Adds a machine.
     pub fn add(&self) -> Arc<Host> {
         let mut hosts = lock(&self.hosts);
         let number = hosts.len();
@@ -132,12 +128,12 @@ impl Group {
         lock(&self.hosts).clone()
     }
 
-    /// Returns the machines that did not leave.
+    /// Returns the hosts that have not left permanently.
     pub fn present(&self) -> Vec<Arc<Host>> {
         self.hosts().into_iter().filter(|host| !host.is_retired()).collect()
     }
 
-    /// Returns the peer that believes to lead in the highest term.
+    /// Returns the peer that claims leadership in the highest term.
     pub fn leader(&self) -> Option<Arc<Host>> {
         let leading = self.present().into_iter().filter_map(|host| {
             let status = host.meta()?.status();
@@ -146,7 +142,7 @@ impl Group {
         leading.max_by_key(|(term, host)| (*term, host.number)).map(|(_, host)| host)
     }
 
-    /// Starts a peer, unless it runs or left.
+    /// Starts a peer, unless it is running or has left.
     pub fn boot(&self, host: &Arc<Host>) {
         if !host.is_down() {
             return;
@@ -155,12 +151,13 @@ impl Group {
         let (group, host) = (self.clone(), Arc::clone(host));
         env.clone().spawn("peer", async move {
             group.clone().live(env, Arc::clone(&host)).await;
-            // What the kernel forgot at a failed sync is not to be trusted by the next process.
+            // After a failed sync, the page cache holds data that will never reach the disk. Cut
+            // the power so that the next process cannot read it.
             host.end(Loss::Power);
         });
     }
 
-    /// Runs a peer until its agreement fails.
+    /// Runs a peer until its metadata service fails.
     async fn live(self, env: SimEnv, host: Arc<Host>) {
         let rpc = Rpc::new(env.clone(), RpcMetrics::default());
         let (Some(inbox), Some(events)) =
@@ -192,8 +189,9 @@ impl Group {
         self.history.violated(Property::Heals, format!("n{} stopped: {reason}", host.number));
     }
 
-    /// Waylays a peer whenever it becomes the leader, if the plan says so: whatever its voters did not sync
-    /// before they voted is lost, and they may elect another while it still believes in itself.
+    /// If the plan enables `ambushes`, isolates some newly elected leaders and cuts the power of
+    /// all other peers. Those lose any vote that they had not synced, and may elect a second leader
+    /// while the first still considers itself the leader.
     async fn lie_in_wait(self, meta: Meta<SimEnv>, host: Arc<Host>) {
         let mut watch = meta.watch_status();
         let mut led = 0;
@@ -230,7 +228,7 @@ impl Group {
         }
     }
 
-    /// Returns what a machine loses that is to lose this.
+    /// Returns the loss to apply. With the `ReusedId` bug, a power cut also erases the Raft state.
     pub fn loss(&self, loss: Loss) -> Loss {
         let is_reborn = loss == Loss::Power && self.plant == Some(Plant::ReusedId);
         if is_reborn { Loss::Agreement } else { loss }
@@ -248,8 +246,8 @@ impl Group {
         }
     }
 
-    /// Keeps telling a peer who the others are, and where. Who left is still let in: what the group makes of it is
-    /// to be seen here, not that nobody hears it.
+    /// Periodically gives a peer the membership and the addresses of the others. Removed peers stay
+    /// admitted, so that the test shows how Raft handles their messages.
     async fn dial(self, env: SimEnv, own: PeerId) {
         loop {
             let members = self.hosts().iter().map(|host| host.machine.peer()).collect();
@@ -293,7 +291,7 @@ impl Group {
         for host in &hosts[1..] {
             self.join(host).await;
         }
-        // Until the voters are as many as they should be.
+        // Wait for the voter set to reach its target size.
         let end = self.world.clock().nanos() + super::nanos(CALM);
         let wanted = protocol::metadata::voters::voter_count(hosts.len());
         while first.status().voters().len() != wanted {
@@ -306,7 +304,7 @@ impl Group {
         }
     }
 
-    /// Waits until a peer has started.
+    /// Waits for a peer to start. Returns `None` after 20 seconds.
     pub async fn started(&self, host: &Arc<Host>) -> Option<Meta<SimEnv>> {
         for _ in 0..1_000 {
             if let Some(meta) = host.meta() {
@@ -317,7 +315,7 @@ impl Group {
         None
     }
 
-    /// Makes a machine a member, by a ticket, through whoever leads.
+    /// Adds a host to the cluster by proposing a ticket and a join through the leader.
     pub async fn join(&self, host: &Arc<Host>) {
         let Some(meta) = self.started(host).await else { return };
         let mut secret_hash = [0; 32];
@@ -328,7 +326,8 @@ impl Group {
         let raft_id = meta.raft_id().0;
         let join = Op::Join { secret_hash, member: member(host, raft_id) };
         drop(meta);
-        // Commands get lost on the way, as do answers: a ticket or a member that is there already is refused.
+        // Requests and responses can be lost, so retry. A duplicate ticket or member is rejected
+        // harmlessly.
         loop {
             for op in [&invite, &join] {
                 self.command(op.clone()).await;
@@ -339,7 +338,7 @@ impl Group {
         }
     }
 
-    /// Says whether there is no such member, once somebody can say.
+    /// Returns whether `raft_id` is not a member. Retries until a leader responds.
     pub async fn has_left(&self, raft_id: u64) -> bool {
         loop {
             if let Some(host) = self.leader()
@@ -357,7 +356,8 @@ impl Group {
         }
     }
 
-    /// Has a command carried out through whoever leads; gives up in time.
+    /// Proposes a command through the leader. Returns `None` if it is rejected or the retries run
+    /// out.
     pub async fn command(&self, op: Op) -> Option<Outcome> {
         for _ in 0..20 {
             if let Some(host) = self.leader()
@@ -369,7 +369,7 @@ impl Group {
                 match outcome.await {
                     Ok(outcome) => return Some(outcome),
                     Err(fault) if fault.kind == Kind::Unavailable => {}
-                    // Done before, or refused: for the storm both are as good.
+                    // Already applied or rejected. The scenario treats both alike.
                     Err(_) => return None,
                 }
             }
@@ -388,7 +388,7 @@ pub async fn within<T: Send + 'static>(
     let Some(meta) = host.meta() else { return Err(gone()) };
     let (done, outcome) = oneshot::channel();
     meta.env().spawn("client", async move {
-        // Whoever asked may have lost patience.
+        // The caller may have stopped waiting.
         drop(done.send(request.await));
     });
     drop(meta);

@@ -1,9 +1,7 @@
-//! What happened in a run, and what of it must not have.
+//! Records applied entries, reads and writes, and checks them for divergence and linearizability.
 //!
-//! The log decides the order: what one peer applied at an index, all must have. A write takes effect at its index; a
-//! read takes effect somewhere between two. So a read must have returned a value that lies no earlier in the log than
-//! every write that was acknowledged, and everything that was read, before it began.
-//! Never: asks a peer.
+//! All peers must apply the same entry at each log index. A write takes effect at its index. A read
+//! must return a value at least as recent as every write and read that completed before it began.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,10 +14,10 @@ use crate::sim::lock::lock;
 use crate::sim::properties::{Property, Violation};
 use crate::sim::world::World;
 
-/// The value of a register that nobody wrote yet.
+/// The register's value before the first write.
 pub(super) const INITIAL: u64 = 1;
 
-/// What was counted.
+/// Counters of a run. The pairs are successes and failures.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Counts {
     pub(super) writes: (u64, u64),
@@ -28,7 +26,7 @@ pub(super) struct Counts {
     pub(super) snapshots: u64,
 }
 
-/// The memory of a run. Clones share it.
+/// The history of a run. Clones share it.
 #[derive(Clone, Debug)]
 pub struct History {
     world: World,
@@ -37,12 +35,12 @@ pub struct History {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// What the first peer that applied it had at each index.
+    /// For each index, the digest of the entry that was first applied there.
     log: BTreeMap<u64, [u8; 32]>,
-    /// Where each value of the register lies in the log. The same one may lie there again, where a write was
-    /// proposed twice; the first counts, the second does nothing.
+    /// The log index of each register value. A retried write can appear twice in the log. Only the
+    /// first entry takes effect.
     values: BTreeMap<u64, u64>,
-    /// Index in the log that everybody who asks from now on must see, at least.
+    /// The lowest log index that a request starting now must observe.
     floor: u64,
     counts: Counts,
     violations: Vec<Violation>,
@@ -53,14 +51,14 @@ impl History {
         Self { world: world.clone(), shared: Arc::default() }
     }
 
-    /// Notes that a promise was broken.
+    /// Records a property violation.
     pub(super) fn violated(&self, property: Property, detail: String) {
         self.world.record(format_args!("violation {detail}"), &[]);
         let at_millis = self.world.clock().nanos() / 1_000_000;
         lock(&self.shared).violations.push(Violation { property, at_millis, detail });
     }
 
-    /// Notes what a peer applied.
+    /// Records an entry that a peer applied, or a snapshot that it installed.
     pub(super) fn observed(&self, peer: usize, observed: Observed<'_>) {
         match observed {
             Observed::Applied { index, bytes, op } => {
@@ -86,12 +84,12 @@ impl History {
         }
     }
 
-    /// Returns what a read that begins now must see.
+    /// Returns the lowest log index that a request starting now must observe.
     pub(super) fn floor(&self) -> u64 {
         lock(&self.shared).floor
     }
 
-    /// Notes an acknowledged write that began when the floor was `floor`.
+    /// Checks an acknowledged write. `floor` is the value of [`Self::floor`] when it began.
     pub(super) fn written(&self, value: u64, floor: u64) {
         self.world.record(format_args!("written {value}"), &[]);
         let broken = {
@@ -111,7 +109,7 @@ impl History {
         broken.into_iter().for_each(|detail| self.violated(Property::Named, detail));
     }
 
-    /// Notes a read of the latest state that began when the floor was `floor`.
+    /// Checks a linearizable read. `floor` is the value of [`Self::floor`] when it began.
     pub(super) fn read(&self, value: u64, floor: u64) {
         self.world.record(format_args!("read {value}"), &[]);
         let broken = {
@@ -133,7 +131,7 @@ impl History {
         broken.into_iter().for_each(|detail| self.violated(Property::Named, detail));
     }
 
-    /// Notes a write whose outcome nobody knows, and a read that failed.
+    /// Counts a write whose outcome is unknown.
     pub(super) fn write_failed(&self) {
         lock(&self.shared).counts.writes.1 += 1;
     }

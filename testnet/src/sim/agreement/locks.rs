@@ -1,8 +1,8 @@
-//! Clients that take locks through random peers, hold them, and let go or die.
+//! Clients that acquire locks through random peers, and check mutual exclusion and fencing tokens.
 //!
-//! A client counts its lease from before it asked for it, so that its lock is its own for no longer than the cluster
-//! thinks. While that lasts, nobody else is told that the lock is his, and who comes later has a higher token.
-//! Never: looks into a peer.
+//! A client measures its lease from before it sends the request, so the lease never ends later for
+//! the client than for the cluster. No other client may be granted the lock during that time, and a
+//! later holder must get a higher token.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,16 +16,16 @@ use super::nanos;
 use crate::sim::lock::lock;
 use crate::sim::properties::Property;
 
-/// Locks that the clients want: few, so that they get in each other's way.
+/// Number of locks. It is small, so that clients contend.
 const LOCKS: u64 = 2;
-/// How long a client waits for an answer.
+/// Timeout of a request.
 const PATIENCE: Duration = Duration::from_secs(4);
 
-/// What clients were told to be theirs. Clones share it.
+/// The latest grant for each lock and client. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Claims(Arc<Mutex<BTreeMap<(u64, u64), Claim>>>);
 
-/// A lock that a client has been told to hold.
+/// A lock that was granted to a client.
 #[derive(Clone, Copy, Debug)]
 struct Claim {
     fence: u64,
@@ -34,11 +34,11 @@ struct Claim {
 }
 
 impl Claims {
-    /// Notes that a client holds a lock until some time, and returns what cannot be.
+    /// Records a grant. Returns a description if it conflicts with another client's grant.
     fn granted(&self, now: u64, lock_number: u64, client: u64, claim: Claim) -> Option<String> {
         let mut claims = lock(&self.0);
         let others = claims.iter().filter(|((at, who), _)| *at == lock_number && *who != client);
-        // A lease that is over when the client hears of it gives it nothing.
+        // A lease that expired before the response arrived cannot conflict.
         let mut others =
             others.filter(|_| claim.until > now).map(|((_, who), other)| (*who, *other));
         let broken = others.find_map(|(who, other)| {
@@ -57,7 +57,7 @@ impl Claims {
         broken
     }
 
-    /// Notes that a client holds a lock no longer.
+    /// Records that a client has stopped using a lock.
     fn ended(&self, lock_number: u64, client: u64) {
         if let Some(claim) = lock(&self.0).get_mut(&(lock_number, client)) {
             claim.until = 0;
@@ -65,7 +65,7 @@ impl Claims {
     }
 }
 
-/// Keeps one client busy until `until`, in virtual nanoseconds.
+/// Runs one client until `until`, in virtual nanoseconds.
 pub(super) async fn work(group: Group, number: u64, claims: Claims, mut prng: Prng, until: u64) {
     while group.world.clock().nanos() < until {
         let lock_number = prng.below(LOCKS);
@@ -73,7 +73,7 @@ pub(super) async fn work(group: Group, number: u64, claims: Claims, mut prng: Pr
         if let Some(host) = prng.index(hosts.len()).and_then(|index| hosts.get(index)) {
             let ttl = Duration::from_millis(500 + prng.below(3_000));
             if let Some(fence) = acquire(&group, host, number, lock_number, ttl, &claims).await {
-                // Less or more than its lease: then it lost the lock without a word.
+                // Hold the lock for up to 150% of the lease, so that some leases expire.
                 group
                     .world
                     .clock()
@@ -94,7 +94,7 @@ fn names(client: u64, lock_number: u64) -> Option<(LockName, LockName)> {
     Some((name, LockName::new(&format!("client{client}")).ok()?))
 }
 
-/// Asks for a lock once, and returns its token if it was granted.
+/// Tries once to acquire a lock. Returns the fencing token if it was granted.
 async fn acquire(
     group: &Group,
     host: &Host,
@@ -123,6 +123,6 @@ async fn release(host: &Host, client: u64, lock_number: u64, fence: u64) {
         return;
     };
     let op = Op::LockRelease { name, owner, fence };
-    // One that was lost meanwhile is refused, and that is as good.
+    // Releasing an expired lock fails, which is harmless.
     drop(within(host, async move { meta.propose(op, Actor::System, PATIENCE).await }).await);
 }

@@ -1,8 +1,8 @@
-//! The scenario `meta`: peers that do nothing but agree, while everything below them fails.
+//! The `meta` scenario: Raft consensus under crashes, partitions and membership changes.
 //!
-//! Every machine runs the daemon's `node::meta` and nothing else; clients write and read one register through random
-//! peers, which is what a cluster's setting is. The order of the log, which every peer shows as it applies it, says
-//! what each read may have returned. Never: looks into a peer, beyond what it applied.
+//! Each machine runs only `node::meta`. Clients write and read one register, a cluster setting,
+//! through random peers. Peers report each entry that they apply, and the log order determines
+//! which values a read may return. The checks use no other internal state.
 
 #[doc(hidden)]
 pub mod clients;
@@ -26,18 +26,18 @@ use history::History;
 use plan::Plan;
 use protocol::fault_injection::{Bug, inject};
 
-/// A defect that the daemon's code is told to have.
+/// A bug to inject, to test that the checks detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plant {
     /// Votes count before they are synced.
     VoteNotSynced,
-    /// A leader that starts again leads on in its old term.
+    /// A restarted leader resumes leadership in its old term.
     LeaderRestoreOn,
-    /// The latest state is read without asking a quorum.
+    /// Linearizable reads skip the quorum check.
     StaleRead,
-    /// A new leader ends leases at once that it knows nothing of.
+    /// A new leader immediately expires leases that it has not tracked.
     LeaseCutShort,
-    /// A directory that lost what was agreed on starts under its old id.
+    /// A peer that lost its Raft state restarts with its old ID.
     ReusedId,
 }
 
@@ -54,7 +54,8 @@ impl Plant {
         }
     }
 
-    /// Returns the properties of which it breaks one at least. Whatever else breaks does not count as finding it.
+    /// Returns the properties that this bug can violate. Only a violation of one of them counts as
+    /// detecting it.
     #[must_use]
     pub const fn breaks(self) -> &'static [Property] {
         match self {
@@ -67,12 +68,12 @@ impl Plant {
     }
 }
 
-/// What is not left to the seed.
+/// Settings of a run that the seed does not choose.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     /// Number of peers at the start.
     pub peers: Option<usize>,
-    /// A defect.
+    /// The bug to inject.
     pub plant: Option<Plant>,
     /// Whether the trace keeps its lines.
     pub verbose: bool,
@@ -81,32 +82,32 @@ pub struct Options {
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// The digest of everything that happened: equal for equal seeds and options.
+    /// The trace digest. Runs with the same seed and options have the same digest.
     pub digest: String,
-    /// Broken promises.
+    /// The property violations found.
     pub violations: Vec<Violation>,
-    /// Peers it began with.
+    /// Initial number of peers.
     pub peers: usize,
-    /// Writes acknowledged, and those whose outcome nobody knows.
+    /// Acknowledged writes, and writes with an unknown outcome.
     pub writes: (u64, u64),
-    /// Reads answered, and those that failed.
+    /// Successful reads, and failed reads.
     pub reads: (u64, u64),
-    /// Entries of the log that were applied somewhere.
+    /// Log entries that at least one peer applied.
     pub entries: u64,
-    /// Snapshots that a peer took over.
+    /// Snapshots installed.
     pub snapshots: u64,
     /// Faults injected.
     pub faults: u64,
-    /// Virtual time it took.
+    /// Virtual duration of the run.
     pub duration: Duration,
-    /// Lines of the trace, if they were asked for.
+    /// Lines of the trace. Empty unless the run is verbose.
     pub lines: Vec<String>,
 }
 
 impl Outcome {
-    /// Returns one line about the run.
+    /// Returns a one-line summary.
     #[must_use]
     pub fn summary(&self) -> String {
         format!(
@@ -126,10 +127,10 @@ impl Outcome {
     }
 }
 
-/// Runs one seed, on this thread.
+/// Runs one seed on the current thread.
 ///
 /// # Errors
-/// When the operating system refuses a runtime.
+/// When the Tokio runtime cannot be created.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
     world::run(seed, options.verbose, async |world| play(world, seed, options).await)
 }

@@ -1,34 +1,35 @@
-//! Everything that a seed decides before a run begins.
+//! The parameters of a `meta` run, drawn from its seed.
 
 use std::time::Duration;
 
 use protocol::Prng;
 
-/// The course of a run, as far as it is known before.
+/// The workload, Raft settings and fault mix of one run.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// Peers at the start.
     pub peers: usize,
-    /// Clients at work.
+    /// Number of register clients.
     pub clients: u64,
-    /// Clients that want locks.
+    /// Number of lock clients.
     pub lockers: u64,
-    /// How long faults happen.
+    /// Duration of the fault phase.
     pub storm: Duration,
     /// Mean pause between two faults.
     pub fault_pause: Duration,
-    /// Longest time until a machine that was switched off runs again, in milliseconds.
+    /// Maximum downtime of a crashed machine, in milliseconds.
     pub down_millis: u64,
-    /// Entries between two snapshots, and those kept behind one: small, so that peers that were away need one.
+    /// Log entries between snapshots. This and `log_entries_kept` are small, so that a peer that
+    /// was offline needs a snapshot.
     pub snapshot_entries: u64,
     pub log_entries_kept: u64,
     /// Whether appends wait for their sync.
     pub sync_before_return: bool,
-    /// Whether new leaders are waylaid: cut off at once, while the power of all who voted fails.
+    /// Whether to isolate new leaders and cut the power of the peers that elected them.
     pub ambushes: bool,
-    /// Whether members come and go.
+    /// Whether members join and leave.
     pub churn: bool,
-    /// Whether a power failure of all machines ends the storm.
+    /// Whether the fault phase ends with a power cut on every machine.
     pub ends_in_blackout: bool,
 }
 
@@ -42,7 +43,7 @@ impl Plan {
             lockers: prng.below(5),
             storm: Duration::from_millis(15_000 + prng.below(30_000)),
             fault_pause: Duration::from_millis(200 + prng.below(2_500)),
-            // Often shorter than it takes the others to notice.
+            // Often shorter than the time that the other peers need to detect the crash.
             down_millis: [60, 300, 3_000][prng.index(3).unwrap_or(2)],
             snapshot_entries: 10 + prng.below(100),
             log_entries_kept: 2 + prng.below(20),

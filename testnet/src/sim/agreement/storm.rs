@@ -1,7 +1,7 @@
-//! The storm: crashes that take what was not synced, quick and slow restarts, cuts, bad weather, slow disks, members
-//! that come and go.
+//! Injects faults into a Raft group: crashes, partitions, lossy links, slow disks, clock jumps and
+//! membership changes.
 //!
-//! Never: loses the disk of more machines than the voters can do without.
+//! At most one disk is lost, so a quorum always survives.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use protocol::metadata::Op;
 use super::group::{Group, Host};
 use crate::sim::{DiskHabits, LinkHabits, Loss};
 
-/// How far a clock jumps at once.
+/// The largest clock jump.
 const CLOCK_JUMP_MILLIS_MAX: u64 = 600_000;
 
-/// Members that may come and go in one run.
+/// The most membership changes in one run.
 const CHURN_MAX: u64 = 4;
 
-/// What happens later.
+/// A scheduled action that undoes a fault.
 #[derive(Clone, Copy, Debug)]
 enum Later {
     Boot(usize),
@@ -37,7 +37,7 @@ struct Storm {
     lost_disks: u64,
 }
 
-/// Rages until `until`, and returns the number of faults.
+/// Injects faults until `until`, in virtual nanoseconds. Returns their number.
 pub(super) async fn rage(group: Group, prng: Prng, until: u64) -> u64 {
     let mut storm = Storm {
         group,
@@ -64,7 +64,7 @@ impl Storm {
         self.group.world.clock().nanos()
     }
 
-    /// Lets time pass, doing what was put off.
+    /// Sleeps until `end`, running scheduled actions as they become due.
     async fn pass_until(&mut self, end: u64) {
         while let Some((&(at, number), &later)) = self.later.iter().next() {
             if at > end {
@@ -94,7 +94,7 @@ impl Storm {
         self.later.insert((at, self.count), later);
     }
 
-    /// Picks a machine: often the leader's, on which most depends.
+    /// Picks a machine, favouring the leader because its faults matter most.
     fn pick(&mut self) -> Option<Arc<Host>> {
         if self.prng.chance(1, 2)
             && let Some(leader) = self.group.leader()
@@ -119,7 +119,7 @@ impl Storm {
             0..=3 => self.crash(&host, Loss::Power),
             4 => self.crash(&host, Loss::Process),
             5 => {
-                // All at once: only what was synced is left anywhere.
+                // Crash every machine, so that only synced data survives anywhere.
                 for host in self.group.present() {
                     self.crash(&host, Loss::Power);
                 }
@@ -160,7 +160,7 @@ impl Storm {
         }
     }
 
-    /// Cuts the machines in two.
+    /// Partitions the machines into two random halves.
     fn split(&mut self) {
         let mut numbers: Vec<usize> = self.group.hosts().iter().map(|host| host.number).collect();
         self.prng.shuffle(&mut numbers);
@@ -185,7 +185,7 @@ impl Storm {
         }
     }
 
-    /// Has a new member come, and sometimes one go, or a disk be lost for good.
+    /// Adds or removes a member. A removed member may lose its disk first.
     fn churn(&mut self, host: &Arc<Host>) {
         if !self.group.plan.churn || self.churned >= CHURN_MAX {
             return;
@@ -197,7 +197,8 @@ impl Storm {
             let group = self.group.clone();
             self.group.world.spawn(async move { group.join(&new).await });
         } else if self.group.present().len() > 3 && self.lost_disks == 0 {
-            // One disk at most: with the tails that crashes take, two could be a majority.
+            // Lose at most one disk. Together with the unsynced data that crashes discard, two
+            // could amount to a majority.
             self.lost_disks += 1;
             let raft_id = host.meta().map(|meta| meta.raft_id().0);
             let loss = if self.prng.chance(1, 2) { Loss::Disk } else { Loss::Power };
@@ -209,7 +210,7 @@ impl Storm {
                 self.group.world.spawn(async move {
                     group.command(Op::RemoveMember { raft_id }).await;
                     if group.has_left(raft_id).await {
-                        // It learns of it from nobody: whoever removed it switches it off.
+                        // A removed peer is not notified, so the operator shuts it down.
                         group.world.clock().sleep(Duration::from_secs(3)).await;
                         host.end(Loss::Disk);
                     }
@@ -219,7 +220,7 @@ impl Storm {
     }
 }
 
-/// Draws how one direction of a link behaves while faults happen.
+/// Draws random faults for one direction of a link.
 fn weather(prng: &mut Prng) -> LinkHabits {
     let mut up_to = |most: u64| if prng.chance(1, 2) { 0 } else { prng.below(most) };
     let (losses, repeats, overtaken) = (up_to(50_000), up_to(50_000), up_to(50_000));

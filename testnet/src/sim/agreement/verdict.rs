@@ -1,4 +1,4 @@
-//! After the storm: everything mended and running again, every promise looked after.
+//! The final phase of a `meta` run: removes all faults and checks that the group recovers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,16 +11,17 @@ use super::group::{Group, Host};
 use crate::sim::properties::Property;
 use crate::sim::{DiskHabits, Loss};
 
-/// How long after the last fault every peer must answer again, and the voters be complete.
+/// Time after the last fault within which every peer must serve requests and the voter set must be
+/// complete.
 const HEAL_WITHIN: Duration = Duration::from_secs(90);
-/// Pause between two tries.
+/// Pause between attempts.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Patience of one try.
+/// Timeout of one attempt.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Values that the verdict writes.
+/// Start of the value range that this phase writes.
 const VALUES: u64 = 900_000_000;
 
-/// Mends everything, tries everything, and tells the history what is not as it should be.
+/// Removes all faults, exercises every peer and records violations in the history.
 pub(super) async fn judge(group: &Group, mut prng: Prng) {
     let world = &group.world;
     world.network().calm(world);
@@ -37,18 +38,18 @@ pub(super) async fn judge(group: &Group, mut prng: Prng) {
         answers(group, &host, value, end).await;
     }
     complete(group, end).await;
-    // The last word: what every peer has applied by itself is what the log says.
+    // A final read through each peer checks its state against the log.
     for host in group.present() {
         clients::read(group, &host).await;
     }
 }
 
-/// Tries until a peer takes a write and answers a read.
+/// Retries until a write and a read succeed through `host`. Records a violation at `end`.
 async fn answers(group: &Group, host: &Arc<Host>, value: u64, end: u64) {
     let mut tries = 0;
     loop {
         group.present().iter().for_each(|host| group.boot(host));
-        // Removed meanwhile: it need not answer.
+        // A peer that was removed in the meantime need not respond.
         if host.is_retired() {
             return;
         }
@@ -68,7 +69,7 @@ async fn answers(group: &Group, host: &Arc<Host>, value: u64, end: u64) {
     }
 }
 
-/// Waits until as many vote as should, none of them gone, and no joint configuration is left.
+/// Waits until the voter set has its target size and the configuration is not joint.
 async fn complete(group: &Group, end: u64) {
     loop {
         group.present().iter().for_each(|host| group.boot(host));
