@@ -1,6 +1,6 @@
-//! The device below a machine: its maps and files, its habits, and what a power cut leaves of them.
+//! A simulated storage device: its maps and files, its latency and its failure modes.
 //!
-//! It outlives the processes that use it. Never: knows what the bytes mean.
+//! A device outlives the processes that use it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -18,19 +18,19 @@ use super::maps::Maps;
 use crate::sim::chance::Chance;
 use crate::sim::lock::lock;
 
-/// Bytes of a device unless said otherwise.
+/// Default capacity of a device.
 const CAPACITY_BYTES: u64 = 1 << 30;
 
-/// How a device behaves. The default is a healthy solid-state disk.
+/// Latency and failure rate of a device. The default is a healthy SSD.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskHabits {
-    /// Least and most time of a read.
+    /// Minimum and maximum latency of a read.
     pub read: (Duration, Duration),
-    /// Least and most time of a write into the cache.
+    /// Minimum and maximum latency of a write to the page cache.
     pub write: (Duration, Duration),
-    /// Least and most time of a sync.
+    /// Minimum and maximum latency of a sync.
     pub sync: (Duration, Duration),
-    /// What all of these times are multiplied with: above 1 for a slow disk.
+    /// Multiplier for all latencies. Above 1 for a slow disk.
     pub slowness: u32,
     /// Syncs that fail, in parts per million.
     pub sync_failures: u64,
@@ -57,12 +57,12 @@ pub struct Device {
     pub(super) state: Mutex<State>,
 }
 
-/// A copy of what a device holds of an agreement.
+/// A backup of a device's metadata database.
 #[derive(Debug)]
 pub struct AgreementCopy(Maps);
 
 impl AgreementCopy {
-    /// Returns the votes and the log: what others may rely on.
+    /// Returns the Raft vote and log entries, which other peers rely on being durable.
     #[must_use]
     pub fn promises(&self) -> Vec<(Bytes, Bytes)> {
         let vote: &[u8] = b"vote";
@@ -72,7 +72,7 @@ impl AgreementCopy {
     }
 }
 
-/// A batch that waits for the log.
+/// A batch queued for the write-ahead log.
 #[derive(Debug)]
 pub(super) struct Queued {
     pub(super) batch: Batch,
@@ -82,7 +82,7 @@ pub(super) struct Queued {
 
 pub(super) type File = Arc<Mutex<FileContent>>;
 
-/// The maps of one home, and the log in front of them.
+/// The maps of one database, and the queue of its write-ahead log.
 #[derive(Debug, Default)]
 pub(super) struct Database {
     pub(super) maps: Maps,
@@ -98,9 +98,9 @@ pub(super) struct State {
     pub(super) blocks: Database,
     pub(super) metadata: Database,
     pub(super) files: BTreeMap<String, File>,
-    /// Removed, and the directory not synced since: a power cut may bring them back.
+    /// Files removed since the last directory sync. A power cut may bring them back.
     pub(super) unlinked: BTreeMap<String, File>,
-    /// Whether a sync failed: nothing works until the process is started again.
+    /// Set by a failed sync. Every operation then fails until the process restarts.
     pub(super) broken: bool,
 }
 
@@ -131,7 +131,7 @@ impl State {
         }
     }
 
-    /// Returns the room that is left.
+    /// Returns the free and total space.
     pub(super) fn space(&self) -> Space {
         let in_files: u64 = self.files.values().map(|file| lock(file).len()).sum();
         let used = in_files + self.blocks.maps.bytes() + self.metadata.maps.bytes();
@@ -141,7 +141,7 @@ impl State {
         }
     }
 
-    /// Ends what the process had under way.
+    /// Discards the queued writes and the error state of a process that has ended.
     fn detach(&mut self) {
         for home in Home::ALL {
             let database = self.database_mut(home);
@@ -159,7 +159,7 @@ impl Device {
         Self { name, chance: Chance::new(prng), state: Mutex::new(state) }
     }
 
-    /// Returns the name in the trace.
+    /// Returns the device's name in the trace.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
@@ -170,18 +170,18 @@ impl Device {
         lock(&self.state).habits = habits;
     }
 
-    /// Changes the size of the device; what is stored stays, also when it is more.
+    /// Sets the capacity. Stored data is kept even if it exceeds the new capacity.
     pub fn set_capacity(&self, bytes: u64) {
         lock(&self.state).capacity_bytes = bytes;
     }
 
-    /// Returns the room on the device.
+    /// Returns the free and total space.
     #[must_use]
     pub fn space(&self) -> Space {
         lock(&self.state).space()
     }
 
-    /// Cuts the power: what was not synced is lost, in part.
+    /// Simulates a power cut, which loses a random part of the unsynced data.
     pub fn cut_power(&self) {
         let mut state = lock(&self.state);
         state.detach();
@@ -198,8 +198,8 @@ impl Device {
         }
     }
 
-    /// Ends the process: what it wrote is in the kernel's cache, synced or not, and its log is recovered
-    /// when it starts again.
+    /// Simulates a process crash. Unsynced writes survive in the page cache, and the databases
+    /// recover them from their logs.
     pub fn kill_process(&self) {
         let mut state = lock(&self.state);
         state.detach();
@@ -208,14 +208,14 @@ impl Device {
         }
     }
 
-    /// Loses everything.
+    /// Erases the device.
     pub fn wipe(&self) {
         let mut state = lock(&self.state);
         *state = State::empty(state.habits, state.capacity_bytes);
     }
 
-    /// Loses what was agreed on, the log and the votes, but not the ids by which the directory is known: what a
-    /// daemon that used an id twice would look like to the others.
+    /// Erases the Raft log, vote and state but keeps the data directory's identity. To other peers
+    /// this looks like a daemon that reused its Raft ID.
     pub fn forget_agreement(&self) {
         let mut state = lock(&self.state);
         state.detach();
@@ -252,18 +252,19 @@ impl Device {
         state.blocks.maps.recover();
     }
 
-    /// Returns a copy of what was agreed on, of the log and the votes.
+    /// Returns a backup of the metadata database, including the Raft log and vote.
     #[must_use]
     pub fn copy_agreement(&self) -> AgreementCopy {
         AgreementCopy(lock(&self.state).metadata.maps.frozen())
     }
 
-    /// Puts a copy back in the place of what there is, as somebody does who restores a backup while no process runs.
+    /// Replaces the metadata database with a backup. No process may be running.
     pub fn restore_agreement(&self, copy: &AgreementCopy) {
         lock(&self.state).metadata.maps = copy.0.frozen();
     }
 
-    /// Flips one bit of synced bytes of a file, and says where; `None` when there are no bytes.
+    /// Flips one synced bit in a random file. Returns its location, or `None` if the file has no
+    /// synced bytes.
     pub fn rot(&self) -> Option<String> {
         let state = lock(&self.state);
         let total: u64 = state.files.values().map(|file| lock(file).len()).sum();
@@ -279,19 +280,19 @@ impl Device {
         None
     }
 
-    /// Makes one small block in the maps unreadable; says whether there was one.
+    /// Corrupts one small block in the maps. Returns whether an intact block was hit.
     pub fn rot_small(&self) -> bool {
         lock(&self.state).blocks.maps.rot(&self.chance)
     }
 
-    /// Returns how long an operation of this kind takes now.
+    /// Draws a latency from the range that `of` selects.
     pub(super) fn latency(&self, of: impl FnOnce(&DiskHabits) -> (Duration, Duration)) -> Duration {
         let habits = lock(&self.state).habits;
         let (least, most) = of(&habits);
         self.chance.between(least, most) * habits.slowness
     }
 
-    /// Returns whether a sync fails now; if so, the device is broken for this process.
+    /// Draws whether a sync fails. A failure makes the device unusable until the process restarts.
     pub(super) fn sync_fails(&self) -> bool {
         let mut state = lock(&self.state);
         let fails = self.chance.happens(state.habits.sync_failures);

@@ -1,13 +1,13 @@
-//! One file of a simulated disk: what a reader sees, what is durable, and the writes in between.
+//! A simulated file, which tracks its visible content, its durable content and its unsynced writes.
 //!
-//! A power cut keeps the durable bytes and whatever the seed chooses of the rest: any subset of the writes,
-//! the last of them torn, or room that was reserved and never filled. Never: waits.
+//! A power cut keeps the durable bytes and a random subset of the unsynced writes. A surviving
+//! write may be torn, or may leave allocated space filled with zeros.
 
 use bytes::Bytes;
 
 use crate::sim::chance::Chance;
 
-/// A write that no sync has covered.
+/// An unsynced write.
 #[derive(Debug)]
 struct Pending {
     number: u64,
@@ -21,7 +21,7 @@ pub(super) struct FileContent {
     visible: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<Pending>,
-    /// Number of the next write.
+    /// Sequence number of the next write.
     next: u64,
 }
 
@@ -31,12 +31,12 @@ impl FileContent {
         self.visible.len() as u64
     }
 
-    /// Returns how much longer the file gets by a write of `len` bytes at `offset`.
+    /// Returns the bytes by which a write of `len` bytes at `offset` would extend the file.
     pub(super) fn growth(&self, offset: u64, len: u64) -> u64 {
         offset.saturating_add(len).saturating_sub(self.len())
     }
 
-    /// Writes `bytes` at `offset`, visibly and not durably.
+    /// Writes `bytes` at `offset`. They are visible at once but not durable.
     pub(super) fn write(&mut self, offset: usize, bytes: Bytes) {
         if bytes.is_empty() {
             return;
@@ -53,7 +53,7 @@ impl FileContent {
         Bytes::copy_from_slice(self.visible.get(from..until).unwrap_or_default())
     }
 
-    /// Returns a mark of everything written so far.
+    /// Returns a position that covers all writes so far, for [`Self::sync`].
     pub(super) const fn mark(&self) -> u64 {
         self.next
     }
@@ -66,12 +66,13 @@ impl FileContent {
         }
     }
 
-    /// Forgets that the writes so far want a sync, as the kernel does after one failed.
+    /// Marks unsynced writes as clean without persisting them, as the kernel does after a failed
+    /// sync.
     pub(super) fn forget(&mut self) {
         self.pending.clear();
     }
 
-    /// Cuts the file, durably. What lies before the cut and was not synced stays in doubt.
+    /// Truncates the file durably. Unsynced writes below `len` stay unsynced.
     pub(super) fn truncate(&mut self, len: usize) {
         self.visible.truncate(len);
         self.visible.resize(len, 0);
@@ -82,7 +83,7 @@ impl FileContent {
         });
     }
 
-    /// Cuts the power.
+    /// Simulates a power cut.
     pub(super) fn cut(&mut self, chance: &Chance) {
         let pending = std::mem::take(&mut self.pending);
         let count = pending.len() as u64;
@@ -101,7 +102,7 @@ impl FileContent {
         self.visible.clone_from(&self.durable);
     }
 
-    /// Makes a write durable, as a whole or, where it may be `torn`, perhaps only its first bytes or its room.
+    /// Makes a write durable. If `torn` is set, only a prefix may survive.
     fn settle(&mut self, write: &Pending, chance: &Chance, torn: bool) {
         let len = write.bytes.len() as u64;
         let kept = match chance.below(3) {
@@ -110,7 +111,7 @@ impl FileContent {
         };
         let (head, tail) = write.bytes.split_at(kept);
         put(&mut self.durable, write.offset, head);
-        // The file system may have grown the file before the bytes came.
+        // The file system may have extended the file before writing the data.
         if chance.happens(300_000) {
             let end = write.offset + kept;
             let room = self.durable.len().max(end + tail.len());
@@ -118,7 +119,7 @@ impl FileContent {
         }
     }
 
-    /// Flips one bit of the durable bytes, and returns where; `None` when there are none.
+    /// Flips one durable bit. Returns its byte offset, or `None` if there are no durable bytes.
     pub(super) fn rot(&mut self, chance: &Chance) -> Option<u64> {
         let at = chance.below(self.durable.len() as u64);
         let bit = 1 << chance.below(8);

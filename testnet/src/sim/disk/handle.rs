@@ -1,7 +1,7 @@
-//! The disk as one process uses it: [`node::env::Disk`] over a [`Device`].
+//! Implements [`node::env::Disk`] for one process on top of a [`Device`].
 //!
-//! A handle of a process that has ended answers [`DiskError::Closed`]. What was handed to the log is
-//! written even if the caller stops waiting, as a driver thread would. Never: outlives its process.
+//! Once the process has ended, its handles return [`DiskError::Closed`]. A queued batch is written
+//! even if the caller stops waiting, as with the real driver's thread.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub struct SimFile {
     content: File,
 }
 
-/// A frozen state of the maps of one home: a copy of them.
+/// A snapshot of the maps of one database.
 #[derive(Clone, Debug)]
 pub struct SimView {
     disk: SimDisk,
@@ -42,7 +42,7 @@ fn failed(detail: &str) -> DiskError {
     DiskError::Failed { detail: detail.to_owned() }
 }
 
-/// Returns what a change is, for the trace.
+/// Returns the bytes that represent a change in the trace.
 fn change_parts(change: &Change) -> [&[u8]; 3] {
     match change {
         Change::Put { map, key, value } => [map.name().as_bytes(), key, value],
@@ -78,7 +78,7 @@ impl SimDisk {
         self.check()
     }
 
-    /// Takes the time of a sync.
+    /// Waits for the latency of a sync, and draws whether it fails.
     async fn sync_time(&self) -> Result<(), DiskError> {
         self.life.clock().sleep(self.device.latency(|habits| habits.sync)).await;
         self.check()?;
@@ -93,7 +93,7 @@ impl SimDisk {
         self.life.record(format_args!("disk {} {what} {file}", self.device.name()), payload);
     }
 
-    /// Writes the log of a home, group by group, until nobody waits.
+    /// Commits a database's queued batches in groups until the queue is empty.
     async fn write_log(self, home: Home) {
         loop {
             let group = {
@@ -120,7 +120,7 @@ impl SimDisk {
                     self.record("log", "", &change_parts(change));
                 }
                 let answer = if outcome.is_ok() { Ok(()) } else { Err(failed("log write failed")) };
-                // Whoever no longer waits has its batch written all the same.
+                // The caller may have stopped waiting. Its batch is written regardless.
                 drop(queued.reply.send(answer));
             }
         }
@@ -131,7 +131,7 @@ impl Disk for SimDisk {
     type File = SimFile;
     type View = SimView;
 
-    /// Nothing that was deleted takes room here.
+    /// The simulated maps free deleted entries at once, so there is nothing to compact.
     async fn settle(&self, _home: Home) -> Result<(), DiskError> {
         self.read_time().await
     }
@@ -213,7 +213,7 @@ impl Disk for SimDisk {
                 None if create => {
                     let content = File::default();
                     state.files.insert(name.to_owned(), Arc::clone(&content));
-                    // Creating syncs the directory, and with it earlier removals.
+                    // Creating a file syncs the directory, which makes earlier removals durable.
                     state.unlinked.clear();
                     content
                 }

@@ -1,7 +1,7 @@
-//! The ordered maps of one home of a simulated disk, with the write-ahead log semantics that a peer may rely on.
+//! The ordered maps of one simulated database, with the crash semantics of a write-ahead log.
 //!
-//! Batches become visible when their write is done. Of those that no sync covered, a power cut keeps a
-//! prefix: order is kept, as a log does. Never: waits; the device decides how long a write takes.
+//! A batch becomes visible when its write completes. A power cut keeps a prefix of the unsynced
+//! batches.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -11,19 +11,19 @@ use node::env::{Batch, Change, DiskError, Map, MapReader};
 
 use crate::sim::chance::Chance;
 
-/// What a batch replaced, so that it can be taken back.
+/// The values that a batch replaced, for rolling it back.
 type Undo = Vec<(Map, Bytes, Option<Bytes>)>;
 
-/// All maps of a home.
+/// All maps of one database.
 #[derive(Debug, Default)]
 pub(super) struct Maps {
     maps: BTreeMap<Map, BTreeMap<Bytes, Bytes>>,
     bytes: u64,
-    /// Keys whose values cannot be read, as a database finds by its checksums.
+    /// Keys whose values fail the database's checksum.
     rotten: BTreeSet<(Map, Bytes)>,
     /// Visible and not yet synced, oldest first.
     unsynced: VecDeque<Undo>,
-    /// Handed to the log and not yet visible, oldest first: a power cut may keep them all the same.
+    /// Submitted but not yet visible, oldest first. These can still survive a power cut.
     in_flight: Vec<Batch>,
 }
 
@@ -36,7 +36,7 @@ impl Maps {
     /// Returns the value of a key.
     ///
     /// # Errors
-    /// [`DiskError::Corrupt`] when it is rotten.
+    /// [`DiskError::Corrupt`] when the value is corrupt.
     pub(super) fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         if self.rotten.contains(&(map, Bytes::copy_from_slice(key))) {
             let detail = format!("a value of map {} is rotten", map.name());
@@ -45,7 +45,7 @@ impl Maps {
         Ok(self.maps.get(&map).and_then(|entries| entries.get(key)).cloned())
     }
 
-    /// Makes the value of one small block unreadable, and says whether there was one.
+    /// Corrupts a random small block. Returns whether an intact block was hit.
     pub(super) fn rot(&mut self, chance: &Chance) -> bool {
         let entries = self.maps.entry(Map::Small).or_default();
         let at = usize::try_from(chance.below(entries.len() as u64)).unwrap_or(0);
@@ -76,12 +76,12 @@ impl Maps {
         Self { maps: self.maps.clone(), bytes: self.bytes, rotten, ..Self::default() }
     }
 
-    /// Notes that the log was given `batches`.
+    /// Starts writing `batches` to the log.
     pub(super) fn submit(&mut self, batches: Vec<Batch>) {
         self.in_flight.extend(batches);
     }
 
-    /// Makes everything submitted visible, and with `synced` everything visible durable.
+    /// Makes all submitted batches visible. With `synced`, all visible batches also become durable.
     pub(super) fn finish(&mut self, synced: bool) {
         for batch in std::mem::take(&mut self.in_flight) {
             let undo = self.apply(batch);
@@ -92,12 +92,12 @@ impl Maps {
         }
     }
 
-    /// Makes everything visible durable: what recovery of a killed process does with its log.
+    /// Makes all submitted batches durable, as log recovery does after a process crash.
     pub(super) fn recover(&mut self) {
         self.finish(true);
     }
 
-    /// Cuts the power: of what was not synced a prefix stays, chosen by `chance`.
+    /// Simulates a power cut, which keeps a random prefix of the unsynced batches.
     pub(super) fn cut(&mut self, chance: &Chance) {
         let doubtful = self.unsynced.len() + self.in_flight.len();
         let kept = match chance.below(4) {
@@ -114,7 +114,7 @@ impl Maps {
         self.finish(true);
     }
 
-    /// Removes everything but some entries of one map.
+    /// Removes everything except `keys` in `map`.
     pub(super) fn keep_only(&mut self, map: Map, keys: &[&'static [u8]]) {
         let entry = |key: &&'static [u8]| Some((*key, self.maps.get(&map)?.get(*key)?.clone()));
         let kept: Vec<_> = keys.iter().filter_map(entry).collect();
@@ -184,7 +184,7 @@ impl MapReader for Maps {
     }
 }
 
-/// Returns the bytes that a batch adds at most.
+/// Returns an upper bound on the bytes that a batch adds.
 pub(super) fn batch_bytes(batch: &Batch) -> u64 {
     let one = |change: &Change| match change {
         Change::Put { key, value, .. } => key.len() + value.len(),
@@ -221,7 +221,7 @@ mod tests {
     fn a_power_cut_keeps_a_prefix_of_what_was_not_synced() {
         let mut lengths = [0; 7];
         for seed in 0..400 {
-            // Given two synced batches, three buffered ones and one on its way to the log.
+            // Two synced batches, three buffered ones and one in flight.
             let mut maps = Maps::default();
             write(&mut maps, put(0, "a"), false);
             write(&mut maps, put(1, "b"), true);

@@ -1,4 +1,4 @@
-//! A disk that forgets what was not synced, tears writes, fills up, slows down and rots.
+//! A simulated disk that can lose unsynced data, tear writes, fill up, slow down and corrupt data.
 
 mod device;
 mod file;

@@ -1,4 +1,4 @@
-//! What a process may rely on, and what it may not, over the whole simulated disk.
+//! Tests of the simulated disk's durability guarantees and failure modes.
 
 use bytes::Bytes;
 use node::env::{Batch, Disk as _, DiskError, DiskFile as _, Durability, Env as _, Map};
@@ -11,7 +11,7 @@ fn batch(key: u8, bytes: usize) -> Batch {
     batch
 }
 
-/// Runs `body` on one machine of a world of `seed`.
+/// Runs `body` with one simulated machine.
 fn on_machine<T>(seed: u64, body: impl AsyncFnOnce(World, Machine) -> T) -> T {
     run(seed, false, async |world| {
         let machine = Machine::new(&world, 0);
@@ -26,7 +26,7 @@ fn on_machine<T>(seed: u64, body: impl AsyncFnOnce(World, Machine) -> T) -> T {
 fn what_was_synced_survives_a_power_cut_and_the_old_handles_are_closed() {
     for seed in 0..50 {
         on_machine(seed, async |_, machine| {
-            // Given synced and unsynced bytes and batches.
+            // Write a mix of synced and unsynced data.
             let disk = machine.boot().disk().clone();
             let file = disk.open("segment", true).await.unwrap();
             file.write_at(0, vec![Bytes::from_static(b"syn"), Bytes::from_static(b"ced")])
@@ -85,7 +85,7 @@ fn a_full_disk_refuses_and_may_keep_the_beginning_of_a_write() {
         assert_eq!(disk.space().await.unwrap().free_bytes, 0);
         let batch = disk.write(batch(2, 1), Durability::Synced).await;
         assert!(matches!(batch, Err(DiskError::Full)));
-        // Then space that is freed is used again.
+        // Removing the file frees its space. The open handle can still read it.
         disk.remove("segment").await.unwrap();
         assert_eq!(file.read_at(0, 2).await.unwrap(), Bytes::from_static(&[7, 7]));
         assert_eq!(disk.space().await.unwrap().free_bytes, 50);
