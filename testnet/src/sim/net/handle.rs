@@ -1,6 +1,6 @@
-//! The network as one process uses it: [`node::env::Net`] over the run's network.
+//! Implements [`node::env::Net`] for one process on top of the simulated network.
 //!
-//! Never: outlives its process; a handle of one that has ended answers [`NetError::Stopped`].
+//! Once the process has ended, its handle returns [`NetError::Stopped`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use super::hub::Network;
 use super::station::Admission;
 use crate::sim::machine::Life;
 
-/// Least and most time until a dial into silence is given up.
+/// Minimum and maximum time until an unanswered dial times out.
 const DIAL_PATIENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 
 /// A process's handle to the network.
@@ -42,7 +42,7 @@ impl SimNet {
         self.life.world().network()
     }
 
-    /// Connects to a peer unless connected; says whether there is a connection then.
+    /// Connects to a peer if necessary. Returns whether there is a connection.
     async fn connect(&self, to: PeerId) -> bool {
         let local = self.local_peer();
         let network = self.network();
@@ -67,7 +67,7 @@ impl SimNet {
         false
     }
 
-    /// Takes a message's way to another peer. Returns whether it arrives.
+    /// Waits for a message's latency. Returns false if the message is lost.
     async fn travel(&self, from: PeerId, to: PeerId, bytes: &Bytes) -> bool {
         let habits = self.network().habits(from, to);
         let (least, most) = habits.delay;
@@ -76,7 +76,7 @@ impl SimNet {
         !self.network().chance().happens(habits.losses)
     }
 
-    /// Asks the peer at one address as a guest. Silence lasts for ever.
+    /// Sends a non-member request to one address. Never returns if the request or response is lost.
     async fn ask_at(
         &self,
         protocol: GuestProtocol,
@@ -183,8 +183,8 @@ impl Net for SimNet {
         self.network().take_guests(self.local_peer(), protocol)
     }
 
-    /// Everybody that can be reached hears it from whoever said it, or loses it on the way: a mesh without detours, since passing
-    /// on is the library's.
+    /// Sends the message directly to every reachable peer, subject to loss. Forwarding is libp2p's
+    /// job and is not simulated.
     fn gossip(&self, bytes: Bytes) {
         let local = self.local_peer();
         for (to, heard) in self.network().gossips_of(local) {
@@ -207,7 +207,7 @@ impl Net for SimNet {
         self.network().take_gossip(self.local_peer())
     }
 
-    /// Kademlia is the library's: nobody is found by it here.
+    /// Kademlia is libp2p's job and is not simulated, so no provider is ever stored or found.
     async fn provide(&self, _name: ProviderKey) -> bool {
         false
     }

@@ -1,7 +1,7 @@
-//! The network of a run: who is where, who is connected to whom, and which links are cut.
+//! The state of the simulated network: addresses, connections and partitions.
 //!
-//! A connection is known to each of its ends by itself, so that one can believe in it while the other is
-//! gone, as after a power cut. Never: keeps a frame; links carry them.
+//! Each end tracks a connection separately, so a connection can be half-open, as after a power cut.
+//! The `link` module carries the frames.
 #![expect(clippy::disallowed_methods, reason = "what the network does belongs to no process")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,9 +20,9 @@ use crate::sim::lock::lock;
 use crate::sim::machine::Life;
 use crate::sim::world::World;
 
-/// A process notices within this that the other end of a connection is silent.
+/// Maximum time to detect that the other end of a connection is silent.
 const NOTICE_MAX: Duration = Duration::from_secs(10);
-/// A process notices within this that the other end of a connection was closed or is unknown there.
+/// Maximum time to detect that the other end has closed or reset a connection.
 const RESET_MAX: Duration = Duration::from_millis(50);
 
 /// The network of a run. It belongs to the run's [`World`].
@@ -36,9 +36,9 @@ pub struct Network {
 struct State {
     stations: BTreeMap<PeerId, Station>,
     habits: BTreeMap<(PeerId, PeerId), LinkHabits>,
-    /// Directions in which nothing passes.
+    /// Directed links that drop all traffic.
     cut: BTreeSet<(PeerId, PeerId)>,
-    /// Who reached whom and was not admitted: they are connected as soon as both admit each other.
+    /// Dials that admission rejected. Each pair connects as soon as both sides admit each other.
     refused: BTreeSet<(PeerId, PeerId)>,
     connections: u64,
 }
@@ -52,7 +52,8 @@ impl State {
         self.cut.contains(&(a, b)) || self.cut.contains(&(b, a))
     }
 
-    /// Connects two processes, unless they are, or one of them cannot be reached or does not admit the other.
+    /// Connects two processes if they can reach and admit each other. Returns whether they are
+    /// connected.
     fn connect(&mut self, from: PeerId, to: PeerId) -> bool {
         let addresses = [from, to].map(|peer| {
             self.stations.get(&peer).map(|station| station.address.clone()).unwrap_or_default()
@@ -95,12 +96,12 @@ impl Network {
         &self.chance
     }
 
-    /// Gives a machine its place.
+    /// Registers a machine's address.
     pub(crate) fn install(&self, peer: PeerId, address: String) {
         lock(&self.state).stations.insert(peer, Station { address, process: None });
     }
 
-    /// Connects a new process to the network, at its machine's place.
+    /// Attaches a new process at its machine's address.
     pub(super) fn attach(&self, life: &Arc<Life>) {
         let mut state = lock(&self.state);
         if let Some(station) = state.stations.get_mut(&life.peer()) {
@@ -110,7 +111,7 @@ impl Network {
         }
     }
 
-    /// Takes a process off the network. Its peers notice sooner or later.
+    /// Detaches a process. Its peers detect the disconnection after a delay.
     pub(crate) fn detach(&self, world: &World, peer: PeerId) {
         let process = {
             let mut state = lock(&self.state);
@@ -125,8 +126,8 @@ impl Network {
         }
     }
 
-    /// Changes whom a process admits. Who is left out is cut off at once, and notices soon; who was refused
-    /// before and is admitted now is connected.
+    /// Sets the peers that a process admits. Excluded peers are disconnected at once and detect it
+    /// shortly after. Previously rejected peers that are now admitted are connected.
     pub(super) fn admit(&self, world: &World, at: PeerId, admission: Admission) {
         let mut state = lock(&self.state);
         let Some(process) = state.process(at) else { return };
@@ -148,7 +149,8 @@ impl Network {
         }
     }
 
-    /// Returns where questions of guests wait at an address, or `None` when nobody answers there.
+    /// Returns the queue for non-member requests at an address, or `None` if the peer is not
+    /// reachable there.
     pub(super) fn guests_at(
         &self,
         from: PeerId,
@@ -164,7 +166,7 @@ impl Network {
         state.process(to)?.guests(protocol)
     }
 
-    /// Returns where gossip from a peer goes: everybody that can be reached.
+    /// Returns the gossip queue of every peer that `from` can reach.
     pub(super) fn gossips_of(&self, from: PeerId) -> Vec<(PeerId, mpsc::Sender<Gossip>)> {
         let state = lock(&self.state);
         let there =
@@ -174,7 +176,7 @@ impl Network {
         there.filter_map(of).collect()
     }
 
-    /// Returns where everybody is reached that a peer does not count among its members.
+    /// Returns the addresses of all peers that `at` does not admit as members.
     pub(super) fn strangers_to(&self, at: PeerId) -> Vec<String> {
         let state = lock(&self.state);
         let Some(process) = state.stations.get(&at).and_then(|station| station.process.as_ref())
@@ -197,11 +199,11 @@ impl Network {
         lock(&self.state).habits.get(&(from, to)).copied().unwrap_or_default()
     }
 
-    /// Lets nothing pass from one peer to another. The other direction is not touched.
+    /// Drops all traffic from one peer to another. The reverse direction still delivers frames.
     pub fn cut(&self, world: &World, from: PeerId, to: PeerId) {
         world.record(format_args!("cut {from} {to}"), &[]);
         lock(&self.state).cut.insert((from, to));
-        // Pings fail in both directions: both ends give the connection up, each in its own time.
+        // Pings fail in both directions, so each end closes the connection after its own delay.
         for (at, other) in [(from, to), (to, from)] {
             let delay = self.chance.between(Duration::ZERO, NOTICE_MAX);
             let world = world.clone();
@@ -218,13 +220,13 @@ impl Network {
         }
     }
 
-    /// Lets frames pass from one peer to another again.
+    /// Restores traffic from one peer to another.
     pub fn mend(&self, world: &World, from: PeerId, to: PeerId) {
         world.record(format_args!("mend {from} {to}"), &[]);
         lock(&self.state).cut.remove(&(from, to));
     }
 
-    /// Mends every link and makes each a quiet one.
+    /// Restores every link and resets it to the fault-free default.
     pub fn calm(&self, world: &World) {
         world.record(format_args!("calm"), &[]);
         let mut state = lock(&self.state);
@@ -232,7 +234,7 @@ impl Network {
         state.habits.clear();
     }
 
-    /// Ends the connection of a lane at both ends, soon.
+    /// Resets a lane's connection at both ends, after a short delay.
     pub(super) fn break_connection(&self, world: &World, lane: Lane) {
         self.disconnect_later(world, lane.from, lane.to, lane.connection, RESET_MAX);
         self.disconnect_later(world, lane.to, lane.from, lane.connection, RESET_MAX);
@@ -256,7 +258,7 @@ impl Network {
         });
     }
 
-    /// Returns the inbox that a frame of this lane arrives at, or `None` when it vanishes.
+    /// Returns the destination inbox for a frame on this lane, or `None` if the frame is dropped.
     pub(super) fn inbox_of(&self, world: &World, lane: Lane) -> Option<mpsc::Sender<Inbound>> {
         let mut state = lock(&self.state);
         if state.cut.contains(&(lane.from, lane.to)) {
@@ -267,7 +269,7 @@ impl Network {
             return process.inbox(lane.class);
         }
         drop(state);
-        // A process that does not know the connection says so.
+        // A process resets a connection that it does not know.
         self.disconnect_later(world, lane.from, lane.to, lane.connection, RESET_MAX);
         None
     }
@@ -278,8 +280,8 @@ impl Network {
         }
     }
 
-    /// Tells a process that a peer cannot be reached, unless that one has connected to it meanwhile: the process
-    /// would believe that there is no connection, and would never be told of one again.
+    /// Reports a peer as unreachable, unless it has connected in the meantime. The process would
+    /// otherwise consider it disconnected, and no later event would correct that.
     pub(super) fn unreachable(&self, at: PeerId, peer: PeerId) {
         if let Some(process) = lock(&self.state).process(at)
             && process.connection(peer).is_none()
@@ -296,7 +298,7 @@ impl Network {
         lock(&self.state).connect(from, to)
     }
 
-    /// Says whether a dial would be refused at once instead of running into silence.
+    /// Returns whether a failed dial is refused at once, as opposed to timing out.
     pub(super) fn refuses(&self, from: PeerId, to: PeerId) -> bool {
         !lock(&self.state).is_cut(from, to)
     }

@@ -1,8 +1,8 @@
-//! How one direction of a link treats a frame, and the task that carries frames across it.
+//! One direction of a simulated link: its fault settings, and the task that carries its frames.
 //!
-//! A frame occupies the link for its length, then travels for the link's delay. Frames keep their order
-//! unless the seed says otherwise. What waits for a full inbox holds up what is sent after it.
-//! Never: changes a byte, unless a sender with bad memory is asked for.
+//! A frame occupies the link in proportion to its size, then arrives after the link's latency.
+//! Frames stay intact and in order unless a fault is injected. A full inbox applies backpressure to
+//! later frames.
 #![expect(clippy::disallowed_methods, reason = "frames on their way belong to no process")]
 
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use crate::sim::chance::{Chance, nanos};
 use crate::sim::world::World;
 
-/// Frames on their way in one direction of one class: what the buffers of a connection hold.
+/// Frames in flight per direction and class. This models a connection's buffers.
 const IN_FLIGHT_FRAMES_MAX: usize = 64;
-/// An overtaken frame, or the second copy of one, is late by at most this.
+/// Maximum extra delay of a reordered or duplicated frame.
 const LATE_MAX: Duration = Duration::from_millis(200);
 
-/// How one direction of a link behaves. The default is a quiet local network.
+/// Latency, bandwidth and fault rates of one direction of a link. The default is a fault-free LAN.
 #[derive(Clone, Copy, Debug)]
 pub struct LinkHabits {
-    /// Least and most time on the way.
+    /// Minimum and maximum latency.
     pub delay: (Duration, Duration),
     /// Bytes per second.
     pub bytes_per_second: u64,
@@ -37,8 +37,8 @@ pub struct LinkHabits {
     pub overtaken: u64,
     /// Frames that break their connection, in parts per million.
     pub resets: u64,
-    /// Frames with a bit of their body flipped, in parts per million: by bad memory of the sender, which no
-    /// encryption notices. Only a check from end to end does.
+    /// Frames with one bit of the body flipped, in parts per million. This models faulty memory in
+    /// the sender, which only an end-to-end check detects.
     pub garbles: u64,
 }
 
@@ -62,19 +62,20 @@ pub(super) struct Lane {
     pub(super) from: PeerId,
     pub(super) to: PeerId,
     pub(super) class: Class,
-    /// Number of the connection: frames of a broken one do not arrive.
+    /// The connection ID. Frames of a closed connection are dropped.
     pub(super) connection: u64,
 }
 
-/// What becomes of one frame.
+/// The delivery outcome of one frame.
 struct Fate {
-    /// When each copy arrives; none when it is lost.
+    /// The arrival time of each copy. Empty if the frame is lost.
     arrivals: Vec<u64>,
     breaks: bool,
 }
 
 impl LinkHabits {
-    /// Draws what becomes of a frame sent `now`, when nothing may arrive before `earliest` out of order.
+    /// Draws the outcome of a frame sent at `now`. `earliest` tracks the latest in-order arrival,
+    /// which only a reordered frame ignores.
     fn fate(&self, chance: &Chance, now: u64, earliest: &mut u64) -> Fate {
         let breaks = chance.happens(self.resets);
         if chance.happens(self.losses) {
@@ -97,7 +98,7 @@ impl LinkHabits {
     }
 }
 
-/// Carries frames from an outbox to the other side's inbox, until the outbox is gone.
+/// Carries frames from an outbox to the receiver's inbox until the outbox closes.
 pub(super) async fn carry(world: World, lane: Lane, mut outbox: mpsc::Receiver<Frame>) {
     let room = Arc::new(Semaphore::new(IN_FLIGHT_FRAMES_MAX));
     let mut earliest = 0;
@@ -135,7 +136,7 @@ fn garbled(body: &Bytes, chance: &Chance) -> Bytes {
     bytes.into()
 }
 
-/// Puts a frame into the receiver's inbox at its time, waiting for room there.
+/// Delivers a frame at time `at`, waiting if the inbox is full.
 async fn arrive(
     world: World,
     lane: Lane,

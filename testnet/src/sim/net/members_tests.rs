@@ -1,4 +1,5 @@
-//! Who may talk to whom in the simulated network: the same contract as the real one's.
+//! Tests that the simulated network admits members and non-members by the same rules as the real
+//! one.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use protocol::wire::{Class, Frame};
 
 use crate::sim::{LinkHabits, Loss, Machine, SimEnv, World, run};
 
-/// Runs `body` on two machines of a world of `seed`, which admit nobody.
+/// Runs `body` on two machines that initially admit no peers.
 fn on_pair(seed: u64, body: impl AsyncFnOnce(&World, [&Machine; 2], [SimEnv; 2])) {
     run(seed, false, async |world| {
         let machines = [Machine::new(&world, 0), Machine::new(&world, 1)];
@@ -58,18 +59,18 @@ fn peers_talk_once_both_admit_each_other_and_until_one_does_not() {
         assert!(!can_send(&env_a, &env_b).await && !can_send(&env_b, &env_a).await);
         admit(&env_a, 1, &[&env_b]);
         assert!(!can_send(&env_a, &env_b).await);
-        // In another cluster.
+        // The peers admit each other but belong to different clusters.
         admit(&env_b, 2, &[&env_a]);
         assert!(!can_send(&env_a, &env_b).await);
         while events.try_recv().is_ok() {}
-        // Connected without a dial: they have met.
+        // The earlier, rejected dial now connects.
         admit(&env_b, 1, &[&env_a]);
         assert_eq!(events.try_recv(), Ok(NetEvent::Connected(a.peer())));
         assert!(can_send(&env_a, &env_b).await);
         pause(world, 100).await;
         assert!(inbox.try_recv().is_ok());
         while events.try_recv().is_ok() {}
-        // What is under way when the sender is removed does not arrive.
+        // A frame in flight is dropped when its sender is removed.
         assert!(can_send(&env_a, &env_b).await);
         env_b.net().set_membership(None);
         assert_eq!(events.try_recv(), Ok(NetEvent::Disconnected(a.peer())));
@@ -81,7 +82,7 @@ fn peers_talk_once_both_admit_each_other_and_until_one_does_not() {
     });
 }
 
-/// Answers every question by itself, but says nothing to `silence`.
+/// Echoes non-member requests. Ignores `silence`, and sends an oversized response to `too much`.
 fn serve(env: &SimEnv) {
     let mut guests = env.net().take_guests(GuestProtocol::Join).unwrap();
     assert!(env.net().take_guests(GuestProtocol::Join).is_none());

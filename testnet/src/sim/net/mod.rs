@@ -1,4 +1,4 @@
-//! A network that loses, repeats, delays, reorders and partitions, as the daemon's contract with it allows.
+//! A simulated network that loses, duplicates, delays and reorders frames, and partitions peers.
 
 mod handle;
 mod hub;

@@ -1,4 +1,4 @@
-//! What the network keeps of one machine: its address, and the process that listens there.
+//! The network state of one machine: its address, and the queues and connections of its process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,23 +13,23 @@ use tokio::sync::mpsc;
 use super::link::{Lane, carry};
 use crate::sim::machine::Life;
 
-/// Events that a process may leave untaken before it counts as a fault of the process.
+/// Capacity of the event queue. A process that lets it overflow fails the run.
 const EVENTS_MAX: usize = 1024;
 
-/// Questions of guests that a process may leave untaken; more are refused.
+/// Capacity of the queue of non-member requests. Further requests are rejected.
 const GUESTS_WAITING_MAX: usize = 32;
 
-/// Gossip that a process may leave untaken; more is lost.
+/// Capacity of the gossip queue. Further messages are dropped.
 const GOSSIP_WAITING_MAX: usize = 256;
 
-/// A place in the network.
+/// A machine's network endpoint.
 #[derive(Debug)]
 pub(super) struct Station {
     pub(super) address: String,
     pub(super) process: Option<Process>,
 }
 
-/// The two ends of a channel; the receiving one is there until it is taken.
+/// Both ends of a channel. The process takes the receiver once.
 #[derive(Debug)]
 struct Ends<T> {
     sender: mpsc::Sender<T>,
@@ -43,7 +43,7 @@ impl<T> Ends<T> {
     }
 }
 
-/// With whom a process speaks its cluster's protocols.
+/// The peers that a process accepts cluster traffic from.
 #[derive(Debug, Default)]
 pub(super) enum Admission {
     #[default]
@@ -72,9 +72,9 @@ pub(super) struct Process {
     guests: BTreeMap<GuestProtocol, Ends<GuestQuestion>>,
     gossip: Ends<Gossip>,
     pub(super) admission: Admission,
-    /// Addresses it was told.
+    /// The known addresses of other peers.
     pub(super) known: BTreeMap<PeerId, BTreeSet<String>>,
-    /// Its ends of connections.
+    /// This process's end of each connection.
     sides: BTreeMap<PeerId, Side>,
 }
 
@@ -106,7 +106,7 @@ impl Process {
         }
     }
 
-    /// Tells the process something.
+    /// Delivers a network event to the process.
     pub(super) fn tell(&self, event: NetEvent) {
         if let Err(mpsc::error::TrySendError::Full(event)) = self.events.try_send(event)
             && let Some(life) = self.life.upgrade()
@@ -147,7 +147,7 @@ impl Process {
         self.gossip.receiver.take()
     }
 
-    /// Returns the cluster whose protocols it speaks with a peer, if any.
+    /// Returns this process's cluster if it admits `peer` as a member.
     pub(super) fn admits(&self, peer: PeerId) -> Option<ClusterId> {
         match &self.admission {
             Admission::Nobody => None,
@@ -157,7 +157,7 @@ impl Process {
         }
     }
 
-    /// Returns the number of the connection to a peer.
+    /// Returns the ID of the connection to a peer.
     pub(super) fn connection(&self, peer: PeerId) -> Option<u64> {
         Some(self.sides.get(&peer)?.connection)
     }
@@ -167,7 +167,8 @@ impl Process {
         self.sides.iter().map(|(peer, side)| (*peer, side.connection)).collect()
     }
 
-    /// Notes a connection. A later one to the same peer takes the place of the earlier, silently.
+    /// Records a connection. It replaces an existing one to the same peer without a second
+    /// `Connected` event.
     pub(super) fn connect(&mut self, peer: PeerId, connection: u64, address: &str) {
         let side = Side { connection, outboxes: BTreeMap::new() };
         if self.sides.insert(peer, side).is_none() {
@@ -177,7 +178,7 @@ impl Process {
         self.tell(NetEvent::Discovered { peer, addresses: vec![address.to_owned()] });
     }
 
-    /// Ends a connection, unless another has taken its place.
+    /// Closes a connection, unless a newer one has replaced it.
     pub(super) fn disconnect(&mut self, peer: PeerId, connection: u64) {
         if self.connection(peer) == Some(connection) {
             self.sides.remove(&peer);
@@ -185,7 +186,7 @@ impl Process {
         }
     }
 
-    /// Returns where frames of a class for a peer wait, or `None` when there is no connection.
+    /// Returns the send queue for a peer and class, or `None` if there is no connection.
     pub(super) fn outbox(&mut self, to: PeerId, class: Class) -> Option<mpsc::Sender<Frame>> {
         let life = self.life.upgrade()?;
         let side = self.sides.get_mut(&to)?;

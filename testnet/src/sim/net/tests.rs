@@ -1,4 +1,4 @@
-//! What the simulated network does to frames and connections.
+//! Tests of frame delivery and connection handling in the simulated network.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use protocol::{ClusterId, PeerId};
 
 use crate::sim::{LinkHabits, Loss, Machine, SimEnv, World, run};
 
-/// Runs `body` on two machines of a world of `seed`, where the first knows the second's address.
+/// Runs `body` on two machines after the first has dialled the second.
 fn on_pair(seed: u64, body: impl AsyncFnOnce(&World, [&Machine; 2], [SimEnv; 2])) {
     run(seed, false, async |world| {
         let machines = [Machine::new(&world, 0), Machine::new(&world, 1)];
@@ -24,7 +24,7 @@ fn on_pair(seed: u64, body: impl AsyncFnOnce(&World, [&Machine; 2], [SimEnv; 2])
     .unwrap();
 }
 
-/// Has a process speak the cluster's protocols with these peers.
+/// Makes a process admit `members`.
 fn admit(env: &SimEnv, members: impl IntoIterator<Item = PeerId>) {
     let cluster = ClusterId::from_bytes([1; 16]);
     let members = members.into_iter().collect();
@@ -161,7 +161,7 @@ fn a_cut_stops_one_direction_and_both_ends_notice() {
 fn a_crashed_peer_swallows_frames_until_its_next_process_is_dialled() {
     on_pair(5, async |world, [a, b], envs| {
         b.end(Loss::Power);
-        // The sender believes in the connection for a while.
+        // The sender has not yet detected the crash.
         assert_eq!(envs[0].net().send(b.peer(), Class::Bulk, frame(1)).await, Ok(()));
         assert_eq!(
             envs[1].net().send(b.peer(), Class::Bulk, frame(9)).await,
@@ -184,7 +184,7 @@ fn a_dial_to_the_wrong_peer_or_nowhere_is_told() {
         let third = Machine::new(world, 2);
         let stranger = third.boot();
         admit(&stranger, [a.peer(), b.peer()]);
-        // When the address of one peer is said to be another's.
+        // Dial one peer at another peer's address.
         stranger.net().dial(a.peer(), vec![b.address().to_owned()]);
         pause(world, 6_000).await;
         assert_eq!(events(&stranger)[1..], [NetEvent::Unreachable(a.peer())]);
