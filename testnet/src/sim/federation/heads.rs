@@ -1,8 +1,8 @@
-//! How heads spread among thousands of clusters: how many peers know of what is new, when a third of all died a moment ago, and what
-//! it costs everybody while nothing happens.
+//! Models how catalog heads spread by gossip among thousands of clusters.
 //!
-//! A model of gossipsub with the daemon's own settings and messages, on virtual time; nothing of it runs in the daemon. A seed
-//! decides everything. Never: sends, stores or decides anything for a peer.
+//! It measures delivery just after 30% of the peers crash, and the background traffic before the
+//! crash. The gossipsub model is deterministic and uses the daemon's settings and message sizes,
+//! but not its networking code.
 
 mod costs;
 mod mesh;
@@ -18,15 +18,15 @@ use costs::Costs;
 use network::MEMBERS;
 use spread::{DELIVERED_MIN, IN_TIME_MS, Plan, Row, measure};
 
-/// Numbers of clusters.
+/// The network sizes to measure, in clusters.
 const CLUSTERS: [u32; 3] = [100, 1_000, 5_000];
 
-/// Connections of each peer: few, and as many as a daemon takes.
+/// Connections per peer: a low count, and the daemon's limit.
 const CONNECTIONS: [u32; 2] = [50, 512];
 
 const SEED: u64 = 1;
 
-/// What the columns mean, and what is not in them.
+/// The legend and assumptions printed below the table.
 const NOTES: &[&str] = &[
     "conns: connections per peer; mesh: those on which it forwards catalog heads",
     "heads: announced since the crash at the daemon's rate, plus one change per second for a minute",
@@ -44,10 +44,10 @@ const NOTES: &[&str] = &[
     "  another member takes over at once when a cluster's announcing peer dies",
 ];
 
-/// Prints the figures of every size and says whether all targets hold.
+/// Prints the results for every size. Returns whether all targets are met.
 ///
 /// # Errors
-/// When `out` cannot be written, or the daemon's settings are none.
+/// When `out` cannot be written, or the daemon's gossip settings are invalid.
 pub(crate) fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     print(&CLUSTERS, &CONNECTIONS, out)
 }

@@ -1,8 +1,8 @@
-//! Thousands of clusters: whether all peers hear of what is new, and whether a search finds what is best of all when it asks few.
+//! Deterministic models of catalog gossip and search routing among thousands of clusters.
 //!
-//! Models: `heads` spread by gossip. For searches names and questions are made up, `names` and `questions` say how; `truth` knows
-//! what is best, and `recall` holds against it what is found by summaries, which are the daemon's own. A seed decides everything.
-//! Never: sends, stores or decides anything for a peer.
+//! `heads` measures gossip delivery. For search, `names` and `questions` generate catalogs and
+//! queries, and `truth` ranks them exhaustively. `recall` compares that ranking with the results of
+//! routing by the daemon's catalog summaries.
 
 mod heads;
 mod names;
@@ -12,7 +12,7 @@ mod truth;
 
 use std::io::Write;
 
-/// Prints the figures of every size and says whether all targets hold.
+/// Prints the results for every size. Returns whether all targets are met.
 ///
 /// # Errors
 /// When `out` cannot be written.

@@ -1,7 +1,7 @@
-//! What clusters publish: folders of names that have much in common, of a few topics each, some of them the same everywhere.
+//! Generates synthetic catalogs: folders of similar object names, on a few topics per cluster.
 //!
-//! Words are drawn so that few stand often (Zipf), in all clusters together and in each topic. Never: text of its own; a name is
-//! the numbers of its words.
+//! Some folders appear in many clusters. Word frequencies follow a Zipf distribution, both overall
+//! and within each topic. A name is a list of word indexes.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use protocol::Prng;
 
 use crate::words::{WORDS, rank, word};
 
-/// A word by its number.
+/// An index into the vocabulary.
 pub(super) type Word = u32;
 
-/// Numbers that stand in names: counters, years, months.
+/// Number of distinct numerals in names, such as counters, years and months.
 const NUMBERS: u64 = 10_000;
 
-/// What names end in, with their content types.
+/// File extensions, with the two parts of their content types.
 const KINDS: [[&str; 3]; 6] = [
     ["jpg", "image", "jpeg"],
     ["pdf", "application", "pdf"],
@@ -25,31 +25,32 @@ const KINDS: [[&str; 3]; 6] = [
     ["zip", "application", "zip"],
 ];
 
-/// Names of tags.
+/// Tag keys.
 const TAGS: [&str; 3] = ["place", "project", "by"];
 
-/// Topics that there are, and those of one cluster.
+/// Total number of topics.
 const TOPICS: u64 = 300;
-/// See [`TOPICS`].
+/// Topics per cluster.
 const TOPICS_OF_ONE: u64 = 3;
 
-/// Bits of the numbers of folders that many have: one of eight is such a one, half of them among the first hundred.
+/// Bits in the ID of a folder that several clusters share. One folder in eight is shared, and half
+/// of those have one of the first hundred IDs.
 const COMMON_BITS: u64 = 15;
 
-/// The fewest names of a cluster, and the most: as many have 50 to 100 as 1,000 to 2,000.
+/// The smallest catalog. Sizes are log-uniform: as many have 50 to 100 names as 1,000 to 2,000.
 const NAMES_MIN: u64 = 50;
-/// See [`NAMES_MIN`].
+/// The largest catalog.
 const NAMES_MAX: f64 = 2_000.0;
 
-/// All words, each once.
+/// The vocabulary, without duplicates.
 pub(super) struct Language {
     pub(super) texts: Vec<String>,
     numbers: BTreeMap<String, Word>,
-    /// The words of each rank: some are the same.
+    /// The word at each frequency rank. Several ranks can have the same word.
     ranks: Vec<Word>,
 }
 
-/// What a public object is found by.
+/// The searchable words of a public object.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Name {
     pub(super) name: Vec<Word>,
@@ -87,22 +88,22 @@ impl Language {
         &self.texts[word as usize]
     }
 
-    /// Draws a word of all.
+    /// Draws a word from the global distribution.
     pub(super) fn any(&self, prng: &mut Prng) -> Word {
         self.ranks[usize::try_from(rank(prng)).unwrap_or_default()]
     }
 
-    /// Draws a word of a topic, or one that stands everywhere.
+    /// Draws a word from a topic's distribution, or sometimes from the global one.
     fn about(&self, topic: u64, prng: &mut Prng) -> Word {
         if prng.chance(2, 5) {
             return self.any(prng);
         }
-        // Each topic has its own order of words.
+        // Each topic ranks the words differently.
         let mut of_topic = Prng::new(topic << 32 | rank(prng));
         self.ranks[of_topic.index(self.ranks.len()).unwrap_or_default()]
     }
 
-    /// Returns what a cluster publishes.
+    /// Generates the catalog of a cluster.
     pub(super) fn names_of(&self, cluster: u64) -> Vec<Name> {
         let mut prng = Prng::new(cluster ^ 0xC105_17E5);
         let size = size(&mut prng);
@@ -124,7 +125,7 @@ impl Language {
         all
     }
 
-    /// Returns the names of a folder.
+    /// Generates the names in one folder.
     fn folder(&self, bucket: Word, topic: u64, prng: &mut Prng) -> Vec<Name> {
         let [ends, types @ ..] = KINDS[prng.index(KINDS.len()).unwrap_or_default()];
         let mut above = vec![bucket];
@@ -142,7 +143,7 @@ impl Language {
             let counter = |number: u64| self.word(&format!("{:04}", number % NUMBERS));
             let mut name = above.clone();
             match style {
-                // As cameras, scanners and people who count name things.
+                // Numbered files, as from a camera or scanner.
                 0 => name.extend([title, counter(first + number)]),
                 // By year and month.
                 1 => name.extend([

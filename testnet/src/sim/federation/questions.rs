@@ -1,6 +1,5 @@
-//! What people ask: one to three words of a name that there is, or any words; some with a typing error, some not to their end.
-//!
-//! Never: looks at a summary.
+//! Generates search queries of one to three words, usually taken from an existing name. Some
+//! contain a typo or end in a prefix.
 
 use protocol::Prng;
 use protocol::search::relevance::errors_forgiven;
@@ -8,19 +7,19 @@ use protocol::search::relevance::errors_forgiven;
 use super::names::{Language, Word};
 use crate::words::with_errors;
 
-/// A question.
+/// A search query.
 pub(super) struct Question {
-    /// As it is typed.
+    /// The query string.
     pub(super) text: String,
-    /// What each of its words is meant to find.
+    /// The terms of the query.
     pub(super) parts: Vec<Part>,
 }
 
-/// A word of a question.
+/// One term of a query.
 pub(super) enum Part {
-    /// The word as it was typed: also what is like it.
+    /// Matches this word and similar ones.
     Word(String),
-    /// What begins so.
+    /// Matches words with this prefix.
     Beginning(String),
 }
 
@@ -32,7 +31,7 @@ impl Part {
     }
 }
 
-/// Draws a question to one of so many clusters.
+/// Draws a query for a network of `clusters` clusters.
 pub(super) fn question(language: &Language, clusters: u64, prng: &mut Prng) -> Question {
     let count = 1 + prng.index(3).unwrap_or_default();
     let mut words: Vec<Word> = if prng.chance(1, 5) {

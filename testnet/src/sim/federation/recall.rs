@@ -1,6 +1,7 @@
-//! The table: how much of what is best of all is found by asking few clusters, chosen by summaries and in other ways.
+//! Measures search recall when a query goes to only a few clusters, and prints the results.
 //!
-//! Never: lets an alternative ask more.
+//! Routing by catalog summary is compared with other strategies. Each may query the same number of
+//! clusters.
 
 use std::io::Write;
 
@@ -13,30 +14,29 @@ use super::names::{Language, Name};
 use super::questions::{Question, question};
 use super::truth::{Best, Score, Truth};
 
-/// Clusters, how many of them are asked, and how much of the best is to be found at least.
+/// For each row: the number of clusters, the number queried and the recall target.
 const SIZES: [(u64, usize, f64); 3] = [(100, 8, 0.99), (1_000, 12, 0.98), (5_000, 20, 0.95)];
 
-/// Questions at each size: enough that a share of 2 % that is missed is known to one half of it.
+/// Queries per size. This is enough to measure a miss rate of 2% to within half of its value.
 const QUESTIONS: usize = 300;
 
-/// Clusters whose names are taken together as one large catalog.
+/// Number of clusters whose names are combined to measure the summary of one large catalog.
 const LARGE: u64 = 500;
 
-/// Decides all chance.
 const SEED: u64 = 1;
 
-/// How it is chosen whom to ask.
+/// A strategy for selecting the clusters to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// By summaries.
+    /// By catalog summary, as in the daemon.
     Summary,
-    /// By who has most of the words at all.
+    /// By the number of query terms that the catalog contains.
     Words,
-    /// By how many names have each word.
+    /// By the number of names that contain each term.
     Counts,
-    /// By who has most names.
+    /// By catalog size.
     Largest,
-    /// By what everybody would answer.
+    /// By the actual results, which gives an upper bound.
     Truth,
 }
 
@@ -54,7 +54,7 @@ impl Way {
     }
 }
 
-/// What the columns mean, and what is not in them.
+/// The legend and assumptions printed below the table.
 const NOTES: &[&str] = &[
     "recall: share of the global top ten matched by equally scored hits when only the given number of clusters",
     "  is queried; queries without hits are excluded; whole: queries with full recall",
@@ -65,24 +65,24 @@ const NOTES: &[&str] = &[
     "  object age is ignored; names have no accents, compound words or scripts without spaces",
 ];
 
-/// A cluster beside a question.
+/// One cluster's statistics for one query.
 struct Row {
     names: u32,
-    /// Words of the question that it has.
+    /// Query terms that occur in the catalog.
     words: usize,
-    /// Names that would have all of them if words knew nothing of each other.
+    /// Expected number of matching names if the terms were independent.
     expected: f64,
-    /// What it has.
+    /// The scores of its best hits.
     scores: Vec<Score>,
     estimate: Estimate,
 }
 
-/// What came out for one way.
+/// The result of one strategy.
 #[derive(Clone, Copy, Debug, Default)]
 struct Recall {
-    /// Of places, on average.
+    /// Mean share of the global top hits that were found.
     places: f64,
-    /// Answers with all places filled.
+    /// Share of queries for which all top hits were found.
     whole: f64,
 }
 
@@ -144,7 +144,7 @@ fn print(
     Ok(all_hold)
 }
 
-/// Returns the summary of names as others have it, and its bytes.
+/// Encodes and decodes the summary of `names`. Returns its encoded size and the decoded summary.
 fn summary_of(language: &Language, names: &[Name]) -> anyhow::Result<(usize, Summary)> {
     let mut outline = Outline::default();
     for Name { name, rest } in names {
@@ -155,12 +155,12 @@ fn summary_of(language: &Language, names: &[Name]) -> anyhow::Result<(usize, Sum
     Ok((bytes.len(), Summary::decode(bytes)?))
 }
 
-/// So many clusters, and what each has for each question.
+/// The results of every query on every cluster.
 struct World {
     names: u64,
-    /// Of all summaries.
+    /// Total size of all summaries.
     bits: u64,
-    /// For each question.
+    /// Indexed by query, then by cluster.
     rows: Vec<Vec<Row>>,
 }
 
@@ -206,7 +206,7 @@ impl World {
         Ok(Self { names, bits, rows })
     }
 
-    /// Returns how much is found by asking so many, chosen in this way.
+    /// Returns the recall when `way` selects `asked` clusters for each query.
     fn recall(&self, way: Way, asked: usize) -> Recall {
         let (mut recall, mut counted) = (Recall::default(), 0.0);
         for rows in &self.rows {
@@ -217,7 +217,7 @@ impl World {
             let Some(last) = best.last() else { continue };
             let chosen = choose(way, rows, asked);
             let found: Vec<&Score> = chosen.into_iter().flat_map(|at| &rows[at].scores).collect();
-            // Hits that are as good as the last stand for each other, and for no better one.
+            // Hits tied with the last top hit are interchangeable, but cannot replace a better one.
             let equal = |scores: &[&Score]| scores.iter().filter(|score| **score == last).count();
             let above = found.iter().filter(|score| **score > last).count();
             let filled = above + equal(&found).min(equal(&best.iter().collect::<Vec<_>>()));
@@ -230,7 +230,7 @@ impl World {
     }
 }
 
-/// Returns whom to ask, by their places.
+/// Returns the indexes of the clusters to query.
 fn choose(way: Way, rows: &[Row], asked: usize) -> Vec<usize> {
     let by = |worth: &dyn Fn(&Row) -> f64| {
         let mut all: Vec<usize> = (0..rows.len()).collect();

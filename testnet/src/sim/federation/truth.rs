@@ -1,7 +1,9 @@
-//! What a search over all names finds: the scores that one index of them would give, without the age of what is named.
+//! The reference ranking for search: the scores that one global index would give, ignoring object
+//! age.
 //!
-//! By brute force, from the names themselves; it shares neither code nor data with summaries but what counts how much.
-//! Never: forgets a name.
+//! It scores every name by brute force, and shares only the relevance parameters with the summaries
+//! that it is compared to.
+//!
 //! Source: Robertson and Zaragoza, "The probabilistic relevance framework: BM25 and beyond", 2009.
 
 use levenshtein_automata::{Distance, LevenshteinAutomatonBuilder};
@@ -11,10 +13,10 @@ use protocol::search::relevance::{ALIKE_SCORE, NAME_BOOST, PREFIX_SCORE, errors_
 use super::names::{Language, Name};
 use super::questions::{Part, Question};
 
-/// Thousandths of a score: less is no difference.
+/// A score in thousandths. Smaller differences count as ties.
 pub(super) type Score = u32;
 
-/// How a word of the language fits one of a question.
+/// How a vocabulary word matches a query term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
     Exact,
@@ -22,7 +24,7 @@ enum Fit {
     Begins,
 }
 
-/// A word of a question that a word of the language fits.
+/// A query term that a vocabulary word matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Wanted {
     question: usize,
@@ -30,29 +32,29 @@ struct Wanted {
     fit: Fit,
 }
 
-/// What is counted over all names.
+/// Corpus statistics for BM25.
 #[derive(Clone, Debug, Default)]
 struct Counts {
     names: u64,
-    /// Words of all names, and of what else they are found by.
+    /// Total words in each field: the name, and the tags and content type.
     lengths: [u64; 2],
-    /// For each word of the language, names that have it in either.
+    /// For each vocabulary word, its document frequency in each field.
     having: Vec<[u32; 2]>,
 }
 
-/// What is best of one cluster for one question.
+/// One cluster's best hits for one query.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Best {
     /// Scores, best first.
     pub(super) scores: Vec<Score>,
-    /// Names that have each word of the question, whatever else they have.
+    /// For each query term, the number of names that match it.
     pub(super) having: Vec<u32>,
 }
 
-/// See the module.
+/// Scores names against a fixed set of queries.
 pub(super) struct Truth<'a> {
     questions: &'a [Question],
-    /// For each word of the language, in order.
+    /// The query terms that each vocabulary word matches.
     wanted: Vec<Vec<Wanted>>,
     counts: Counts,
 }
@@ -92,14 +94,14 @@ impl<'a> Truth<'a> {
         Self { questions, wanted, counts: Counts { having, ..Counts::default() } }
     }
 
-    /// Counts the names of a cluster. All are counted before any is judged.
+    /// Adds a cluster's names to the corpus statistics. Call it for every cluster before scoring.
     pub(super) fn count(&mut self, names: &[Name]) {
         for name in names {
             self.counts.names += 1;
             for (at, words) in [&name.name, &name.rest].into_iter().enumerate() {
                 self.counts.lengths[at] += words.len() as u64;
                 for (place, word) in words.iter().enumerate() {
-                    // Once for each name.
+                    // Count a word once per name.
                     self.counts.having[*word as usize][at] +=
                         u32::from(!words[..place].contains(word));
                 }
@@ -107,7 +109,7 @@ impl<'a> Truth<'a> {
         }
     }
 
-    /// Returns for each question what is best of a cluster.
+    /// Returns a cluster's best hits for each query.
     pub(super) fn best_of(&self, names: &[Name]) -> Vec<Best> {
         let empty = |question: &Question| Best {
             scores: Vec::new(),
@@ -135,7 +137,7 @@ impl<'a> Truth<'a> {
         all
     }
 
-    /// Notes what a name is worth to a question. `fitting`: all of its words that fit one of the question's, in order.
+    /// Scores a name for one query. `fitting` holds the name's matching words, sorted.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,

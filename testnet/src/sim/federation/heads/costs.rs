@@ -1,6 +1,6 @@
-//! What messages about heads cost: those that the daemon sends, made once and measured.
+//! Sizes of the messages that spread catalog heads, measured by encoding real ones.
 //!
-//! Never: what lies below a message: Yamux, TLS and TCP add some 90 bytes to each.
+//! Transport overhead is excluded. Yamux, TLS and TCP add about 90 bytes per message.
 
 use std::collections::BTreeSet;
 
@@ -14,34 +14,34 @@ use protocol::{Instant, PeerId, Prng, WallTime};
 
 use super::network::MEMBERS;
 
-/// Bytes of a frame of gossipsub around a message: lengths, and the topic.
+/// Gossipsub framing per message: length prefixes and the topic.
 const FRAME_BYTES: usize = 26;
 
-/// Bytes of saying that some are there, or of asking for some: the frame, and each id with its length.
+/// Fixed size of an `IHAVE` or `IWANT` message.
 const HINT_BYTES: usize = 26;
-/// See [`HINT_BYTES`].
+/// Size of each message ID in an `IHAVE` or `IWANT`, including its length prefix.
 const ID_BYTES: usize = 34;
 
-/// Heads that differ in what is measured; more cost in proportion.
+/// Polls are measured for up to this many differing heads, and extrapolated linearly beyond that.
 const DIFFER_MAX: usize = 4;
 
-/// When the first head was made.
+/// Issue time of the first head.
 const SINCE_MS: u64 = 1_800_000_000_000;
 
-/// In bytes.
+/// Message sizes in bytes.
 #[derive(Clone, Debug)]
 pub(super) struct Costs {
-    /// A head in its frame.
+    /// One head, including framing.
     pub(super) head: f64,
-    /// To ask a peer, and its answer, by how many heads differ.
+    /// A poll and its responses, indexed by the number of differing heads.
     asked: Vec<f64>,
 }
 
 impl Costs {
-    /// Measures what is said where so many clusters are known.
+    /// Measures the sizes for a network of `clusters` clusters.
     pub(super) fn measure(clusters: u32) -> anyhow::Result<Self> {
         let heads: Vec<Bytes> = (0..clusters).map(head).collect::<anyhow::Result<_>>()?;
-        // Each knows its own cluster better, and has no head of it.
+        // A peer stores no head for its own cluster.
         let other = known(2, &heads);
         let asked = |differ: usize| asked(&known(1, &heads[..heads.len() - differ]), &other);
         let asked = (0..=DIFFER_MAX.min(heads.len() - 1)).map(asked).collect::<anyhow::Result<_>>();
@@ -49,12 +49,12 @@ impl Costs {
         Ok(Self { head: head as f64, asked: asked? })
     }
 
-    /// Returns what it costs to say that some heads are there, or to ask for them.
+    /// Returns the size of an `IHAVE` or `IWANT` for `heads` heads.
     pub(super) fn hint(&self, heads: usize) -> f64 {
         (HINT_BYTES + heads * ID_BYTES) as f64
     }
 
-    /// Returns what it costs to ask somebody who knows some heads more.
+    /// Returns the bytes exchanged in polling a peer that has `differ` more heads.
     pub(super) fn asked(&self, differ: usize) -> f64 {
         let last = self.asked.len() - 1;
         self.asked[differ.min(last)] + self.head * differ.saturating_sub(last) as f64
@@ -71,7 +71,7 @@ fn key(cluster: u32) -> ClusterKey {
     ClusterKey::from_seed(seed(cluster))
 }
 
-/// Returns the signed head of a cluster whose peers are reached over the internet.
+/// Returns a signed head whose contacts have public IP addresses.
 fn head(cluster: u32) -> anyhow::Result<Bytes> {
     let key = key(cluster);
     let contact = |member: u32| {
@@ -90,7 +90,7 @@ fn head(cluster: u32) -> anyhow::Result<Bytes> {
     Ok(head.sign(&key)?)
 }
 
-/// Returns what a peer of a cluster knows that heard these heads.
+/// Returns the heads that a peer of cluster `own` stores after receiving `heads`.
 fn known(own: u32, heads: &[Bytes]) -> Heads {
     let mut book = Book::new(BookLimits {
         own: key(own).public().cluster(),
@@ -101,14 +101,14 @@ fn known(own: u32, heads: &[Bytes]) -> Heads {
         blocked: BTreeSet::new(),
     });
     for (at, head) in (0..).zip(heads) {
-        // Slowly enough for all of them to be taken.
+        // Space the heads out to stay under the rate limit.
         let now = Instant::from_millis(1_000 * at);
         book.hear(now, WallTime::from_unix_millis(SINCE_MS + at * 2_700), head);
     }
     book.all_heads()
 }
 
-/// Lets one peer ask another one. Returns the bytes of all questions and answers.
+/// Runs a poll of `other` by `one`. Returns the total size of the requests and responses.
 fn asked(one: &Heads, other: &Heads) -> anyhow::Result<f64> {
     let (mut comparison, mut message) = one.compare()?;
     let mut bytes = 0;
@@ -122,7 +122,7 @@ fn asked(one: &Heads, other: &Heads) -> anyhow::Result<f64> {
         }
     }
     let clusters = one.missed(&comparison.differs(), &mut Prng::new(1));
-    // And that of the cluster that answers.
+    // The response also carries the head of the responding cluster.
     let told = other.told(&clusters).into_iter().chain([head(0)?]).map(Blob).collect();
     bytes += Question::HeadsOf { clusters }.encode()?.len() + Answer::Heads(told).encode()?.len();
     Ok(bytes as f64)

@@ -1,34 +1,36 @@
-//! The mesh: to whom each peer passes on what it hears, by the rules of gossipsub.
+//! Models gossipsub mesh maintenance, which selects the peers that messages are forwarded to.
 //!
-//! Once a beat each looks whether it has too few, too many or poor partners. Both sides change at once, where a message would take
-//! a moment. Never: carries a message.
-//! Source: gossipsub v1.1, as libp2p-gossipsub does it.
+//! At each heartbeat, a peer checks whether its mesh is too small, too large or poorly scored.
+//! Grafts and prunes take effect on both sides at once, without message delay.
+//!
+//! Source: gossipsub v1.1, as implemented by libp2p-gossipsub.
 
 use node::net::GossipHabits;
 use protocol::Prng;
 
 use super::network::{Network, Peer, millis};
 
-/// Scores below it count as none.
+/// Scores below this are discarded.
 const SCORE_MIN: f64 = 0.01;
 
-/// Draws until a peer that fits is given up.
+/// The most random draws when looking for peers to graft.
 const DRAWS_MAX: usize = 200;
 
-/// What a peer knows of its partners.
+/// One peer's mesh state.
 #[derive(Clone, Debug, Default)]
 struct Seat {
     partners: Vec<Peer>,
-    /// Whom it does not take back until when.
+    /// Pruned peers, each with the end of its backoff.
     parted: Vec<(Peer, u64)>,
-    /// Who was the first with something: how much that counts, and when that was said.
+    /// First-delivery scores, each with the time of its last update.
     scores: Vec<(Peer, f64, u64)>,
     beats: u64,
-    /// Whether enough of the partners were dialled, as far as that was looked at since the last change.
+    /// Whether the mesh is known to have enough outbound connections. Cleared when a partner
+    /// leaves.
     is_balanced: bool,
 }
 
-/// See the module.
+/// The mesh state of all peers.
 #[derive(Debug)]
 pub(super) struct Mesh {
     habits: GossipHabits,
@@ -44,7 +46,7 @@ impl Mesh {
         &self.seats[of as usize].partners
     }
 
-    /// Returns how many partners a peer has, on average.
+    /// Returns the mean number of mesh partners.
     pub(super) fn degree(&self) -> f64 {
         self.seats.iter().map(|seat| seat.partners.len()).sum::<usize>() as f64
             / self.seats.len() as f64
@@ -55,12 +57,12 @@ impl Mesh {
         found.map_or(0.0, |(_, score, at)| score * self.left(now - at))
     }
 
-    /// Returns what is left of a score after some time.
+    /// Returns the factor by which a score decays in `millis`.
     fn left(&self, millis: u64) -> f64 {
         self.habits.first_decay.powf(millis as f64 / 1e3)
     }
 
-    /// Notes that a peer was the first to bring another one something.
+    /// Credits `from` with the first delivery of a message to `at`.
     pub(super) fn was_first(&mut self, at: Peer, from: Peer, now: u64) {
         let score = self.score(at, from, now) + self.habits.first;
         let scores = &mut self.seats[at as usize].scores;
@@ -70,7 +72,7 @@ impl Mesh {
         }
     }
 
-    /// Looks after the partners of a peer. Returns how many beats it has had.
+    /// Runs one heartbeat of a peer. Returns its heartbeat count.
     pub(super) fn beat(&mut self, at: Peer, network: &Network, now: u64, prng: &mut Prng) -> u64 {
         let habits = self.habits;
         let seat = &mut self.seats[at as usize];
@@ -102,7 +104,7 @@ impl Mesh {
         beats
     }
 
-    /// Takes in some of those that a peer is connected to, by chance.
+    /// Grafts up to `count` random neighbours that satisfy `fits`.
     fn take_in(
         &mut self,
         at: Peer,
@@ -125,13 +127,13 @@ impl Mesh {
         }
     }
 
-    /// Says whether one may ask another one to be its partner.
+    /// Returns whether `at` may graft `other`: it is neither a partner nor in backoff.
     fn is_free(&self, at: Peer, other: Peer) -> bool {
         let seat = &self.seats[at as usize];
         !seat.partners.contains(&other) && !seat.parted.iter().any(|(peer, _)| *peer == other)
     }
 
-    /// Takes a partner, who may refuse.
+    /// Grafts `other`, which may reject the graft.
     fn ask(&mut self, at: Peer, other: Peer, network: &Network, now: u64) {
         self.seats[at as usize].partners.push(other);
         if network.is_dead(other) || self.partners(other).contains(&at) {
@@ -155,7 +157,8 @@ impl Mesh {
         }
     }
 
-    /// Parts with all that are too many, but for the best, and for some that the peer dialled itself.
+    /// Prunes the mesh to its target size. Keeps the best-scored partners and the minimum number of
+    /// outbound connections.
     fn part_with_some(&mut self, at: Peer, network: &Network, now: u64, prng: &mut Prng) {
         let mut all = self.partners(at).to_vec();
         let mut excess = all.len() - self.habits.mesh;
@@ -179,7 +182,8 @@ impl Mesh {
         }
     }
 
-    /// Takes in some that were quicker than the middle one of the partners, where that is a poor one.
+    /// Opportunistic grafting: if the median partner score is low, grafts some peers that score
+    /// above it.
     fn take_in_better(&mut self, at: Peer, network: &Network, now: u64, prng: &mut Prng) {
         let mut scores: Vec<f64> =
             self.partners(at).iter().map(|other| self.score(at, *other, now)).collect();

@@ -1,31 +1,31 @@
-//! All peers of all clusters: who is connected to whom, how long a message takes, and who dies.
+//! The network of the gossip model: connections, latencies and crashed peers.
 //!
-//! Owns the connections, which stay as they are; who noticed that a peer is gone is a matter of time. Never: says what is told.
+//! Connections are fixed. Each peer detects a neighbour's crash after a delay.
 
 use std::time::Duration;
 
 use protocol::Prng;
 
-/// A peer, by number: those of one cluster follow each other.
+/// A peer's index. The peers of a cluster have consecutive indexes.
 pub(super) type Peer = u32;
 
-/// Peers of each cluster: what most have who began with one machine and want no single one to matter.
+/// Peers per cluster: the usual size of a small cluster that tolerates one failure.
 pub(super) const MEMBERS: u32 = 3;
 
-/// Bit of an entry that says who dialled.
+/// Flag in a link entry that marks an outbound connection.
 const DIALLED: u32 = 1 << 31;
 
-/// A peer that died silently is noticed by a question that is not answered: libp2p asks every 15 s and waits 20 s.
+/// The libp2p ping interval. A silent crash is detected when a ping times out.
 const ASKED_EVERY_MS: u64 = 15_000;
-/// See [`ASKED_EVERY_MS`].
+/// The libp2p ping timeout.
 const ANSWER_MS_MAX: u64 = 20_000;
 
-/// The shortest way between two peers, and how much longer others are, in milliseconds.
+/// The minimum latency between two peers and the range above it, in milliseconds.
 const DELAY_MS: (u64, u64) = (5, 100);
 
 #[derive(Debug)]
 pub(super) struct Network {
-    /// Whom each is connected to, in order, with [`DIALLED`] where it dialled.
+    /// Each peer's neighbours in sorted order, with [`DIALLED`] set on outbound connections.
     links: Vec<Vec<u32>>,
     dead: Vec<bool>,
     died_at: u64,
@@ -33,7 +33,8 @@ pub(super) struct Network {
 }
 
 impl Network {
-    /// Returns a network of so many clusters in which each peer is connected to so many others, or to all there are.
+    /// Builds a network in which each peer has about `connections` random neighbours, or a full
+    /// mesh if there are too few peers.
     pub(super) fn new(clusters: u32, connections: u32, prng: &mut Prng) -> Self {
         let peers = clusters * MEMBERS;
         let mut links = vec![Vec::new(); peers as usize];
@@ -56,7 +57,7 @@ impl Network {
             }
         }
         for own in &mut links {
-            // Of two connections of a pair, the one that was dialled here stays.
+            // If two peers dialled each other, keep the outbound entry.
             own.sort_unstable_by_key(|entry| (entry & !DIALLED, entry & DIALLED == 0));
             own.dedup_by_key(|entry| *entry & !DIALLED);
         }
@@ -68,12 +69,12 @@ impl Network {
         u32::try_from(self.links.len()).unwrap_or(u32::MAX)
     }
 
-    /// Returns how many peers one is connected to, on average.
+    /// Returns the mean number of connections per peer.
     pub(super) fn connections(&self) -> f64 {
         self.links.iter().map(Vec::len).sum::<usize>() as f64 / self.links.len() as f64
     }
 
-    /// Returns whom a peer is connected to, as far as it knows.
+    /// Returns a peer's neighbours, except those whose crash it has detected.
     pub(super) fn neighbours(&self, of: Peer, now: u64) -> impl Iterator<Item = Peer> + '_ {
         let others = self.links[of as usize].iter().map(|entry| entry & !DIALLED);
         others.filter(move |other| !self.has_noticed(of, *other, now))
@@ -83,21 +84,21 @@ impl Network {
         self.links[of as usize].len()
     }
 
-    /// Returns one of those that a peer is connected to, by chance, unless it knows that this one is gone.
+    /// Draws a random neighbour. Returns `None` if the peer has detected that neighbour's crash.
     pub(super) fn draw_neighbour(&self, of: Peer, now: u64, prng: &mut Prng) -> Option<Peer> {
         let links = &self.links[of as usize];
         let other = links[prng.index(links.len())?] & !DIALLED;
         (!self.has_noticed(of, other, now)).then_some(other)
     }
 
-    /// Says whether `one` dialled `other`.
+    /// Returns whether `one` dialled `other`.
     pub(super) fn has_dialled(&self, one: Peer, other: Peer) -> bool {
         let links = &self.links[one as usize];
         let found = links.binary_search_by_key(&other, |entry| entry & !DIALLED);
         found.is_ok_and(|at| links[at] & DIALLED != 0)
     }
 
-    /// Lets some peers of a hundred die at once and without a word, all equally likely.
+    /// Silently crashes `of_hundred` percent of the peers, chosen uniformly.
     pub(super) fn crash(&mut self, of_hundred: u32, now: u64, prng: &mut Prng) {
         self.died_at = now;
         let mut all: Vec<Peer> = (0..self.peers()).collect();
@@ -114,18 +115,19 @@ impl Network {
         self.dead.iter().map(|is_dead| u32::from(!is_dead)).sum()
     }
 
-    /// Says whether a peer knows that another one is gone.
+    /// Returns whether `one` has detected that `other` crashed.
     pub(super) fn has_noticed(&self, one: Peer, other: Peer, now: u64) -> bool {
         self.is_dead(other)
             && now >= self.died_at + ANSWER_MS_MAX + self.mixed(one, other) % ASKED_EVERY_MS
     }
 
-    /// Returns how long a message takes between two peers, in milliseconds: always the same.
+    /// Returns the fixed latency between two peers.
     pub(super) fn delay_ms(&self, one: Peer, other: Peer) -> u64 {
         DELAY_MS.0 + self.mixed(one.min(other), one.max(other)) % DELAY_MS.1
     }
 
-    /// Returns the peer that speaks for a cluster: the first that is there, while most of its members are.
+    /// Returns the peer that announces a cluster's heads: its first live member, if a majority is
+    /// alive.
     pub(super) fn speaker(&self, cluster: u32) -> Option<Peer> {
         let members = cluster * MEMBERS..(cluster + 1) * MEMBERS;
         let mut living = members.filter(|peer| !self.is_dead(*peer));
@@ -140,12 +142,11 @@ impl Network {
     }
 }
 
-/// Returns a time in milliseconds.
 pub(super) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Returns any peer.
+/// Draws a random peer.
 pub(super) fn draw(peers: u32, prng: &mut Prng) -> Peer {
     u32::try_from(prng.below(u64::from(peers))).unwrap_or(0)
 }

@@ -1,7 +1,7 @@
-//! Heads on their way: told by their cluster, passed on by whoever hears them first, asked for by whoever missed them.
+//! Runs the gossip model for one network size, and returns one row of the results table.
 //!
-//! One row of the table: an overlay of one size, a crash, and what became of the heads. Time goes by milliseconds. Owns all that is
-//! under way. Never: signs or reads a head; one is a number here.
+//! Clusters announce heads, peers forward them on first receipt, and peers that missed one request
+//! it. Time advances in milliseconds, and a head is only an index.
 
 #![expect(
     clippy::cast_possible_truncation,
@@ -18,31 +18,32 @@ use super::costs::Costs;
 use super::mesh::Mesh;
 use super::network::{MEMBERS, Network, Peer, draw, millis};
 
-/// Of how many messages one is lost: queues that are full, connections that end.
+/// One message in this many is lost, to model full queues and closed connections.
 const LOST_OF: u64 = 1_000;
 
-/// Peers of a hundred that die at once.
+/// Percentage of peers that crash together.
 const CRASHED_PERCENT: u32 = 30;
 
-/// When they do, and from when on it is counted what heads cost: until then the mesh finds its form.
+/// Time of the crash.
 const CRASH_MS: u64 = 300_000;
-/// See [`CRASH_MS`].
+/// Start of the traffic measurement. The mesh stabilizes before this.
 const COUNTED_FROM_MS: u64 = 180_000;
 
-/// How long after the crash something changes somewhere each second, which is told at once: until all have noticed who is gone,
-/// and some.
+/// For this long after the crash, a random cluster announces a change every second. It exceeds the
+/// time needed to detect the crash.
 const CHANGES_MS: u64 = 60_000;
 
-/// After which time everybody should know a head.
+/// Deadline for a head to reach every peer.
 pub(super) const IN_TIME_MS: u64 = 60_000;
 
-/// Share of living peers and heads told since the crash that have to meet in time.
+/// Target for on-time deliveries, as a share of all pairs of a live peer and a head announced after
+/// the crash.
 pub(super) const DELIVERED_MIN: f64 = 0.9999;
 
-/// Slots of what is under way, one for each millisecond: longer than any wait.
+/// Size of the timer wheel, with one slot per millisecond. It exceeds every delay.
 const SLOTS: usize = 4_096;
 
-/// What a peer has of a head.
+/// Flags for one peer and one head: received by gossip, learned by any route, and requested.
 const SEEN: u8 = 1;
 const KNOWN: u8 = 2;
 const ASKED_FOR: u8 = 4;
@@ -50,11 +51,11 @@ const ASKED_FOR: u8 = 4;
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Head,
-    /// Says that it is there.
+    /// Gossipsub `IHAVE`.
     Have,
-    /// Asks for it.
+    /// Gossipsub `IWANT`.
     Want,
-    /// Who asked may ask again.
+    /// An `IWANT` timed out, so its sender may request the head again.
     GiveUp,
 }
 
@@ -66,22 +67,23 @@ struct Event {
     to: Peer,
 }
 
-/// A head that was told.
+/// An announced head and its delivery state.
 #[derive(Debug)]
 struct Told {
     at: u64,
     cluster: u32,
-    /// By peer.
+    /// The flags of each peer.
     states: Vec<u8>,
-    /// Living peers that did not see it, and those of other clusters that do not know it.
+    /// Live peers that have not received it by gossip. `unknown` counts the live peers of other
+    /// clusters that have not learned it by any route.
     unseen: u32,
     unknown: u32,
-    /// Living peers of other clusters that knew it in time, and in a second.
+    /// Live peers of other clusters that learned it before the deadline.
     in_time: u32,
     in_a_second: u32,
 }
 
-/// What an overlay is like.
+/// The parameters of one run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
     pub(super) clusters: u32,
@@ -89,16 +91,16 @@ pub(super) struct Plan {
     pub(super) seed: u64,
 }
 
-/// Bytes that a peer sends in a second, on average.
+/// Mean bytes sent per peer per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Background {
-    /// Heads themselves.
+    /// Messages that carry heads.
     pub(super) heads: f64,
-    /// Saying that there are some, and asking for them.
+    /// `IHAVE` and `IWANT` messages.
     pub(super) hints: f64,
-    /// Hints, if a quarter of all others were told: not sent.
+    /// For comparison only: the hint traffic if a quarter of the neighbours received each `IHAVE`.
     pub(super) hints_to_quarter: f64,
-    /// Asking one peer for all that it knows, and answering.
+    /// Periodic polls and their responses.
     pub(super) asked: f64,
 }
 
@@ -113,12 +115,12 @@ pub(super) struct Row {
     pub(super) peers: u32,
     pub(super) connections: f64,
     pub(super) partners: f64,
-    /// Heads told since the crash.
+    /// Heads announced since the crash.
     pub(super) heads: u32,
     pub(super) delivered: f64,
     pub(super) in_a_second: f64,
     pub(super) background: Background,
-    /// Bytes that one head costs a peer, without what is asked twice a minute.
+    /// Bytes per peer for one head, excluding periodic polls.
     pub(super) of_one_head: f64,
 }
 
@@ -138,15 +140,15 @@ struct World {
     now: u64,
     slots: Vec<Vec<Event>>,
     heads: Vec<Told>,
-    /// Heads that each peer has for whoever asks, with the beat they came in.
+    /// Each peer's message cache: heads, with the heartbeat in which they arrived.
     kept: Vec<Vec<(u32, u64)>>,
     beats: Vec<u64>,
     sent: Background,
-    /// Heads told while bytes are counted.
+    /// Heads announced during the traffic measurement.
     counted: u32,
 }
 
-/// Lets heads spread in an overlay.
+/// Runs the model.
 pub(super) fn measure(plan: Plan, habits: GossipHabits, costs: &Costs) -> Row {
     let mut prng = Prng::new(plan.seed ^ u64::from(plan.clusters) << 32);
     let network = Network::new(plan.clusters, plan.connections, &mut prng);
@@ -205,19 +207,19 @@ impl World {
         }
     }
 
-    /// Says whether a head was told since the crash and had its time.
+    /// Returns whether a head was announced after the crash and its deadline has passed.
     fn is_judged(&self, told: &Told) -> bool {
         (CRASH_MS..=self.now - IN_TIME_MS).contains(&told.at)
     }
 
-    /// Returns how many living peers there are outside of a cluster.
+    /// Returns the number of live peers outside a cluster.
     fn others(&self, cluster: u32) -> u32 {
         let members = cluster * MEMBERS..(cluster + 1) * MEMBERS;
         let own = members.filter(|peer| !self.network.is_dead(*peer)).count();
         self.network.count_living() - u32::try_from(own).unwrap_or(0)
     }
 
-    /// Lets time pass. Returns how many partners peers have.
+    /// Advances time to `end`. Returns the mean mesh size.
     fn beat_until(&mut self, end: u64) -> f64 {
         let beat = millis(self.habits.beat);
         let (clusters, peers) = (u64::from(self.plan.clusters), self.network.peers());
@@ -226,9 +228,9 @@ impl World {
             let slot = (self.now % SLOTS as u64) as usize;
             let mut due = core::mem::take(&mut self.slots[slot]);
             due.drain(..).for_each(|event| self.on_event(event));
-            // Its memory serves again: nothing arrives within the millisecond it was sent in.
+            // Reuse the allocation. No event is scheduled for the current millisecond.
             self.slots[slot] = due;
-            // Beats and heads are spread evenly over their time.
+            // Heartbeats and announcements are spread evenly over their periods.
             let phase = self.now % beat;
             let from = u64::from(peers) * phase / beat;
             let until = u64::from(peers) * (phase + 1) / beat;
@@ -261,7 +263,7 @@ impl World {
         }
     }
 
-    /// A cluster tells a head, if it can speak.
+    /// Announces a new head of a cluster, if it has a quorum.
     fn tell(&mut self, cluster: u32) {
         let Some(speaker) = self.network.speaker(cluster) else { return };
         let head = u32::try_from(self.heads.len()).unwrap_or(u32::MAX);
@@ -286,12 +288,12 @@ impl World {
         whom.into_iter().for_each(|to| self.send(Kind::Head, head, speaker, to));
     }
 
-    /// Counts a message, and puts it on its way unless it is lost.
+    /// Counts a message and schedules its delivery, unless it is lost.
     fn send(&mut self, kind: Kind, head: u32, from: Peer, to: Peer) {
         match kind {
             Kind::Head => self.sent.heads += self.costs.head,
             Kind::Want => self.sent.hints += self.costs.hint(1),
-            // Counted by whoever says it: one message names several.
+            // The sender counts an `IHAVE`, because one message lists several heads.
             Kind::Have | Kind::GiveUp => {}
         }
         if !self.network.is_dead(to) && !self.prng.chance(1, LOST_OF) {
@@ -307,7 +309,7 @@ impl World {
 
     fn on_event(&mut self, event: Event) {
         let Event { kind, head, from, to } = event;
-        // What the dead had sent goes with their connections.
+        // Messages in flight are lost with a crashed peer's connections.
         if self.network.is_dead(to) || self.network.is_dead(from) {
             return;
         }
@@ -326,7 +328,8 @@ impl World {
         }
     }
 
-    /// A peer gets a head by gossip for the first time. It passes on only what is news to it.
+    /// Handles a peer's first receipt of a head by gossip. The peer forwards it unless a poll
+    /// already brought it.
     fn on_head(&mut self, head: u32, from: Peer, at: Peer) {
         let told = &self.heads[head as usize];
         let is_news = told.states[at as usize] & KNOWN == 0;
@@ -354,7 +357,7 @@ impl World {
         told.unseen -= 1;
     }
 
-    /// A peer of another cluster learns of a head.
+    /// Records that a peer of another cluster has learned a head.
     fn know(&mut self, head: u32, at: Peer) {
         let told = &mut self.heads[head as usize];
         told.states[at as usize] |= KNOWN;
@@ -363,7 +366,8 @@ impl World {
         told.in_a_second += u32::from(self.now <= told.at + 1_000);
     }
 
-    /// A peer looks after its mesh, says what it has, and now and then asks somebody for what it knows.
+    /// Runs a peer's heartbeat: maintains its mesh, sends `IHAVE` messages and periodically polls
+    /// another peer.
     fn beat(&mut self, at: Peer) {
         if self.network.is_dead(at) {
             return;
@@ -394,7 +398,7 @@ impl World {
         let hint = self.costs.hint(told.len());
         self.sent.hints += whom as f64 * hint;
         self.sent.hints_to_quarter += (others / 4).max(whom) as f64 * hint;
-        // Where everybody has them, nothing follows.
+        // Skip heads that every peer has, since they trigger no request.
         let open = |head: &u32| self.heads[*head as usize].unseen > 0;
         let open: Vec<u32> = told.into_iter().filter(open).collect();
         if open.is_empty() {
@@ -407,7 +411,7 @@ impl World {
         }
     }
 
-    /// Asks somebody of another cluster for the heads that it knows.
+    /// Polls a random peer of another cluster for missing heads.
     fn ask(&mut self, at: Peer) {
         let whom = draw(self.network.peers(), &mut self.prng);
         if whom / MEMBERS == at / MEMBERS || self.network.is_dead(whom) {
