@@ -1,36 +1,34 @@
-//! Places in the space of ids, the peers at them, and how far apart they are.
-//!
-//! Never: knows who is there.
+//! Kademlia keys, peer indexes and the XOR distance metric.
 
 use protocol::Prng;
 
-/// A place in the space of ids: that of a peer, or one that is looked for.
+/// A point in the key space: a peer's ID or a lookup target.
 ///
-/// 64 bits stand for the 256 of an id. Only the bits up to where ids first differ order them, and two of 133,334 random
-/// ids share their first 64 in one network of two billion.
+/// It has 64 bits instead of 256, because only the bits up to the first difference affect order.
+/// Among 133,334 random IDs, two share their first 64 bits in one network out of two billion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key(pub(super) u64);
 
 impl Key {
-    /// Bits of a key, and so the most buckets of a table.
+    /// Bits in a key, which is also the maximum number of buckets in a table.
     pub(super) const BITS: usize = 64;
 
-    /// Draws a place; those of ids are hashes, so that all are equally likely.
+    /// Draws a uniformly random key. Real IDs are hashes, so they are uniform too.
     pub(super) fn draw(prng: &mut Prng) -> Self {
         Self(prng.next_u64())
     }
 
-    /// Returns how far two places are apart: 0 for the same one.
+    /// Returns the XOR distance.
     pub(super) const fn distance(self, other: Self) -> u64 {
         self.0 ^ other.0
     }
 
-    /// Returns a bit, of which 0 is the first.
+    /// Returns bit `index`, where 0 is the most significant.
     pub(super) const fn bit(self, index: usize) -> bool {
         (self.0 << index) >> (Self::BITS - 1) == 1
     }
 
-    /// Returns how many first bits two places share: 0 for half of all others, [`Self::BITS`] for the same one.
+    /// Returns the length of the common prefix, which is [`Self::BITS`] for equal keys.
     pub(super) const fn shared_bits(self, other: Self) -> usize {
         self.distance(other).leading_zeros() as usize
     }
@@ -41,13 +39,13 @@ impl Key {
 pub(super) struct Peer(pub(super) u32);
 
 impl Peer {
-    /// Returns where the network keeps what belongs to the peer.
+    /// Returns the peer's index in the network's vectors.
     pub(super) const fn index(self) -> usize {
         self.0 as usize
     }
 }
 
-/// A peer as seen from a place: the nearer one is the smaller.
+/// A peer and its distance from a target. Sorts closest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Near {
     pub(super) distance: u64,

@@ -1,20 +1,23 @@
-//! One lookup: asks the closest peers it knows for closer ones, until the closest have answered.
+//! One iterative Kademlia lookup: queries the closest known peers for closer ones until the closest
+//! have responded.
 //!
-//! Owns its virtual time, in milliseconds from its start. Never: changes a table.
+//! Time is virtual, in milliseconds from the start of the lookup. A lookup does not update routing
+//! tables.
 
 use super::key::{Key, Near, Peer};
 use super::network::Network;
 use super::table::CLOSEST;
 
-/// Requests under way while answers bring closer peers: libp2p's value, and the paper's.
+/// Concurrent requests while the lookup makes progress. This is alpha in the paper and in libp2p.
 const PARALLEL: usize = 3;
 
-/// From a request to its answer, where a dial may be part of it.
-// Guess: one round trip across a continent to a peer that is connected, or several within one.
+/// Time from a request to its response, including any dial.
+// An estimate: one round trip across a continent to a connected peer, or several shorter ones.
 const ROUND_TRIP_MS: u64 = 100;
 
-/// How long a peer that is gone holds a place: libp2p's value, and the daemon's for a handshake. The model's peers go
-/// with their machines; where only the daemon stops, the dial is refused within a round trip.
+/// Timeout of a request to a departed peer. It equals libp2p's value and the daemon's handshake
+/// timeout. The model assumes that the machine is gone. If only the daemon had stopped, the dial
+/// would be refused within a round trip.
 const TIMEOUT_MS: u64 = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +31,7 @@ enum State {
 #[derive(Clone, Copy, Debug)]
 struct Known {
     near: Near,
-    /// The requests in a row that lead to this peer, with the one to itself.
+    /// Length of the request chain that reaches this peer, including the request to it.
     hop: u32,
     state: State,
 }
@@ -39,7 +42,7 @@ struct Flight {
     near: Near,
 }
 
-/// A peer that answered.
+/// A response from a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) near: Near,
@@ -47,19 +50,19 @@ pub(super) struct Answer {
     pub(super) at_ms: u64,
 }
 
-/// What a lookup came to.
+/// The result of a lookup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Outcome {
-    /// In the order in which they came.
+    /// In arrival order.
     pub(super) answers: Vec<Answer>,
     pub(super) requests: u64,
-    /// Requests to peers that are gone.
+    /// Requests to departed peers.
     pub(super) timeouts: u64,
     pub(super) took_ms: u64,
 }
 
 impl Outcome {
-    /// Returns the peers that the lookup was for, the closest first: those that answered, at most [`CLOSEST`].
+    /// Returns up to [`CLOSEST`] peers that responded, closest first.
     pub(super) fn closest(&self) -> Vec<Peer> {
         let mut found: Vec<Near> = self.answers.iter().map(|answer| answer.near).collect();
         found.sort_unstable();
@@ -67,7 +70,7 @@ impl Outcome {
         found.into_iter().map(|near| near.peer).collect()
     }
 
-    /// Returns the requests in a row that led to the farthest answer.
+    /// Returns the length of the longest request chain.
     pub(super) fn hops(&self) -> u64 {
         self.answers.iter().map(|answer| u64::from(answer.hop)).max().unwrap_or(0)
     }
@@ -83,12 +86,12 @@ struct Lookup {
     /// The closest first.
     known: Vec<Known>,
     in_flight: Vec<Flight>,
-    /// Answers in a row that brought nothing closer.
+    /// Consecutive responses that contained no closer peer.
     idle_answers: usize,
     now_ms: u64,
 }
 
-/// Looks for the peers closest to `target`, from what `asker` has in its table.
+/// Looks up the peers closest to `target`, starting from the routing table of `asker`.
 pub(super) fn look_up(network: &Network, asker: Peer, target: Key) -> Outcome {
     let (mut outcome, mut told) = (Outcome::default(), Vec::new());
     let mut lookup =
@@ -126,8 +129,9 @@ pub(super) fn look_up(network: &Network, asker: Peer, target: Key) -> Outcome {
 }
 
 impl Lookup {
-    /// Says what comes next. The closest peer not yet asked is asked while there is room, also one beyond the [`CLOSEST`]
-    /// that answered, as long as a closer one may still answer: so does libp2p.
+    /// Returns the next action. While a request slot is free, the closest unqueried peer is
+    /// queried. As in libp2p, this continues beyond [`CLOSEST`] responses as long as a closer peer
+    /// may still respond.
     fn step(&self) -> Step {
         let is_idle = self.idle_answers >= PARALLEL;
         let room = if is_idle { CLOSEST } else { PARALLEL };
@@ -147,17 +151,17 @@ impl Lookup {
         if self.in_flight.is_empty() { Step::End } else { Step::Wait }
     }
 
-    /// Goes on to when the next request is answered or given up, and returns whose it is.
+    /// Advances time to the next response or timeout, and returns its peer.
     fn land(&mut self) -> Option<Near> {
         let flights = self.in_flight.iter().enumerate();
         let (index, _) = flights.min_by_key(|(_, flight)| flight.due_ms)?;
-        // In order, so that of two that are due at once the earlier comes first.
+        // Preserve the order, so that ties go to the earlier request.
         let flight = self.in_flight.remove(index);
         self.now_ms = flight.due_ms;
         Some(flight.near)
     }
 
-    /// Notes what became of a request, and returns the hop of its peer.
+    /// Records the result of a request, and returns the peer's hop count.
     fn settle(&mut self, near: Near, state: State) -> u32 {
         let Ok(index) = self.known.binary_search_by_key(&near, |known| known.near) else {
             return 0;
@@ -166,7 +170,7 @@ impl Lookup {
         self.known[index].hop
     }
 
-    /// Notes peers that nobody told of before. Returns whether one of them is among the [`CLOSEST`] known so far.
+    /// Adds newly discovered peers. Returns whether any is among the [`CLOSEST`] known so far.
     fn hear(&mut self, told: &[Near], hop: u32) -> bool {
         let last = self.known.get(CLOSEST - 1).map(|known| known.near);
         let mut is_closer = false;
@@ -179,7 +183,7 @@ impl Lookup {
         is_closer
     }
 
-    /// Notes what an answer told, and whether the answers still lead anywhere.
+    /// Adds the peers from a response, and tracks whether the lookup is making progress.
     fn hear_answer(&mut self, told: &[Near], hop: u32) {
         let is_short = self.known.len() < CLOSEST;
         let is_closer = self.hear(told, hop);
@@ -214,7 +218,7 @@ mod tests {
             asked.sort_unstable();
             asked.dedup();
             assert_eq!(asked.len() as u64, answers);
-            // What is under way at the end is not waited for.
+            // The lookup ends without waiting for the remaining requests.
             let unanswered = outcome.requests - outcome.timeouts - answers;
             assert!(unanswered < CLOSEST as u64, "{outcome:?}");
         }
@@ -227,7 +231,7 @@ mod tests {
         let outcome = look_up(&network, asker, target);
         let closest = network.closest_living(target, asker);
         assert_eq!(outcome.closest(), closest.iter().map(|near| near.peer).collect::<Vec<Peer>>());
-        // Three requests at a time, until they bring nothing closer.
+        // Three requests run at a time until the lookup stops making progress.
         let at_most = outcome.requests * ROUND_TRIP_MS;
         assert!(outcome.took_ms < at_most && outcome.took_ms > at_most / CLOSEST as u64);
         let first = outcome.answers.iter().filter(|answer| answer.at_ms == ROUND_TRIP_MS);
@@ -262,7 +266,7 @@ mod tests {
         let last = network.draw_living(&mut prng).unwrap();
         let outcome = look_up(&network, last, Key::draw(&mut prng));
         assert_eq!((outcome.requests, outcome.timeouts), (CLOSEST as u64, CLOSEST as u64));
-        // Nobody answers, so that never more than three are asked at a time.
+        // No peer responds, so concurrency stays at three.
         assert_eq!(outcome.took_ms, CLOSEST.div_ceil(3) as u64 * TIMEOUT_MS);
         assert_eq!((outcome.hops(), outcome.closest()), (0, Vec::new()));
     }

@@ -1,6 +1,6 @@
-//! All peers of an overlay: how they join, what they learn of each other, and how some go.
+//! The peers of the overlay model and their routing tables: joins, refreshes and departures.
 //!
-//! Owns ids and tables. Never: lets anybody notice who went; see [`super::table`].
+//! Peers never detect a departure; see [`super::table`].
 
 use protocol::Prng;
 
@@ -8,22 +8,23 @@ use super::key::{Key, Near, Peer};
 use super::lookup::look_up;
 use super::table::{CLOSEST, Table};
 
-/// Ids drawn for the refresh of a bucket until one falls into it: libp2p's value. After so many the last one is
-/// looked for, wherever it is, so that buckets of close peers are seldom refreshed.
+/// Attempts to draw a random ID inside the bucket being refreshed, as in libp2p. If all miss, the
+/// last ID is used, so buckets of close peers are seldom refreshed.
 const REFRESH_DRAWS: usize = 16;
 
-/// Peers, by number.
+/// All peers, indexed by join order.
 #[derive(Debug)]
 pub(super) struct Network {
     keys: Vec<Key>,
     tables: Vec<Table>,
     gone: Vec<bool>,
-    /// Those that are not gone, in the order of their keys once all have joined.
+    /// The live peers. Sorted by key once all have joined.
     living: Vec<(Key, Peer)>,
 }
 
 impl Network {
-    /// Returns a network that that many peers joined one after the other, and in which each refreshed its table once.
+    /// Builds a network in which `peers` peers join one at a time, and each then refreshes its
+    /// table once.
     pub(super) fn grow(peers: u32, prng: &mut Prng) -> Self {
         let mut network = Self::joined(peers, prng);
         for number in 0..peers {
@@ -32,7 +33,7 @@ impl Network {
         network
     }
 
-    /// Returns a network in which nobody has refreshed a table yet.
+    /// Builds a network whose tables have not been refreshed.
     fn joined(peers: u32, prng: &mut Prng) -> Self {
         let (keys, tables, gone, living) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let mut network = Self { keys, tables, gone, living };
@@ -51,7 +52,7 @@ impl Network {
         network
     }
 
-    /// A newcomer knows one peer, and looks for itself.
+    /// Bootstraps a new peer from one contact by looking up its own ID.
     fn join(&mut self, newcomer: Peer, contact: Peer) {
         self.meet(newcomer, contact);
         let found = look_up(self, newcomer, self.key(newcomer));
@@ -60,10 +61,10 @@ impl Network {
         }
     }
 
-    /// A peer looks once for an id of each bucket beyond that of its closest peer.
+    /// Refreshes each bucket that is farther away than the peer's closest neighbour.
     ///
-    /// The lookup itself is left out: it ends at the closest peers of all (a test looks), and whom it passes on the way
-    /// belongs to buckets that are refreshed themselves.
+    /// The lookup is skipped and its result is computed directly. A test checks that a lookup finds
+    /// the same peers. The intermediate peers belong to buckets that get their own refresh.
     fn refresh(&mut self, peer: Peer, prng: &mut Prng) {
         let own = self.key(peer);
         for bits in 0..self.tables[peer.index()].bucket_count().saturating_sub(1) {
@@ -80,14 +81,14 @@ impl Network {
         }
     }
 
-    /// One peer asks the other, so that both know of both.
+    /// Adds two peers to each other's tables, as a request does.
     fn meet(&mut self, one: Peer, other: Peer) {
         let shared_bits = self.key(one).shared_bits(self.key(other));
         self.tables[one.index()].put(shared_bits, other);
         self.tables[other.index()].put(shared_bits, one);
     }
 
-    /// Takes peers away, at once and without a word; all are equally likely to go.
+    /// Silently removes `count` peers, chosen uniformly.
     pub(super) fn lose(&mut self, count: u32, prng: &mut Prng) {
         for _ in 0..count {
             if let Some(index) = prng.index(self.living.len()) {
@@ -98,16 +99,17 @@ impl Network {
         self.living.sort_unstable();
     }
 
-    /// Puts into `found` what `asked` answers when `asker` asks it for peers close to `target`.
+    /// Fills `found` with the response of `asked` to a request from `asker` for peers close to
+    /// `target`.
     pub(super) fn answer(&self, asked: Peer, asker: Peer, target: Key, found: &mut Vec<Near>) {
         let table = &self.tables[asked.index()];
         table.closest(self.key(asked), target, asker, &self.keys, found);
     }
 
-    /// Returns the [`CLOSEST`] living peers of all that are closest to `target`, the closest first, without one of them.
+    /// Returns the [`CLOSEST`] live peers nearest to `target`, closest first, excluding `without`.
     pub(super) fn closest_living(&self, target: Key, without: Peer) -> Vec<Near> {
-        // All peers that share some first bits with the target are closer than all others, and in the order of keys they stand
-        // together. One more is kept than asked for, as one may be left out.
+        // Peers that share a prefix with the target are closer than all others, and are contiguous
+        // in key order. Keep one extra peer, since `without` may be in the range.
         let mut range = self.living.as_slice();
         for bits in 0..Key::BITS {
             let start = range.partition_point(|(key, _)| !key.bit(bits));
@@ -126,7 +128,7 @@ impl Network {
         closest
     }
 
-    /// Draws a peer that is not gone, if there is one.
+    /// Draws a live peer, if there is one.
     pub(super) fn draw_living(&self, prng: &mut Prng) -> Option<Peer> {
         prng.index(self.living.len()).map(|index| self.living[index].1)
     }
@@ -139,7 +141,7 @@ impl Network {
         self.gone[peer.index()]
     }
 
-    /// Returns how many entries the tables of living peers have, and how many of those name peers that are gone.
+    /// Returns the total and stale entry counts over the tables of all live peers.
     pub(super) fn count_entries(&self) -> (usize, usize) {
         let entries = self.living.iter().flat_map(|(_, peer)| self.tables[peer.index()].peers());
         entries
@@ -193,7 +195,7 @@ mod tests {
         let entries = |network: &Network| network.count_entries().0 / 1_000;
         let joined = entries(&Network::joined(1_000, &mut Prng::new(4)));
         let refreshed = entries(&Network::grow(1_000, &mut Prng::new(4)));
-        // Full buckets up to the sixth, of which the closest twenty are the rest.
+        // About six buckets are full, and the twenty closest peers make up the rest.
         assert!(joined < refreshed && refreshed < 8 * CLOSEST, "{joined} {refreshed}");
     }
 

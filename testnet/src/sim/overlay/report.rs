@@ -1,21 +1,19 @@
-//! The table: one row for each number of peers, what its columns mean, and what the model leaves out.
-//!
-//! Never: looks anything up; [`super::row`] does.
+//! Prints the results of the overlay model, with one row per network size.
 
 use std::io::Write;
 
 use super::row::{FOUND_MIN, PATIENCE_MS, Plan, Row, STALE_MIN, Spread, measure};
 
-/// Numbers of peers that are left after some went.
+/// The network sizes to measure, in peers remaining after the departures.
 const PEERS: [u32; 3] = [1_000, 10_000, 100_000];
 
-/// Lookups in each network: enough that a share of 1 % that fails is known to a seventh of it.
+/// Lookups per network. This is enough to measure a failure rate of 1% to within a seventh of its
+/// value.
 const LOOKUPS: u32 = 5_000;
 
-/// Decides all chance.
 const SEED: u64 = 1;
 
-/// What the columns mean, and what is not in them.
+/// The legend and assumptions printed below the table.
 const NOTES: &[&str] = &[
     "entries: mean routing table size; stale: share of entries for departed peers",
     "hops: longest request chain per lookup; requests: total per lookup; gone: requests to departed peers",
@@ -35,7 +33,7 @@ const NOTES: &[&str] = &[
     "a record models a DHT provider record; a real daemon stores a bounded number of them",
 ];
 
-/// Prints the figures of every size and says whether all targets hold.
+/// Prints the results for every size. Returns whether all targets are met.
 ///
 /// # Errors
 /// When `out` cannot be written.

@@ -1,6 +1,4 @@
-//! One row of the table: a network of one size, and what lookups in it came to.
-//!
-//! Never: prints.
+//! Runs the overlay model for one network size, and aggregates its lookups into one table row.
 
 use protocol::Prng;
 
@@ -8,37 +6,38 @@ use super::key::{Key, Peer};
 use super::lookup::{Outcome, look_up};
 use super::network::Network;
 
-/// Least share of lookups that have to find what they look for.
+/// Target share of successful lookups.
 pub(super) const FOUND_MIN: f64 = 0.99;
 
-/// Least share of entries whose peers are gone, for a row to show anything.
+/// Minimum share of stale routing entries for a row to be meaningful.
 pub(super) const STALE_MIN: f64 = 0.25;
 
-/// After which time the daemon settles for what a lookup has found.
+/// The daemon's lookup timeout, after which it uses the results so far.
 pub(super) const PATIENCE_MS: u64 = 10_000;
 
-/// A network and what is looked for in it.
+/// The parameters of one run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
-    /// Peers that are left.
+    /// Peers that remain.
     pub(super) living: u32,
-    /// Peers that joined too, and went.
+    /// Peers that joined and then departed.
     pub(super) gone: u32,
     pub(super) lookups: u32,
     pub(super) seed: u64,
 }
 
 impl Plan {
-    /// Returns the plan by which so many peers are left and a quarter of what their tables name is gone.
+    /// Returns a plan in which `living` peers remain and at least a quarter of their routing
+    /// entries are stale.
     ///
-    /// As some peers are named more often than others, 26 in 100 go: in small networks a quarter of all peers may be
-    /// less than a quarter of what is named.
+    /// 26% of the peers depart. Some peers appear in more tables than others, so in a small network
+    /// 25% may not be enough.
     pub(super) const fn a_quarter_gone(living: u32, lookups: u32, seed: u64) -> Self {
         Self { living, gone: (living * 26).div_ceil(74), lookups, seed }
     }
 }
 
-/// The middle of some values, the one that a hundredth of them exceeds, and the largest.
+/// The median, 99th percentile and maximum of a sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Spread {
     pub(super) median: u64,
@@ -57,25 +56,25 @@ impl Spread {
     }
 }
 
-/// What lookups in a network came to.
+/// Lookup statistics for one network.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Row {
     pub(super) living: u32,
-    /// Entries of a table, on average.
+    /// Mean routing table size.
     pub(super) entries: f64,
-    /// The share of entries whose peers are gone.
+    /// Share of entries for departed peers.
     pub(super) stale: f64,
     pub(super) hops: Spread,
     pub(super) requests: Spread,
     pub(super) timeouts: Spread,
     pub(super) took_ms: Spread,
-    /// The share of lookups that ended with the closest living peer.
+    /// Share of lookups that found the closest live peer.
     pub(super) closest: f64,
-    /// The share of those that ended with all of the closest living ones.
+    /// Share of lookups that found all of the closest live peers.
     pub(super) all: f64,
-    /// The share of those that asked a peer that holds the record.
+    /// Share of lookups that reached a holder of the record.
     pub(super) record: f64,
-    /// The shares that had found the closest living peer, and a holder, when [`PATIENCE_MS`] were over.
+    /// Like `closest`, but within [`PATIENCE_MS`]. The same limit applies to `record_in_time`.
     pub(super) closest_in_time: f64,
     pub(super) record_in_time: f64,
 }
@@ -87,13 +86,13 @@ impl Row {
     }
 }
 
-/// A record, and who was asked to keep it.
+/// A DHT record and the peers that store it.
 struct Record {
     key: Key,
     holders: Vec<Peer>,
 }
 
-/// Shares of lookups, as counts.
+/// The numerators of the shares in [`Row`].
 #[derive(Default)]
 struct Counts {
     closest: u32,
@@ -103,7 +102,7 @@ struct Counts {
     record_in_time: u32,
 }
 
-/// Lets a network grow, publish records and lose peers, and looks for the records.
+/// Builds a network, publishes records, removes peers and then looks the records up.
 pub(super) fn measure(plan: &Plan) -> Row {
     let mut prng = Prng::new(plan.seed ^ (u64::from(plan.living) << 32));
     let mut network = Network::grow(plan.living + plan.gone, &mut prng);
@@ -136,7 +135,7 @@ pub(super) fn measure(plan: &Plan) -> Row {
     }
 }
 
-/// Gives records to the peers that lookups of random peers find for them.
+/// Stores each record on the closest peers that a lookup from a random publisher finds.
 fn publish(network: &Network, count: u32, prng: &mut Prng) -> Vec<Record> {
     let mut records = Vec::new();
     for _ in 0..count {
@@ -179,7 +178,8 @@ mod tests {
         assert!((0.25..0.28).contains(&row.stale), "{row:?}");
         assert!(row.timeouts.median > 0 && row.requests.median > row.timeouts.median, "{row:?}");
         assert!(row.hops.median > 1, "{row:?}");
-        // Three silent ones take all places of a lookup for as long as the daemon waits.
+        // Three departed peers can occupy all of a lookup's request slots until the daemon's
+        // timeout.
         assert!((0.5..0.99).contains(&row.closest_in_time), "{row:?}");
         assert!(row.record_in_time >= row.closest_in_time, "{row:?}");
         assert!(row.holds(), "{row:?}");

@@ -1,11 +1,12 @@
-//! The table of one peer: buckets of peers, by how many first bits of their ids are its own.
+//! A Kademlia routing table, with one bucket per common prefix length.
 //!
-//! Never: drops a peer. A bucket of libp2p gives the place of one that no longer answers to one that came later;
-//! the model keeps all, so that a known share of them is gone.
+//! Unlike libp2p, the model never evicts an unresponsive peer, so the share of stale entries is
+//! known.
 
 use super::key::{Key, Near, Peer};
 
-/// Peers that a bucket holds, that an answer names and that a lookup ends with: libp2p's value, and the paper's.
+/// The bucket size, which also limits a response and a lookup result. This is k in the paper and in
+/// libp2p.
 pub(super) const CLOSEST: usize = 20;
 
 #[derive(Clone, Debug, Default)]
@@ -20,16 +21,16 @@ impl Bucket {
     }
 }
 
-/// The peers that one peer has met and had room for.
+/// One peer's routing table.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Table {
-    /// By the number of shared bits; as many as are needed for the closest peer.
+    /// Indexed by common prefix length, up to that of the closest peer.
     buckets: Vec<Bucket>,
 }
 
 impl Table {
-    /// Notes a peer whose id shares that many first bits. Those that came first stay: nobody replaces a peer that
-    /// still answers.
+    /// Inserts a peer whose ID has a common prefix of `shared_bits`. A full bucket keeps its older
+    /// entries, as Kademlia does for responsive peers.
     pub(super) fn put(&mut self, shared_bits: usize, peer: Peer) {
         if self.buckets.len() <= shared_bits {
             self.buckets.resize_with(shared_bits + 1, Bucket::default);
@@ -41,9 +42,11 @@ impl Table {
         }
     }
 
-    /// Puts into `found`, and nothing else, the [`CLOSEST`] peers closest to `target`, the closest first, without one of them.
+    /// Replaces the content of `found` with the [`CLOSEST`] peers nearest to `target`, closest
+    /// first, excluding `without`.
     ///
-    /// `own` is the place of the table's peer, `keys` those of all. Cost: one or two buckets sorted, mostly.
+    /// `own` is the key of the table's owner, and `keys` holds every peer's key. It usually sorts
+    /// only one or two buckets.
     pub(super) fn closest(
         &self,
         own: Key,
@@ -54,8 +57,9 @@ impl Table {
     ) {
         found.clear();
         let differs = |bits: &usize| own.bit(*bits) != target.bit(*bits);
-        // A peer that leaves the own id at a bit where the target does too is nearer to the target than the own id is, and the
-        // more so the earlier the bit; one that leaves it elsewhere is farther, and the less so the later.
+        // Bucket `i` holds peers that first differ from `own` at bit `i`. If the target also
+        // differs there, they are closer to it than `own` is, and lower buckets are closer.
+        // Otherwise they are farther, and higher buckets are closer.
         let nearer = (0..self.buckets.len()).filter(differs);
         let farther = (0..self.buckets.len()).rev().filter(|bits| !differs(bits));
         for bits in nearer.chain(farther) {
@@ -80,7 +84,7 @@ impl Table {
         self.buckets.iter().flat_map(Bucket::peers).copied()
     }
 
-    /// Returns how many buckets there are up to that of the closest peer, and with it.
+    /// Returns the number of buckets up to and including that of the closest peer.
     pub(super) fn bucket_count(&self) -> usize {
         self.buckets.len()
     }
@@ -92,7 +96,7 @@ mod tests {
     use crate::sim::overlay::key::{Key, Near, Peer};
     use protocol::Prng;
 
-    /// [`CLOSEST`], as numbers of peers are counted.
+    /// [`CLOSEST`] as a `u32`.
     const CLOSEST_COUNT: u32 = 20;
     const _: () = assert!(CLOSEST_COUNT as usize == CLOSEST);
 
@@ -116,7 +120,7 @@ mod tests {
             table.put(own.shared_bits(keys[number as usize]), Peer(number));
         }
         let mut found = Vec::new();
-        // Near the own id too, where many buckets are needed.
+        // Include targets near the table's own ID, which need many buckets.
         for close_bits in [0, 4, 9, 63] {
             for _ in 0..200 {
                 let target = Key(own.0 ^ (prng.next_u64() >> close_bits));
