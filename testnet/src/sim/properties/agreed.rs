@@ -1,18 +1,19 @@
-//! Agreement, on which property 4 rests: no two peers carry out different commands at one place of the log.
+//! Consensus safety, which property 4 depends on: all peers apply the same command at each log
+//! index.
 
 use std::collections::BTreeMap;
 
-/// Bytes of an entry that a message shows: its place, and what kind of command it is.
+/// Bytes of an entry to show in a violation, which is enough to identify the command.
 const SHOWN_BYTES: usize = 64;
 
-/// What was carried out where, by the first peer that did.
+/// The entry that was first applied at each index.
 #[derive(Debug, Default)]
 pub struct Log {
     entries: BTreeMap<u64, Vec<u8>>,
 }
 
 impl Log {
-    /// Notes what a peer carried out, and says what is wrong with it.
+    /// Records an applied entry. Returns a description if another peer applied a different one.
     #[must_use]
     pub fn applied(&mut self, index: u64, bytes: &[u8]) -> Option<String> {
         let first = self.entries.entry(index).or_insert_with(|| bytes.to_vec());

@@ -1,8 +1,9 @@
-//! Property 3: every byte delivered hashes to its CID. Judged against the bytes that were uploaded.
+//! Property 3: every delivered byte matches its CID. Downloads are compared with the uploaded
+//! bytes.
 
 use bytes::Bytes;
 
-/// Compares a delivered piece with what belongs at its place, and says what is wrong with it.
+/// Describes the mismatch, if `piece` differs from the uploaded bytes at `offset`.
 #[must_use]
 pub fn piece(expected: &Bytes, offset: u64, piece: &[u8]) -> Option<String> {
     let begin = usize::try_from(offset).ok()?;
@@ -17,13 +18,13 @@ pub fn piece(expected: &Bytes, offset: u64, piece: &[u8]) -> Option<String> {
     })
 }
 
-/// Compares the size that a download told with the object's, and says what is wrong with it.
+/// Describes the mismatch, if a download reported the wrong size.
 #[must_use]
 pub fn size(expected: &Bytes, told: u64) -> Option<String> {
     (told != expected.len() as u64).then(|| format!("size {told} instead of {}", expected.len()))
 }
 
-/// Says what is wrong with a download that ended without an error at `end` instead of `expected`.
+/// Describes the mismatch, if a successful download ended at the wrong offset.
 #[must_use]
 pub fn end(expected: u64, end: u64) -> Option<String> {
     (end != expected).then(|| format!("ended without an error at {end} instead of {expected}"))

@@ -1,17 +1,17 @@
-//! Property 9: with faults removed, everything works again within a stated time, with no step by hand.
+//! Property 9: once faults stop, the cluster recovers within a fixed time and without intervention.
 
 use std::time::Duration;
 
 use super::{Property, Violation};
 
-/// The stated time: within this of virtual time after the last fault, every peer takes an upload, and
-/// delivers what was acknowledged.
+/// Virtual time after the last fault within which every peer must accept uploads and serve
+/// acknowledged content.
 ///
-/// A peer that vanished is noticed after 10 s at most, a request to it gives up after 10 s more, and one
-/// that was thought dead is dialled again within 15 s.
+/// Detecting a crashed peer takes up to 10 s, a request to it times out after another 10 s, and a
+/// peer presumed dead is redialled within 15 s.
 pub const HEAL_WITHIN: Duration = Duration::from_secs(60);
 
-/// Judges what one peer was asked to do after the last fault: `late` says that it did not within the time.
+/// Returns a violation if the operation `what` missed the recovery deadline.
 #[must_use]
 pub fn judge(what: &str, late: bool, at_millis: u64) -> Option<Violation> {
     late.then(|| Violation {

@@ -1,12 +1,13 @@
-//! Property 6: a block that a committed object refers to is never collected.
+//! Property 6: garbage collection never deletes a block of a committed object.
 //!
-//! Judged by what is missing: where no disk was lost and none rots, and no power failed while the content was being
-//! uploaded, its blocks were on disks when it was acknowledged. Whoever frees blocks is all that is left to blame.
+//! The check works by elimination. If no disk was lost or corrupted, and no power cut overlapped
+//! the upload, only a deletion explains unreadable content.
 
 use super::readable::Finding;
 use super::{Property, Violation};
 
-/// Judges content that was uploaded while no power failed, in a run in which no disk was lost and none rotted.
+/// Returns a violation if content is unreadable although neither disk damage (`lossy`) nor a power
+/// cut can explain it.
 #[must_use]
 pub fn judge(finding: &Finding, lossy: bool, at_millis: u64) -> Option<Violation> {
     let broken = !lossy && !finding.may_be_unsynced && !finding.is_readable;

@@ -1,6 +1,6 @@
-//! What must hold in every run, whatever the seed does: one property, one file.
+//! The properties that must hold in every run, one per file.
 //!
-//! Each file takes what was observed and returns the violation, if it is one. Never: observes by itself.
+//! Each check is a pure function of what the scenario observed.
 
 pub mod agreed;
 pub mod genuine;

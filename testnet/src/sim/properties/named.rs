@@ -1,20 +1,22 @@
-//! Property 4: a read after an acknowledged write returns it or a later one, and preconditions are enforced.
+//! Property 4: a read returns the last acknowledged write or a later one, and preconditions are
+//! enforced.
 //!
-//! Versions are places in the log, so they say in which order the cluster carried requests out. What clients were told
-//! must fit that order, and that order must fit the times at which they asked. Requests whose outcome nobody knows
-//! excuse what they can explain.
+//! Versions are log indexes, so they give the order in which requests took effect. Responses must
+//! be consistent with that order, and the order with real time. A request with an unknown outcome
+//! may be assumed to have taken effect.
 
 use crate::sim::history::{Condition, Request, Seen, Told, What};
 
-/// Judges all requests about one name, in the order in which they began. Returns what is wrong. Cost: O(requests²).
+/// Checks all requests on one key, given in start order, and returns the violations. Takes
+/// quadratic time.
 #[must_use]
 pub fn judge(requests: &[Request]) -> Vec<String> {
     let story = Story { requests };
     requests.iter().filter_map(|request| story.judge(request)).collect()
 }
 
-/// Judges the versions that a name has in the end, if nobody ever asked for its deletion: all that were acknowledged
-/// must be there.
+/// Checks that `listed` contains every acknowledged version. Keys that a client tried to delete are
+/// skipped.
 #[must_use]
 pub fn judge_versions(requests: &[Request], listed: &[u64]) -> Vec<String> {
     if requests.iter().any(|request| request.what == What::Delete) {
@@ -41,7 +43,7 @@ impl Story<'_> {
         }
     }
 
-    /// Returns the newest version with content that somebody had been told of before a request began.
+    /// Returns the newest version with content that any client observed before `request` began.
     fn floor(&self, request: &Request) -> Option<u64> {
         self.told_of(request.begun).max()
     }
@@ -54,7 +56,8 @@ impl Story<'_> {
         })
     }
 
-    /// Says whether a deletion may have come behind `above` and before `below`, begun before `by`.
+    /// Returns whether a delete that began by time `by` may have taken effect between the versions
+    /// `above` and `below`.
     fn may_be_deleted(&self, above: u64, below: u64, by: u64) -> bool {
         let deletions = self.requests.iter().filter(|other| other.what == What::Delete);
         deletions.filter(|other| other.begun <= by).any(|deletion| match deletion.told {
@@ -64,7 +67,7 @@ impl Story<'_> {
         })
     }
 
-    /// A version must be higher than all that were told of before its request began.
+    /// Checks that a new version exceeds every version observed before its request began.
     fn order(&self, request: &Request, version: u64) -> Option<String> {
         let before = self.requests.iter().filter(|other| other.ended < request.begun);
         let known = before.filter_map(|other| {
@@ -152,7 +155,7 @@ impl Story<'_> {
             .then(|| format!("nothing was found after version {floor}, which was never deleted"))
     }
 
-    /// A write on the condition of absence is refused only where something may have been.
+    /// Checks that a create-if-absent write was rejected only if the key may have existed.
     fn refused(&self, request: &Request) -> Option<String> {
         let is_race = request.what
             == What::Write { root: root_of(request), condition: Condition::Absent }

@@ -1,19 +1,21 @@
-//! Property 1: an acknowledged write is readable while fewer than the write quorum of its holders are lost.
+//! Property 1: an acknowledged write stays readable as long as fewer replicas are lost than the
+//! write quorum.
 
 use super::{Property, Violation};
 
-/// What was found of one acknowledged object when all faults were gone.
+/// The result of reading one acknowledged object after all faults stopped.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// The object and what became of the last try, as text.
+    /// Describes the object and the last attempt to read it.
     pub detail: String,
-    /// Whether any peer delivered it in the end.
+    /// Whether any peer eventually served it.
     pub is_readable: bool,
-    /// Whether some power failed while it was uploaded.
+    /// Whether a power cut happened during or just after its upload.
     pub may_be_unsynced: bool,
 }
 
-/// Judges a run in which disks were lost or rotten, of fewer peers than the write quorum has.
+/// Returns a violation if content is unreadable in a `lossy` run. In such a run, disks were lost or
+/// corrupted on fewer peers than the write quorum.
 #[must_use]
 pub fn judge(finding: &Finding, lossy: bool, at_millis: u64) -> Option<Violation> {
     let broken = lossy && !finding.is_readable;

@@ -1,17 +1,18 @@
-//! Property 9, for copies: with faults removed, everything that is referred to has all its copies within a stated time.
+//! Property 9, for replicas: once faults stop, every referenced block is fully replicated within a
+//! fixed time.
 
 use std::time::Duration;
 
 use super::{Property, Violation};
 
-/// The stated time: within this of virtual time after every peer serves again, every peer of a replica set holds what
-/// belongs there.
+/// Virtual time allowed for full replication, counted from when every peer serves requests again.
 ///
-/// In simulated clusters inventories are compared every 20 s, and a difference is repaired after 5 s. A peer that could
-/// not be compared with is tried again after 64 s at most, and a second look confirms what the first one copied.
+/// Simulated clusters compare inventories every 20 s and repair a difference after 5 s. A failed
+/// comparison is retried within 64 s, and a second round confirms the first round's repairs.
 pub const REDUNDANT_WITHIN: Duration = Duration::from_secs(240);
 
-/// Judges how many references peers lack that should have them; `what` names one.
+/// Returns a violation if any references are missing from their assigned peers. `what` describes
+/// one of them.
 #[must_use]
 pub fn judge(lacking: u64, what: &str, at_millis: u64) -> Option<Violation> {
     (lacking > 0).then(|| Violation {

@@ -1,12 +1,13 @@
-//! Property 2: nothing acknowledged ever points at bytes that were not synced first.
+//! Property 2: data is synced before it is acknowledged.
 //!
-//! Judged after crashes, of all peers at once among them: where no disk was lost and none rots, whatever an
-//! acknowledged object misses was acknowledged before it was durable.
+//! The check follows power cuts, including cluster-wide ones. If no disk was lost or corrupted,
+//! missing data must have been acknowledged before it was durable.
 
 use super::readable::Finding;
 use super::{Property, Violation};
 
-/// Judges content during whose upload some power failed, in a run in which no disk was lost and none rotted.
+/// Returns a violation if content is unreadable after a power cut overlapped its upload, in a run
+/// without disk damage (`lossy`).
 #[must_use]
 pub fn judge(finding: &Finding, lossy: bool, at_millis: u64) -> Option<Violation> {
     let broken = !lossy && finding.may_be_unsynced && !finding.is_readable;

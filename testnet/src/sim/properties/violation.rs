@@ -1,27 +1,28 @@
-//! A broken promise, as it is printed.
+//! The names of the checked properties, and the report of a violation.
 
 use std::fmt;
 
-/// The promises that the simulation judges, by the numbers that it prints them with.
+/// A property that the simulation checks. The numbers appear in its output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Property {
-    /// 1: an acknowledged write is readable while fewer than the write quorum of its holders are lost.
+    /// 1: an acknowledged write stays readable as long as fewer replicas are lost than the write
+    /// quorum.
     Readable,
-    /// 2: nothing acknowledged points at bytes that were not synced.
+    /// 2: data is synced before it is acknowledged.
     Synced,
-    /// 3: every byte delivered is the right one.
+    /// 3: downloads return exactly the uploaded bytes.
     Genuine,
     /// 4: reads return the last acknowledged write or a later one; preconditions are enforced.
     Named,
-    /// 4: all peers carry out the same commands in the same order.
+    /// 4: all peers apply the same commands in the same order.
     Agreed,
     /// 5: a lock has one holder at a time, and fencing tokens only rise.
     Locked,
-    /// 6: what a committed object refers to is never collected.
+    /// 6: garbage collection never deletes a block of a committed object.
     Kept,
-    /// 8: what a cluster withdrew does not come back at peers of others that knew so.
+    /// 8: a withdrawn catalog entry never reappears at a peer that has removed it.
     Withdrawn,
-    /// 9: with faults removed, everything works again by itself.
+    /// 9: the cluster recovers by itself once faults stop.
     Heals,
     /// No unreferenced block outlasts the faults and the grace period.
     Collected,
@@ -33,7 +34,7 @@ pub enum Property {
     Permitted,
     /// No write exceeds a quota.
     Quota,
-    /// No number: the daemon's code panicked, or broke the contract of the machine below it.
+    /// The daemon does not panic or break the contract of its environment.
     Sound,
 }
 
@@ -61,14 +62,14 @@ impl Property {
     }
 }
 
-/// One broken promise.
+/// One violation of a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which.
+    /// The violated property.
     pub property: Property,
     /// When, in virtual milliseconds since the start of the run.
     pub at_millis: u64,
-    /// What was seen.
+    /// What was observed.
     pub detail: String,
 }
 
