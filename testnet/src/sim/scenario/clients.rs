@@ -1,6 +1,7 @@
-//! The clients of a run: each asks random peers for one thing after the other, and the oracle hears what it was told.
+//! The client workload of the `faults` scenario: random requests, sent one at a time to random
+//! peers.
 //!
-//! Never: tries again; the next request is another one.
+//! Clients report each result to the oracle and never retry.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +13,15 @@ use super::cluster::{Cluster, Host};
 use super::requests::{self, Asker};
 use crate::sim::history::Condition;
 
-/// Different contents that are uploaded again and again, so that uploads share blocks.
+/// Number of contents that are uploaded repeatedly, so that uploads share blocks.
 const SHARED_CONTENTS: u64 = 4;
-/// Names that clients write, and those among them that nobody deletes: few, so that clients meet.
+/// Number of keys. It is small, so that clients conflict. The first `KEPT_NAMES` are never deleted.
 const NAMES: u64 = 6;
 const KEPT_NAMES: u64 = 3;
-/// How often there is a new name that everybody wants to be the first to write.
+/// Interval at which clients start racing to create a new key.
 const RACE_EVERY: Duration = Duration::from_secs(3);
 
-/// Keeps one client busy until `until`, in virtual nanoseconds.
+/// Runs one client until `until`, in virtual nanoseconds.
 pub(super) async fn work(cluster: Arc<Cluster>, mut prng: Prng, until: u64) {
     let clock = cluster.world.clock();
     while clock.nanos() < until {
@@ -53,7 +54,7 @@ async fn ask(cluster: &Arc<Cluster>, host: Arc<Host>, mut prng: Prng) {
     }
 }
 
-/// Writes a name, on some condition or none.
+/// Writes a key, with or without a precondition.
 async fn write(asker: Asker, mut prng: Prng) {
     let bytes = content(&mut prng.fork());
     let (key, condition) = match prng.below(10) {
@@ -76,7 +77,7 @@ fn name(prng: &mut Prng) -> String {
     requests::key(prng.below(NAMES))
 }
 
-/// Returns a name that may be deleted.
+/// Returns a key that may be deleted.
 fn fleeting_name(prng: &mut Prng) -> String {
     requests::key(KEPT_NAMES + prng.below(NAMES - KEPT_NAMES))
 }

@@ -1,6 +1,5 @@
-//! The machines of a run: all of them, those that come later, and harm that is done to their disks.
-//!
-//! Never: decides when a fault happens.
+//! A simulated cluster: creates its machines, and applies power cuts, disk losses and corruption on
+//! request.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -27,7 +26,8 @@ const TICK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes of a healthy device.
 pub const DEVICE_BYTES: u64 = 1 << 30;
 
-/// Returns how a peer takes part among other clusters. What it keeps of them outlives its crashes, as on a disk that syncs.
+/// Returns the federation settings of a peer. Its in-memory catalog index survives crashes, like a
+/// synced disk.
 fn federation() -> Federation {
     let (clusters, entries_of_one, entries) = (100, 1_000, 10_000);
     let (allowed, blocked) = (BTreeSet::new(), BTreeSet::new());
@@ -44,16 +44,16 @@ pub struct Cluster {
     pub oracle: Oracle,
     pub plan: Plan,
     hosts: Mutex<Vec<Arc<Host>>>,
-    /// Disks lost and bits rotten so far.
+    /// Disk losses and corruptions so far.
     pub losses: AtomicU64,
     placements: Placements,
     ambushed: AtomicBool,
-    /// Whether the storm is over: uploads that end only now are not ambushed any more.
+    /// Set when the fault phase ends. Later acknowledgements trigger no faults.
     pub calm: AtomicBool,
 }
 
 impl Cluster {
-    /// Returns the machines of a plan, all switched off.
+    /// Creates the plan's machines without starting them.
     pub fn new(world: &World, oracle: &Oracle, plan: Plan, placements: Placements) -> Arc<Self> {
         let cluster = Self {
             world: world.clone(),
@@ -102,7 +102,7 @@ impl Cluster {
         host
     }
 
-    /// Returns eyes on what peers carry out.
+    /// Returns the observer of applied log entries. By default it reports them to the oracle.
     fn observer(&self) -> Observer {
         let oracle = self.oracle.clone();
         let default = Observer::new(move |observed| match observed {
@@ -112,7 +112,7 @@ impl Cluster {
         self.plan.observer.clone().unwrap_or(default)
     }
 
-    /// Returns all machines, those with lost disks too.
+    /// Returns all hosts, including retired ones.
     pub fn hosts(&self) -> Vec<Arc<Host>> {
         lock(&self.hosts).clone()
     }
@@ -142,7 +142,8 @@ impl Cluster {
         }
     }
 
-    /// Loses the disk of the first doomed machine that still has one, and brings a new machine in its place.
+    /// Destroys the disk of the first machine in `Plan::doomed` that still has one, and adds a
+    /// replacement machine.
     pub fn lose_disk(&self) {
         let hosts = self.hosts();
         let doomed = self.plan.doomed.iter().filter_map(|number| hosts.get(*number));
@@ -159,14 +160,14 @@ impl Cluster {
         self.add(zone);
     }
 
-    /// Switches a machine off for good that says that nothing is lost with it.
+    /// Permanently shuts down a machine that has finished draining.
     pub fn retire(&self, host: &Host) {
         self.oracle.fault("drained peer gone");
         host.end(Loss::Disk);
     }
 
-    /// Does what the plan has for the moment of an acknowledgement: of number `count`, given by `gateway`
-    /// after `elapsed`.
+    /// Injects the faults that the plan ties to acknowledgement number `count`. `gateway` sent it
+    /// after an upload that took `elapsed`.
     pub fn ambush(&self, gateway: &Host, count: u64, elapsed: Duration) {
         if self.calm.load(Ordering::Relaxed) {
             return;
@@ -175,7 +176,7 @@ impl Cluster {
             self.blackout();
         }
         let due = self.plan.disk_loss_from.is_some_and(|from| count >= from);
-        // An upload that gave up waiting for a replica has fewer copies than it wanted.
+        // An upload that stopped waiting for a slow replica is under-replicated.
         let is_short = elapsed >= LATE_REPLICA_WAIT_MIN
             && gateway.node().is_some_and(|node| node.objects().has_slow_replica());
         if due && is_short && !self.ambushed.swap(true, Ordering::Relaxed) {
@@ -183,7 +184,7 @@ impl Cluster {
         }
     }
 
-    /// Flips bits on the disk of a doomed machine.
+    /// Corrupts files and small blocks on machine `number`, in `flips` rounds.
     pub fn rot(&self, number: usize, flips: u64) {
         let Some(host) = self.hosts().get(number).cloned() else { return };
         for _ in 0..flips {

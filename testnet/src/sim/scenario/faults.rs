@@ -1,4 +1,5 @@
-//! One run of the scenario: a cluster starts, a storm rages while clients work, calm comes, the verdict falls.
+//! Runs one seed of the `faults` scenario: forms a cluster, injects faults under client load, then
+//! checks recovery and durability.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::sim::oracle::{Oracle, Stats};
 use crate::sim::properties::{Property, Violation};
 use crate::sim::world::{self, World};
 
-/// A defect that the daemon's code is told to have, to see that the properties find it.
+/// A bug to inject, to test that the checks detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plant {
     /// Acknowledges blocks before they are synced.
@@ -21,11 +22,11 @@ pub enum Plant {
     SkipHashCheck,
     /// Counts one holder twice towards the write quorum.
     CountTwice,
-    /// Frees blocks of uploads that go on.
+    /// Collects the blocks of active uploads as garbage.
     CollectUploads,
-    /// Drops what others should hold before they do.
+    /// Deletes surplus replicas before the assigned peers have them.
     DropEarly,
-    /// Passes over some partitions when inventories are compared.
+    /// Skips some partitions during anti-entropy.
     SkipPartitions,
 }
 
@@ -42,7 +43,8 @@ impl Plant {
         }
     }
 
-    /// Returns the properties of which it breaks one at least. Whatever else breaks does not count as finding it.
+    /// Returns the properties that this bug can violate. Only a violation of one of them counts as
+    /// detecting it.
     #[must_use]
     pub const fn breaks(self) -> &'static [Property] {
         match self {
@@ -55,19 +57,19 @@ impl Plant {
     }
 }
 
-/// Placements kept over all runs of one process. Each takes some 400 KiB.
+/// Size of the placement cache that runs share. Each entry takes about 400 KiB.
 const PLACEMENTS: usize = 128;
 
-/// What is not left to the seed.
+/// Settings of a run that the seed does not choose.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Number of peers.
     pub peers: Option<usize>,
-    /// A defect.
+    /// The bug to inject.
     pub plant: Option<Plant>,
     /// Whether the trace keeps its lines.
     pub verbose: bool,
-    /// Placements computed in earlier runs: they save time and change nothing.
+    /// Placements cached from earlier runs. They save time and do not affect the result.
     pub placements: Placements,
 }
 
@@ -85,28 +87,28 @@ impl Default for Options {
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// The digest of everything that happened: equal for equal seeds and options.
+    /// The trace digest. Runs with the same seed and options have the same digest.
     pub digest: String,
-    /// Broken promises.
+    /// The property violations found.
     pub violations: Vec<Violation>,
-    /// Counts.
+    /// Request and fault counters.
     pub stats: Stats,
-    /// Peers it began with.
+    /// Initial number of peers.
     pub peers: usize,
-    /// Events of the trace.
+    /// Number of trace events.
     pub events: u64,
-    /// Virtual time it took.
+    /// Virtual duration of the run.
     pub duration: Duration,
-    /// Lines of the trace, if they were asked for.
+    /// Lines of the trace. Empty unless the run is verbose.
     pub lines: Vec<String>,
 }
 
-/// Runs one seed, on this thread.
+/// Runs one seed on the current thread.
 ///
 /// # Errors
-/// When the operating system refuses a runtime.
+/// When the Tokio runtime cannot be created.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
     world::run(seed, options.verbose, async |world| play(world, seed, options).await)
 }

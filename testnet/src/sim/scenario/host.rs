@@ -1,7 +1,8 @@
-//! A machine and the node on it: started, ended and started again, and asked by clients.
+//! A simulated machine and its daemon: starts and crashes the daemon, and runs client requests
+//! inside it.
 //!
-//! A node that gives up by itself, because its disk failed, is started again as a service manager would.
-//! Never: decides when a fault happens.
+//! A daemon that exits after a disk failure is marked as down, so that the scenario restarts it as
+//! a service manager would.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -31,19 +32,19 @@ pub struct Host {
 
 #[derive(Debug, Default)]
 struct State {
-    /// How it comes into the cluster: not known before somebody invites it.
+    /// How the node founds or joins the cluster. `None` until it is invited.
     entry: Option<Entry>,
     options: StartOptions,
     node: Option<Node<SimEnv>>,
     is_member: bool,
-    /// Whether its disk was lost: it never comes back, another one takes its place.
+    /// Whether its disk was lost. A retired machine never restarts.
     is_retired: bool,
-    /// Whether the cluster was told so.
+    /// Whether it has been removed from the membership.
     is_removed: bool,
 }
 
 impl Host {
-    /// Returns a machine that is switched off, and a node that was invited by nobody.
+    /// Creates a host that is stopped and has no invitation.
     pub fn new(number: usize, machine: Machine, settings: NodeSettings, oracle: Oracle) -> Self {
         Self { number, machine, settings, oracle, state: Mutex::default() }
     }
@@ -53,7 +54,7 @@ impl Host {
         lock(&self.state).node.clone()
     }
 
-    /// Returns which entries of another cluster's catalog it keeps, by the changes they came with.
+    /// Returns the sequence numbers of the entries in its copy of another cluster's catalog.
     pub fn entries_of(&self, cluster: ClusterId) -> Result<BTreeSet<u64>, Fault> {
         let Some(federation) = &self.settings.federation else { return Ok(BTreeSet::new()) };
         let (after, last) = Id::range_of(cluster);
@@ -61,29 +62,29 @@ impl Host {
         Ok(found.into_iter().map(|(_, sequence)| sequence).collect())
     }
 
-    /// Says whether the machine's disk was lost.
+    /// Returns whether the machine's disk was lost.
     pub fn is_retired(&self) -> bool {
         lock(&self.state).is_retired
     }
 
-    /// Says whether somebody should invite it.
+    /// Returns whether it still needs an invitation.
     pub fn wants_invitation(&self) -> bool {
         let state = lock(&self.state);
         state.entry.is_none() && !state.is_retired
     }
 
-    /// Says whether the cluster is still to be told that it never comes back.
+    /// Returns whether it is retired but not yet removed from the membership.
     pub fn wants_removal(&self) -> bool {
         let state = lock(&self.state);
         state.is_retired && !state.is_removed
     }
 
-    /// Notes that the cluster was told.
+    /// Records its removal from the membership.
     pub fn removed(&self) {
         lock(&self.state).is_removed = true;
     }
 
-    /// Tells it how to come into the cluster.
+    /// Sets how the node founds or joins the cluster.
     pub fn invite(&self, entry: Entry) {
         lock(&self.state).entry = Some(entry);
     }
@@ -103,7 +104,7 @@ impl Host {
         lock(&self.state).options.rejoin = true;
     }
 
-    /// Says whether the machine could run and does not.
+    /// Returns whether the node is stopped and can be started.
     pub fn is_down(&self) -> bool {
         let state = lock(&self.state);
         !self.machine.is_running() && !state.is_retired && state.entry.is_some()
@@ -132,8 +133,8 @@ impl Host {
                     env.world().record(format_args!("start of {number} failed: {fault}"), &[]);
                 }
             }
-            // What the kernel forgot at a failed sync is not to be trusted by the next process: the operator
-            // starts the machine again, not only the process.
+            // After a failed sync, the page cache holds data that will never reach the disk. The
+            // operator therefore reboots the machine, not just the process.
             host.end(Loss::Power);
         });
     }
@@ -157,14 +158,16 @@ impl Host {
         self.machine.end(loss);
     }
 
-    /// Makes the disk a healthy one again.
+    /// Restores the disk's default latency, failure rate and capacity.
     pub fn mend_disk(&self) {
         self.machine.device().set_habits(DiskHabits::default());
         self.machine.device().set_capacity(DEVICE_BYTES);
     }
 
-    /// Runs a request inside the process, as a handler of its API would; it dies with it. Returns `None` when the process
-    /// does not run or ended first, or after `patience`: the request goes on then.
+    /// Runs a request inside the daemon's process, like an API handler.
+    ///
+    /// Returns `None` if the process is down or crashes, or after the timeout `patience`. A request
+    /// that times out keeps running.
     pub async fn ask<T, F>(
         &self,
         patience: Duration,
@@ -180,7 +183,7 @@ impl Host {
         let (done, outcome) = oneshot::channel();
         let request = request(node);
         env.spawn("client.request", async move {
-            // A client that lost its patience hears nothing.
+            // The client may have timed out.
             drop(done.send(request.await));
         });
         tokio::select! {

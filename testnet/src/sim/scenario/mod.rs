@@ -1,4 +1,5 @@
-//! The default scenario of the simulation: uploads, downloads and requests about names while everything below them fails.
+//! Scenarios that run whole daemons. The default, `faults`, exercises uploads, downloads and object
+//! requests under network, disk and machine faults.
 
 pub mod catalogs;
 mod clients;

@@ -1,6 +1,5 @@
-//! What people do to a cluster: found it, invite machines, drain one that they need elsewhere, and tell it of those that never come back.
-//!
-//! Never: harms anything.
+//! A simulated operator, who founds the cluster, invites machines, drains one and removes lost
+//! ones.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,16 +17,17 @@ use super::cluster::{Cluster, Host};
 use super::plan::Plan;
 use node::meta::Freshness;
 
-/// Within this of virtual time a cluster forms, in peace: a second or two for each peer, and as much for voters.
+/// Virtual time allowed to form a cluster without faults. Each join and each voter promotion takes
+/// a second or two.
 const FORM_WITHIN: Duration = Duration::from_secs(60);
-/// How often people look.
+/// The operator's polling interval.
 const PAUSE: Duration = Duration::from_millis(250);
-/// How long they wait for an answer.
+/// Timeout of a request.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// How long a ticket lasts: longer than clocks are wrong by.
+/// Lifetime of a ticket. It exceeds any simulated clock error.
 const TICKET_MILLIS: u64 = 7 * 24 * 3_600_000;
 
-/// Returns how the first machine founds the cluster of a plan.
+/// Returns the settings with which the first machine founds the cluster.
 pub(super) fn founding(plan: &Plan) -> Entry {
     Entry::Found(Founding {
         cluster_name: DisplayName::new("simulated").expect("it keeps the rules"),
@@ -37,7 +37,7 @@ pub(super) fn founding(plan: &Plan) -> Entry {
     })
 }
 
-/// Starts the machines in peace, one after the other, and says whether they form a cluster in time.
+/// Starts the machines one at a time, without faults. Returns whether the cluster formed in time.
 pub async fn form(cluster: &Arc<Cluster>) -> bool {
     let clock = cluster.world.clock();
     let end = clock.nanos() + u64::try_from(FORM_WITHIN.as_nanos()).unwrap_or(u64::MAX);
@@ -54,7 +54,7 @@ pub async fn form(cluster: &Arc<Cluster>) -> bool {
     false
 }
 
-/// Says whether the voters are complete and everybody knows where blocks belong.
+/// Returns whether the voter set is complete and every node's topology includes all peers.
 fn is_settled(hosts: &[Arc<Host>]) -> bool {
     let nodes: Vec<_> = hosts.iter().filter_map(|host| host.node()).collect();
     let peers: BTreeSet<PeerId> = hosts.iter().map(|host| host.machine.peer()).collect();
@@ -83,7 +83,7 @@ pub(super) async fn operate(cluster: Arc<Cluster>, mut prng: Prng) {
             if host.wants_invitation() {
                 invite(&cluster, through, host).await;
             }
-            // Sometimes people take their time.
+            // Sometimes the operator is slow to react.
             if host.wants_removal() && prng.chance(1, 3) {
                 remove(&cluster, through, host).await;
             }
@@ -99,7 +99,7 @@ pub(super) async fn operate(cluster: Arc<Cluster>, mut prng: Prng) {
     }
 }
 
-/// Has a machine give its blocks to others. Returns whether it can be switched off.
+/// Starts or polls the drain of `host`. Returns whether it can be shut down.
 pub async fn drain(through: &Host, host: &Host) -> bool {
     let peer = host.machine.peer();
     let drained = through.ask(PATIENCE, async move |node| -> Result<bool, Fault> {
@@ -111,14 +111,14 @@ pub async fn drain(through: &Host, host: &Host) -> bool {
             let op = Op::Drain { raft_id: member.raft_id };
             node.meta().propose(op, Actor::System, PATIENCE).await?;
         }
-        // A vote that it still has would count against the others once it has gone.
+        // Shutting down a peer that is still a voter would reduce fault tolerance.
         let votes = node.meta().status().voters().iter().any(|voter| voter.0 == member.raft_id);
         Ok(member.state == MemberState::Drained && !votes)
     });
     matches!(drained.await, Some(Ok(true)))
 }
 
-/// Has a ticket made by one peer and gives it to another machine.
+/// Creates a ticket on `through` and gives it to `host`.
 pub async fn invite(cluster: &Cluster, through: &Host, host: &Host) {
     let ticket = through.ask(PATIENCE, async move |node| -> Result<Ticket, Fault> {
         let expires = node.env().wall().after_millis(TICKET_MILLIS);
@@ -137,7 +137,7 @@ pub async fn invite(cluster: &Cluster, through: &Host, host: &Host) {
     }
 }
 
-/// Tells the cluster that a machine never comes back.
+/// Removes a retired machine from the membership.
 async fn remove(cluster: &Cluster, through: &Host, host: &Host) {
     let peer = host.machine.peer();
     let removed = through.ask(PATIENCE, async move |node| -> Result<(), Fault> {

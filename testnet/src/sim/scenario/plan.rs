@@ -1,4 +1,4 @@
-//! Everything that a seed decides before a run begins.
+//! The parameters of a simulated cluster and its faults, drawn from the seed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,48 +14,51 @@ use protocol::transfer::SpreadRule;
 
 use crate::sim::{DiskHabits, LinkHabits};
 
-/// Bytes that a peer offers: never the reason of a refusal, the device is.
+/// The capacity that each peer advertises. It is large enough that only a full device rejects
+/// writes.
 const CAPACITY_BYTES: u64 = 1 << 30;
 
-/// The course of a run, as far as it is known before.
+/// The cluster layout, workload and fault mix of one run.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The number of its first machine in the whole run.
+    /// The number of the cluster's first machine. Machine numbers are unique across clusters.
     pub first_machine: u32,
-    /// Whether it takes part among other clusters.
+    /// Whether the cluster exchanges catalogs with others.
     pub federates: bool,
     /// The zone of each peer.
     pub zones: Vec<Zone>,
-    /// Copies of every block.
+    /// Replicas per block.
     pub replicas: ReplicaCount,
-    /// How peers store blocks.
+    /// The block store settings.
     pub store: StoreSettings,
-    /// Peers whose disks may rot or be lost in the storm. With those lost in an ambush, never more than
-    /// the write quorum less one.
+    /// Peers whose disks may be corrupted or lost. Together with the loss from `disk_loss_from`,
+    /// they are fewer than the write quorum.
     pub doomed: Vec<usize>,
-    /// The peer that people drain in the storm, and switch off for good as soon as they are told that they may.
+    /// The peer that the operator drains during the fault phase, and shuts down as soon as the
+    /// drain completes.
     pub drained: Option<usize>,
-    /// At which acknowledgements, counted from 1, the power of every machine fails.
+    /// The acknowledgements, counted from 1, after which every machine loses power.
     pub blackouts: BTreeSet<u64>,
-    /// From which acknowledgement on a peer loses its disk right after one that came late, when the
-    /// copies beyond the quorum are still missing.
+    /// From this acknowledgement on, the first gateway to acknowledge an under-replicated upload
+    /// loses its disk immediately.
     pub disk_loss_from: Option<u64>,
-    /// Memory for blocks that were read. None in a run: what a cache remembers would hide what disks have lost.
+    /// Size of the block cache. Zero in seeded runs, because a cache would hide data loss.
     pub cache_bytes: u64,
-    /// How peers repair: soon, so that runs need not last for long.
+    /// Repair timing, shortened to keep runs brief.
     pub heal: HealSettings,
     pub scrub: ScrubSettings,
-    /// Which copies holders bring to each other.
+    /// When replicas relay an upload's blocks to each other.
     pub spread: SpreadRule,
-    /// How long deleted content can be had back, in milliseconds: short, so that much is freed in the storm.
+    /// Grace period of deleted content. It is short, so that garbage collection runs during the
+    /// faults.
     pub grace_ms: u64,
-    /// Clients at work.
+    /// Number of concurrent clients.
     pub clients: usize,
-    /// How long faults happen.
+    /// Duration of the fault phase.
     pub storm: Duration,
     /// Mean pause between two faults.
     pub fault_pause: Duration,
-    /// Whether a blackout ends the storm.
+    /// Whether the fault phase ends with a power cut on every machine.
     pub ends_in_blackout: bool,
     /// Receives applied log entries in place of the oracle.
     pub observer: Option<Observer>,
@@ -70,7 +73,7 @@ impl Plan {
         let zones = (0..peers as u64)
             .map(|peer| Zone::new(&format!("z{}", peer % zone_count)).unwrap_or_default())
             .collect();
-        // Mostly 2 and 3: one copy leaves little to doubt.
+        // Mostly 2 or 3, since a single replica exercises little.
         let wanted = [1, 2, 2, 3, 3, 3][prng.index(6).unwrap_or(5)];
         let replicas = ReplicaCount::new(wanted.min(u8::try_from(peers).unwrap_or(u8::MAX)))
             .expect("at least one peer");
@@ -95,7 +98,7 @@ impl Plan {
             disk_loss_from,
             cache_bytes: 0,
             heal: heal_settings(peers),
-            // Shorter than a storm, so that what rots in it is found in it.
+            // A pass is short enough to find corruption during the fault phase.
             scrub: ScrubSettings { pass: Duration::from_secs(10), ..ScrubSettings::default() },
             spread: spread_rule(peers),
             grace_ms: 200 + prng.below(5_000),
@@ -108,7 +111,8 @@ impl Plan {
         for _ in 0..prng.below(3) {
             plan.blackouts.insert(1 + prng.below(12));
         }
-        // Where the others are enough for all copies, and three of them vote: one disk may be lost beside.
+        // Drain only if the remaining peers can hold all replicas and provide three voters, since a
+        // disk may be lost as well.
         if peers > replicas.get().max(3) && prng.chance(1, 2) {
             plan.drained = prng.index(peers).filter(|number| !plan.doomed.contains(number));
         }
@@ -116,7 +120,8 @@ impl Plan {
     }
 }
 
-/// Returns how peers repair: in every other size of cluster, who is away in the storm is replaced.
+/// Returns the repair timing. Clusters of even size replace an offline peer's replicas within the
+/// fault phase.
 fn heal_settings(peers: usize) -> HealSettings {
     HealSettings {
         away: if peers.is_multiple_of(2) { Duration::from_secs(5) } else { REPAIR_AWAY },
@@ -125,7 +130,7 @@ fn heal_settings(peers: usize) -> HealSettings {
     }
 }
 
-/// Returns how copies spread: in most sizes of cluster from the first byte on, because what is uploaded is small.
+/// Returns the relay rule. Uploads are small, so most cluster sizes relay from the first byte.
 fn spread_rule(peers: usize) -> SpreadRule {
     if peers.is_multiple_of(3) {
         return SpreadRule::default();
@@ -133,7 +138,8 @@ fn spread_rule(peers: usize) -> SpreadRule {
     SpreadRule { after_bytes: 0, block_bytes_min: 0, ..SpreadRule::default() }
 }
 
-/// Draws small segments and a low bound of small blocks, so that small objects exercise both.
+/// Draws a small segment size and small-block limit, so that small objects exercise both storage
+/// paths.
 fn store_settings(prng: &mut Prng) -> StoreSettings {
     StoreSettings {
         segment_bytes: [256 << 10, 1 << 20, 4 << 20][prng.index(3).unwrap_or(0)],
@@ -143,7 +149,7 @@ fn store_settings(prng: &mut Prng) -> StoreSettings {
     }
 }
 
-/// Draws how one direction of a link behaves while faults happen.
+/// Draws random faults for one direction of a link.
 pub fn weather(prng: &mut Prng) -> LinkHabits {
     let mut up_to = |most: u64| if prng.chance(1, 2) { 0 } else { prng.below(most) };
     let (losses, repeats, overtaken) = (up_to(30_000), up_to(50_000), up_to(50_000));

@@ -1,6 +1,6 @@
-//! After the storm: does every peer hold what belongs there?
+//! Checks that every referenced block is fully replicated once faults stop.
 //!
-//! Looks into the stores themselves, past everything that peers say about repair. Never: mends anything.
+//! It reads the stores directly and does not rely on the peers' repair status.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,21 +20,21 @@ use crate::sim::SimEnv;
 use crate::sim::properties::Violation;
 use crate::sim::properties::redundant::{self, REDUNDANT_WITHIN};
 
-/// How long a peer may take to show what it holds.
+/// Timeout for reading a peer's inventory.
 const LOOK_WITHIN: Duration = Duration::from_secs(30);
-/// Pause between two looks.
+/// Pause between checks.
 const PAUSE: Duration = Duration::from_secs(2);
-/// Rows that are read at a time.
+/// Inventory rows per page.
 const ROWS: usize = 1024;
 
-/// What peers lack, and one of it as text.
+/// The number of missing references, with one example.
 #[derive(Debug, Default)]
 struct Lacking {
     references: u64,
     example: String,
 }
 
-/// Looks until nothing lacks or the stated time is over.
+/// Polls until no reference is missing. Returns a violation after the deadline.
 pub(super) async fn judge(cluster: &Arc<Cluster>) -> Option<Violation> {
     let clock = cluster.world.clock();
     let within = u64::try_from(REDUNDANT_WITHIN.as_nanos()).unwrap_or(u64::MAX);
@@ -52,7 +52,7 @@ pub(super) async fn judge(cluster: &Arc<Cluster>) -> Option<Violation> {
     }
 }
 
-/// Returns what peers lack of all that some peer has and a name refers to.
+/// Finds live references that some peer stores but an assigned peer lacks.
 async fn look(cluster: &Arc<Cluster>) -> Result<Lacking, Fault> {
     let mut held: BTreeMap<PeerId, BTreeSet<RowKey>> = BTreeMap::new();
     let mut latest: Option<Arc<Placement>> = None;
@@ -86,7 +86,7 @@ async fn look(cluster: &Arc<Cluster>) -> Result<Lacking, Fault> {
     Ok(lacking)
 }
 
-/// Returns what a peer holds, and where it believes that blocks belong.
+/// Returns a peer's ID, inventory and current placement.
 async fn show(node: Node<SimEnv>) -> Result<(PeerId, BTreeSet<RowKey>, Arc<Placement>), Fault> {
     let (mut keys, mut after) = (BTreeSet::new(), None);
     loop {
@@ -102,7 +102,7 @@ async fn show(node: Node<SimEnv>) -> Result<(PeerId, BTreeSet<RowKey>, Arc<Place
     Ok((view.own(), keys, Arc::clone(view.placement())))
 }
 
-/// Returns which of these owners a name refers to.
+/// Returns those of `owners` that the metadata still references.
 async fn referenced(
     node: &Node<SimEnv>,
     owners: BTreeSet<OwnerId>,

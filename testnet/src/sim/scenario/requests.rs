@@ -1,7 +1,7 @@
-//! What clients ask of a peer: one function for each request, which tells the oracle what became of it.
+//! The requests that simulated clients can send. Each reports its outcome to the oracle.
 //!
-//! A request runs inside the process it asks, as an HTTP handler would, and dies with it.
-//! Never: chooses what to ask.
+//! A request runs inside the peer's process, like an HTTP handler, and ends if that process
+//! crashes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,29 +25,28 @@ use crate::sim::history::{Condition, Seen, Told, What, is_final};
 use crate::sim::oracle::{Object, Oracle};
 use crate::sim::properties::{Property, genuine};
 
-/// How long a client waits for a request.
+/// The client's timeout for a request.
 const PATIENCE: Duration = Duration::from_secs(40);
-/// How long a change without bytes may take.
+/// Timeout of a metadata-only change.
 const COMMIT_PATIENCE: Duration = Duration::from_secs(15);
 
-/// A client and the peer it asks.
+/// A client, bound to the peer that serves its request.
 pub(super) struct Asker {
     pub(super) cluster: Arc<Cluster>,
     pub(super) host: Arc<Host>,
 }
 
-/// Returns the key of a number.
 pub(super) fn key(number: u64) -> String {
     format!("name-{number}")
 }
 
-/// Returns the object of a key.
+/// Returns the full name of a key in the scenario's bucket.
 pub(super) fn object_name(key: &str) -> ObjectName {
     let bucket = BucketName::new("simulated").expect("it keeps the rules");
     ObjectName { bucket, key: ObjectKey::new(key).expect("it keeps the rules") }
 }
 
-/// Returns a request that nobody else makes.
+/// Returns a unique request ID.
 pub fn new_request(env: &SimEnv) -> RequestId {
     let mut bytes = [0; 16];
     env.fill_secret(&mut bytes);
@@ -67,7 +66,7 @@ fn change(env: &SimEnv, key: &str, condition: Condition) -> Change {
     Change { actor: actor(), request: new_request(env), name: object_name(key), precondition }
 }
 
-/// Returns what a client makes of an answer.
+/// Converts a result into its form in the history.
 fn told<T>(outcome: &Result<T, Fault>, done: impl FnOnce(&T) -> Told) -> Told {
     match outcome {
         Ok(value) => done(value),
@@ -81,7 +80,7 @@ fn written(written: &Written) -> Told {
     Told::Written { now, replaced: written.replaced }
 }
 
-/// Takes a written version out of an answer.
+/// Unwraps `Outcome::Written`.
 fn expect_written(outcome: Outcome) -> Result<Written, Fault> {
     if let Outcome::Written(written) = outcome { Ok(written) } else { Err(another(&outcome)) }
 }
@@ -90,7 +89,7 @@ fn another(outcome: &Outcome) -> Fault {
     Fault::new(Kind::Internal, format!("unexpected response: {outcome:?}"))
 }
 
-/// Asks for the current version of a name, and notes what was told.
+/// Reads the current version of a key, and records the read in the history.
 pub(super) async fn find(
     node: &Node<SimEnv>,
     oracle: &Oracle,
@@ -128,14 +127,15 @@ impl Asker {
         }
     }
 
-    /// Uploads bytes under a name; sometimes the client goes away in the middle.
+    /// Uploads an object. Sometimes the client disconnects partway.
     pub(super) async fn put(self, key: String, condition: Condition, bytes: Bytes, mut prng: Prng) {
         let cut = prng.chance(1, 12).then(|| prng.below(bytes.len() as u64 + 1));
         let oracle = self.cluster.oracle.clone();
         count(&oracle, self.try_put(key, condition, bytes, prng, cut).await);
     }
 
-    /// Uploads bytes under a name; with `cut` the client goes away after so many. Returns `None` when there was no answer.
+    /// Uploads an object. With `cut`, the client disconnects after that many bytes. Returns `None`
+    /// if there was no response.
     pub(super) async fn try_put(
         self,
         key: String,
@@ -215,7 +215,7 @@ impl Asker {
         .await;
     }
 
-    /// Gives the content of an object another name.
+    /// Copies an object to another key.
     pub(super) async fn copy(self, from: String, to: String) {
         let oracle = self.cluster.oracle.clone();
         self.upload(async move |node| {
@@ -262,12 +262,12 @@ impl Asker {
         .await;
     }
 
-    /// Asks for an object and downloads a part of it.
+    /// Looks up an object and downloads a random range of it.
     pub(super) async fn read(self, key: String, mut prng: Prng) {
         let oracle = self.cluster.oracle.clone();
         self.deliver(async move |node| {
             let Some(Seen { root, .. }) = find(&node, &oracle, &key).await? else { return Ok(()) };
-            // Of an upload that nobody heard the end of, the bytes may be unknown.
+            // The bytes may be unknown if the write that created them got no response.
             let Some(bytes) = oracle.content(&root) else { return Ok(()) };
             let range = range(bytes.len() as u64, &mut prng);
             fetch(&node, &oracle, root, &bytes, range, &mut prng).await
@@ -275,7 +275,7 @@ impl Asker {
         .await;
     }
 
-    /// Uploads bytes without a name.
+    /// Uploads bytes as a pin, which has no key.
     pub(super) async fn pin(self, bytes: Bytes, mut prng: Prng) {
         let (cluster, host) = (Arc::clone(&self.cluster), Arc::clone(&self.host));
         self.upload(async move |node| {
@@ -307,7 +307,7 @@ impl Asker {
         .await;
     }
 
-    /// Lets go of content without a name. Blocks that others share must stay.
+    /// Removes a pin. Blocks that other content shares must stay.
     pub(super) async fn unpin(self, root: Cid) {
         let oracle = self.cluster.oracle.clone();
         oracle.deleting(root);
@@ -325,7 +325,7 @@ impl Asker {
     }
 }
 
-/// Counts a change that was refused, or of which nothing was heard.
+/// Counts a change that failed or got no response.
 fn count(oracle: &Oracle, outcome: Option<Result<(), Fault>>) {
     match outcome {
         Some(Ok(())) => {}
@@ -334,13 +334,13 @@ fn count(oracle: &Oracle, outcome: Option<Result<(), Fault>>) {
     }
 }
 
-/// Does what the plan has for the moment after an acknowledgement.
+/// Injects any fault that the plan ties to this acknowledgement.
 fn acknowledged(cluster: &Cluster, host: &Host, count: u64, began: u64) {
     let elapsed = Duration::from_nanos(cluster.world.clock().nanos() - began);
     cluster.ambush(host, count, elapsed);
 }
 
-/// Draws all of an object, or a part.
+/// Draws a byte range, which is the whole object half of the time.
 fn range(size: u64, prng: &mut Prng) -> ByteRange {
     if prng.chance(1, 2) {
         return ByteRange::default();
@@ -349,7 +349,8 @@ fn range(size: u64, prng: &mut Prng) -> ByteRange {
     ByteRange { start, end: Some(start + prng.below(size - start + 1)) }
 }
 
-/// Yields `bytes` in pieces, sometimes slowly; with `cut` the client goes away after so many bytes.
+/// Streams `bytes` in random pieces with occasional delays. With `cut`, the stream fails after that
+/// many bytes.
 fn source(
     env: SimEnv,
     bytes: Bytes,
@@ -376,7 +377,8 @@ fn source(
     }))
 }
 
-/// Downloads a range and compares every byte; what is wrong goes to the oracle, what failed to the caller.
+/// Downloads a range and compares every byte. Reports mismatches to the oracle, and returns
+/// download errors.
 pub(super) async fn fetch(
     node: &Node<SimEnv>,
     oracle: &Oracle,

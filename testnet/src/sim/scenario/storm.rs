@@ -1,7 +1,7 @@
-//! The storm: faults of the network, the disks and the processes, one after the other, as the seed has it.
+//! Injects random network, disk and process faults into a cluster.
 //!
-//! Whatever is broken for a while is mended by the storm itself or by the calm after it.
-//! Never: harms the disks of more peers than the plan dooms.
+//! Temporary faults are undone on a schedule or when the fault phase ends. Only the peers in
+//! `Plan::doomed` suffer disk damage.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use super::cluster::{Cluster, Host};
 use super::plan::{slow_disk, weather};
 use crate::sim::{DiskHabits, Loss};
 
-/// How far a civil clock jumps: a wrong time zone.
+/// The largest wall clock jump, which models a wrong time zone.
 const CLOCK_JUMP_MILLIS_MAX: u64 = 12 * 3_600_000;
 
-/// What is still to come.
+/// A scheduled action that undoes a fault.
 #[derive(Clone, Debug)]
 enum Later {
     Boot(usize),
@@ -31,7 +31,7 @@ struct Storm {
     count: u64,
 }
 
-/// Lets faults happen until `until`, in virtual nanoseconds. All machines run when it begins.
+/// Injects faults until `until`, in virtual nanoseconds. All machines must be running at the start.
 pub(super) async fn rage(cluster: Arc<Cluster>, prng: Prng, until: u64) {
     let clock = cluster.world.clock();
     let mut storm = Storm { cluster, prng, later: BTreeMap::new(), count: 0 };
@@ -39,7 +39,7 @@ pub(super) async fn rage(cluster: Arc<Cluster>, prng: Prng, until: u64) {
     let mut next_fault = clock.nanos() + storm.pause();
     while clock.nanos() < until {
         let due = storm.later.first_key_value().map_or(u64::MAX, |((at, _), _)| *at);
-        // Half a second at most, to start again what ended by itself.
+        // Wake at least every half second, to restart daemons that exited by themselves.
         let wake = due.min(next_fault).min(until).min(clock.nanos() + 500_000_000);
         clock.sleep_until_nanos(wake).await;
         let now = clock.nanos();
@@ -65,7 +65,7 @@ impl Storm {
         self.later.insert((at, self.count), later);
     }
 
-    /// Does what is due.
+    /// Runs the scheduled actions that are due.
     fn mend(&mut self, now: u64) {
         while let Some(entry) = self.later.first_entry()
             && entry.key().0 <= now
@@ -82,7 +82,7 @@ impl Storm {
         }
     }
 
-    /// Starts again, in a while, what is down and not yet to be started.
+    /// Schedules a restart for each stopped host that has none pending.
     fn revive(&mut self) {
         for host in self.cluster.hosts() {
             let is_planned = |later: &Later| matches!(later, Later::Boot(n) if *n == host.number);
@@ -156,7 +156,7 @@ impl Storm {
         }
     }
 
-    /// Rots or loses the disk of a doomed machine.
+    /// Corrupts or destroys the disk of a machine in `Plan::doomed`.
     fn harm(&mut self) {
         let doomed = self.cluster.plan.doomed.clone();
         if let Some(number) = self.prng.index(doomed.len()).and_then(|i| doomed.get(i)) {

@@ -1,4 +1,5 @@
-//! After the storm: everything mended and running again, every promise looked after.
+//! The final phase of a `faults` run: removes all faults, then checks recovery, durability,
+//! replication and garbage collection.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,18 +23,18 @@ use crate::sim::properties::heals::{self, HEAL_WITHIN};
 use crate::sim::properties::readable::{self, Finding};
 use crate::sim::properties::{Property, Violation, kept, synced};
 
-/// How long one try may take.
+/// Timeout of one attempt.
 const TRY_WITHIN: Duration = Duration::from_secs(30);
-/// Pause between two tries.
+/// Pause between attempts.
 const TRY_PAUSE: Duration = Duration::from_millis(500);
-/// An object that no peer delivers within this much more than the time to heal is lost.
+/// An object counts as lost if it is still unreadable this long after the recovery deadline.
 const LOST_AFTER: Duration = Duration::from_secs(240);
-/// Objects and names that every single peer must deliver.
+/// Number of pins, and of keys, that each peer must serve.
 const SAMPLE: usize = 3;
-/// Versions of one name that are looked at: as many as a run can write.
+/// Limit for listing the versions of a key. A run cannot write more.
 const VERSIONS_MAX: usize = 1_000;
 
-/// Removes every fault and starts what is down, for as long as the verdict takes.
+/// Restarts any stopped host until the run ends.
 async fn keep_running(cluster: Arc<Cluster>) {
     loop {
         cluster.hosts().iter().for_each(Host::boot);
@@ -41,7 +42,7 @@ async fn keep_running(cluster: Arc<Cluster>) {
     }
 }
 
-/// Mends everything, tries everything, and tells the oracle what is not as it should be.
+/// Removes all faults, runs every check and reports violations to the oracle.
 pub(super) async fn judge(cluster: &Arc<Cluster>, mut prng: Prng) {
     cluster.calm.store(true, Ordering::Relaxed);
     cluster.world.network().calm(&cluster.world);
@@ -92,7 +93,7 @@ fn report(cluster: &Cluster, violation: Violation) {
     cluster.oracle.violated(violation.property, violation.detail);
 }
 
-/// Tries until `deadline` to upload through a peer and to have a sample from it.
+/// Checks that a peer serves sample reads and an upload before `deadline`.
 async fn serves(
     cluster: &Arc<Cluster>,
     host: Arc<Host>,
@@ -140,7 +141,7 @@ fn verdict(cluster: &Cluster, what: String, outcome: Result<(), Fault>) -> Optio
     heals::judge(&text, outcome.is_err(), at_millis)
 }
 
-/// Looks for what was promised, through any peer that has it.
+/// Reads acknowledged data back through random peers.
 struct Judge<'a> {
     cluster: &'a Arc<Cluster>,
     hosts: &'a [Arc<Host>],
@@ -153,7 +154,7 @@ impl Judge<'_> {
         &self.hosts[index]
     }
 
-    /// Looks for content without a name.
+    /// Tries to download pinned content.
     async fn find_object(&self, object: Object, mut prng: Prng) -> Finding {
         let Object { cid, bytes, gateway } = object;
         let outcome = until(self.cluster, self.deadline, async || {
@@ -165,7 +166,7 @@ impl Judge<'_> {
         self.finding(&what, cid, &outcome)
     }
 
-    /// Looks for a name and for the content of every version that it has, and judges what all clients were told.
+    /// Checks the history of a key, and tries to download each of its versions.
     async fn find_name(&self, key: &str, mut prng: Prng) -> Vec<Finding> {
         let mut listed = None;
         let outcome = until(self.cluster, self.deadline, async || {
@@ -179,7 +180,7 @@ impl Judge<'_> {
             listed.as_ref().map(|all| all.iter().map(|version| version.version).collect());
         self.cluster.oracle.judge_name(key, numbers.as_deref());
         let listed = listed.unwrap_or_default();
-        // What is deleted goes for good sooner or later.
+        // The content of a deleted object may already be purged.
         if listed.first().is_none_or(ObjectVersion::is_delete_marker) {
             return Vec::new();
         }
@@ -196,7 +197,7 @@ impl Judge<'_> {
             let host = self.any_host(&mut prng);
             let outcome = download(self.cluster, host, root, bytes.clone(), prng.fork()).await;
             if outcome.is_err() {
-                // A request of the storm that ended only now may have removed it.
+                // A request from the fault phase may have removed the version just now.
                 let listed = self.versions(key, &mut prng).await?;
                 if listed.iter().all(|other| other.version != version) {
                     return Ok(());
@@ -208,7 +209,7 @@ impl Judge<'_> {
         self.finding(&format!("version {version} of {key}, content {root}"), root, &outcome)
     }
 
-    /// Asks for all versions of a name, newest first, and notes the current one as read.
+    /// Lists the versions of a key, newest first, and records a read of the current one.
     async fn versions(&self, key: &str, prng: &mut Prng) -> Result<Vec<ObjectVersion>, Fault> {
         let (oracle, key) = (self.cluster.oracle.clone(), key.to_owned());
         let request = async move |node: Node<SimEnv>| {
@@ -231,7 +232,7 @@ impl Judge<'_> {
     }
 }
 
-/// Tries until it works or the deadline has passed, and returns the last outcome.
+/// Retries until success or `deadline`, and returns the last result.
 async fn until(
     cluster: &Cluster,
     deadline: u64,
@@ -250,7 +251,8 @@ fn answered<T>(outcome: Option<Result<T, Fault>>) -> Result<T, Fault> {
     outcome.unwrap_or_else(|| Err(Fault::new(Kind::Unavailable, "the peer did not respond")))
 }
 
-/// Downloads content through one peer; where nobody knows what it should be, its hashes have to do.
+/// Downloads content through one peer. If the expected bytes are unknown, only the daemon's hash
+/// check verifies them.
 async fn download(
     cluster: &Cluster,
     host: &Host,

@@ -1,8 +1,9 @@
-//! The scenario `catalogs`: several small clusters that publish and withdraw, while peers crash, clusters split, and whole clusters
-//! are away for a while.
+//! The `catalogs` scenario: small clusters publish and withdraw objects under crashes, partitions
+//! and whole-cluster outages.
 //!
-//! Every machine runs the whole daemon; only its index of other clusters' entries is in memory, and outlives crashes there.
-//! Whatever happens, nothing comes back at a peer that it had removed; and after the faults everybody has what is published.
+//! Each machine runs the whole daemon. Its index of remote catalogs is in memory and survives
+//! crashes. A removed entry must never reappear at a peer, and every peer must have the current
+//! catalogs once faults stop.
 
 #[doc(hidden)]
 pub mod people;
@@ -25,13 +26,13 @@ use crate::sim::oracle::Oracle;
 use crate::sim::properties::{Property, Violation};
 use crate::sim::world::{self, World};
 
-/// How long faults happen.
+/// Duration of the fault phase.
 const STORM: Duration = Duration::from_secs(60);
 
-/// What is not left to the seed.
+/// Settings of a run that the seed does not choose.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Whether a contact that is behind is believed: a defect, to see that it is found.
+    /// Injects a bug that accepts a stale catalog from a lagging peer.
     pub believe_lagging: bool,
     /// Whether the trace keeps its lines.
     pub verbose: bool,
@@ -40,26 +41,26 @@ pub struct Options {
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// The digest of everything that happened: equal for equal seeds and options.
+    /// The trace digest. Runs with the same seed and options have the same digest.
     pub digest: String,
-    /// Broken promises.
+    /// The property violations found.
     pub violations: Vec<Violation>,
-    /// Peers of each cluster.
+    /// Number of peers in each cluster.
     pub peers: Vec<usize>,
-    /// Changes of catalogs that were acknowledged, and faults.
+    /// Acknowledged catalog changes.
     pub changes: u64,
-    /// See [`Self::changes`].
+    /// Faults injected.
     pub faults: u64,
-    /// Virtual time it took.
+    /// Virtual duration of the run.
     pub duration: Duration,
-    /// Lines of the trace, if they were asked for.
+    /// Lines of the trace. Empty unless the run is verbose.
     pub lines: Vec<String>,
 }
 
 impl Outcome {
-    /// Returns one line about the run.
+    /// Returns a one-line summary.
     #[must_use]
     pub fn summary(&self) -> String {
         let Self { seed, digest, peers, changes, faults, duration, .. } = self;
@@ -70,10 +71,10 @@ impl Outcome {
     }
 }
 
-/// Runs one seed, on this thread.
+/// Runs one seed on the current thread.
 ///
 /// # Errors
-/// When the operating system refuses a runtime.
+/// When the Tokio runtime cannot be created.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
     world::run(seed, options.verbose, async |world| play(world, seed, options).await)
 }
@@ -112,7 +113,7 @@ async fn play(world: World, seed: u64, options: &Options) -> Outcome {
     }
 }
 
-/// Starts clusters of so many peers each, in peace, and has them publish something.
+/// Starts one cluster for each size in `peers`, without faults, and publishes its initial objects.
 #[doc(hidden)]
 pub async fn found(world: &World, prng: &mut Prng, peers: &[usize]) -> Vec<Arc<Cluster>> {
     let placements = Placements::default();
@@ -131,7 +132,8 @@ pub async fn found(world: &World, prng: &mut Prng, peers: &[usize]) -> Vec<Arc<C
     clusters
 }
 
-/// Returns the plan of one cluster. Its blocks are not what is doubted here.
+/// Returns the plan of one cluster. Block durability is not under test, so it has one replica and
+/// loses no disks.
 fn plan(prng: &mut Prng, peers: usize, first_machine: u32) -> Plan {
     Plan {
         first_machine,

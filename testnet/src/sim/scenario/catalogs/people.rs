@@ -1,6 +1,4 @@
-//! People who publish objects of their cluster, and take them back.
-//!
-//! Never: looks what others make of it.
+//! Clients that publish and withdraw their cluster's objects.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,9 +15,9 @@ use super::super::cluster::{Cluster, Host};
 use super::super::requests::{actor, new_request, object_name};
 use crate::sim::SimEnv;
 
-/// Objects of each cluster.
+/// Objects per cluster.
 pub const OBJECTS: u64 = 12;
-/// How long a request may take.
+/// Timeout of a request.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Mean pause between two changes, in milliseconds.
 const PAUSE_MS: u64 = 1_000;
@@ -28,7 +26,7 @@ fn key(number: u64) -> String {
     format!("buoy {number}")
 }
 
-/// Stores the objects of a cluster, all public. In peace.
+/// Uploads a cluster's objects as public, before faults start.
 pub(super) async fn publish(cluster: &Arc<Cluster>) {
     for number in 0..OBJECTS {
         let Some(host) = cluster.hosts().first().cloned() else { return };
@@ -46,7 +44,7 @@ pub(super) async fn publish(cluster: &Arc<Cluster>) {
     }
 }
 
-/// Takes objects back and publishes them again, until some time. Counts what was acknowledged.
+/// Publishes and withdraws random objects until `until`. Counts acknowledged requests in `changes`.
 pub(super) async fn change(
     cluster: Arc<Cluster>,
     mut prng: Prng,
@@ -65,7 +63,7 @@ pub(super) async fn change(
     }
 }
 
-/// Publishes an object or takes it back. Says whether that was acknowledged.
+/// Publishes or withdraws an object. Returns whether the request was acknowledged.
 pub async fn set_public(host: &Host, number: u64, is_public: bool) -> bool {
     let ObjectName { bucket, key } = object_name(&key(number));
     let op = Op::SetObject {

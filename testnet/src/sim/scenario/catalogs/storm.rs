@@ -1,7 +1,7 @@
-//! The storm among clusters: power cuts, processes killed, whole clusters away, machines cut off from each other, whatever cluster
-//! they are of, and messages lost.
+//! Injects faults across several clusters: power cuts, process crashes, whole-cluster outages,
+//! partitions and lossy links.
 //!
-//! What is broken is mended after a while, or by the calm. Never: harms a disk.
+//! Every fault is temporary, and no disk is damaged.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use crate::sim::{LinkHabits, Loss, World};
 
 /// Mean pause between two faults, in milliseconds.
 const PAUSE_MS: u64 = 2_000;
-/// Longest time until a machine runs again, and until a cut is mended, in milliseconds.
+/// Maximum downtime of a machine.
 const DOWN_MS: u64 = 8_000;
-/// The same for a whole cluster.
+/// Maximum downtime of a whole cluster.
 const AWAY_MS: u64 = 25_000;
-/// See [`DOWN_MS`].
+/// Maximum duration of a partition.
 const CUT_MS: u64 = 20_000;
 
-/// Lets faults happen until some time. Returns how many.
+/// Injects faults until `until`, in virtual nanoseconds. Returns their number.
 pub(super) async fn rage(clusters: &[Arc<Cluster>], mut prng: Prng, until: u64) -> u64 {
     let world = clusters[0].world.clone();
     let mut faults = 0;
@@ -57,7 +57,7 @@ pub(super) async fn rage(clusters: &[Arc<Cluster>], mut prng: Prng, until: u64) 
     }
 }
 
-/// Mends everything, and keeps all machines running from now on.
+/// Restores the network, and restarts any stopped machine from now on.
 pub(super) fn calm(clusters: &[Arc<Cluster>]) {
     let world = clusters[0].world.clone();
     world.network().calm(&world);
@@ -75,7 +75,7 @@ fn peers(clusters: &[Arc<Cluster>]) -> Vec<PeerId> {
     hosts.map(|host| host.machine.peer()).collect()
 }
 
-/// Ends a process, and starts it again after some milliseconds.
+/// Crashes a process and restarts it after `down` milliseconds.
 fn crash(world: &World, host: &Arc<Host>, loss: Loss, down: u64) {
     host.end(loss);
     let (host, clock) = (Arc::clone(host), world.clock());
@@ -85,7 +85,7 @@ fn crash(world: &World, host: &Arc<Host>, loss: Loss, down: u64) {
     });
 }
 
-/// Lets nothing pass between two groups for some milliseconds.
+/// Cuts the links from one group of peers to another for `apart` milliseconds.
 fn cut(world: &World, some: &[PeerId], others: Vec<PeerId>, apart: u64) {
     let pairs = some.iter().flat_map(|one| others.iter().map(|other| (*one, *other)));
     let pairs: Vec<_> = pairs.collect();
@@ -102,7 +102,7 @@ fn change_weather(world: &World, peers: &[PeerId], prng: &mut Prng) {
     for one in peers {
         for other in peers {
             let habits = if is_fine { LinkHabits::default() } else { weather(prng) };
-            // Memory that flips bits is another scenario's.
+            // The `faults` scenario covers bit flips.
             let habits = LinkHabits { garbles: 0, ..habits };
             world.network().set_habits(*one, *other, habits);
         }

@@ -1,6 +1,7 @@
-//! What every peer keeps of every other cluster's catalog, looked at all the time.
+//! Checks each peer's copy of every other cluster's catalog by polling its index directly.
 //!
-//! An entry that was there and then was not had been withdrawn: it must never be there again. Never: asks a peer what it thinks.
+//! An entry that disappears was withdrawn, and must never reappear. All copies must converge once
+//! faults stop.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -16,25 +17,27 @@ use crate::sim::World;
 use crate::sim::lock::lock;
 use crate::sim::properties::Property;
 
-/// How often it is looked: as often as the daemon commits, or so.
+/// The polling interval, which is close to the daemon's commit interval.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Within this after the faults everybody has what is published: the longest pause between two tries, and two heads.
+/// Time allowed for convergence after the faults: the longest retry backoff plus two head
+/// announcements.
 const WITHIN: Duration = Duration::from_secs(200);
-/// How long a cluster may take to say what it publishes.
+/// Timeout for listing a cluster's public objects.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What one peer had of one catalog.
+/// The current and removed entries in one peer's copy of one catalog.
 #[derive(Debug, Default)]
 struct Seen {
     now: BTreeSet<u64>,
     gone: BTreeSet<u64>,
 }
 
-/// A peer and a catalog: the numbers of the peer's cluster, of the peer, and of the catalog's cluster.
+/// Identifies a copy of a catalog by the indexes of the peer's cluster, the peer and the catalog's
+/// cluster.
 type Place = (usize, usize, usize);
 type All = BTreeMap<Place, Seen>;
 
-/// See the module. Clones share it.
+/// The catalog checker. Clones share its state.
 #[derive(Clone, Debug)]
 pub(super) struct Watch {
     world: World,
@@ -55,7 +58,7 @@ impl Watch {
         }
     }
 
-    /// Returns every peer with every other cluster.
+    /// Returns every pair of a peer and a remote cluster.
     fn pairs(&self) -> Vec<(Place, Arc<Host>, ClusterId)> {
         let mut pairs = Vec::new();
         for (own, (_, cluster)) in self.clusters.iter().enumerate() {
@@ -70,14 +73,15 @@ impl Watch {
         pairs
     }
 
-    /// Looks until the run ends.
+    /// Polls for reappearing entries until the run ends.
     pub(super) async fn look(self) {
         loop {
             for (place, host, id) in self.pairs() {
                 let Ok(now) = host.entries_of(id) else { continue };
                 let mut all = lock(&self.seen);
                 let seen = all.entry(place).or_default();
-                // A peer that lost power may have forgotten the whole catalog, and pulls it anew.
+                // After a power cut, a peer may have lost the whole catalog and will fetch it
+                // again.
                 if !now.is_empty() {
                     let left: Vec<u64> = seen.now.difference(&now).copied().collect();
                     seen.gone.extend(left);
@@ -95,7 +99,7 @@ impl Watch {
         }
     }
 
-    /// Waits until everybody has what is published, and no longer than that may take.
+    /// Waits for every copy to converge. Records violations after [`WITHIN`].
     pub(super) async fn judge(&self) {
         let clock = self.world.clock();
         let end = clock.nanos() + u64::try_from(WITHIN.as_nanos()).unwrap_or(u64::MAX);
@@ -113,7 +117,7 @@ impl Watch {
         }
     }
 
-    /// Returns who has something else than is published.
+    /// Describes each copy that differs from the published catalog.
     async fn wrong(&self) -> Vec<String> {
         let mut published = Vec::new();
         for (number, (_, cluster)) in self.clusters.iter().enumerate() {
@@ -132,7 +136,7 @@ impl Watch {
     }
 }
 
-/// Returns what a cluster publishes, by the changes that it came with; `None` when nobody says.
+/// Returns the sequence numbers of a cluster's published entries, or `None` if the read fails.
 async fn published_by(cluster: &Cluster) -> Option<BTreeSet<u64>> {
     let host = cluster.hosts().into_iter().find(|host| host.node().is_some())?;
     let published = host.ask(PATIENCE, async move |node| {
