@@ -1,9 +1,8 @@
-//! How well work spreads over idle peers: makespan and messages at every size, measured against the targets and beside
-//! the alternatives.
+//! Models work stealing among idle peers, and compares its makespan and message count with other
+//! strategies.
 //!
-//! Uses `protocol` alone: the queues are the machines themselves, on a network of virtual time where every message takes the same
-//! time and every peer handles one after the other. A seed decides everything.
-//! The results are in `docs/internals/benchmarks.md`.
+//! It runs the real `protocol` queues on a deterministic virtual network. The results are in
+//! `docs/internals/benchmarks.md`.
 
 mod table;
 mod ways;

@@ -1,6 +1,5 @@
-//! The table: every start, delay, number of peers and way, over some seeds; its rows, and the rows printed.
-//!
-//! Never: moves a job; that is done by the queues.
+//! Runs the work-stealing model for each initial distribution, latency, cluster size and strategy,
+//! and prints the results.
 
 use std::io::Write;
 use std::time::Duration;
@@ -12,60 +11,61 @@ use protocol::{Cid, Codec, Instant, PeerId, Prng, WallTime};
 use super::ways::{Start, Way};
 use super::world::{Event, JOB, JOB_BYTES, World, peer_id};
 
-/// Numbers of peers.
+/// The cluster sizes to measure.
 pub(crate) const PEERS: [usize; 4] = [4, 16, 100, 1_000];
-/// Most that the makespan may be over the ideal, for each of [`PEERS`], at the shorter delay.
+/// Target ratio of makespan to ideal for each of [`PEERS`], at the shorter latency.
 const MAKESPAN_MAX: [f64; 4] = [1.15, 1.15, 1.20, 1.25];
-/// Most messages for a job.
+/// Target number of messages per job.
 const MESSAGES_MAX: f64 = 1.0;
 
-/// How long all have been idle when work comes.
+/// How long the peers are idle before the jobs arrive.
 const IDLE: Duration = Duration::from_secs(30);
 
-/// Jobs for each peer there is, wherever they begin.
+/// The total number of jobs, divided by the number of peers.
 pub(crate) const JOBS_PER_PEER: usize = 20;
-/// The longest job, in average ones, as blocks have a largest size too.
+/// The largest job, as a multiple of the mean. Sizes are capped because block sizes are.
 const JOB_MAX: f64 = 4.0;
-/// What exponential sizes have to average for those cut off at [`JOB_MAX`] to average 1.
+/// Scales the exponential distribution so that its mean is 1 after capping at [`JOB_MAX`].
 const JOB_SCALE: f64 = 1.0203;
-/// How long a message takes, in average jobs.
+/// Message latencies, as multiples of the mean job duration.
 pub(crate) const DELAYS: [f64; 2] = [0.1, 0.5];
-/// Seeds that are averaged.
+/// Number of seeds to average over.
 pub(crate) const SEEDS: u64 = 5;
 
-/// What a run came to.
+/// The result of one run.
 #[derive(Clone, Copy, Debug, Default)]
 struct Figures {
     makespan: f64,
     messages: f64,
 }
 
-/// A row of the table: how one way fared, as means of the seeds.
+/// The results of one strategy, averaged over the seeds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Row {
     pub(crate) start: Start,
     pub(crate) delay: f64,
     pub(crate) peers: usize,
     pub(crate) way: Way,
-    /// Over the ideal, which is all work over all peers.
+    /// Relative to the ideal, which is the total work divided by the number of peers.
     pub(crate) makespan: f64,
     /// The longest makespan of the seeds.
     pub(crate) worst: f64,
-    /// Most that the makespan may be at the shorter delay.
+    /// The makespan target at the shorter latency.
     pub(crate) makespan_max: f64,
-    /// For each job.
+    /// Messages per job.
     messages: f64,
 }
 
 impl Row {
-    /// Returns whether the targets hold, of a row that they are for: that of the makespan is for the shorter delay.
+    /// Returns whether the targets are met, or `None` for an alternative strategy. The makespan
+    /// target applies only at the shorter latency.
     fn holds(&self) -> Option<bool> {
         let is_soon = self.delay > DELAYS[0] || self.makespan <= self.makespan_max;
         (self.way == Way::Chosen).then_some(is_soon && self.messages <= MESSAGES_MAX)
     }
 }
 
-/// Returns the rows of a start, a delay and a number of peers, one for each of these ways, each measured when it is asked for.
+/// Lazily measures one row for each strategy in `ways`.
 pub(crate) fn rows(
     start: Start,
     delay: f64,
@@ -81,7 +81,7 @@ pub(crate) fn rows(
     })
 }
 
-/// Draws the size of a job, in average ones.
+/// Draws a job size, as a multiple of the mean.
 fn size(prng: &mut Prng) -> f64 {
     let unit = (prng.below(1 << 53) + 1) as f64 / (1u64 << 53) as f64;
     (-unit.ln() * JOB_SCALE).clamp(0.001, JOB_MAX)
@@ -142,7 +142,7 @@ fn simulate(seed: u64, peers: usize, start: Start, delay: f64, way: Way) -> Figu
     Figures { makespan: makespan / ideal, messages }
 }
 
-/// Prints the tables and says whether all targets hold.
+/// Prints the results. Returns whether all targets are met.
 ///
 /// # Errors
 /// When `out` cannot be written.
@@ -195,7 +195,7 @@ pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     Ok(all_hold)
 }
 
-/// Returns the means of the seeds, and the longest makespan.
+/// Returns the means over all seeds, and the longest makespan.
 fn measure(peers: usize, start: Start, delay: f64, way: Way) -> (Figures, f64) {
     let (mut mean, mut worst) = (Figures::default(), 0.0f64);
     for seed in 1..=SEEDS {

@@ -1,17 +1,15 @@
-//! Where the work begins, and the ways in which it may move.
-//!
-//! Never: runs anything.
+//! The initial job distributions and load-balancing strategies that the model compares.
 
 use protocol::work::{Policy, Share};
 
-/// Where all work begins.
+/// Where the jobs are submitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Start {
     /// On one peer.
     One,
-    /// Nine tenths on a tenth of the peers, which are evenly spaced in the order of ids.
+    /// 90% on a tenth of the peers, which are evenly spaced in ID order.
     Skewed,
-    /// The same, at random places.
+    /// 90% on a random tenth of the peers.
     Scattered,
 }
 
@@ -27,7 +25,7 @@ impl Start {
     }
 }
 
-/// A way for work to move.
+/// A load-balancing strategy. `Chosen` is the daemon's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Way {
     Chosen,

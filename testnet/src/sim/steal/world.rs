@@ -1,6 +1,5 @@
-//! Queues on a network of virtual time, where every message takes the same time and every peer handles one after the other.
-//!
-//! Owns the clock and all events of a run. Never: judges what comes out.
+//! A discrete-event simulation of work queues. Messages have a fixed latency, and each peer handles
+//! them one at a time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -9,13 +8,13 @@ use std::time::Duration;
 use protocol::work::{Input, LeaseName, Message, Outcome, Output, Policy, Queue, Suits};
 use protocol::{Instant, PeerId, Prng};
 
-/// What a job takes on average. Only its relation to the pauses of the policy matters.
+/// Mean job duration. Only its ratio to the policy's intervals matters.
 pub(super) const JOB: Duration = Duration::from_millis(100);
 /// Bytes of the average job.
 pub(super) const JOB_BYTES: f64 = 1_048_576.0;
-/// How long a peer is busy with one message.
+/// Time that a peer needs to handle one message.
 const HANDLING: Duration = Duration::from_micros(100);
-/// How often a pushing peer looks whether it has too much.
+/// Interval at which the push strategy checks for excess jobs.
 const PUSH_EVERY: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
@@ -55,7 +54,7 @@ pub(super) struct World {
     delay: Duration,
     prng: Prng,
     pub(super) queues: Vec<Queue>,
-    /// When each peer has handled what came so far.
+    /// When each peer will have handled the messages received so far.
     busy_until: Vec<Instant>,
     /// The tick that is scheduled for each peer.
     ticks: Vec<Option<Instant>>,
@@ -138,7 +137,7 @@ impl World {
     }
 
     fn send(&mut self, from: usize, to: usize, message: Message) {
-        // Those that idle peers exchange when all is done belong to no job.
+        // Load-balancing messages sent after the last job has finished are not counted.
         let belongs = match &message {
             Message::Load { .. }
             | Message::Steal { .. }
@@ -154,7 +153,7 @@ impl World {
         self.later(self.now.after(self.delay), Event::Arrive { from, to, message });
     }
 
-    /// Runs up to a time, or until all jobs are done and their queues know.
+    /// Runs until `end`, or until all jobs are finished and reported.
     pub(super) fn run_until(&mut self, end: Instant) {
         while self.events.peek().is_some_and(|Reverse(next)| next.at <= end)
             && let Some(Reverse(Scheduled { at, event, .. })) = self.events.pop()
@@ -189,13 +188,14 @@ impl World {
         self.now = self.now.max(end);
     }
 
-    /// Says whether every queue knows that its jobs are done. Looked at seldom, because it looks at all.
+    /// Returns whether every queue knows that its jobs are done. It scans all queues, so it checks
+    /// only at every 1,024th event.
     fn is_reported(&self) -> bool {
         self.order.is_multiple_of(1_024)
             && self.queues.iter().all(|queue| queue.summary().granted == 0)
     }
 
-    /// A busy peer hands half of what waits to a random one, as if that one had asked.
+    /// Pushes half of a busy peer's waiting jobs to a random peer, by faking a steal request.
     fn push(&mut self, peer: usize) {
         if self.finished == self.jobs {
             return;
