@@ -1,4 +1,5 @@
-//! A seeded generator that several owners share, drawing in the order in which the run reaches them.
+//! A seeded random number generator that several tasks share. Draws follow the deterministic task
+//! order.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -12,7 +13,6 @@ use super::lock::lock;
 pub(crate) struct Chance(Mutex<Prng>);
 
 impl Chance {
-    /// Returns the shared generator that draws from `prng`.
     pub(crate) fn new(prng: Prng) -> Self {
         Self(Mutex::new(prng))
     }
@@ -22,7 +22,7 @@ impl Chance {
         lock(&self.0).below(bound)
     }
 
-    /// Returns true in `parts` of a million cases.
+    /// Returns true with a probability of `parts` per million.
     pub(crate) fn happens(&self, parts: u64) -> bool {
         parts > 0 && lock(&self.0).chance(parts, 1_000_000)
     }

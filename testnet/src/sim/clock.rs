@@ -1,8 +1,8 @@
-//! Virtual time: tokio's paused clock, stretched so that its steps are finer than a millisecond.
+//! Virtual time with sub-millisecond resolution, built on Tokio's paused clock.
 //!
-//! The paused clock jumps to the next timer as soon as no task can run, and its timers fire on whole
-//! milliseconds. One virtual second takes [`STRETCH`] seconds of that clock, so that events less than a
-//! millisecond apart keep their order. Never: waits in real time.
+//! The paused clock jumps to the next timer as soon as no task can run, so nothing waits in real
+//! time. Its timers fire on whole milliseconds. One virtual second is therefore [`STRETCH`] Tokio
+//! seconds, which keeps the order of events that are less than a millisecond apart.
 #![expect(
     clippy::disallowed_methods,
     reason = "the simulated clock is a driver over tokio's paused time"
@@ -22,7 +22,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Returns the clock that shows zero now. Call it inside the run's runtime.
+    /// Starts a clock at zero. Must be called inside the run's runtime.
     pub(crate) fn start() -> Self {
         Self { start: tokio::time::Instant::now() }
     }
@@ -33,7 +33,8 @@ impl Clock {
         nanos(self.start.elapsed()) / STRETCH
     }
 
-    /// Returns when the clock shows `at` nanoseconds or more; never, when that is beyond any run. Cancel-safe.
+    /// Sleeps until the clock reads at least `at` nanoseconds, or forever if `at` is out of range.
+    /// Cancel-safe.
     pub async fn sleep_until_nanos(self, at: u64) {
         let stretched = Duration::from_nanos(at.saturating_mul(STRETCH));
         match self.start.checked_add(stretched) {
@@ -42,7 +43,7 @@ impl Clock {
         }
     }
 
-    /// Returns after `duration`. Cancel-safe.
+    /// Sleeps for `duration`. Cancel-safe.
     pub async fn sleep(self, duration: Duration) {
         self.sleep_until_nanos(self.nanos().saturating_add(nanos(duration))).await;
     }

@@ -1,4 +1,4 @@
-//! `testnet sim`: runs seeds and prints what became of them.
+//! `testnet sim`: runs a scenario over a range of seeds and prints the results.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -71,7 +71,7 @@ pub enum Defect {
 }
 
 impl Defect {
-    /// Returns the defect as the scenario of blocks knows it.
+    /// Returns the bug, if the `faults` scenario covers it.
     const fn of_blocks(self) -> Option<Plant> {
         match self {
             Self::AckBeforeSync => Some(Plant::AckBeforeSync),
@@ -92,7 +92,7 @@ impl Defect {
         }
     }
 
-    /// Returns the defect as the scenario of agreement knows it.
+    /// Returns the bug, if the `meta` scenario covers it.
     const fn of_agreement(self) -> Option<agreement::Plant> {
         match self {
             Self::VoteNotSynced => Some(agreement::Plant::VoteNotSynced),
@@ -151,7 +151,7 @@ pub struct SimArgs {
     pub log: bool,
 }
 
-/// Reads a number of peers that a scenario can have.
+/// Parses the value of `--peers`.
 fn peers(text: &str) -> Result<usize, String> {
     text.parse()
         .ok()
@@ -159,11 +159,13 @@ fn peers(text: &str) -> Result<usize, String> {
         .ok_or("must be between 1 and 100".to_owned())
 }
 
-/// Runs the seeds and prints a line for each, with every violation. Returns whether all went as it should:
-/// no violation, or one that finds the planted defect.
+/// Runs the scenario and prints a line for each seed and each violation.
+///
+/// Returns true if there was no violation or, with an injected bug, if a violation detected it.
 ///
 /// # Errors
-/// When `out` cannot be written, or the operating system refuses a runtime.
+/// When the arguments do not apply to the scenario, `out` cannot be written, or the Tokio runtime
+/// cannot be created.
 pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     if args.log {
         show_logs();
@@ -194,7 +196,8 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     }
 }
 
-/// Prints what daemons log from now on. Without the time: theirs is not that of this machine.
+/// Prints the daemons' logs to standard error. Timestamps are omitted because they would show real
+/// time.
 fn show_logs() {
     let debug = Targets::new().with_target("node", LevelFilter::DEBUG);
     let lines = tracing_subscriber::fmt::layer().without_time().with_writer(io::stderr);
@@ -333,7 +336,7 @@ fn seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     Ok(failed.is_empty() && args.plant.is_none())
 }
 
-/// Returns counts by kind as text; requests whose peer went away have none.
+/// Formats counts by error kind. Requests that got no response are listed as `gone`.
 fn list(kinds: &BTreeMap<Option<Kind>, u64>) -> String {
     let name = |kind: &Option<Kind>| kind.map_or("gone", Kind::name);
     kinds.iter().map(|(kind, count)| format!("{} {count} ", name(kind))).collect()

@@ -1,78 +1,79 @@
-//! What clients asked of names and what they were told: the material of the properties about names.
+//! The history of client requests on object keys, which `properties::named` checks for
+//! linearizability.
 //!
-//! A request is noted when it begins and when it ends. One whose process died in between, or that was told that nobody
-//! knows, may have been carried out, and may still be. Never: judges; `properties::named` does.
+//! Each request records its start and end. If its process crashed or its result was indeterminate,
+//! it may have taken effect or may still do so.
 
 use protocol::{Cid, Kind};
 
-/// A state of an object, as somebody was told.
+/// An object version that a client observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// Its version.
+    /// The version number.
     pub version: u64,
-    /// Its content.
+    /// The root of its content.
     pub root: Cid,
 }
 
-/// On which condition a client writes.
+/// The precondition of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// On none.
+    /// No precondition.
     Anyhow,
-    /// There is no such object.
+    /// The object must not exist.
     Absent,
-    /// This version is current.
+    /// This version must be current.
     Version(u64),
 }
 
-/// What a client asks for.
+/// The operation that a client requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
-    /// A new version.
+    /// Writes a new version.
     Write {
-        /// Its content, where the client knows it beforehand.
+        /// The content root, if the client knows it in advance.
         root: Option<Cid>,
-        /// On which condition.
+        /// The precondition.
         condition: Condition,
     },
-    /// That it be gone.
+    /// Deletes the object.
     Delete,
-    /// Its current version.
+    /// Reads the current version.
     Read,
 }
 
-/// What the client was told.
+/// The response that a client received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Told {
-    /// Nothing, or that nobody knows: it may have happened, and may yet happen.
+    /// No response, or an indeterminate one. The request may have taken effect or may still do so.
     Nothing,
-    /// That nothing was done.
+    /// The request was rejected and had no effect.
     Refused(Kind),
-    /// The version that was written, and the one that it took the place of.
+    /// The write succeeded.
     Written {
-        /// What is current now.
+        /// The new version.
         now: Seen,
-        /// What was before.
+        /// The version that it replaced.
         replaced: Option<u64>,
     },
-    /// The delete marker; none when there was nothing to delete.
+    /// The version of the delete marker, or `None` if the object did not exist.
     Deleted(Option<u64>),
-    /// What is current.
+    /// The current version, or `None` if the object does not exist.
     Found(Option<Seen>),
 }
 
-/// One request about one name.
+/// One request on one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// The name.
+    /// The object key.
     pub key: String,
     /// When it began, in virtual nanoseconds.
     pub begun: u64,
-    /// When it ended; `u64::MAX` as long as it has not.
+    /// When it ended, or `u64::MAX` if it has no definite response.
     pub ended: u64,
-    /// What was asked for.
+    /// The operation.
     pub what: What,
-    /// What was told.
+    /// The response.
     pub told: Told,
 }
 
@@ -83,7 +84,8 @@ impl Request {
         Self { key, begun, ended: u64::MAX, what, told: Told::Nothing }
     }
 
-    /// Returns the version that this is known to have made current: a write's, or a deletion's marker.
+    /// Returns the version that the request is known to have created: an object version or a delete
+    /// marker.
     #[must_use]
     pub fn version(&self) -> Option<u64> {
         match self.told {
@@ -93,14 +95,14 @@ impl Request {
         }
     }
 
-    /// Says whether it may have been carried out without anybody's being told.
+    /// Returns whether this is a write or delete with an unknown outcome.
     #[must_use]
     pub fn is_in_doubt(&self) -> bool {
         self.told == Told::Nothing && self.what != What::Read
     }
 }
 
-/// Says whether a refusal of this kind promises that nothing was done and nothing will be.
+/// Returns whether an error of this kind guarantees that the request has no effect, now or later.
 #[must_use]
 pub fn is_final(kind: Kind) -> bool {
     match kind {
@@ -110,7 +112,7 @@ pub fn is_final(kind: Kind) -> bool {
         | Kind::Denied
         | Kind::Busy
         | Kind::Precondition => true,
-        // The proposal may be on its way; a peer that failed does not know what became of it.
+        // The proposal may still be in flight, or the peer failed without learning its outcome.
         Kind::Unavailable | Kind::Full | Kind::Corrupt | Kind::Internal => false,
     }
 }

@@ -1,8 +1,9 @@
-//! Taking a mutex of the simulator, which runs on one thread: it is never contended and never held across a wait.
+//! Mutex locking for the simulator. It runs on one thread, so a mutex is never contended. A guard
+//! must not be held across an await.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Locks `mutex`, also after a panic elsewhere: the panic is reported as the failure, not its echo here.
+/// Locks `mutex` and ignores poisoning, so that only the original panic is reported.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

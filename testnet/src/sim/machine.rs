@@ -1,7 +1,7 @@
-//! One simulated machine: what survives its crashes, and the processes that run on it, one after the other.
+//! A simulated machine, which keeps its identity and disk across a series of processes.
 //!
-//! A crash drops every task of the process at once, wherever it waits. [`SimEnv`] is the machine as the
-//! daemon's code sees it. Never: lets a task of one process touch the next one's state.
+//! A crash aborts all tasks of the process at their current await points, so none can affect the
+//! next process. [`SimEnv`] is the interface that the daemon's code uses.
 #![expect(clippy::disallowed_methods, reason = "the simulated machine is the driver that spawns")]
 
 use std::fmt;
@@ -23,27 +23,28 @@ use super::lock::lock;
 use super::net::SimNet;
 use super::world::{World, panic_text};
 
-/// Clocks of machines are wrong by up to this much.
+/// The largest initial error of a machine's wall clock.
 const SKEW_MILLIS_MAX: i64 = 5_000;
 
-/// Skipped time ends sleeps of this length. Shorter ones end late, which keeps Raft's timers from
-/// all firing at once.
+/// A time skip ends sleeps of at least this length. Shorter ones end late, which keeps Raft's
+/// timers from all firing at once.
 const LONG_SLEEP: Duration = Duration::from_secs(5);
 
-/// How a process ends without being asked.
+/// The kind of a crash, which determines the data that is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// The process is killed; what it wrote survives in the kernel's cache.
     Process,
-    /// The power fails; what was not synced is in doubt.
+    /// The power fails, and unsynced data may be lost.
     Power,
-    /// The disk is lost with all it held.
+    /// The whole disk is lost.
     Disk,
-    /// What was agreed on is lost, and the directory's ids are not: no daemon may get into this by itself.
+    /// The Raft state is lost but the data directory's identity survives. A correct daemon never
+    /// causes this.
     Agreement,
 }
 
-/// A machine. It belongs to one run.
+/// A machine in one run.
 #[derive(Debug)]
 pub struct Machine {
     world: World,
@@ -69,11 +70,12 @@ pub(crate) struct Life {
 }
 
 impl Machine {
-    /// Returns a new machine with an empty disk, at the address `/sim/<number>`. Numbers are not used twice.
+    /// Creates a machine with an empty disk at the address `/sim/<number>`. The number must be
+    /// unique in the run.
     #[must_use]
     pub fn new(world: &World, number: u32) -> Self {
         let mut prng = world.prng();
-        // The same peers in every run: where blocks belong among them need not be computed anew.
+        // Peer IDs are the same in every run, so that cached placements can be reused.
         let mut key = [0; 32];
         fill(&mut Prng::new(number.into()), &mut key);
         let address = format!("/sim/{number}");
@@ -92,7 +94,7 @@ impl Machine {
         }
     }
 
-    /// Returns the peer's id, which the machine keeps.
+    /// Returns the peer ID, which is stable across restarts.
     #[must_use]
     pub fn peer(&self) -> PeerId {
         self.peer
@@ -122,17 +124,19 @@ impl Machine {
         self.jump_clock(date - now - self.skew_millis.load(Ordering::Relaxed));
     }
 
-    /// Says whether a process runs.
+    /// Returns whether a process is running.
     #[must_use]
     pub fn is_running(&self) -> bool {
         lock(&self.life).as_ref().is_some_and(|life| life.is_running())
     }
 
-    /// Starts a process and returns its environment. One that still runs is killed.
+    /// Starts a process and returns its environment. Kills the previous process if it is still
+    /// running.
     #[must_use]
     pub fn boot(&self) -> SimEnv {
         self.end(Loss::Process);
-        // Clocks of a process start anywhere, so that no two peers can mistake each other's for their own.
+        // Each monotonic clock has a random origin, which exposes code that compares instants
+        // across processes.
         let lead = self.chance.below(3_600_000_000_000);
         let life = Arc::new(Life {
             world: self.world.clone(),
@@ -149,7 +153,7 @@ impl Machine {
         SimEnv { net, disk: SimDisk::new(Arc::clone(&self.device), Arc::clone(&life)), life }
     }
 
-    /// Ends the process, if one runs; its disk keeps what `loss` leaves.
+    /// Crashes the process, if one is running, and applies `loss` to the disk.
     pub fn end(&self, loss: Loss) {
         let life = lock(&self.life).take();
         if let Some(life) = life {
@@ -186,7 +190,8 @@ impl Life {
         self.world.record(event, payload);
     }
 
-    /// Runs a task of this process until it ends or the process does. A panic in it ends the process.
+    /// Spawns a task that is aborted when the process ends. A panic in it ends the process and
+    /// fails the run.
     pub(crate) fn spawn(
         self: &Arc<Self>,
         name: &'static str,
@@ -205,7 +210,8 @@ impl Life {
         };
         let handle = tokio::spawn(guarded).abort_handle();
         let mut tasks = lock(&self.tasks);
-        // Forget finished tasks whenever the list would grow, so that its length follows the running ones.
+        // Drop finished tasks before the list reallocates, to keep it proportional to the running
+        // ones.
         if tasks.len() == tasks.capacity() {
             tasks.retain(|task| !task.is_finished());
         }
@@ -228,7 +234,7 @@ fn fill(prng: &mut Prng, bytes: &mut [u8]) {
     }
 }
 
-/// The machine as a process on it sees it.
+/// The [`Env`] of one simulated process.
 #[derive(Clone, Debug)]
 pub struct SimEnv {
     life: Arc<Life>,
@@ -237,13 +243,13 @@ pub struct SimEnv {
 }
 
 impl SimEnv {
-    /// Returns the run it is part of.
+    /// Returns the run that the process belongs to.
     #[must_use]
     pub fn world(&self) -> &World {
         self.life.world()
     }
 
-    /// Says whether the process still runs.
+    /// Returns whether the process is still running.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.life.is_running()
@@ -290,7 +296,7 @@ impl Env for SimEnv {
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        // Other tasks may run first, and sometimes the processor is busy elsewhere.
+        // Let other tasks run first, and sometimes simulate a busy CPU.
         if self.life.chance.happens(100_000) {
             let busy = self.life.chance.between(Duration::ZERO, Duration::from_millis(3));
             self.life.clock().sleep(busy).await;

@@ -1,8 +1,8 @@
-//! The second ring of doubt: the real daemon code over a machine that is made up from a seed.
+//! Deterministic simulation: runs the real daemon code on a virtual clock, network and disks.
 //!
-//! A seed decides everything: delays, losses, crashes, what a power cut leaves on a disk. Two runs of one
-//! seed print the same digest. Owns the virtual clock, the network and the disks of a run.
-//! Never: reads the machine's clock, entropy, files or sockets.
+//! The seed determines every delay, lost message and crash, and the data that survives a power cut.
+//! Two runs of a seed print the same digest. A simulated daemon never uses the host's clock,
+//! entropy, files or sockets.
 
 pub mod agreement;
 mod chance;

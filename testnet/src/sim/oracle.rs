@@ -1,7 +1,6 @@
-//! What the clients of a run were promised: every acknowledged object with its bytes, every name, and every
-//! broken promise.
+//! Records what the cluster acknowledged to clients, and collects property violations.
 //!
-//! Never: asks a node; whoever finds something reports it here.
+//! The oracle is passive: clients and checks report to it, and it never queries a node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,34 +15,34 @@ use super::properties::agreed::Log;
 use super::properties::{Property, Violation, named};
 use super::world::World;
 
-/// After so many virtual nanoseconds, other uploads have synced what one left behind.
+/// Virtual nanoseconds after which later uploads have synced any data that an upload left unsynced.
 const SYNCED_BY_THEN: u64 = 2_000_000_000;
 
-/// Content that was acknowledged without a name.
+/// Pinned content whose upload was acknowledged.
 #[derive(Clone, Debug)]
 pub struct Object {
     /// Its root.
     pub cid: Cid,
     /// Its bytes.
     pub bytes: Bytes,
-    /// Whose acknowledgement it was, by the number of the machine.
+    /// The number of the machine that acknowledged it.
     pub gateway: usize,
 }
 
-/// What happened in a run, counted.
+/// The counters of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Uploads acknowledged, under a name or without one.
+    /// Acknowledged uploads, both objects and pins.
     pub acknowledged: u64,
-    /// Requests about names that were answered: with what was asked for, or because a condition did not hold.
+    /// Object requests that got a definite response, including rejections.
     pub named: u64,
-    /// Content without a name that was let go of.
+    /// Pins removed.
     pub deleted: u64,
-    /// Uploads and requests about names refused or lost, by kind; `None` when the peer went away.
+    /// Failed uploads and object changes, by error kind. `None` means that there was no response.
     pub refused: BTreeMap<Option<Kind>, u64>,
     /// Downloads that delivered everything.
     pub delivered: u64,
-    /// Downloads that failed, by kind; `None` when the peer went away.
+    /// Failed downloads, by error kind. `None` means that there was no response.
     pub failed: BTreeMap<Option<Kind>, u64>,
     /// Faults injected, by name.
     pub faults: BTreeMap<&'static str, u64>,
@@ -67,7 +66,7 @@ impl Stats {
     }
 }
 
-/// The memory of a run's clients. Clones share it.
+/// The record of a run's client requests and violations. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Oracle {
     world: World,
@@ -79,34 +78,36 @@ struct Shared {
     objects: Vec<Object>,
     violations: Vec<Violation>,
     stats: Stats,
-    /// Deletions under way, and those whose end nobody knows.
+    /// Deletions that are in progress or have an unknown outcome.
     deleting: BTreeMap<Cid, u64>,
     /// When the last deletion of each object ended, in virtual nanoseconds.
     deleted: BTreeMap<Cid, u64>,
-    /// Requests about names, in the order in which they began.
+    /// Object requests, in start order.
     history: Vec<Request>,
     /// Bytes that clients uploaded, or tried to.
     contents: BTreeMap<Cid, Bytes>,
-    /// Roots that were acknowledged, with begin and end of their uploads, in virtual nanoseconds.
+    /// Acknowledged roots, with the start and end of each upload in virtual nanoseconds.
     uploads: Vec<(Cid, u64, u64)>,
-    /// When the power of some machine failed, in virtual nanoseconds.
+    /// The times of power cuts on any machine, in virtual nanoseconds.
     power_failures: Vec<u64>,
     log: Log,
 }
 
-/// A request about a name that was begun.
+/// Identifies a request in the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestNumber(usize);
 
 impl Oracle {
-    /// Returns the memory of a run that begins.
+    /// Creates an empty oracle.
     #[must_use]
     pub fn new(world: &World) -> Self {
         Self { world: world.clone(), shared: Arc::default() }
     }
 
-    /// Notes the acknowledgement of an upload that began at `began`, in virtual nanoseconds, and returns how
-    /// many there were. Nothing is promised of it if the same object was being deleted meanwhile.
+    /// Records an acknowledged pin whose upload started at `began`, in virtual nanoseconds. Returns
+    /// the number of acknowledgements so far.
+    ///
+    /// The content need not stay readable if a deletion of it overlapped the upload.
     pub fn acknowledged(&self, object: Object, began: u64) -> u64 {
         let Object { cid, gateway, .. } = object;
         self.world.record(format_args!("acknowledged {cid} by {gateway}"), &[]);
@@ -120,7 +121,8 @@ impl Oracle {
         self.uploaded(cid, began)
     }
 
-    /// Notes the acknowledgement of an upload that began at `began`, and returns how many there were.
+    /// Records an acknowledged upload that started at `began`. Returns the number of
+    /// acknowledgements so far.
     pub fn uploaded(&self, root: Cid, began: u64) -> u64 {
         let now = self.world.clock().nanos();
         let mut shared = lock(&self.shared);
@@ -129,14 +131,14 @@ impl Oracle {
         shared.stats.acknowledged
     }
 
-    /// Notes that the power of a machine failed.
+    /// Records a power cut on any machine.
     pub fn power_failed(&self) {
         let now = self.world.clock().nanos();
         lock(&self.shared).power_failures.push(now);
     }
 
-    /// Says whether some power failed while content was uploaded, or so soon after that what was not synced then may
-    /// not have been synced since.
+    /// Returns whether a power cut happened during an upload of `root`, or soon enough afterwards
+    /// to lose unsynced data.
     #[must_use]
     pub fn may_be_unsynced(&self, root: &Cid) -> bool {
         let shared = lock(&self.shared);
@@ -147,7 +149,7 @@ impl Oracle {
         })
     }
 
-    /// Notes that a request about a name begins.
+    /// Records the start of an object request.
     pub fn begin(&self, key: &str, what: What) -> RequestNumber {
         let request = Request::begin(key.to_owned(), self.world.clock().nanos(), what);
         let mut shared = lock(&self.shared);
@@ -155,7 +157,8 @@ impl Oracle {
         RequestNumber(shared.history.len() - 1)
     }
 
-    /// Notes what a client was told. Nothing is no end: what it asked for may still happen.
+    /// Records a response. `Told::Nothing` leaves the request open, because it may still take
+    /// effect.
     pub fn end(&self, RequestNumber(number): RequestNumber, told: Told) {
         let now = self.world.clock().nanos();
         self.world.record(format_args!("request {number} {told:?}"), &[]);
@@ -169,7 +172,7 @@ impl Oracle {
         }
     }
 
-    /// Returns what is known of the newest version of a name.
+    /// Returns the newest version of a key that any client observed.
     #[must_use]
     pub fn newest(&self, key: &str) -> Option<Seen> {
         let shared = lock(&self.shared);
@@ -181,7 +184,7 @@ impl Oracle {
         seen.max_by_key(|seen| seen.version)
     }
 
-    /// Returns the content of a version of a name, if some client was told of it.
+    /// Returns the content root of a version, if any client observed it.
     #[must_use]
     pub fn root_of(&self, key: &str, version: u64) -> Option<Cid> {
         let shared = lock(&self.shared);
@@ -194,7 +197,7 @@ impl Oracle {
         })
     }
 
-    /// Returns the names that clients asked about, in order.
+    /// Returns the keys that clients used, sorted.
     #[must_use]
     pub fn keys(&self) -> Vec<String> {
         let shared = lock(&self.shared);
@@ -204,8 +207,8 @@ impl Oracle {
         keys
     }
 
-    /// Judges everything that clients were told of a name; `listed` are the versions that it has in the end,
-    /// if anybody could be asked.
+    /// Checks the history of a key. `listed` holds its final versions, or `None` if the listing
+    /// failed.
     pub fn judge_name(&self, key: &str, listed: Option<&[u64]>) {
         let requests: Vec<Request> = {
             let shared = lock(&self.shared);
@@ -233,7 +236,7 @@ impl Oracle {
         lock(&self.shared).contents.get(root).cloned()
     }
 
-    /// Notes what a peer carried out at one place of the log.
+    /// Records the entry that a peer applied at a log index, and checks it against other peers.
     pub fn applied(&self, index: u64, bytes: &[u8]) {
         let wrong = lock(&self.shared).log.applied(index, bytes);
         if let Some(detail) = wrong {
@@ -241,12 +244,12 @@ impl Oracle {
         }
     }
 
-    /// Notes an upload that came to nothing.
+    /// Counts a failed upload or object change.
     pub fn refused(&self, kind: Option<Kind>) {
         *lock(&self.shared).stats.refused.entry(kind).or_default() += 1;
     }
 
-    /// Notes that a deletion begins: from now on nothing is promised of the object.
+    /// Records the start of a deletion. The content need not be readable from now on.
     pub fn deleting(&self, cid: Cid) {
         self.world.record(format_args!("deleting {cid}"), &[]);
         let mut shared = lock(&self.shared);
@@ -254,7 +257,8 @@ impl Oracle {
         *shared.deleting.entry(cid).or_default() += 1;
     }
 
-    /// Notes that a deletion ended for sure: what is uploaded from now on is promised again.
+    /// Records that a deletion has definitely ended. Later uploads of the content must be readable
+    /// again.
     pub fn deleted(&self, cid: Cid) {
         let now = self.world.clock().nanos();
         let mut shared = lock(&self.shared);
@@ -268,22 +272,22 @@ impl Oracle {
         }
     }
 
-    /// Notes a download that delivered everything.
+    /// Counts a complete download.
     pub fn delivered(&self) {
         lock(&self.shared).stats.delivered += 1;
     }
 
-    /// Notes a download that failed.
+    /// Counts a failed download.
     pub fn failed(&self, kind: Option<Kind>) {
         *lock(&self.shared).stats.failed.entry(kind).or_default() += 1;
     }
 
-    /// Notes an injected fault.
+    /// Counts an injected fault.
     pub fn fault(&self, name: &'static str) {
         *lock(&self.shared).stats.faults.entry(name).or_default() += 1;
     }
 
-    /// Notes a broken promise.
+    /// Records a property violation.
     pub fn violated(&self, property: Property, detail: String) {
         self.world.record(format_args!("violation {} {detail}", property.name()), &[]);
         let at_millis = self.world.clock().nanos() / 1_000_000;
@@ -296,7 +300,7 @@ impl Oracle {
         lock(&self.shared).objects.clone()
     }
 
-    /// Returns the broken promises.
+    /// Returns the violations so far.
     #[must_use]
     pub fn violations(&self) -> Vec<Violation> {
         lock(&self.shared).violations.clone()
@@ -309,7 +313,7 @@ impl Oracle {
     }
 }
 
-/// Returns the root of a file of these bytes, as everybody computes it.
+/// Computes the root CID of a file with the default chunker.
 fn root_of(bytes: &Bytes) -> Cid {
     let mut splitter = Splitter::new(Chunker::default());
     let mut chunks = Vec::new();

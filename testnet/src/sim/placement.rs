@@ -1,7 +1,8 @@
-//! What placement does at every size: load, movement, zones and time, measured against the targets.
+//! Measures block placement at several cluster sizes: balance, data movement, zone diversity and
+//! computation time.
 //!
-//! Uses `protocol` alone: no runtime, no network. Deterministic but for the times.
-//! The results are in `docs/internals/benchmarks.md`.
+//! It uses only `protocol`, and is deterministic except for the timings. The results are in
+//! `docs/internals/benchmarks.md`.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -16,12 +17,12 @@ use protocol::{PeerId, Prng};
 const REPLICAS: u8 = 3;
 const PEERS: [usize; 4] = [10, 100, 1_000, 10_000];
 
-/// Most that the fullest peer may hold, in shares of it.
+/// Target: the load of the fullest peer, relative to its fair share.
 const FULLEST_MAX: f64 = 1.05;
-/// Most bytes that one join or leave may move, in shares of what it has to.
+/// Target: the data moved by one join or leave, relative to the minimum.
 const MOVED_MAX: f64 = 1.10;
 
-/// Joins and leaves that are averaged, each from the founding.
+/// Joins and leaves to average over. Each starts from the initial placement.
 const CHANGES: u64 = 8;
 
 /// One row of the table.
@@ -37,7 +38,7 @@ struct Row {
     incremental: Duration,
 }
 
-/// Prints the figures of every size and says whether all targets hold.
+/// Prints the results for every size. Returns whether all targets are met.
 ///
 /// # Errors
 /// When `out` cannot be written.
@@ -125,7 +126,7 @@ fn measure(count: usize, spread: u64, zones: usize) -> anyhow::Result<Row> {
     count_sets(&founding, zones, &mut row);
     let mut changed = Duration::ZERO;
     for change in 0..CHANGES {
-        // Newcomers of every capacity, in every zone, as far as the changes go round.
+        // Successive new peers cycle through the capacities and zones.
         let newcomer = peer(&mut prng, count + usize::try_from(change)?, spread, zones)?;
         let id = newcomer.id;
         let (joined, took) = timed(|| founding.with_peer(Epoch(2), newcomer));
@@ -140,7 +141,7 @@ fn measure(count: usize, spread: u64, zones: usize) -> anyhow::Result<Row> {
         let held = founding.partitions_of(leaver.id).count();
         row.leave += moved(&founding, &left).copies_moved() as f64 / held as f64;
         row.fullest_after += (fullest(&joined) + fullest(&left)) / 2.0;
-        // Shared zones are counted after changes too, without the count of distinct sets.
+        // Also count zone collisions after each change, but not distinct sets.
         let mut after = Row::default();
         count_sets(&joined, zones, &mut after);
         count_sets(&left, zones, &mut after);
@@ -153,7 +154,8 @@ fn measure(count: usize, spread: u64, zones: usize) -> anyhow::Result<Row> {
     Ok(row)
 }
 
-/// Peers take zones and capacities in turn, the capacities from another start in each round of zones.
+/// Creates a peer. Zones and capacities are assigned round-robin by `index`, with different
+/// periods.
 fn peer(prng: &mut Prng, index: usize, spread: u64, zones: usize) -> anyhow::Result<TopologyPeer> {
     let mut key = [0; 32];
     for part in key.chunks_exact_mut(8) {

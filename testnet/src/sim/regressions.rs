@@ -1,6 +1,6 @@
-//! Seeds that once failed: each must stay clean, for the reason beside it.
+//! Regression seeds for the `faults` scenario.
 
-/// A seed, and what it found.
+/// Seeds that once failed, each with the problem that it exposed.
 pub const SEEDS: &[(u64, &str)] = &[
     (
         266,

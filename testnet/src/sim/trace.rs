@@ -1,17 +1,17 @@
-//! The digest of a run: every delivered frame, finished write, crash and acknowledgement, with its virtual time.
+//! A digest of a run's events and their virtual times: delivered frames, completed writes, crashes
+//! and acknowledgements.
 //!
-//! Two runs are the same run when their digests are equal. Never: decides anything; a run with the trace
-//! printed takes the same course as one without.
+//! Equal digests mean identical runs. Printing the trace does not change the run.
 
 use std::fmt;
 
 use sha2::{Digest as _, Sha256};
 
-/// Bytes of a part that count: blocks are named by their hash in the part before them, and hashing each once
-/// more at every step would cost more than the step.
+/// Only this prefix of each payload part is hashed. A block's hash is already in the preceding
+/// part, and rehashing blocks would dominate the run time.
 const PART_BYTES_MAX: usize = 256;
 
-/// A running digest of what happened, and optionally the text of it.
+/// A running digest of events, and optionally their text.
 #[derive(Debug, Default)]
 pub struct Trace {
     hasher: Sha256,
@@ -26,8 +26,8 @@ impl Trace {
         Self { lines: verbose.then(Vec::new), ..Self::default() }
     }
 
-    /// Adds an event that happened `at` virtual nanoseconds after the start, with the bytes it carried: of
-    /// each part its length and its first `PART_BYTES_MAX` bytes.
+    /// Adds an event at `at` virtual nanoseconds. The digest covers the length and the first
+    /// `PART_BYTES_MAX` bytes of each payload part.
     pub fn record(&mut self, at: u64, event: fmt::Arguments<'_>, payload: &[&[u8]]) {
         let line = format!("{at} {event}");
         self.hasher.update((line.len() as u64).to_le_bytes());

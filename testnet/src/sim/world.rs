@@ -1,4 +1,5 @@
-//! One run: the clock, the trace, the network and the failures seen, shared by all machines of it.
+//! The state that all machines in a run share: the clock, the network, the trace and recorded
+//! failures.
 #![expect(clippy::disallowed_methods, reason = "tasks of the run itself belong to no machine")]
 
 use std::any::Any;
@@ -106,7 +107,7 @@ impl World {
         self.shared.on_skip.notify_waiters();
     }
 
-    /// Returns when time is next skipped.
+    /// Waits until time is next skipped.
     pub(crate) async fn next_skip(&self) {
         self.shared.on_skip.notified().await;
     }
@@ -124,7 +125,7 @@ impl World {
         &self.shared.network
     }
 
-    /// Returns a generator of its own, seeded by the run.
+    /// Returns an independent generator derived from the run's seed.
     #[must_use]
     pub fn prng(&self) -> Prng {
         self.shared.chance.fork()
@@ -135,7 +136,7 @@ impl World {
         lock(&self.shared.trace).record(self.clock().nanos(), event, payload);
     }
 
-    /// Notes that the run failed by itself, such as by a panic of the daemon's code.
+    /// Records a failure outside the property checks, such as a panic in the daemon.
     pub fn fail(&self, failure: String) {
         self.record(format_args!("failure {failure}"), &[]);
         lock(&self.shared.failures).push(failure);
@@ -182,12 +183,12 @@ pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
 }
 
-/// Runs `body` in a new world of `seed`, on this thread, in virtual time, and returns its result.
+/// Runs `body` in a new world on the current thread, in virtual time, and returns its result.
 ///
 /// Tasks that are still running when `body` ends are dropped.
 ///
 /// # Errors
-/// When the operating system refuses the runtime.
+/// When the Tokio runtime cannot be created.
 pub fn run<T>(seed: u64, verbose: bool, body: impl AsyncFnOnce(World) -> T) -> std::io::Result<T> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;

@@ -1,4 +1,4 @@
-//! One seed is one run; a panic of the daemon's code is a failure of the run.
+//! Tests of the simulator itself: determinism, crashes, panics and clocks.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -43,7 +43,7 @@ fn storm(seed: u64) -> String {
     .unwrap()
 }
 
-/// Starts a process that sends to everybody, and writes down what arrives.
+/// Starts a process that sends frames to random peers and writes received frames to disk.
 fn start(machine: &Machine, machines: &[Machine]) {
     let env = machine.boot();
     let (cluster, members) = (ClusterId::from_bytes([1; 16]), machines.iter().map(Machine::peer));
@@ -73,7 +73,7 @@ fn start(machine: &Machine, machines: &[Machine]) {
             let to = peers[prng.index(peers.len()).unwrap()];
             let head = Bytes::from(prng.next_u64().to_be_bytes().to_vec());
             let frame = Frame { head, body: Bytes::from_static(b"payload") };
-            // Failures are part of the storm.
+            // Sends are expected to fail under faults.
             let failed = sender.net().send(to, Class::Bulk, frame).await.is_err();
             let pause = Duration::from_micros(prng.below(if failed { 100_000 } else { 10_000 }));
             sender.sleep_until(sender.now().after(pause)).await;
