@@ -167,7 +167,7 @@ fn every_kind_of_death_is_collected_without_a_sweep() {
         peer.propose(delete(2)).await;
         assert_eq!(peer.remaining().await, [3, 4]);
 
-        // Late references of dead owners go, and take only unshared blocks with them.
+        // Late references of dead owners are removed. Their blocks are deleted unless shared.
         put(peer.store(), 5, deleted).await;
         peer.store().claim(vec![block(3).0], abandoned, false).await.unwrap();
         assert_eq!(peer.remaining().await, [3, 4]);

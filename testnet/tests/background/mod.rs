@@ -1,4 +1,4 @@
-//! Background work on a simulated machine: it must follow changes, and miss none.
+//! Tests that background tasks on a simulated machine react to every change.
 
 mod depart;
 mod gc;

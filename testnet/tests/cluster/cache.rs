@@ -1,4 +1,5 @@
-//! Peers that keep what was read: who is asked then, what is never kept, and what is not found although it is.
+//! The block cache: hits avoid disk and network, corrupt blocks are not cached, and deleted content
+//! is not served by CID.
 
 use std::time::Duration;
 
@@ -17,16 +18,16 @@ use shoal_testnet::sim::scenario::requests::{actor, new_request};
 
 use super::formed::on_cluster;
 
-/// Memory of each peer for what was read.
+/// Cache size of each peer.
 const CACHE_BYTES: u64 = 16 << 20;
 
 /// Bytes of an object of several blocks.
 const OBJECT_BYTES: usize = 5 << 20;
 
-/// Who referred to what a test puts into a store by itself.
+/// The owner of blocks that a test writes directly to a store.
 const OWNER: OwnerId = OwnerId::from_bytes([7; 16]);
 
-/// Runs a test against the nodes of a cluster of three that all hold everything.
+/// Runs a test on three nodes with three replicas.
 fn on_nodes(seed: u64, cache_bytes: u64, test: impl AsyncFnOnce(Vec<Node<SimEnv>>)) {
     let all_hold_all = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::new(3).expect("three are few");
@@ -57,14 +58,14 @@ async fn read(node: &Node<SimEnv>, root: Root) -> Result<Vec<u8>, Fault> {
     Ok(read)
 }
 
-/// What a peer did to read: blocks it asked of holders, bytes its store read, blocks it found in memory.
+/// Returns a peer's block requests, bytes read from its store, and cache hits.
 fn effort(node: &Node<SimEnv>) -> (u64, u64, u64) {
     let context = node.objects();
     let (asked, hits) = (context.metrics.block_requests.get(), context.cache.metrics().hits.get());
     (asked, context.store.metrics().read_bytes.get(), hits)
 }
 
-/// Frees every block of one peer, the root among them.
+/// Deletes every block on one peer, including `root`.
 async fn release(node: &Node<SimEnv>, root: Cid) {
     let store = &node.objects().store;
     for owner in store.owners_after(None, 100).await.expect("the store answers") {
@@ -123,7 +124,8 @@ fn what_was_let_go_of_is_not_found_by_its_cid_although_it_is_in_memory() {
         let node = &nodes[0];
         let (root, bytes) = store(node).await;
         assert_eq!(read(node, Root::Bare(root)).await, Ok(bytes.clone()));
-        // While another peer holds it, that one says so, and is asked for nothing else.
+        // While another peer stores the root, it only confirms that. The blocks come from the
+        // cache.
         release(node, root).await;
         let (asked, from_disk, _) = effort(node);
         assert_eq!(read(node, Root::Bare(root)).await, Ok(bytes.clone()));
@@ -146,9 +148,9 @@ fn what_was_let_go_of_is_not_found_by_its_cid_although_it_is_in_memory() {
             };
             assert_eq!(found.expect_err("nobody holds it").kind, Kind::NotFound, "{block}");
         }
-        // Where a name refers to it, it is there for whoever can have it.
+        // A read through an object name is still served from the cache.
         assert_eq!(read(node, Root::Named(root)).await, Ok(bytes));
-        // Whoever cannot does not say that there is no such object.
+        // A peer without cached blocks reports the object as unavailable, not as missing.
         let away = read(&nodes[1], Root::Named(root)).await.expect_err("nobody holds it");
         assert_eq!(away.kind, Kind::Unavailable);
     });
@@ -159,16 +161,16 @@ fn a_wrong_copy_is_neither_delivered_nor_kept() {
     on_nodes(3, CACHE_BYTES, async |nodes| {
         let good = Bytes::from(vec![1; 100_000]);
         let cid = Cid::of(Codec::Raw, &good);
-        // Given a store whose copy hashes to another name, with a checksum that fits.
+        // Store a replica that has a valid checksum but does not match its CID.
         let (node, other) = (&nodes[0], &nodes[1]);
         let wrong = Bytes::from(vec![2; 100_000]);
         let put = node.objects().store.put(cid, wrong, OWNER, true).await;
         put.expect("a store takes what it is given");
-        // When it is all there is, nothing comes of it.
+        // With only that replica, the read fails and nothing is cached.
         read(node, Root::Bare(cid)).await.expect_err("there is no good copy");
         let cache = &node.objects().cache;
         assert_eq!((cache.contains(&cid), cache.metrics().held_bytes.get()), (false, 0));
-        // When somebody has a good one, that one is delivered and kept.
+        // Once another peer has a good replica, that one is served and cached.
         other.objects().store.put(cid, good.clone(), OWNER, true).await.expect("it is stored");
         for _ in 0..2 {
             assert_eq!(read(node, Root::Bare(cid)).await, Ok(good.to_vec()));

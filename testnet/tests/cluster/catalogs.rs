@@ -1,4 +1,5 @@
-//! The scenario finds nothing in sound code, and what comes back in unsound code.
+//! Catalog exchange between clusters: the seeded `catalogs` scenario, leader changes, clock errors
+//! and missed gossip.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +26,7 @@ fn a_contact_that_is_behind_and_believed_is_found() {
         let outcome = run(seed, &options).unwrap();
         outcome.violations.iter().any(|violation| violation.property == Property::Withdrawn)
     };
-    // About one seed in 35 does it.
+    // About one seed in 35 detects the bug.
     assert!((1..=200).any(is_found));
 }
 
@@ -40,7 +41,7 @@ fn leader(hosts: &[Arc<Host>]) -> Arc<Host> {
     hosts.iter().find(leads).expect("one leads").clone()
 }
 
-/// A change that is agreed on is news, also where the leader goes before it told of it.
+/// A committed change is announced even if the leader crashes before announcing it.
 async fn told_by_the_next_leader(world: World) {
     let clusters = found(&world, &mut world.prng(), &[3, 1]).await;
     let [hosts, others] = [0, 1].map(|cluster: usize| clusters[cluster].hosts());
@@ -49,14 +50,14 @@ async fn told_by_the_next_leader(world: World) {
     let first = leader(&hosts);
     assert!(set_public(&first, 3, false).await);
     first.end(Loss::Power);
-    // The next word of how things stand would come after thirty.
+    // The next periodic announcement would take 30 seconds.
     world.clock().sleep(Duration::from_secs(15)).await;
     assert_eq!(known(&others[0]).map(|known| known.entries), Some(OBJECTS - 1));
 }
 
 #[test]
 fn the_next_leader_tells_of_what_the_last_one_did_not() {
-    // Others may ask in just these seconds: not each time.
+    // A periodic poll could also deliver the change, but not in every seed.
     (1..=8).for_each(|seed| sim::run(seed, false, told_by_the_next_leader).unwrap());
 }
 
@@ -75,7 +76,7 @@ fn the_only_other_cluster_is_seen_to_have_gone() {
     sim::run(7, false, falls_silent).unwrap();
 }
 
-/// Heads are ordered by the clocks of those who sign them.
+/// Heads are ordered by the signer's wall clock.
 async fn led_by_a_fast_clock(world: World) {
     let clusters = found(&world, &mut world.prng(), &[3, 1]).await;
     let [hosts, others] = [0, 1].map(|cluster: usize| clusters[cluster].hosts());
@@ -92,7 +93,8 @@ fn a_cluster_whose_leader_had_a_fast_clock_is_not_taken_for_silent() {
     sim::run(4, false, led_by_a_fast_clock).unwrap();
 }
 
-/// Nobody believes what is said to be made in an hour, and its cluster is heard again once the clock is right.
+/// Peers reject a head dated an hour ahead, and accept the cluster's heads again once its clock is
+/// corrected.
 async fn hears_of_a_clock_that_was_put_right(world: World) {
     let clusters = found(&world, &mut world.prng(), &[1, 1]).await;
     let [own, other] = [0, 1].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
@@ -108,7 +110,8 @@ fn a_clock_that_was_far_ahead_silences_nobody_for_long() {
     sim::run(6, false, hears_of_a_clock_that_was_put_right).unwrap();
 }
 
-/// Gossip goes from peer to peer here, and not beyond: who cannot be reached is heard of by asking others.
+/// Simulated gossip is not forwarded, so news of an unreachable cluster must come from polling
+/// other peers.
 async fn hears_by_asking(world: World) {
     let clusters = found(&world, &mut world.prng(), &[1, 1, 1]).await;
     let [asks, _, changes] = [0, 1, 2].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
@@ -123,7 +126,7 @@ async fn hears_by_asking(world: World) {
     assert!(set_public(&changes, 3, false).await);
     world.clock().sleep(Duration::from_secs(5)).await;
     assert_eq!(entries(), Some(OBJECTS), "it was asked for too soon to show anything");
-    // It asks twice a minute, and one of two peers knows.
+    // It polls twice a minute, and one of the two other peers has the new head.
     world.clock().sleep(Duration::from_secs(300)).await;
     assert_eq!(entries(), Some(OBJECTS - 1));
 }

@@ -1,4 +1,4 @@
-//! The scenario itself: clean seeds are clean, planted defects are found, one seed is one run.
+//! The `faults` scenario is deterministic, passes on correct code and detects injected bugs.
 
 use std::ops::RangeInclusive;
 
@@ -8,7 +8,7 @@ use shoal_testnet::sim::scenario::{Options, Outcome, Plant, run};
 
 /// The `simulation` step of `testnet/test` runs the seeds before these.
 const SEEDS: RangeInclusive<u64> = 21..=40;
-/// Seeds within which a planted defect must be found.
+/// Number of seeds within which an injected bug must be detected.
 const SEARCH_SEEDS: u64 = 300;
 
 fn outcome(seed: u64, options: &Options) -> Outcome {
@@ -24,7 +24,7 @@ fn every_promise_holds_under_loss_partition_crash_and_a_rotten_disk() {
         assert!(outcome.violations.is_empty(), "seed {seed}: {:#?}", outcome.violations);
         acknowledged += outcome.stats.acknowledged;
     }
-    // A cluster that refuses everything keeps every promise.
+    // A cluster that rejects every request would pass all checks.
     assert!(
         acknowledged > 10 * SEEDS.count() as u64,
         "only {acknowledged} objects were acknowledged"

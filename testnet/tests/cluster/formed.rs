@@ -1,4 +1,4 @@
-//! A cluster that has formed, for tests that harm it in one way alone.
+//! Helpers for tests that form a healthy cluster and then inject one specific fault.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,12 +15,13 @@ use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::{actor, new_request};
 use shoal_testnet::sim::{self, Oracle, SimEnv};
 
-/// How often a test looks: before a newcomer can hear of anything.
+/// The polling interval. It is short enough for a test to act before a new peer receives any
+/// message.
 const PAUSE: Duration = Duration::from_millis(1);
-/// How long anything may take that it waits for.
+/// Timeout of [`until`].
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Runs a test against a cluster of so many peers, whose drawn plan `change` may change.
+/// Forms a cluster of `peers` peers and runs `test` on it. `change` adjusts the random plan first.
 pub(super) fn on_cluster(
     seed: u64,
     peers: usize,
@@ -38,7 +39,7 @@ pub(super) fn on_cluster(
     sim::run(seed, false, body).expect("there is a runtime");
 }
 
-/// Waits until something is so, and fails the test where it does not come to be.
+/// Polls until `is_so` returns true. Fails the test on timeout.
 pub(super) async fn until(cluster: &Cluster, what: &str, is_so: impl Fn() -> bool) {
     let clock = cluster.world.clock();
     let end = clock.nanos() + u64::try_from(PATIENCE.as_nanos()).expect("a minute is short");
@@ -48,19 +49,19 @@ pub(super) async fn until(cluster: &Cluster, what: &str, is_so: impl Fn() -> boo
     }
 }
 
-/// Has one more machine join through the first.
+/// Joins `host` to the cluster through the first peer.
 pub(super) async fn join(cluster: &Cluster, host: &Arc<Host>) {
     operator::invite(cluster, &cluster.hosts()[0], host).await;
     host.boot();
     until(cluster, "a new peer is admitted", || host.node().is_some()).await;
 }
 
-/// Says whether a peer leads, as far as it knows.
+/// Returns whether a peer considers itself the leader.
 pub(super) fn leads(host: &Host) -> bool {
     host.node().is_some_and(|node| node.meta().status().is_leader)
 }
 
-/// Says whether it votes.
+/// Returns whether a peer considers itself a voter.
 pub(super) fn votes(host: &Host) -> bool {
     host.node().is_some_and(|node| {
         let status = node.meta().status();
@@ -68,7 +69,7 @@ pub(super) fn votes(host: &Host) -> bool {
     })
 }
 
-/// Stores random bytes without a name, and returns their root.
+/// Pins `len` random bytes, and returns their root.
 pub(super) async fn store(node: &Node<SimEnv>, len: usize) -> Cid {
     let mut prng = node.env().prng();
     let bytes: Vec<u8> = (0..len / 8).flat_map(|_| prng.next_u64().to_le_bytes()).collect();

@@ -1,4 +1,5 @@
-//! A peer without room among others: copies that it should hold are made elsewhere, and nobody waits for it.
+//! One peer's disk is full: its replicas are placed elsewhere, and it blocks neither repairs nor
+//! drains.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,16 +15,18 @@ use super::formed::{on_cluster, store};
 
 /// Bytes of an object of several blocks.
 const OBJECT_BYTES: usize = 5 << 20;
-/// Its blocks that are large.
+/// The object's leaf blocks.
 const LEAVES: u64 = 5;
 
-/// How long the others may take: time to settle, and a few rounds.
+/// Time allowed for repair: the settling delay plus a few rounds.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// How long until it is seen that a full peer has room: it is left alone for two minutes, and tried every other minute then.
+/// Time allowed to detect that a full peer has space. It is skipped for two minutes, then retried
+/// every two minutes.
 const ROOM_PATIENCE: Duration = Duration::from_secs(400);
 
-/// Stores an object with three copies in a cluster of five whose last peer has so many bytes left, and goes on.
+/// Stores an object with three replicas on five peers, the last of which has `bytes_left` free.
+/// Then runs `go_on`.
 fn with_one_full(bytes_left: u64, go_on: impl AsyncFn(&Arc<Cluster>)) {
     let soon_lost = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::new(3).expect("three are few");
@@ -40,7 +43,8 @@ fn with_one_full(bytes_left: u64, go_on: impl AsyncFn(&Arc<Cluster>)) {
     });
 }
 
-/// Has another peer leave, and waits until the other three hold all of it.
+/// Removes the fourth peer with `leave`, and waits until the first three each store the whole
+/// object.
 fn others_hold_all(bytes_left: u64, leave: impl AsyncFn(&Arc<Cluster>, &Arc<Host>)) {
     with_one_full(bytes_left, async |cluster| {
         let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
@@ -59,7 +63,7 @@ fn others_hold_all(bytes_left: u64, leave: impl AsyncFn(&Arc<Cluster>, &Arc<Host
     });
 }
 
-/// Waits until the peers have given up so many jobs.
+/// Waits until the number of permanently failed jobs satisfies `is_right`.
 async fn until_given_up(cluster: &Arc<Cluster>, is_right: impl Fn(usize) -> bool) {
     let clock = cluster.world.clock();
     let end = clock.nanos() + u64::try_from(ROOM_PATIENCE.as_nanos()).expect("it is short");

@@ -1,4 +1,4 @@
-//! A small cluster that many join within moments: what it holds is read before it has moved.
+//! Data stays readable when many peers join a small cluster before rebalancing has moved it.
 
 use std::time::Duration;
 
@@ -11,13 +11,12 @@ use shoal_testnet::sim::scenario::plan::Plan;
 
 use super::formed::{join, on_cluster, store, until};
 
-/// Peers that join, each in an epoch of its own.
+/// Peers that join. Each join creates a topology epoch.
 const NEWCOMERS: usize = 24;
-/// Nothing moves before the test is over, as where there is much to move.
+/// Delays rebalancing past the end of the test, which models a large backlog.
 const SETTLE: Duration = Duration::from_secs(3_600);
-/// Objects of one block.
+/// Number of objects, each of one block.
 const OBJECTS: usize = 100;
-/// See [`OBJECTS`].
 const OBJECT_BYTES: usize = 4_000;
 
 async fn read(node: &Node<SimEnv>, root: Cid) -> Result<usize, Fault> {
@@ -34,7 +33,7 @@ fn what_one_peer_held_is_read_while_two_dozen_join() {
     let unmoved = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::MIN;
         plan.heal.settle = SETTLE;
-        // Alone in a zone, the first would be among the likeliest for every block.
+        // If the first peer had its own zone, it would rank high for every block.
         plan.zones = vec![Zone::default()];
     };
     on_cluster(3, 1, unmoved, async |cluster| {
@@ -47,7 +46,7 @@ fn what_one_peer_held_is_read_while_two_dozen_join() {
             let host = cluster.add(Zone::default());
             join(cluster, &host).await;
             let (node, peers) = (host.node().expect("it runs"), cluster.hosts().len());
-            // A newcomer begins with a topology of itself alone.
+            // A new peer's initial topology contains only itself.
             let is_placed = || node.peers().view().placement().topology().peers().len() == peers;
             until(cluster, "it is in the topology of all", is_placed).await;
         }

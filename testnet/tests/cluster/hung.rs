@@ -1,4 +1,5 @@
-//! A peer whose disk hangs while it says that it lives: clients of others are served as before, and it makes way in the end.
+//! A peer's disk hangs while the peer still appears alive. Other peers keep serving clients, and
+//! the hung peer eventually exits.
 
 use std::time::Duration;
 
@@ -10,14 +11,14 @@ use shoal_testnet::sim::{DiskHabits, Loss};
 
 use super::formed::{leads, on_cluster, store, until};
 
-/// Small uploads at a time, and how often: more than may be under way.
+/// Concurrent small uploads per round. Over all rounds, they exceed the limit on active uploads.
 const UPLOADS: usize = 100;
-/// See [`UPLOADS`].
+/// Number of rounds.
 const TIMES: usize = 4;
 
 const LARGE_WRITES: u32 = 70;
 
-/// A write that is waited for in vain.
+/// The write latency of a hung disk.
 const HANGS: Duration = Duration::from_secs(300);
 
 #[test]
@@ -32,7 +33,7 @@ fn late_copies_of_small_uploads_take_no_place_of_others() {
         hosts[hung].machine.device().set_habits(habits);
         let gateway = hosts[0].node().expect("it runs");
         for _ in 0..TIMES {
-            // Each is stored, or this fails.
+            // `store` panics if an upload fails.
             join_all((0..UPLOADS).map(|_| store(&gateway, 4_000))).await;
         }
     });

@@ -1,4 +1,4 @@
-//! A leader all of whose messages are late: the others hear it still, and elect another one all the same.
+//! Followers replace a leader whose messages all arrive late, even though they still receive them.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use shoal_testnet::sim::LinkHabits;
 
 use super::formed::{leads, on_cluster, store, until, votes};
 
-/// Longer than anybody waits for an answer of the agreement.
+/// Longer than any Raft RPC timeout.
 const DELAY: Duration = Duration::from_secs(1);
 
 #[test]
@@ -30,7 +30,7 @@ fn others_write_while_their_leader_is_a_second_late() {
                         habits,
                     );
                 }
-                // Its entry is sent again and again, which is a sign of life as well.
+                // The leader keeps resending this entry, which followers also treat as a heartbeat.
                 store(&gateway, 4_000).await;
                 until(cluster, "another one leads", || others.iter().any(|host| leads(host))).await;
             },

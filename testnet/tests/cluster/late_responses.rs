@@ -1,4 +1,5 @@
-//! An answer that comes late is not taken for the answer to what a later process asked.
+//! RPC edge cases: a late response must not match a restarted process's request, and a malformed
+//! request gets an error.
 
 use std::time::Duration;
 
@@ -10,11 +11,11 @@ use protocol::{ClusterId, Fault, Kind, PeerId};
 use shoal_testnet::sim::{self, Loss, Machine, SimEnv, World};
 use tokio::sync::mpsc;
 
-/// How long each answer takes.
+/// Delay of each response.
 const ANSWER: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Answers with what was asked, after a while.
+/// Echoes each request after a delay.
 #[derive(Clone)]
 struct Echo(SimEnv);
 
@@ -30,7 +31,8 @@ impl Handler for Echo {
     }
 }
 
-/// Starts a process that knows the other one, and returns its asking side once it is connected.
+/// Starts a process and dials `other`. Returns its RPC client, after connecting if `other` is
+/// running.
 async fn boot(machine: &Machine, other: &Machine) -> Rpc<SimEnv> {
     let env = machine.boot();
     let rpc = Rpc::new(env.clone(), RpcMetrics::default());

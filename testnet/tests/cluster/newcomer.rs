@@ -1,4 +1,5 @@
-//! A peer that is cut off in the moment in which it joins: it finds its way back, whoever leads by then.
+//! A peer that is partitioned just as it joins reconnects later, even under a leader that it has
+//! never seen.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use shoal_testnet::sim::scenario::cluster::Host;
 
 use super::formed::{join, leads, on_cluster, until, votes};
 
-/// How long a leader stays away: others elect another one meanwhile, if they are enough.
+/// Downtime of a leader. It is long enough for the remaining quorum to elect another.
 const AWAY: Duration = Duration::from_secs(5);
 
 const ELECTIONS_MAX: u32 = 30;

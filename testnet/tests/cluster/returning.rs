@@ -1,4 +1,5 @@
-//! A peer that comes back with all that it had, after others have planned to replace it.
+//! A peer returns with its data intact after the others have planned repairs for it. The plans must
+//! be dropped.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use shoal_testnet::sim::scenario::plan::Plan;
 
 use super::formed::{on_cluster, store};
 
-/// Some rounds of comparing.
+/// Several anti-entropy rounds.
 const ROUNDS: Duration = Duration::from_secs(90);
 
 #[test]

@@ -1,4 +1,4 @@
-//! A peer whose disk answers late: others repair what they lack without waiting for it.
+//! A peer with a slow disk does not delay repairs among the other peers.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use super::formed::{on_cluster, store};
 /// Bytes of an object of many blocks.
 const OBJECT_BYTES: usize = 32 << 20;
 
-/// How long a peer may be away.
+/// How long a peer may be offline before its replicas are replaced.
 const AWAY: Duration = Duration::from_secs(3);
 
-/// A read by the slow peer: it says whether it differs after one at least.
+/// Read latency of the slow peer. An inventory comparison needs at least one read.
 const SLOW_READ: Duration = Duration::from_secs(40);
 
-/// Until then others have what the absent one had: less than the slow one takes to compare itself.
+/// Deadline for the other peers' repairs. It is shorter than one comparison with the slow peer.
 const WITHIN: Duration = Duration::from_secs(25);
 
 #[test]
@@ -35,7 +35,7 @@ fn who_compares_itself_slowly_holds_up_no_repair_of_others() {
         let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
         let held = |number: usize| hosts[number].node().map_or(0, |node| node.usage().blocks);
         store(&hosts[0].node().expect("it runs"), OBJECT_BYTES).await;
-        // Late copies, and the rounds that follow the founding.
+        // Wait for late replicas and the initial anti-entropy rounds.
         clock.sleep(Duration::from_secs(90)).await;
         let [slow, lost] = [4, 3];
         let habits = DiskHabits { read: (SLOW_READ, SLOW_READ), ..DiskHabits::default() };
@@ -45,7 +45,7 @@ fn who_compares_itself_slowly_holds_up_no_repair_of_others() {
         assert!(lacking > 10, "{lacking} blocks");
         hosts[lost].end(Loss::Power);
         clock.sleep(WITHIN).await;
-        // What the slow one is to hold, or is the steward of, comes later.
+        // Repairs that the slow peer receives or coordinates finish later.
         let restored = quick() - before;
         assert!(restored * 3 >= lacking, "{restored} of {lacking} copies are there again");
     });

@@ -1,4 +1,5 @@
-//! Copies that holders bring to each other: that they do, that all are there, and that nobody waits for one who does not.
+//! Replicas relay an upload's blocks to each other. Every replica gets them, and the gateway sends
+//! a block itself if a relay is late.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ const OBJECT_BYTES: usize = 5 << 20;
 /// Its blocks: leaves and the root.
 const OBJECT_BLOCKS: u64 = 6;
 
-/// Stores an object through one of five peers that all hold everything, with copies spreading by `rule`. Returns the copies that
-/// were brought, those that were placed late, and the jobs in the queue at the end.
+/// Uploads an object to five replicas under the relay rule `rule`. Returns the copies relayed, the
+/// jobs that other peers took from the gateway, and the jobs left in its queue.
 fn brought(rule: SpreadRule) -> (u64, u64, u64) {
     let mut seen = (0, 0, 0);
     let all_hold_all = |plan: &mut Plan| {
@@ -24,14 +25,14 @@ fn brought(rule: SpreadRule) -> (u64, u64, u64) {
         plan.spread = rule;
     };
     on_cluster(11, 5, all_hold_all, async |cluster| {
-        // Until every queue has heard who is there.
+        // Wait until every work queue knows the membership.
         let clock = cluster.world.clock();
         clock.sleep(Duration::from_secs(2)).await;
         let nodes: Vec<_> = cluster.hosts().iter().filter_map(|host| host.node()).collect();
         let held = |node: &Node<SimEnv>| node.usage().blocks;
         let before: Vec<u64> = nodes.iter().map(held).collect();
         store(&nodes[0], OBJECT_BYTES).await;
-        // The late ones.
+        // Wait for the replicas beyond the write quorum.
         clock.sleep(Duration::from_secs(5)).await;
         for (node, before) in nodes.iter().zip(before) {
             assert_eq!(held(node) - before, OBJECT_BLOCKS, "copies at one of five");

@@ -1,4 +1,4 @@
-//! A download whose consumer stops reading: how much it fetches, and how long it is kept.
+//! A download survives a pause by its consumer, and is cancelled after a long one.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use shoal_testnet::sim::SimEnv;
 
 use super::formed::{on_cluster, store};
 
-/// Bytes of the object: more than a download may fetch ahead.
+/// The object size, which exceeds a download's read-ahead.
 const OBJECT_BYTES: usize = 24 << 20;
 
 /// Runs a test against a node of a cluster of three.

@@ -1,4 +1,5 @@
-//! A machine whose disk is replaced by an older copy takes part no more, and nothing that it acknowledged is lost.
+//! Rollback detection: a peer restored from an old disk backup is refused, and no acknowledged
+//! write is lost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +14,16 @@ use shoal_testnet::sim::properties::{Property, Violation};
 use shoal_testnet::sim::{self, LinkHabits, Loss, World};
 
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Values that are written, each once.
+/// The values to write. Each is written once.
 const VALUES: std::ops::Range<u64> = 7_000..7_020;
 
-/// Founds a cluster without faults, and returns its leader first.
+/// Founds a cluster without faults. Returns its hosts with the leader first.
 async fn calm(world: &World, peers: usize, plant: Option<Plant>) -> (Group, Vec<Arc<Host>>) {
     let drawn = Plan::draw(&mut world.prng(), Some(peers));
     let plan = Plan { ambushes: false, churn: false, ..drawn };
     let group = Group::new(world, &History::new(world), plan, plant);
     group.found().await;
-    // Everybody has everything.
+    // Let every follower catch up.
     world.clock().sleep(Duration::from_secs(5)).await;
     let leader = group.leader().expect("somebody leads");
     let followers = group.hosts().into_iter().filter(|host| host.number != leader.number);
@@ -30,7 +31,7 @@ async fn calm(world: &World, peers: usize, plant: Option<Plant>) -> (Group, Vec<
     (group, hosts)
 }
 
-/// Says whether nothing was seen but that one peer was refused.
+/// Returns whether the only violation is one peer's refusal to run after a rollback.
 fn is_refusal(violations: &[Violation]) -> bool {
     let is_told = |violation: &Violation| {
         violation.property == Property::Heals && violation.detail.contains("older copy")
@@ -38,7 +39,7 @@ fn is_refusal(violations: &[Violation]) -> bool {
     violations.len() == 1 && violations.iter().all(is_told)
 }
 
-/// When a copy of a disk is made.
+/// Whether the peer is stopped or running when its disk is backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Copied {
     WhileItStands,
@@ -53,7 +54,7 @@ async fn put_back(world: World, copied: Copied) {
     }
     let copy = restored.machine.device().copy_agreement();
     group.boot(restored);
-    // Long enough for some marks.
+    // Long enough for several incarnation markers.
     world.clock().sleep(Duration::from_secs(7)).await;
     for value in VALUES {
         assert!(write(&group, leader, value, PATIENCE).await, "{copied:?}");
@@ -64,12 +65,12 @@ async fn put_back(world: World, copied: Copied) {
     assert_ne!(device.copy_agreement().promises(), copy.promises(), "it promised nothing");
     assert!(group.history.violations().is_empty(), "{:?}", group.history.violations());
 
-    // What others remember outlives them.
+    // The other peers' record of the markers survives a power cut.
     for other in [&hosts[0], &hosts[2]] {
         other.end(Loss::Power);
         group.boot(other);
     }
-    // Put back once, and started more than once.
+    // Restore once, then check that every restart is refused.
     device.restore_agreement(&copy);
     for start in 1..=3 {
         group.boot(restored);
@@ -93,7 +94,8 @@ fn a_disk_that_was_put_back_neither_votes_nor_acknowledges() {
     }
 }
 
-/// A disk that is put back to before it heard of anybody knows nobody to ask, and asks who writes to it.
+/// A backup from before the join lists no peers to check with, so the restored peer checks with the
+/// peer that contacts it.
 async fn put_back_to_the_beginning(world: World) {
     let (group, hosts) = calm(&world, 3, None).await;
     let new = group.add();
@@ -125,8 +127,8 @@ fn a_disk_that_was_put_back_to_before_it_joined_takes_no_entries() {
     }
 }
 
-/// Five vote. Of two of them nobody knows what the other three agreed on; one of these three loses it, and one is
-/// gone: the last one's log is the only one that has it, and its word keeps the forgetful one from voting.
+/// Three of five voters commit a write. One of the three then crashes, and another is rolled back.
+/// The third has the only live copy of the write, and must keep the rolled-back peer from voting.
 async fn forgotten(world: World, plant: Option<Plant>) -> Vec<Violation> {
     let _bugs = inject(plant.map(Plant::bug));
     let (group, hosts) = calm(&world, 5, plant).await;
@@ -149,7 +151,7 @@ async fn forgotten(world: World, plant: Option<Plant>) -> Vec<Violation> {
     restored.end(Loss::Process);
     restored.machine.device().restore_agreement(&copy);
     away.iter().for_each(|one| part(one, restored, false));
-    // Whoever remembers is heard after those who stand for election.
+    // The peer that can detect the rollback responds more slowly than the candidates.
     let delay = Duration::from_millis(60);
     let slow = LinkHabits { delay: (delay, delay), ..LinkHabits::default() };
     let far = (restored.machine.peer(), knowing.machine.peer());
@@ -175,7 +177,7 @@ fn what_a_disk_forgot_that_was_put_back_is_not_lost() {
         let found = sim::run(seed, false, async |world| forgotten(world, None).await).unwrap();
         assert!(is_refusal(&found), "seed {seed}: {found:?}");
     }
-    // If such a disk is taken for one that only started again, it is.
+    // Without rollback detection, the write is lost.
     let plant = Plant::ReusedId;
     let found = sim::run(1, false, async |world| forgotten(world, Some(plant)).await).unwrap();
     let is_lost = found.iter().any(|violation| plant.breaks().contains(&violation.property));

@@ -1,4 +1,4 @@
-//! The scenario finds nothing in sound code, everything in unsound code, and the same in the same seed.
+//! The `meta` scenario is deterministic, passes on correct code and detects injected bugs.
 
 use shoal_testnet::sim::agreement::{Options, Plant, run};
 use shoal_testnet::sim::properties::Violation;
@@ -26,7 +26,8 @@ fn nothing_is_lost_or_old_under_faults() {
     assert!(writes > 667 && reads > 667, "{writes} writes, {reads} reads");
 }
 
-/// A leader fell while one that had voted, and had no entries yet, was to become a voter: nobody was elected without it.
+/// In this seed, the leader crashes while promoting a peer that has voted but has no log entries.
+/// No election succeeds without that peer's vote.
 #[test]
 fn a_voter_that_has_no_entries_yet_votes() {
     let outcome = run(328, &Options::default()).unwrap();
