@@ -268,11 +268,12 @@ const THREE: ReplicaCount = match ReplicaCount::new(3) {
 /// An hour: long enough to notice a mistake, short enough that space comes back the same day.
 const GRACE: Duration = Duration::from_secs(3600);
 
-/// The default grace period, so that the blocks of the newest snapshot normally still exist.
+/// Equal to the default grace period, so that the blocks of the newest snapshot normally still
+/// exist.
 const SNAPSHOT_INTERVAL: Duration = GRACE;
 
-/// The minimum of every interval setting. Connections can drop for less than this, and no scrub
-/// finishes that fast.
+/// The minimum of every interval setting. A shorter `away` would react to brief disconnections, and
+/// no scrub finishes faster.
 const SECONDS_MIN: Duration = Duration::from_secs(1);
 
 /// Parses a rate in bytes per second.
@@ -350,7 +351,8 @@ fn addresses(value: &Value) -> Result<Vec<String>, String> {
     Ok(addresses)
 }
 
-/// Leaves room for two more among the addresses that a peer advertises.
+/// The most addresses in `announce`. This leaves room for two others in the list that a peer
+/// advertises.
 const ANNOUNCED_MAX: usize = 4;
 
 fn announced(value: &Value) -> Result<Vec<String>, String> {

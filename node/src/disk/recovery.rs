@@ -115,7 +115,8 @@ fn truncate(dir: &Path, tail: &InvalidTail) -> io::Result<()> {
     for later in tail.later.iter().rev() {
         fs::remove_file(later)?;
     }
-    // The newer files must be gone for good before the evidence of the gap is.
+    // Make the removals durable before truncating. Otherwise a crash could hide the gap and leave
+    // the newer files to be replayed.
     File::open(dir)?.sync_all()?;
     let log = OpenOptions::new().write(true).open(&tail.path)?;
     log.set_len(tail.offset)?;

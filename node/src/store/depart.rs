@@ -1,4 +1,5 @@
-//! Deletes surplus partitions that other peers have confirmed.
+//! Deletes this peer's surplus replicas of a partition, after the assigned peers confirm that they
+//! store them.
 //!
 //! The unit of deletion is a range of references with a digest. The writer rereads the range and
 //! deletes it in one synced batch, only if the digest still matches. A range is normally a whole
@@ -212,7 +213,8 @@ impl<E: Env> Writer<E> {
         let (mut step, mut references, mut freed_small_bytes) = (DeletionStep::default(), 0, 0);
         let mut partitions = BTreeSet::new();
         for range in wanted {
-            // Reads do not see the draft, so two ranges that share a block need separate batches.
+            // Reads do not see the pending `update`, so two ranges that may share a block need
+            // separate batches.
             if references >= STORE_DROP_STEP || !partitions.insert(range.partition) {
                 break;
             }
@@ -235,7 +237,8 @@ impl<E: Env> Writer<E> {
             }
             for RowKey { cid, owner } in &page.references {
                 if *owner == OwnerId::REPAIR {
-                    // The placeholder is in no inventory, so no peer has confirmed it.
+                    // Inventories omit references of `OwnerId::REPAIR`, so no peer has confirmed
+                    // this one.
                     still_referenced.insert(*cid);
                     continue;
                 }

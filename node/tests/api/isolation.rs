@@ -1,9 +1,10 @@
-//! Walks every route of `/openapi.json` as a restricted user who tries to learn about another
-//! user's bucket.
+//! Checks that no route in `/openapi.json` reveals another user's bucket to a restricted user.
 //!
-//! Each request is sent twice: about things that exist, and about things that do not. The responses
-//! must be equal, and may contain no secret that the request did not. A new route is walked
-//! automatically. The test fails if it has a parameter or a JSON body that is not described here.
+//! Each request is sent twice: once with real names, and once with names that do not exist. The two
+//! responses must be equal. A response may contain a secret only if the request contained it.
+//!
+//! New routes are covered automatically. The test fails if a route has a parameter or a JSON body
+//! that this file has no values for.
 
 use std::collections::BTreeSet;
 
@@ -113,7 +114,7 @@ fn probes(method: &str, path: &str, operation: &Value) -> Vec<Probe> {
     let base = Probe { line: format!("{route}?"), route: route.clone(), header: None, body: None };
     let mut probes = vec![base.clone()];
     if path.contains("{bucket}/{key}") {
-        // The caller's own bucket as the target of copies and names.
+        // Also try to copy or link the hidden content into the caller's own bucket.
         let line = base.line.replace("{bucket}/{key}", "mine/stolen");
         probes.extend((method == "post").then_some(Probe { line, ..base }));
     }
@@ -129,7 +130,8 @@ fn probes(method: &str, path: &str, operation: &Value) -> Vec<Probe> {
     for parameter in parameters {
         let name = parameter["name"].as_str().unwrap();
         let mut extended = Vec::new();
-        // A block's path and its object matter only together.
+        // `X-Shoal-Object` matters only with a block path, so combine it with the optional
+        // parameters too.
         let with_path = optional.iter().filter(|_| name == "X-Shoal-Object");
         for mut probe in probes.iter().chain(with_path).cloned() {
             let line = probe.line.clone();
@@ -156,7 +158,7 @@ fn fill(text: &str, names: &Names) -> String {
     names.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
 }
 
-/// Returns the status, the headers and the body. Of an endless response, reads the first event.
+/// Returns the status, the headers and the body. Reads only the first event of an event stream.
 async fn send(user: &User<'_>, probe: &Probe, names: &Names) -> (u16, String, String) {
     let mut request = user.daemon.guest(&fill(&probe.line, names)).bearer_auth(&user.token);
     if let Some((name, value)) = &probe.header {

@@ -27,8 +27,8 @@ const COUNT_BITS: u32 = 32;
 
 /// Returns the term under which a summary lists part of a compound word.
 ///
-/// The prefix is more edits away from any word than a typo may be. Peers that search only whole
-/// words therefore never match these terms, and expect no hits that they would discard.
+/// The `+++` prefix exceeds the edit distance allowed for typos. Peers that search only whole words
+/// therefore never match these terms, and do not count hits that they would later discard.
 #[must_use]
 pub fn part_term(part: &str) -> String {
     format!("+++{part}")
