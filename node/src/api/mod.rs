@@ -1,4 +1,5 @@
-//! What clients may ask: HTTP, translated into flows. Never: logic; a handler parses, calls and formats.
+//! The HTTP interfaces for clients. A handler only parses a request, calls the node and formats the
+//! response.
 
 mod console;
 mod gateway;

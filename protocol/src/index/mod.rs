@@ -1,7 +1,7 @@
 //! The key and value formats of a peer's block index. The store in `node` reads and writes it.
 //!
-//! A key is a prefix letter, shown in code font, followed by the named fields. Each reference has
-//! two keys, so that it can be found by block and by owner.
+//! A key consists of the prefix letter in code font, if any, and the named fields. Each reference
+//! has two keys, so that it can be found by block and by owner.
 //!
 //! | Map | Key | Value |
 //! |---|---|---|
