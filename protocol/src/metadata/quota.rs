@@ -1,6 +1,6 @@
 //! Commands and records for user quotas. They need feature level 3.
 //!
-//! A user pays for the buckets that they own, whoever writes to them, for their pins, and for the
+//! A user pays for the buckets that they own, regardless of the writer, for their pins, and for the
 //! blocks of their multi-request uploads that no object or pin accounts for.
 
 use serde::{Deserialize, Serialize};

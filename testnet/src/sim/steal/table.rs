@@ -42,6 +42,7 @@ struct Figures {
 /// The results of one strategy, averaged over the seeds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Row {
+    #[cfg_attr(not(feature = "benchmarks"), expect(dead_code, reason = "only the plots read it"))]
     pub(crate) start: Start,
     pub(crate) delay: f64,
     pub(crate) peers: usize,

@@ -56,7 +56,6 @@ impl Inner {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Ledger {
     world: World,
