@@ -17,7 +17,7 @@ use prometheus_client::registry::Registry;
 use protocol::fault_injection::Bug;
 use protocol::limits::{FULL_SCAN_INTERVAL, OWNERS_MAX};
 use protocol::metadata::query::{self, UploadState};
-use protocol::metadata::upload_in;
+use protocol::metadata::{session_of, upload_in};
 use protocol::repair::GcBacklog;
 use protocol::{Fault, OwnerId};
 use tokio::sync::Notify;
@@ -131,10 +131,10 @@ async fn collect_batch<E: Env>(
 
 /// Sweeps at startup, on request, and once per [`FULL_SCAN_INTERVAL`].
 async fn run_sweeps<E: Env>(context: &RepairContext<E>, requested: &Notify) {
-    let env = &context.env;
+    let (env, mut is_periodic) = (&context.env, false);
     loop {
         let started = env.now();
-        let outcome = sweep(context).await;
+        let outcome = if is_periodic { full_sweep(context).await } else { sweep(context).await };
         let pause = env.now().since(started) * SWEEP_PAUSE_FACTOR;
         let mut pause = pause.clamp(SWEEP_PAUSE_MIN, SWEEP_PAUSE_MAX);
         if let Err(fault) = outcome {
@@ -143,7 +143,7 @@ async fn run_sweeps<E: Env>(context: &RepairContext<E>, requested: &Notify) {
             requested.notify_one();
         }
         env.sleep_until(env.now().after(pause)).await;
-        env.within(FULL_SCAN_INTERVAL, requested.notified()).await;
+        is_periodic = env.within(FULL_SCAN_INTERVAL, requested.notified()).await.is_none();
     }
 }
 
@@ -155,6 +155,32 @@ pub(super) async fn sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Faul
     collect_range(context, None, upload_in(u64::MAX, u64::MAX)).await?;
     context.scan_metrics.gc_sweeps.inc();
     Ok(())
+}
+
+/// Like [`sweep`], and also frees the owners whose session was never opened. A corrupt message can
+/// create such an owner, and no event ever reports its death.
+///
+/// # Errors
+/// Fails like [`sweep`], or if there are such owners and no quorum confirms them.
+pub(super) async fn full_sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
+    sweep(context).await?;
+    let known = context.meta.read(Freshness::Local, query::totals).await?.session_last;
+    let mut after = upload_in(known, u64::MAX);
+    loop {
+        let mut owners = context.store.owners_after(Some(after), OWNERS_MAX).await?;
+        let Some(last) = owners.last() else { return Ok(()) };
+        after = *last;
+        // A session is committed before its first block is written, so this read knows them all.
+        let is_restored = context.recovery.may_collect();
+        let opened = context.meta.read(Freshness::Latest, move |state| {
+            let is_suspended =
+                query::gc_paused(state)? || (!is_restored && query::recovery(state)?.is_some());
+            Ok(if is_suspended { u64::MAX } else { query::totals(state)?.session_last })
+        });
+        let opened = opened.await?;
+        owners.retain(|owner| session_of(*owner) > opened);
+        release(context, owners).await?;
+    }
 }
 
 /// Checks the store's owners that follow `after`, up to and including `last`.
@@ -177,7 +203,11 @@ async fn collect_range<E: Env>(
 /// Frees the blocks of those `owners` that are dead.
 async fn collect<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Result<(), Fault> {
     context.scan_metrics.gc_owners.inc_by(owners.len() as u64);
-    for owner in dead_owners(context, owners).await? {
+    release(context, dead_owners(context, owners).await?).await
+}
+
+async fn release<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Result<(), Fault> {
+    for owner in owners {
         // Every peer hears of every death. Those without a replica need not interrupt their writer.
         if context.store.owned_after(owner, None, 1).await?.is_empty() {
             continue;

@@ -211,6 +211,18 @@ fn owners_that_died_during_a_pause_are_collected_on_resume() {
 }
 
 #[test]
+fn a_requested_sweep_frees_owners_whose_session_was_never_opened() {
+    with_peer(async |peer| {
+        let session = peer.open_session().await;
+        put(peer.store(), 0, upload_in(session, 0)).await;
+        put(peer.store(), 1, upload_in(session | (1 << 40), 0)).await;
+        assert_eq!(peer.remaining().await, [0, 1]);
+        peer.node.collect().await.unwrap();
+        assert_eq!(peer.remaining().await, [0]);
+    });
+}
+
+#[test]
 fn garbage_from_before_a_restart_is_collected() {
     with_peer(async |peer| {
         let session = peer.open_session().await;

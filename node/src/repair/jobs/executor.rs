@@ -235,7 +235,7 @@ async fn run_background<E: Env>(
     spec: &JobSpec,
 ) -> Result<u64, Fault> {
     if Collect::of(spec).is_some() {
-        return gc::sweep(context).await.map(|()| 0);
+        return gc::full_sweep(context).await.map(|()| 0);
     }
     let (cid, job) = Restore::of(spec).ok_or_else(|| unknown(spec))?;
     let (restored, bytes) = context

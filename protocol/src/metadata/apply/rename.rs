@@ -122,7 +122,7 @@ impl Step<'_> {
         // one of them keeps lifecycle rules from expiring a version of either early.
         let restart = (!self.newest(bucket, key, 1)?.is_empty()).then(|| self.cluster_time());
         for (Version { object, attributes }, times) in versions {
-            // Below level 3, a move gave one number to a version and to the marker that it left.
+            // A move that leaves a marker gives the same number to the moved version.
             let marker: Option<ObjectVersion> =
                 self.get(&keys::version(bucket, key, object.version))?;
             if object.is_delete_marker() && (marker.is_some() || !keeps_markers) {

@@ -8,7 +8,7 @@ use node::Node;
 use node::meta::Freshness;
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::s3::{self, PageQuery};
-use protocol::metadata::{Source, SourceError, query};
+use protocol::metadata::{Source, SourceError, query, session_of};
 use protocol::{Fault, Kind, OwnerId};
 
 use super::cluster::{Cluster, Host};
@@ -55,9 +55,14 @@ async fn inspect_all(cluster: &Cluster) -> Option<String> {
 async fn inspect(node: Node<SimEnv>) -> Result<(), Fault> {
     let garbage = |detail: String| Err(Fault::new(Kind::Conflict, detail));
     let live = node.meta().read(Freshness::Latest, live_uploads).await?;
+    let opened = node.meta().read(Freshness::Local, query::totals).await?.session_last;
     let (store, mut referenced) = (&node.objects().store, BTreeSet::new());
     for owner in store.owners_after(None, usize::from(u16::MAX)).await? {
         let blocks = store.owned_after(owner, None, LIST_ROWS_MAX).await?;
+        if session_of(owner) > opened {
+            // A flipped bit made this owner. No event reports it, so it must go with a sweep.
+            node.collect().await?;
+        }
         if !live.contains(&owner) {
             return garbage(format!("{} blocks of unused upload {owner} remain", blocks.len()));
         }

@@ -11,6 +11,12 @@ pub(super) fn versions(change: &Change<'_>) -> Result<(), String> {
     for (name, old) in change.before.all_versions() {
         let number = old.object.version;
         match change.after.version(name, number) {
+            // A move that leaves a marker gives its number to the moved version too. If that
+            // version moves back, it takes the marker's place.
+            Some(_)
+                if old.object.is_delete_marker()
+                    && matches!(&change.command.op, Op::Move { from, to, .. }
+                        if to == name && change.before.version(from, number).is_some()) => {}
             Some(new) if new.object.content != old.object.content => {
                 return Err(format!("the content of version {number} of {name:?} changed"));
             }
