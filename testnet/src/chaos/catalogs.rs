@@ -202,7 +202,7 @@ async fn through_cli(
     let none = shoal(&files, &[url], &["search", "kullen", "--local"]).await?.expect(0)?;
     ensure!(none.out.is_empty(), "{}", none.out);
     let listed = shoal(&files, &[url], &["catalog", "clusters"]).await?.expect(0)?;
-    ensure!(listed.out.contains("known") && listed.out.lines().count() == 3, "{}", listed.out);
+    ensure!(listed.out.contains("cached") && listed.out.lines().count() == 3, "{}", listed.out);
     let cid = public.to_string();
     shoal(&files, &[url], &["download", &cid, "-o", "copy"]).await?.expect(0)?;
     let copy = std::fs::read(files.join("copy"))?;
