@@ -60,8 +60,15 @@ pub(in crate::chaos) async fn upgrade(ctx: &Ctx) -> anyhow::Result<()> {
             pause(STEP).await;
             if released.is_some() && peer > 0 {
                 let refused = site.client.run(&[0], &["cluster", "upgrade"]).await?.expect(4)?;
-                refused.expect_one_line(&["p2 runs version 0.1.0"])?;
-                site.client.run(&[0], &["gc", "--pause"]).await?.expect(4)?;
+                let settings = site.client.json(&[0], &["cluster", "config"]).await?;
+                if settings["feature_level"] == 1 {
+                    refused.expect_one_line(&["p2 runs version 0.1.0"])?;
+                    site.client.run(&[0], &["gc", "--pause"]).await?.expect(4)?;
+                } else {
+                    refused.expect_one_line(&["p2 runs version 0.2.0"])?;
+                    let quota = ["user", "quota", "admin", "--buckets", "1"];
+                    site.client.run(&[0], &quota).await?.expect(4)?;
+                }
             }
             site.stop(peer, Signal::TERM).await?;
             site.launch(peer, &[])?;
