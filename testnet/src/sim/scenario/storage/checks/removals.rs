@@ -86,7 +86,9 @@ fn moved_history(change: &Change<'_>) -> Result<(), String> {
     let Op::Move { from, to, .. } = &change.command.op else { return Ok(()) };
     for (rank, old) in change.before.versions(from).iter().enumerate() {
         let number = old.object.version;
-        let has_moved = change.added(to).any(|new| upload_of(new) == upload_of(old));
+        // A version that replaces a marker with its own number does not count as added.
+        let mut candidates = change.added(to).chain(change.after.version(to, number));
+        let has_moved = candidates.any(|new| upload_of(new) == upload_of(old));
         let stays = change.after.version(from, number).is_some() && !change.after.is_deleted(from);
         let is_surplus = fill_history(change, to, change.after.versions(to).iter());
         let is_safe = has_moved || (rank > 0 && (stays || is_surplus));
